@@ -147,11 +147,10 @@ export async function recoverDeferred(
       for (const range of group[0]!.deferred!.ranges) await recovery.replayRange(range);
       await recovery.finish(Infinity);
     } catch (error) {
-      await recovery.abort().catch(() => {});
-      throw error;
+      throw await recovery.abort(error as Error);
     }
     for (const [key, entry] of recovery.partitions) {
-      const cause = recovery.inaccessibleCause(key);
+      const cause = await recovery.inaccessibleCause(key);
       if (cause === undefined) partitions.set(key, entry);
       else failures.set(key, cause);
     }

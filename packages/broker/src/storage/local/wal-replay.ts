@@ -171,14 +171,25 @@ export class WalReplay {
       this.#log(id).state.takeOffline(new LogError('CORRUPT', message));
   }
 
-  /** Returns the error that has made the partition inaccessible, if there is one. */
-  inaccessibleCause(key: string): Error | undefined {
-    return this.#logs.get(key)?.state.inaccessibleCause;
+  /** Returns the error that has made the partition inaccessible, if there is one. Call after `finish`. */
+  async inaccessibleCause(key: string): Promise<Error | undefined> {
+    const log = this.#logs.get(key);
+    if (log?.isInaccessible === true) await log.detach();
+    return log?.state.inaccessibleCause;
   }
 
-  /** Closes the segment files after a failure. `finish` does so itself. */
-  abort(): Promise<void> {
-    return this.#context.files.close();
+  /**
+   * Closes the segment files after `error` has ended the replay. Returns the error to report. It prefers
+   * that of a failed fsync or of the device, because such an error forbids a retry.
+   */
+  async abort(error: Error): Promise<Error> {
+    for (const log of this.#logs.values()) {
+      log.state.markInaccessible(error);
+      await log.detach().catch(() => {});
+    }
+    await this.#context.files.close().catch(() => {});
+    const failed = this.#logs.values().find(({ state }) => !state.isRetriable);
+    return failed?.state.inaccessibleCause ?? error;
   }
 
   /**

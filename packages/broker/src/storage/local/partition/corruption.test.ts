@@ -12,6 +12,7 @@ import {
   range,
   readAll,
 } from '../../../../test-support/storage/local-log-fixture.ts';
+import type { LocalPartitionLog } from './local-partition-log.ts';
 
 const SEGMENT = 'topic-0/00000000000000000000.log';
 
@@ -307,6 +308,28 @@ describe('a partition with inaccessible files', () => {
     await fixture.runFor(600_000);
     assert.deepEqual([recovered, fixture.fatal, fixture.store.isDiskFull], [[], [], false]);
   });
+
+  for (const when of ['before it went offline', 'during its recovery'])
+    it(`is not retried if the fsync of an eviction has failed ${when}, and another error follows`, async () => {
+      const fixture = await LocalLogFixture.start({ maxOpenFiles: 1, directMinBytes: Infinity });
+      const recovered = watchRecoveries(fixture);
+      const log = (await fixture.open(0, { ...TEST_CONFIG, segmentBytes: KB })) as LocalPartitionLog;
+      appendMany(log, 25);
+      await fixture.runFor(20);
+      const { faults } = fixture.disk;
+      const denyNextOpen = () => faults.fail({ operation: 'open', path: '/topic-0/0', code: 'DENIED' });
+      if (when === 'during its recovery') denyNextOpen();
+      faults.at(/^sync .*topic-0.*\.log$/, 0, ({ path }) => {
+        faults.fail({ operation: 'sync', path });
+        denyNextOpen();
+        return 0;
+      });
+      await fixture.run(log.flush());
+      await fixture.runFor(600_000);
+      assert.deepEqual([recovered, fixture.fatal, log.isInaccessible], [[], [], true]);
+      await fixture.powerCut();
+      assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 25));
+    });
 
   for (const code of ['DENIED', 'IO'] as const) {
     it(`warns once if another error, ${code}, keeps it offline`, async () => {

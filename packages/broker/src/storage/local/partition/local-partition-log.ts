@@ -349,7 +349,12 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     this.close();
     await this.state.io.run(async () => {
       this.state.removed = true;
-      for (const segment of this.state.segments.known) await segment.close();
+      for (const segment of this.state.segments.known) {
+        await segment.close();
+        // No later sync will report the failed fsync of an eviction, which must prevent an online recovery.
+        const error = segment.log.syncError ?? segment.txnIndex.syncError ?? segment.txnChecksums.syncError;
+        if (error !== undefined && this.isInaccessible) this.state.markInaccessible(error);
+      }
     });
   }
 

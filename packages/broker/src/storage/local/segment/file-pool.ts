@@ -123,6 +123,11 @@ export class PooledFile {
     this.path = path;
   }
 
+  /** The error of a failed sync, also if it was an eviction's and no call has reported it yet. */
+  get syncError(): Error | undefined {
+    return this.#syncError as Error | undefined;
+  }
+
   async read(target: Uint8Array, position: number): Promise<number> {
     const bytesRead = await this.#use((file) => file.read(target, position));
     // The OS may have dropped the unsynced bytes. They would look corrupt, although recovery restores them.
