@@ -8,6 +8,9 @@ import type { Clock, Dialer, Network, Timer } from '@moldau/runtime';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import type { Brokers } from './brokers.ts';
 
+/** More reads at one instant indicate a loop of microtasks, which would freeze the simulation. */
+const MAX_CLOCK_READS = 1_000_000;
+
 export class ApplicationProcess {
   readonly host: string;
   /** The value for the client's `runtime` option. */
@@ -19,6 +22,7 @@ export class ApplicationProcess {
   /** The callbacks that became due during a pause. Undefined while the process runs. */
   #postponed: (() => void)[] | undefined;
   #alive = true;
+  #clockReads = { atMs: 0, count: 0 };
 
   constructor(host: string, brokers: Brokers) {
     this.host = host;
@@ -28,7 +32,7 @@ export class ApplicationProcess {
     this.runtime = {
       clock: {
         now: () => clock.now(),
-        monotonic: () => clock.monotonic(),
+        monotonic: () => this.#countClockRead(clock.monotonic()),
         setTimer: (delayMs, callback) => this.#setTimer(delayMs, callback),
         defer: (callback) => clock.defer(() => this.#run(callback)),
       },
@@ -121,6 +125,12 @@ export class ApplicationProcess {
     };
     this.#timers.add(timer);
     return timer;
+  }
+
+  #countClockRead(nowMs: number): number {
+    if (nowMs !== this.#clockReads.atMs) this.#clockReads = { atMs: nowMs, count: 0 };
+    if (++this.#clockReads.count > MAX_CLOCK_READS) throw new Error(`busy loop: ${this.host} never yields`);
+    return nowMs;
   }
 
   #run(callback: () => void): void {

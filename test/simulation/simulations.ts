@@ -17,6 +17,15 @@ export const SIMULATIONS = {
       return [];
     },
   },
+  restarts: {
+    description: 'The local log store, with many short lives that each end in the middle of some work',
+    weight: 2,
+    regressions: [1_000_001],
+    run: async (swarm) => {
+      await (await import('./disk/restart-simulation.ts')).runRestartSimulation(swarm);
+      return [];
+    },
+  },
   compaction: {
     description: 'Reads of a local log during compaction and retention, with failed calls and crashes',
     weight: 2,
@@ -95,15 +104,13 @@ export const SIMULATIONS = {
     // A snapshot of a used heap would be too large: Node.js keeps the abort listeners of killed applications,
     // and with them earlier simulations.
     needsNewProcess: async (seed) => (await import('./applications/plan.ts')).choosePlan(seed).checksHeap,
-    run: async (swarm) => {
-      const { plan, history, brokerLog, failure } = await (
-        await import('./applications/run-seed.ts')
-      ).runSeed(swarm);
-      const warnings = brokerLog.slice(-10).map((line) => `broker: ${line.slice(0, 300)}`);
-      swarm.history.push(JSON.stringify(plan), ...history, ...warnings);
-      if (failure !== undefined) throw failure;
-      return [];
-    },
+    run: (swarm) => runApplications(swarm, 'choosePlan'),
+  },
+  'repeated-events': {
+    description: 'The system of `applications`, with one event that repeats while the readers are busy',
+    weight: 1,
+    regressions: [1_000_001],
+    run: (swarm) => runApplications(swarm, 'chooseRepeatingPlan'),
   },
 } satisfies Record<string, Simulation>;
 
@@ -122,3 +129,13 @@ export interface Simulation {
 
 const loadBroker = () => import('@moldau/broker/test-support');
 const loadStorage = () => import('@moldau/broker/test-support/storage');
+
+async function runApplications(swarm: Swarm, choose: 'choosePlan' | 'chooseRepeatingPlan') {
+  const plan = (await import('./applications/plan.ts'))[choose](swarm.seed);
+  const { runSeed } = await import('./applications/run-seed.ts');
+  const { history, brokerLog, failure } = await runSeed(swarm, plan);
+  const warnings = brokerLog.slice(-10).map((line) => `broker: ${line.slice(0, 300)}`);
+  swarm.history.push(JSON.stringify(plan), ...history, ...warnings);
+  if (failure !== undefined) throw failure;
+  return [];
+}

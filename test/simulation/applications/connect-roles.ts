@@ -79,8 +79,8 @@ async function startWorker(
     ended: worker.ended,
     status() {
       const { state = 'UNASSIGNED', trace, worker_id: owner } = worker.taskState(name, 0) ?? {};
-      // Every worker shows the task's status, but only its owner is to blame for a stall.
-      const isOwn = state === 'FAILED' || owner === worker.options.worker;
+      // Every worker shows the task's status, but only its owner is to blame for a stall or its password.
+      const isOwn = (state === 'FAILED' && !trace?.includes('SASL')) || owner === worker.options.worker;
       return { state: state === 'FAILED' ? 'failed' : state, reason: isOwn ? (trace ?? '') : '' };
     },
     setPaused: (paused) => worker.writeConfigs(targetRecord(name, paused ? 'PAUSED' : 'STARTED')),

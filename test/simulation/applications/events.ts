@@ -12,6 +12,7 @@ import { TOPIC } from './roles.ts';
 import type { Reader, System } from './system.ts';
 
 const STEPS = 14;
+const REPETITIONS = 5;
 const MAX_PARTITIONS = 12;
 const MAX_TOPICS = 3;
 const LONG_PAUSE_MS = 9 * DAY;
@@ -70,6 +71,31 @@ export async function outlastOffsetRetention(system: System): Promise<void> {
   await system.settle();
 }
 
+/** Repeats one event while the readers are busy. A single event rarely hits a request in flight. */
+export async function repeatEvent(system: System, swarm: Swarm, event: EventName): Promise<void> {
+  const { world } = system;
+  for (let step = 0; step < REPETITIONS; step++) {
+    if (!swarm.runs(`${step}`)) continue;
+    await sendSlowBacklog(system, 8);
+    await EVENT_BY_NAME[event](system);
+    if (event === 'rotate-credentials') await resetOneConnection(system);
+    await world.sleep(MINUTE);
+    system.send(5);
+    await system.settle();
+  }
+}
+
+async function resetOneConnection(system: System): Promise<void> {
+  const { network, brokers, random } = system.world;
+  const process = pick(random, [...pick(random, system.readers).deployment.instances])?.process;
+  if (process === undefined) return;
+  let index = random.integer(Math.max(1, process.connections));
+  system.journal.note(`reset connection ${index} of ${process.host}`);
+  await system.fault(async () => {
+    for (const broker of brokers.hosts) network.resetConnections(process.host, broker, () => index-- === 0);
+  });
+}
+
 function chooseDuration({ plan, world: { random } }: System, maxMs = Infinity): number {
   // With a delegation token, every day costs a reconnection. The token lasts only a week anyway.
   const limitMs = Math.min(maxMs, plan.security === 'delegation-token' ? 14 * DAY : Infinity);
@@ -87,11 +113,11 @@ async function sendSome(system: System): Promise<void> {
 }
 
 /** Sends records that keep every reader busy, but for less than the five minutes that a batch may take. */
-async function sendSlowBacklog(system: System): Promise<void> {
+async function sendSlowBacklog(system: System, length = 30): Promise<void> {
   const { world, ledger, journal } = system;
   const ms = pick(world.random, [SECOND / 4, 3 * SECOND, 7 * SECOND]);
   journal.note(`each of the next records takes ${formatDuration(ms)}`);
-  system.slowRecords = new Map(Array.from({ length: 30 }, (_, index) => [ledger.nextId + index, ms]));
+  system.slowRecords = new Map(Array.from({ length }, (_, index) => [ledger.nextId + index, ms]));
   system.send(system.slowRecords.size);
   await world.sleep(world.random.integer(2 * SECOND));
 }

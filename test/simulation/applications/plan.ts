@@ -68,6 +68,8 @@ export interface Plan {
   readonly protocol: 'consumer' | 'classic';
   /** Whether the sink connector sometimes leaves a rejection unhandled, which must fail only its task. */
   readonly hasSinkBug: boolean;
+  /** If set, the run repeats only this event, and also has a consumer that never reads. */
+  readonly repeatedEvent?: EventName;
 }
 
 export function pick<T>(random: SeededRandom, items: readonly T[]): T {
@@ -116,4 +118,15 @@ export function choosePlan(seed: number): Plan {
     hasSinkBug: random.chance(0.5),
   };
   return { ...plan, checksHeap: plan.checksLeaks && plan.checksHeap };
+}
+
+/** Returns a plan that repeats one event, in a system on which that event has an effect. */
+export function chooseRepeatingPlan(seed: number): Plan {
+  const plan = { ...choosePlan(seed), checksLeaks: false, checksHeap: false };
+  const variants: Partial<Plan>[] = [
+    { repeatedEvent: 'recreate-topic', security: 'none' },
+    { repeatedEvent: 'move-leaders', security: 'none', brokers: Math.max(2, plan.brokers), partitions: 4 },
+    { repeatedEvent: 'rotate-credentials', security: 'password' },
+  ];
+  return { ...plan, ...variants[seed % variants.length] };
 }

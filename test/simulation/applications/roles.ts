@@ -4,7 +4,7 @@ import type { Consumer, ConsumerRecord, Headers, Kafka, SaslOptions, Topic } fro
 import type { ApplicationProcess } from '../application-process.ts';
 import type { Application } from './deployment.ts';
 import type { Entry, Position } from './ledger.ts';
-import type { Plan } from './plan.ts';
+import { pick, type Plan } from './plan.ts';
 
 /** The topic that every reader reads. Only the pattern consumer also reads those that are added later. */
 export const TOPIC = 'orders';
@@ -159,6 +159,14 @@ export function pattern({ plan, process, credentials, group, handle }: RoleConte
   const kafka = process.connect(credentials);
   const reader = kafka.consumer({ group, topics: [new RegExp(`^${TOPIC}.*`)], from, protocol });
   return consuming(kafka, reader, reader.run({ handler: (record) => handle(toDelivery(record)) }));
+}
+
+/** Starts a consumer, and never reads from it. It therefore does not notice if the consumer fails. */
+export function standby({ plan: { protocol }, process, credentials, group }: RoleContext): Application {
+  const kafka = process.connect(credentials);
+  const from = pick(process.runtime.random, ['earliest', 'latest', 'error'] as const);
+  kafka.consumer({ group, topics: [TOPIC], from, protocol }).start();
+  return { close: () => kafka.close() };
 }
 
 export function share({ process, credentials, group, topic, handle }: RoleContext): Application {

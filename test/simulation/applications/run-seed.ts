@@ -7,7 +7,7 @@ import { useSynchronousCrypto } from '../synchronous-crypto.ts';
 import { simulate } from '../world.ts';
 import { SINK_BUG } from './connect-roles.ts';
 import { securityOptions } from './credentials.ts';
-import { outlastOffsetRetention, runEvents } from './events.ts';
+import { outlastOffsetRetention, repeatEvent, runEvents } from './events.ts';
 import { formatError, Journal } from './journal.ts';
 import { checkLeaks } from './leaks.ts';
 import { choosePlan, type Plan } from './plan.ts';
@@ -25,9 +25,8 @@ interface SeedResult {
   readonly failure: Error | undefined;
 }
 
-export async function runSeed(swarm: Swarm): Promise<SeedResult> {
+export async function runSeed(swarm: Swarm, plan = choosePlan(swarm.seed)): Promise<SeedResult> {
   const { seed } = swarm;
-  const plan = choosePlan(seed);
   let journal: Journal | undefined;
   let brokerLog: readonly string[] = [];
   let failure: Error | undefined;
@@ -60,9 +59,10 @@ export async function runSeed(swarm: Swarm): Promise<SeedResult> {
 
 async function operate(system: System, swarm: Swarm): Promise<void> {
   await system.start();
-  await runEvents(system, swarm);
+  const { repeatedEvent, checksLeaks } = system.plan;
+  await (repeatedEvent ? repeatEvent(system, swarm, repeatedEvent) : runEvents(system, swarm));
   await system.settle();
-  if (system.plan.checksLeaks) await checkLeaks(system);
-  else if (swarm.enables('long-pause')) await outlastOffsetRetention(system);
+  if (checksLeaks) await checkLeaks(system);
+  else if (!repeatedEvent && swarm.enables('long-pause')) await outlastOffsetRetention(system);
   for (const deployment of system.deployments.toReversed()) await deployment.stop();
 }

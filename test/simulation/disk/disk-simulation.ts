@@ -12,7 +12,7 @@
 //   less data.
 // - On a full disk, the store does not restart, cannot delete data, or does not resume by itself.
 // - An inaccessible or corrupt partition keeps the others from starting or from writing.
-// - An inaccessible partition does not come back by itself after its repair.
+// - An inaccessible partition does not come back by itself after its repair, or does so after a failed fsync.
 // - One flipped bit destroys more than one batch, or the write buffer exceeds its limit.
 //
 // In the last frame written, a bit flip is indistinguishable from a torn write. The store closes that gap by

@@ -75,6 +75,11 @@ export class ModelPartition implements LogObserver {
     return this.#acknowledgedBatches.filter(({ baseOffset }) => baseOffset >= this.possibleStart);
   }
 
+  /** False if recovery has found neither a snapshot nor the first batch. */
+  get hasState(): boolean {
+    return this.#digest !== undefined;
+  }
+
   stableEndOffset(): number {
     return Infinity;
   }

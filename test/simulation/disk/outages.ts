@@ -72,7 +72,10 @@ export async function denyAccess(rig: StoreRig): Promise<void> {
     await rig.restart(denied);
     await rig.checkProgress(others, rig.config.walMaxBytes + 50 * KB);
   }
-  if (repairsOnline && denied.log!.offlineError !== undefined) await repairOnline(rig, denied, others, path);
+  if (repairsOnline && denied.log!.offlineError !== undefined) {
+    if (rig.swarm.enables('failed-repair', 0.3)) return failRepair(rig, path);
+    await repairOnline(rig, denied, others, path);
+  }
   rig.disk.faults.clear();
   await rig.restart();
 }
@@ -106,6 +109,27 @@ async function repairOnline(
   await rig.scheduler.run(rig.verify(denied));
   rig.unverified = undefined;
   await rig.checkProgress(rig.models, 50 * KB);
+}
+
+/** Ends the denial, but fails an fsync of the partition. Only a startup may then recover the partition. */
+async function failRepair(rig: StoreRig, path: string): Promise<void> {
+  const { faults } = rig.disk;
+  const [after, fillsDisk] = [rig.random.integer(3), rig.chance(2)];
+  let [hasFailed, isRetried] = [false, false];
+  rig.store!.onRecovered(() => (isRetried ||= hasFailed));
+  faults.clear();
+  faults.at(new RegExp(`^sync .*${path}`), after, (call) => {
+    rig.note(`fail "${call.description}"${fillsDisk ? ', and fill the disk' : ''}`);
+    faults.fail({ operation: 'sync', path: call.path });
+    if (fillsDisk) faults.fail({ operation: 'write', code: 'NO_SPACE', times: Infinity });
+    void rig.sleep(100).then(() => faults.clear());
+    hasFailed = true;
+    return 0;
+  });
+  await rig.scheduler.runFor(PROGRESS_TIMEOUT_MS);
+  assert(!isRetried, 'the store has retried a recovery after a failed fsync');
+  await rig.terminate('power-cut');
+  await rig.start();
 }
 
 /**

@@ -29,7 +29,7 @@ export class StoreRig {
   readonly swarm: Swarm;
   readonly #wrapDisk: (disk: Disk) => Disk;
   config: ReturnType<typeof chooseStoreConfig>;
-  readonly logConfig: LogConfig;
+  logConfig: LogConfig;
   readonly scheduler: SimulatedScheduler;
   /** Each step has its own generator, so that removing a step does not change what the others do. */
   random: SeededRandom;
@@ -40,6 +40,8 @@ export class StoreRig {
   models: ModelPartition[] = [];
   #nextTopicId = 1;
   ignoresPressure = false;
+  /** How far the timestamp of a batch can be ahead of the clock. */
+  maxTimestampErrorMs = 0;
   fatal = false;
   faulty = false;
   hasAimedError = false;
@@ -203,7 +205,8 @@ export class StoreRig {
   #batch(baseOffset: number, records: number, sizeInBytes: number) {
     const from = this.random.integer(PAYLOAD.length - sizeInBytes);
     const bytes = PAYLOAD.slice(from, from + sizeInBytes);
-    const maxTimestamp = this.scheduler.clock.now();
+    const errorMs = this.maxTimestampErrorMs && this.random.integer(this.maxTimestampErrorMs);
+    const maxTimestamp = this.scheduler.clock.now() + errorMs;
     const [leaderEpoch, producerEpoch] = [this.round, 0];
     writeBatchHeader(bytes, 0, {
       baseOffset,

@@ -3,11 +3,15 @@
 //
 // - a record is never redelivered after its acceptance or rejection was confirmed;
 // - a record is never held by two members at the same time;
-// - every record is eventually delivered and completed.
+// - every record is eventually delivered and completed;
+// - a rejected record gets a dead letter with its value, even if its partition is inaccessible for a while.
 import { ErrorCode } from '@moldau/protocol';
 import type { ShareFetchResponse } from '@moldau/protocol/messages/share-fetch';
+import { ConfigResourceType } from '../../src/config/config-resource.ts';
+import type { LocalPartitionLog } from '../../src/storage/local/partition/local-partition-log.ts';
 import { testBatch } from '../batches.ts';
-import { createTopic, produce } from '../requests/topics.ts';
+import { setConfig } from '../requests/configs.ts';
+import { createTopic, produce, readAll } from '../requests/topics.ts';
 import { ShareMember } from '../requests/share.ts';
 import { chooseBrokerLimits } from './engine.ts';
 import { DisconnectedError } from './simulated-client.ts';
@@ -27,6 +31,7 @@ const FAULTS_MS = 20_000;
 const ACCEPT = 1;
 const RELEASE = 2;
 const REJECT = 3;
+const DEAD_LETTER_TOPIC = 'dlq.jobs';
 
 interface Holder {
   readonly member: ShareMember;
@@ -62,6 +67,7 @@ class ShareGroupSimulation {
   readonly #holders = new Map<number, Holder>();
   readonly #done = new Set<number>();
   readonly #delivered = new Set<number>();
+  readonly #rejected = new Set<number>();
   deliveries = 0;
   crashes = 0;
   #isFinished = false;
@@ -76,9 +82,23 @@ class ShareGroupSimulation {
     const client = await cluster.connect();
     await createTopic(client, 'jobs');
     for (let from = 0; from < RECORDS; from += 4)
-      await produce(client, 'jobs', testBatch(['a', 'b', 'c', 'd']));
+      await produce(client, 'jobs', testBatch([0, 1, 2, 3].map((i) => `${from + i}`)));
     await (await ShareMember.create(client, 'jobs')).initializeState();
+    const hasDeadLetters = this.#swarm.limit('dead-letters', false, true);
+    if (hasDeadLetters) {
+      const group = { resourceType: ConfigResourceType.GROUP, resourceName: 'group' };
+      await setConfig(client, group, 'errors.deadletterqueue.topic.name', DEAD_LETTER_TOPIC);
+      await setConfig(client, group, 'errors.deadletterqueue.copy.record.enable', 'true');
+    }
     const workers = Array.from({ length: WORKERS }, (_, at) => this.#work(at + 1));
+    if (hasDeadLetters) {
+      // Dead letters stay pending until their topic exists.
+      const configs = { 'errors.deadletterqueue.group.enable': 'true' };
+      const created = cluster
+        .sleep(cluster.random.integer(3_000))
+        .then(() => createTopic(client, DEAD_LETTER_TOPIC, 1, configs));
+      await Promise.all([created, this.#swarm.enables('deny-access', 0.7) && this.#denyAccess()]);
+    }
     const endMs = cluster.now() + FAULTS_MS;
     for (let step = 0; cluster.now() < endMs; step++) {
       await cluster.sleep(cluster.random.integer(3_000));
@@ -87,6 +107,29 @@ class ShareGroupSimulation {
     this.#isFinished = true;
     await Promise.all(workers);
     await this.#finish();
+    if (hasDeadLetters) await this.#checkDeadLetters();
+  }
+
+  /** Makes the files of the source partition inaccessible for some seconds. */
+  async #denyAccess(): Promise<void> {
+    const cluster = this.#cluster;
+    await cluster.sleep(cluster.random.integer(2_000));
+    this.#swarm.note(cluster.scheduler.clock.monotonic(), 'deny access');
+    for (const operation of ['open', 'metadata'] as const)
+      cluster.disk.faults.fail({ operation, path: '/jobs-0', code: 'DENIED', times: Infinity });
+    // The broker notices the denial only when it uses a file.
+    for (const { id, log } of cluster.running.brokers[0]!.context.partitions.all())
+      if (id.topic === 'jobs') await (log as LocalPartitionLog).flush();
+    await cluster.sleep(cluster.random.integer(10_000));
+    cluster.disk.faults.clear();
+  }
+
+  async #checkDeadLetters(): Promise<void> {
+    await this.#cluster.sleep(15_000);
+    const letters = await readAll(await this.#cluster.connect(), DEAD_LETTER_TOPIC);
+    for (const offset of this.#rejected)
+      if (!letters.some(({ value }) => value === `${offset}`))
+        this.violations.push(`${offset} was rejected, but no dead letter has its value`);
   }
 
   async #crash(): Promise<void> {
@@ -127,6 +170,7 @@ class ShareGroupSimulation {
         shareAcquireMode: strict,
       });
       if (response.errorCode !== ErrorCode.NONE) break;
+      if (response.responses[0]?.partitions[0]?.errorCode) await this.#cluster.sleep(100);
       const offsets = this.#recordDelivery(member, response);
       if (random.integer(4) === 0) await this.#cluster.sleep(random.integer(2 * LOCK_MS));
       await this.#acknowledge(
@@ -171,8 +215,10 @@ class ShareGroupSimulation {
     const response = await member.acknowledge(acks);
     if (response.errorCode !== 0 || response.responses[0]?.partitions[0]?.errorCode !== ErrorCode.NONE)
       return;
-    for (const { firstOffset, acknowledgeTypes } of acks)
+    for (const { firstOffset, acknowledgeTypes } of acks) {
       if (acknowledgeTypes[0] !== RELEASE) this.#done.add(firstOffset);
+      if (acknowledgeTypes[0] === REJECT) this.#rejected.add(firstOffset);
+    }
   }
 
   #releaseAll(member: ShareMember): void {

@@ -3,6 +3,7 @@
 //
 //   round:  write -> maintenance and reads under faults -> crash or shutdown -> (damage) -> start -> (verify)
 //   then:   write -> shutdown -> (damage) -> start -> a whole compaction during stalled operations -> verify
+//   last:   abort transactions -> shutdown or crash -> (damage) -> start -> (a failed repair) -> (verify)
 //
 // A run fails if:
 // - A read skips the latest record of a key, or returns a record that was never written.
@@ -102,6 +103,32 @@ export async function runCompactionSimulation(swarm: Swarm): Promise<void> {
     for (const result of await fixture.run(stalled.settled))
       if (result.status === 'rejected') throw result.reason;
     await verify(run);
+  }
+  // Compaction would remove the aborted records, and with them the effect of a wrong transaction index.
+  for (let round = 11; round <= 16 && swarm.enables('many-aborts', 0.3); round++) {
+    const random = root.fork();
+    if (!swarm.runs(`${round}`)) continue;
+    for (let aborts = random.integer(12); aborts > 0; aborts--) {
+      writer.write({ records: [['key-0', 'aborted']], producerId: 20, transactional: true });
+      writer.end(20, 'abort');
+    }
+    await write(random, 1);
+    const crashed = Promise.withResolvers<void>();
+    fixture.disk.faults.at(/checkpoint|txn/, random.integer(40), () => {
+      crashed.resolve();
+      return 0;
+    });
+    await fixture.run(Promise.race([fixture.store.close(), crashed.promise]));
+    await restart(run, random.chance(0.5) ? 'kill' : 'power-cut', random);
+    if (swarm.enables('damaged-indexes') && swarm.enables('failed-repair', 0.7)) {
+      note(run, 'schedule a failed write of a transaction index');
+      fixture.disk.faults.fail({ operation: 'write', path: '.txn', after: random.integer(3) });
+      await verify(run).catch((error) =>
+        assert(error instanceof LogError && error.code !== 'CORRUPT', error),
+      );
+      await restart(run, 'kill', random);
+    }
+    if (round === 16 || random.chance(0.3)) await verify(run);
   }
 }
 
