@@ -179,17 +179,17 @@ export class WalReplay {
   }
 
   /**
-   * Closes the segment files after `error` has ended the replay. Returns the error to report. It prefers
+   * Closes the segment files after `cause` has ended the replay. Returns the error to report. It prefers
    * that of a failed fsync or of the device, because such an error forbids a retry.
    */
-  async abort(error: Error): Promise<Error> {
+  async abort(cause: Error): Promise<Error> {
     for (const log of this.#logs.values()) {
-      log.state.markInaccessible(error);
+      log.state.markInaccessible(cause);
       await log.detach().catch(() => {});
     }
     await this.#context.files.close().catch(() => {});
     const failed = this.#logs.values().find(({ state }) => !state.isRetriable);
-    return failed?.state.inaccessibleCause ?? error;
+    return failed?.state.inaccessibleCause ?? cause;
   }
 
   /**
