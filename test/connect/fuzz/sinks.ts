@@ -47,11 +47,17 @@ export const SINKS: Readonly<Record<string, FuzzedSink>> = {
       config: {
         'connector.class': 'lines',
         file: join(directory, 'lines'),
-        transforms: 'wrap',
+        transforms: 'wrap,offset',
         'transforms.wrap.type': 'org.apache.kafka.connect.transforms.HoistField$Value',
         'transforms.wrap.field': 'value',
+        'transforms.offset.type': 'org.apache.kafka.connect.transforms.InsertField$Value',
+        'transforms.offset.offset.field': 'offset',
       },
-      countStored: async () => readFileSync(join(directory, 'lines')).filter((byte) => byte === 0x0a).length,
+      // Delivery is at least once. A task repeats records if its session expires on a busy machine.
+      async countStored() {
+        const lines = readFileSync(join(directory, 'lines'), 'utf8').split('\n').slice(0, -1);
+        return new Set(lines.map((line) => (JSON.parse(line) as { offset: number }).offset)).size;
+      },
     }),
   },
   s3: {
