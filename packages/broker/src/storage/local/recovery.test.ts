@@ -194,6 +194,31 @@ describe('recovery', () => {
     assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 2));
   });
 
+  for (const between of ['nothing', 'a restart'])
+    it(`removes a segment that an interrupted recovery has left, with ${between} before the next roll`, async () => {
+      const fixture = await LocalLogFixture.start();
+      appendMany(await fixture.open(), 2);
+      await fixture.runFor(20);
+      await fixture.reopen();
+      // A recovery has flushed a frame that was only in the page cache, and the power has failed.
+      const leftover = '00000000000000000003.log';
+      await fixture.run(fixture.disk.open(`${DIRECTORY}/topic-0/${leftover}`, { mode: 'create' }));
+      await fixture.run(fixture.disk.syncDirectory(`${DIRECTORY}/topic-0`));
+      let log = await fixture.open();
+      appendMany(log, 3);
+      await fixture.runFor(20);
+      if (between === 'a restart') {
+        await fixture.reopen();
+        log = await fixture.open();
+      }
+      log.configure({ ...TEST_CONFIG, segmentBytes: 1 });
+      appendMany(log, 1);
+      await fixture.runFor(20);
+      await fixture.powerCut();
+      assert(!(await fixture.names('topic-0')).includes(leftover));
+      assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 6));
+    });
+
   it('frees the WAL if a partition with carried-over batches is corrupt', async () => {
     const wal = { walFileBytes: 64 * KB, walMaxBytes: 256 * KB, walCheckpointBytes: 64 * KB };
     const fixture = await LocalLogFixture.start({ ...wal, maxFlushedAtStartup: 0, directMinBytes: Infinity });

@@ -72,7 +72,10 @@ export class PartitionWriter {
         bytes += batch.bytes.length;
       }
       await this.finishBefore(segment);
-      if (!segment.created) await this.#prepareDirectory();
+      if (!segment.created) {
+        await this.#prepareDirectory();
+        await this.#log.segments.removeLeftoversBefore(segment);
+      }
       await segment.write(batches, this.#log.config.indexIntervalBytes);
       this.#log.newSegments.delete(segment.baseOffset);
       tail.written += batches.length;

@@ -1,7 +1,9 @@
 // The segments of one partition, oldest first. At startup only the active segment is known, from the
 // checkpoint. Older segments are listed on demand, so startup time does not depend on the amount of data.
 //
-// Invariants: base offsets increase. The last segment is the active one.
+// Invariants:
+// - Base offsets increase. The last segment is the active one.
+// - A segment file that a crash has left behind is removed before a later segment is created.
 import { forEachConcurrent } from '@moldau/primitives';
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import { finishSwaps } from '../compaction/swap-record.ts';
@@ -16,6 +18,7 @@ import type { Tail } from '../../tail.ts';
  * files.
  */
 const SCAN_CONCURRENCY = 16;
+const SEGMENT_SUFFIX = /^(?:log|index|timeindex|txnindex|txncrc)$/;
 
 export class SegmentList {
   readonly #files: FilePool;
@@ -30,6 +33,10 @@ export class SegmentList {
    * and are not in this list are left over from a crash.
    */
   readonly #checkpointEnd: number;
+  /** The base offset of the active segment in that checkpoint, or its end offset if it has none. */
+  readonly #checkpointBase: number;
+  /** The names of the files that can be left over from a crash. Undefined until the directory is listed. */
+  #leftovers: Set<string> | undefined;
   /** Segments that start below this offset may have offset gaps. */
   readonly #gapsBelow: number;
   /** Called once all segments are loaded. */
@@ -44,6 +51,7 @@ export class SegmentList {
     this.#files = files;
     this.directory = directory;
     this.#checkpointEnd = checkpoint.endOffset;
+    this.#checkpointBase = active?.baseOffset ?? checkpoint.endOffset;
     this.#mayHaveOlderSegments = checkpoint.endOffset > 0;
     this.#gapsBelow = checkpoint.compaction?.gapsBelow ?? 0;
     if (active !== undefined) {
@@ -125,6 +133,29 @@ export class SegmentList {
       this.#segments[0] === segment
         ? this.#segments.slice(1)
         : this.#segments.filter((other) => other !== segment);
+  }
+
+  /**
+   * Removes the files of unknown segments between the checkpoint's active segment and `segment`. An
+   * interrupted recovery leaves them if a power failure loses their frames. Once a checkpoint names a later
+   * segment, they would pass for part of the log. The caller must sync the directory before that checkpoint.
+   */
+  async removeLeftoversBefore({ baseOffset }: Segment): Promise<void> {
+    if (baseOffset <= this.#checkpointBase) return;
+    const { disk } = this.#files;
+    const offsetOf = (name: string): number => parseOffsetName(name)!.offset;
+    const isUnknown = (offset: number): boolean => this.find(offset)?.baseOffset !== offset;
+    this.#leftovers ??= new Set(
+      (await disk.list(this.directory))
+        .map(({ name }) => name)
+        .filter((name) => SEGMENT_SUFFIX.test(parseOffsetName(name)?.suffix ?? ''))
+        .filter((name) => offsetOf(name) >= this.#checkpointBase && isUnknown(offsetOf(name))),
+    );
+    for (const name of this.#leftovers) {
+      if (offsetOf(name) >= baseOffset) continue;
+      if (isUnknown(offsetOf(name))) await disk.remove(`${this.directory}/${name}`);
+      this.#leftovers.delete(name);
+    }
   }
 
   /** Loads all segments. Also deletes files left by removed segments or a crash. */

@@ -286,6 +286,8 @@ describe('retention', () => {
     await fixture.runFor(20);
     await fixture.kill();
     const log = await fixture.open();
+    // With slow commits, the log always has batches that are not durable.
+    fixture.disk.faults.setLatencies({ sync: { minMs: 1, maxMs: 1 } });
     void log.deleteBefore(10);
     // The checkpoint of a busy log cannot store its own snapshot, which is ahead of the segments.
     for (let i = 0; i < 200; i++) {
