@@ -18,7 +18,13 @@ import { DIRECTORY, PROGRESS_TIMEOUT_MS, StoreRig } from './store-rig.ts';
 
 const LIVES = 25;
 /** A crash follows one of the first calls that match a pattern. */
-const MOMENTS = [/^sync write/, /^sync write/, /^metadata remove/, /^metadata rename/, /checkpoint/];
+const MOMENTS = [
+  /^sync write/,
+  /^metadata remove/,
+  /^metadata remove .*snapshot/,
+  /^metadata rename/,
+  /checkpoint/,
+];
 
 /** @throws if a guarantee was violated */
 export async function runRestartSimulation(swarm: Swarm): Promise<void> {
@@ -76,13 +82,15 @@ async function live(rig: StoreRig): Promise<void> {
     }
     await appendSome(1 + random.integer(isBulk && !fillsDisk ? 5 : 60));
   };
-  if (fillsDisk) fillDiskAtCheckpoint(rig);
-  if (fillsDisk || rig.chance(4)) {
-    await scheduler.run(Promise.race([work(), rig.sleep(50)]));
+  const shutDown = async (): Promise<void> => {
+    await Promise.race([work(), rig.sleep(50)]);
     const late = rig.sleep(PROGRESS_TIMEOUT_MS).then(() => assert.fail('the shutdown hangs'));
-    const closed = rig.store!.close().catch((error) => assert(fillsDisk, error));
-    await scheduler.run(Promise.race([closed, late]));
-  } else await scheduler.run(Promise.race([work(), crashAt(rig, MOMENTS[random.integer(MOMENTS.length)]!)]));
+    await Promise.race([rig.store!.close().catch((error) => assert(fillsDisk, error)), late]);
+  };
+  if (fillsDisk) fillDiskAtCheckpoint(rig);
+  const moment = fillsDisk ? undefined : MOMENTS[random.integer(MOMENTS.length + 1)];
+  if (moment === undefined) await scheduler.run(shutDown());
+  else await scheduler.run(Promise.race([crashAt(rig, moment), rig.chance(3) ? work() : shutDown()]));
 }
 
 /** Resolves during or shortly after one of the next calls that match `pattern`. */
