@@ -315,6 +315,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   onCheckpointed(): void {
     this.#writer.directoryDurable = this.#writer.directoryCreated;
     this.#checkpointed = this.state.checkpoint;
+    this.state.snapshots.checkpointed = this.#checkpointed.snapshot;
   }
 
   /**

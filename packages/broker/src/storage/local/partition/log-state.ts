@@ -14,7 +14,8 @@
 // - `cleanedTo` and `gapsBelow` never decrease. During a compaction, `gapsBelow >= cleanedTo`.
 // - `gapsBelow` is durable before the first segment with gaps is installed.
 // - The log start offset never decreases, and advances only to a value that is durable.
-// - Snapshot files are written atomically and describe only durable batches. The two newest files are kept.
+// - Snapshot files are written atomically and describe only durable batches. The two newest files are kept,
+//   and so is the one that a checkpoint refers to.
 import assert from 'node:assert/strict';
 import { Mutex } from '@moldau/primitives';
 import { type Disk, DiskError, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
@@ -363,6 +364,8 @@ export interface SnapshotMark {
  * It is stored as `<offset>.snapshot` once all batches below its offset are in segments.
  */
 export class SnapshotFiles {
+  /** The snapshot in the latest durable checkpoint. */
+  checkpointed: SnapshotMark | undefined;
   readonly #disk: Disk;
   readonly #directory: string;
   #pending: { readonly offset: number; readonly content: Uint8Array | undefined }[] = [];
@@ -372,6 +375,7 @@ export class SnapshotFiles {
     this.#disk = disk;
     this.#directory = directory;
     this.#newest = newest;
+    this.checkpointed = newest;
   }
 
   get newest(): SnapshotMark | undefined {
@@ -419,13 +423,14 @@ export class SnapshotFiles {
 
   /**
    * Deletes all snapshots above `endOffset`. Of the remaining snapshots, keeps only the newest
-   * `KEPT_SNAPSHOTS`.
+   * `KEPT_SNAPSHOTS`, and the checkpoint's. A recovery that carries batches over cannot use a later one.
    */
   async prune(endOffset: number): Promise<void> {
     let kept = 0;
     for (const offset of await this.list()) {
       if (offset <= endOffset && kept < KEPT_SNAPSHOTS) kept += 1;
-      else await this.#disk.remove(`${this.#directory}/${offsetName(offset)}.snapshot`);
+      else if (offset !== this.checkpointed?.offset)
+        await this.#disk.remove(`${this.#directory}/${offsetName(offset)}.snapshot`);
     }
   }
 }

@@ -27,3 +27,21 @@ test('keeps the snapshot of the last checkpoint until a newer one is durable', a
     assert.match(fixture.observers[0]!.events[0]!, /^restore state at (7|10|14)$/, `seed ${seed}`);
   }
 });
+
+test('keeps the snapshot of the last checkpoint until the next checkpoint is durable', async () => {
+  const config = { ...TEST_CONFIG, segmentBytes: 1000 };
+  const fixture = await LocalLogFixture.start({ maxFlushedAtStartup: 0, directMinBytes: Infinity });
+  const log = (await fixture.open(0, config)) as LocalPartitionLog;
+  fixture.observers[0]!.snapshot = Buffer.from('state');
+  appendMany(log, 7);
+  await fixture.runFor(20);
+  await fixture.run(log.state.context.awaitCheckpoint(log));
+  appendMany(log, 7);
+  await fixture.runFor(20);
+  fixture.disk.faults.fail({ operation: 'open', path: '/checkpoint.tmp' });
+  await assert.rejects(fixture.run(log.state.context.awaitCheckpoint(log)), { code: 'FAILED' });
+  await fixture.kill();
+  // The later batches are carried over, so recovery cannot use their snapshots.
+  await fixture.open(0, config);
+  assert.equal(fixture.observers[0]!.events[0], 'restore state at 7');
+});
