@@ -24,7 +24,7 @@ import type { Disk } from '@moldau/runtime';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 
 import type { ModelPartition } from './log-model.ts';
-import { corruptWhileRunning, denyAccess, fillDisk, runOfflineTool } from './outages.ts';
+import { corruptWhileRunning, denyAccess, fillDisk, loseSnapshot, runOfflineTool } from './outages.ts';
 import { KB } from './store-config.ts';
 import { isCorruption, StoreRig, type Termination } from './store-rig.ts';
 
@@ -70,6 +70,8 @@ export async function runDiskSimulation(swarm: Swarm, wrapDisk = (disk: Disk) =>
     await rig.terminate(termination);
   }
   await rig.start();
+  const mayBeCorrupt = CORRUPTIONS.some((name) => name === termination);
+  if (!mayBeCorrupt && swarm.enables('lost-snapshot')) await loseSnapshot(rig);
 }
 
 /** Appends faster than the disk writes, without regard to backpressure. */

@@ -158,6 +158,25 @@ export async function corruptWhileRunning(rig: StoreRig): Promise<void> {
   assert(lost.length <= 1, `one flipped bit has destroyed ${lost.length} acknowledged batches`);
 }
 
+/** Deletes records, and restarts without the newest producer snapshot. */
+export async function loseSnapshot(rig: StoreRig): Promise<void> {
+  const { scheduler } = rig;
+  const model = rig.models[0]!;
+  await rig.checkProgress([model], 30 * KB);
+  const log = model.log!;
+  model.possibleStart = log.endOffset;
+  log.configure({ ...rig.logConfig, retentionBytes: rig.chance(2) ? 0 : 10 * KB });
+  await scheduler.run(log.applyRetention(scheduler.clock.now()));
+  await scheduler.runFor(50);
+  await rig.terminate('close');
+  const directory = `${DIRECTORY}/${model.id.topic}-${model.id.partition}`;
+  const names = (await scheduler.run(rig.disk.list(directory))).map(({ name }) => name);
+  const newest = names.toSorted().findLast((name) => name.endsWith('.snapshot'));
+  rig.note(`remove ${newest}`);
+  if (newest !== undefined) await scheduler.run(rig.disk.remove(`${directory}/${newest}`));
+  await rig.start();
+}
+
 /** Adds partitions and crashes. An offline tool then replaces the checkpoint, as `moldau adopt` does. */
 export async function runOfflineTool(rig: StoreRig): Promise<void> {
   const { scheduler } = rig;

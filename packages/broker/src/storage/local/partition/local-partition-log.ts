@@ -401,10 +401,8 @@ async function restore(log: LogState, observer: LogObserver): Promise<number> {
   if (log.endOffset > 0) {
     for (const offset of await log.snapshots.list()) {
       if (offset > log.endOffset) continue;
-      // The newest snapshot is unusable, and the batches after this one may have been deleted. A transaction
-      // whose marker was among them would stay open.
-      if (offset < log.startOffset && offset < ((await log.segments.load())[0]?.baseOffset ?? Infinity))
-        break;
+      // A transaction would stay open if its marker was among the batches that cannot be replayed.
+      if (await mayLackBatchesFrom(log, offset)) break;
       const content = await log.snapshots.read(offset);
       if (content !== undefined && observer.restore(content, offset)) return offset;
     }
@@ -413,6 +411,16 @@ async function restore(log: LogState, observer: LogObserver): Promise<number> {
     throw new LogError('FAILED', `${log.directory}: cannot initialize an empty producer state`);
   }
   return log.startOffset;
+}
+
+/**
+ * Returns true if a segment with batches at or after `offset` may have been deleted. An earlier segment does
+ * not prove the opposite, because a power failure can undo its deletion and keep that of a later one.
+ */
+async function mayLackBatchesFrom(log: LogState, offset: number): Promise<boolean> {
+  if (offset >= log.startOffset) return false;
+  if (offset < (log.snapshots.newest?.offset ?? 0)) return true;
+  return offset < ((await log.segments.load())[0]?.baseOffset ?? Infinity);
 }
 
 /**

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
+import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
+
 import {
   LocalLogFixture,
   TEST_CONFIG,
@@ -62,18 +64,29 @@ describe('opening a log with many small segments', () => {
 });
 
 describe('opening a log whose newest snapshot is lost', () => {
-  it('does not restore an older snapshot if the batches after it were deleted', async () => {
-    const fixture = await LocalLogFixture.start();
+  async function openAfterRetention(restoresFirstSegment: boolean): Promise<string[]> {
+    const fixture = await LocalLogFixture.start({ flushBytes: 0, tailMaxBytes: 0 });
     const config = { ...TEST_CONFIG, segmentBytes: 1, retentionMs: 1 };
     const log = await fixture.open(0, config);
     fixture.observers[0]!.snapshot = Buffer.from('producers');
     appendMany(log, 3);
-    await fixture.runFor(20);
+    await fixture.runFor(1000);
+    const firstPath = '/data/log/topic-0/00000000000000000000.log';
+    const first = await fixture.run(readFileIfExists(fixture.disk, firstPath));
     await fixture.run(log.applyRetention(Number.MAX_SAFE_INTEGER));
     await fixture.reopen();
     assert((await fixture.names('topic-0')).includes('00000000000000000002.snapshot'));
     await fixture.run(fixture.disk.remove('/data/log/topic-0/00000000000000000003.snapshot'));
+    if (restoresFirstSegment) await fixture.run(replaceFileAtomically(fixture.disk, firstPath, first!));
     await fixture.open(0, config);
-    assert.deepEqual(fixture.observers[0]!.events, ['restore nothing at 3']);
+    return fixture.observers[0]!.events;
+  }
+
+  it('does not restore an older snapshot if the batches after it were deleted', async () => {
+    assert.deepEqual(await openAfterRetention(false), ['restore nothing at 3']);
+  });
+
+  it('does not restore it either if a power failure has undone the deletion of the first segment', async () => {
+    assert.deepEqual(await openAfterRetention(true), ['restore nothing at 3']);
   });
 });
