@@ -151,3 +151,18 @@ test('three workers get equal numbers of the keyless jobs that are sent one by o
       [10, 10, 10],
     );
   }));
+
+test('a worker that closes before the response to its join does not stay in the group', () =>
+  simulate({}, async (world) => {
+    await createQueue(world);
+    const shareGroupHeartbeatKey = 76;
+    const process = world.spawn('worker');
+    const kafka = process.connectWithDelays((apiKey) => (apiKey === shareGroupHeartbeatKey ? 500 : 0));
+    const consumer = kafka.shareConsumer({ group: 'workers', topics: ['jobs'] });
+    void consumer[Symbol.asyncIterator]().next();
+    await world.sleep(400);
+    await consumer.close();
+    await world.sleep(5 * SECOND);
+    const group = await world.connect().admin.groups.describe('workers');
+    assert.deepEqual(group.members, []);
+  }));

@@ -141,9 +141,14 @@ export interface CommonConsumerOptions {
   readonly instanceId?: string;
   /**
    * Time in ms without a heartbeat after which the member is removed (`session.timeout.ms`). Default: 45,000.
+   * With the `consumer` protocol, the member gives up its partitions after this time, but the broker
+   * reassigns them only after its own `group.consumer.session.timeout.ms`.
    */
   readonly sessionTimeout?: number;
-  /** Time between heartbeats in ms (`heartbeat.interval.ms`). Default: 3,000. */
+  /**
+   * Time between heartbeats in ms (`heartbeat.interval.ms`). Default: 3,000. With the `consumer` protocol,
+   * the broker's `group.consumer.heartbeat.interval.ms` replaces it after the first response.
+   */
   readonly heartbeatInterval?: number;
   /** Maximum time in ms that a rebalance waits for records that are being processed. Default: 60,000. */
   readonly rebalanceTimeout?: number;

@@ -16,6 +16,7 @@ import {
 } from '@moldau/protocol/messages/share-group-heartbeat';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../cluster/cluster.ts';
+import { GroupRequests } from '../consumer/group/group-requests.ts';
 import { HeartbeatSchedule } from '../consumer/group/heartbeat-schedule.ts';
 import { KafkaError, brokerError, clientError } from '../errors/kafka-error.ts';
 import type { SharePartition } from './share-session.ts';
@@ -30,11 +31,6 @@ const JOIN_EPOCH = 0;
 const LEAVE_EPOCH = -1;
 const DEFAULT_INTERVAL = 5_000;
 const STALL_THRESHOLD = 3;
-/**
- * Timeout of the leave heartbeat. The timeout is short, because the coordinator removes the member anyway
- * when its session expires.
- */
-const LEAVE_TIMEOUT_MS = 2_000;
 const api = { request: shareGroupHeartbeatRequest, response: shareGroupHeartbeatResponse };
 const REQUIREMENTS_HINT = 'Share groups require Kafka 4.1 or later with the feature share.version=1.';
 
@@ -81,23 +77,23 @@ export class ShareMembership {
     void this.#heartbeat();
   }
 
-  /** Leaves the group and stops. Waits at most LEAVE_TIMEOUT_MS and never throws. */
+  /** Leaves the group and stops. Never throws. */
   async leave(): Promise<void> {
     if (this.#stopped) return;
     this.#stopped = true;
     this.#timer?.cancel();
-    if (this.#epoch === JOIN_EPOCH) return;
-    try {
-      await this.#send(LEAVE_EPOCH, LEAVE_TIMEOUT_MS);
-    } catch {
-      // Ignore the failure. The coordinator removes the member anyway when its session expires.
-    }
+    // The coordinator may also know a member that has not received the response to its join.
+    const request = { groupId: this.#group, memberId: this.memberId, memberEpoch: LEAVE_EPOCH };
+    await new GroupRequests(this.#cluster, this.#group).sendLeave(
+      api,
+      newShareGroupHeartbeatRequest(request),
+    );
   }
 
   async #heartbeat(): Promise<void> {
     let delayMs: number;
     try {
-      delayMs = this.#handleResponse(await this.#send(this.#epoch, this.#cluster.requestTimeout));
+      delayMs = this.#handleResponse(await this.#send());
     } catch (error) {
       if (this.#stopped) return;
       if (!(error instanceof KafkaError) || !error.retriable) {
@@ -109,19 +105,19 @@ export class ShareMembership {
     if (!this.#stopped) this.#timer = this.#cluster.clock.setTimer(delayMs, () => void this.#heartbeat());
   }
 
-  async #send(epoch: number, timeout: number): Promise<ShareGroupHeartbeatResponse> {
-    const joining = epoch === JOIN_EPOCH;
+  async #send(): Promise<ShareGroupHeartbeatResponse> {
+    const joining = this.#epoch === JOIN_EPOCH;
     const response = await this.#cluster.request(
       { coordinator: 'group', key: this.#group },
       api,
       newShareGroupHeartbeatRequest({
         groupId: this.#group,
         memberId: this.memberId,
-        memberEpoch: epoch,
+        memberEpoch: this.#epoch,
         rackId: joining ? this.#rack : null,
         subscribedTopicNames: joining ? [...this.#topics] : null,
       }),
-      { timeout, connectionKey: 'group' },
+      { timeout: this.#cluster.requestTimeout, connectionKey: 'group' },
     );
     return response.message;
   }

@@ -275,6 +275,13 @@ test('reports the protocol as unsupported when the brokers have it disabled', ()
   assert.deepEqual(driver.lines.slice(1), ['1000 unsupported: UNSUPPORTED_BY_BROKER']);
 });
 
+test('leaves also between two attempts to join, because a response may have been lost', () => {
+  const driver = new MemberDriver().feed({ type: 'start', topics: ['apples'] });
+  const error = clientError('TIMED_OUT', 'no response', { retriable: true });
+  driver.feed({ type: 'failed', attempt: driver.attempt, error });
+  assert.equal(driver.feed({ type: 'leave', notify: true }).lines.at(-2), '1000 -> epoch -1');
+});
+
 test('leaves with epoch -1, or -2 as a static member', () => {
   assert.deepEqual(joinedMember().feed({ type: 'leave', notify: true }).lines.slice(-2), [
     '1000 -> epoch -1',

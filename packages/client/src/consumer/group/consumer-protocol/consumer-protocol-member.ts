@@ -416,7 +416,9 @@ export class ConsumerProtocolMember {
   // Shutdown
 
   #leave(notify: boolean): void {
-    if (notify && (this.#epoch > JOIN_EPOCH || this.#inFlight)) {
+    // The coordinator may also know a member that is joining: its response was lost, or its session has
+    // expired only here.
+    if (notify && this.#phase !== 'idle') {
       const request = newConsumerGroupHeartbeatRequest({
         groupId: this.#options.groupId,
         memberId: this.#assignedMemberId ?? this.#memberId,
