@@ -12,6 +12,15 @@ import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from '../test-configs.ts';
 import { DEFAULT_PLAN, FlakyProxy, NO_FAULTS_PLAN, type FaultPlan } from '../../harness/flaky-proxy.ts';
 import { configFlags } from '../../harness/serve-command.ts';
 
+/**
+ * The `consumer` protocol takes these timers from the broker. A member that could not leave keeps its
+ * partitions for a session, which each restart extends. The default of 45 s exceeds the stall limit.
+ */
+const SESSION_CONFIGS = [
+  'group.consumer.session.timeout.ms=10000',
+  'group.consumer.heartbeat.interval.ms=1000',
+];
+
 /** The broker process behind the proxies. */
 interface Process {
   /** The current ports of its brokers. */
@@ -108,7 +117,7 @@ export class FaultyCluster {
 async function moldau(data: string, count: number, proxies: number): Promise<Process> {
   const port = await freePorts(count);
   const advertised = `advertised.listeners=PLAINTEXT://127.0.0.1:${proxies}`;
-  const config = [...TEST_CONFIGS, 'offsets.topic.num.partitions=6', advertised];
+  const config = [...TEST_CONFIGS, ...SESSION_CONFIGS, 'offsets.topic.num.partitions=6', advertised];
   const flags = ['--brokers', String(count), '--log-level', 'error', ...configFlags(config)];
   const process = new BrokerProcess(data, port, flags);
   return {
@@ -126,7 +135,11 @@ async function kafka(data: string, proxy: number): Promise<Process> {
     ports,
     async start() {
       const advertised = `advertised.listeners=PLAINTEXT://127.0.0.1:${proxy}`;
-      running = await KafkaProcess.start(installation, data, [...KAFKA_TEST_CONFIGS, advertised]);
+      running = await KafkaProcess.start(installation, data, [
+        ...KAFKA_TEST_CONFIGS,
+        ...SESSION_CONFIGS,
+        advertised,
+      ]);
       ports[0] = Number(running.bootstrap.split(':')[1]);
     },
     async kill() {

@@ -1,5 +1,5 @@
 // `npm run suite -- client-faults [--seconds 600] [--seed N] [--kafka]` runs producers and a consumer group
-// under continuous faults. See README.md.
+// under continuous faults. See ../README.md.
 //
 //   writers ==> flaky proxies ==> brokers (killed and restarted) ==> flaky proxies ==> readers (leaving,
 //   joining)
