@@ -102,7 +102,7 @@ interface Judged {
 
 function judge(document: Node, values: readonly unknown[], report: SoundnessReport): Judged {
   const source = { text: JSON.stringify(document), references: [] };
-  const thirdParty = new Validator(JSON.parse(source.text) as Schema, '2020-12');
+  const thirdParty = new Validator(JSON.parse(source.text, isolateUnevaluated) as Schema, '2020-12');
   const own = createJsonValidator(source);
   const isValid = values.map((value) => thirdParty.validate(value).valid);
   // An error is slow to create, so only some of the values are compared.
@@ -119,6 +119,16 @@ function judge(document: Node, values: readonly unknown[], report: SoundnessRepo
       report.disagreements.push(`schema ${source.text} value ${text} ours ${isAccepted}`);
   }
   return { text: source.text, parsed: jsonSchemaLanguage.parse(source, { isNew: true }), isValid };
+}
+
+/**
+ * Moves a subschema with an `unevaluated*` keyword into an equivalent `if`. Everywhere else, the third-party
+ * validator wrongly counts what the parent schema has evaluated (JSON Schema Core 2020-12, section 11).
+ */
+function isolateUnevaluated(_key: string, node: unknown): unknown {
+  if (!isPlainObject(node) || !('unevaluatedProperties' in node || 'unevaluatedItems' in node)) return node;
+  const { $schema, $defs, ...keywords } = node;
+  return { $schema, $defs, if: keywords, else: false };
 }
 
 /** Where a subschema is. A reference is allowed only below a property or an item, where it cannot loop. */
