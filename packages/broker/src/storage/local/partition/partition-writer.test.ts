@@ -45,3 +45,19 @@ test('keeps the snapshot of the last checkpoint until the next checkpoint is dur
   await fixture.open(0, config);
   assert.equal(fixture.observers[0]!.events[0], 'restore state at 7');
 });
+
+test('shuts down if the store has failed while a direct write was waiting for a checkpoint', async () => {
+  const fixture = await LocalLogFixture.start({ directMinBytes: 1 });
+  const logs = [await fixture.open(0), await fixture.open(1)] as LocalPartitionLog[];
+  const checkpoint = () => Promise.allSettled(logs.map((log) => log.state.context.awaitCheckpoint(log)));
+  for (const log of logs) appendMany(log, 1);
+  await fixture.runFor(20);
+  await fixture.run(checkpoint());
+  const unlock = await logs[0]!.state.io.acquire();
+  appendMany(logs[0]!, 1);
+  await fixture.runFor(20);
+  void checkpoint();
+  logs[0]!.state.context.writeFailed(new Error('the device has failed'));
+  unlock();
+  await fixture.run(fixture.store.close());
+});

@@ -17,7 +17,7 @@
 import assert from 'node:assert/strict';
 import { forEachConcurrent } from '@moldau/primitives';
 import { writeFileUnsynced } from '@moldau/runtime';
-import type { AppendedBatch } from '../../partition-log.ts';
+import { type AppendedBatch, LogError } from '../../partition-log.ts';
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { DirectTarget, DirectWrite } from '../wal/group-commit.ts';
@@ -130,8 +130,16 @@ export class PartitionWriter {
 
   async writeDirect(upTo: number, target: DirectTarget): Promise<DirectWrite> {
     const unlock = await this.#log.io.acquire();
-    const segment = this.#log.segments.find(target.segmentBase)!;
     const { tail } = this.#log;
+    if (tail.end < upTo) {
+      // The store has failed during the wait, and has discarded the batches.
+      unlock();
+      throw new LogError(
+        'FAILED',
+        `The batches for ${this.#log.directory} were discarded before their write.`,
+      );
+    }
+    const segment = this.#log.segments.find(target.segmentBase)!;
     const batches: AppendedBatch[] = [];
     let bytes = 0;
     for (let i = tail.written; i < upTo; i++) {
