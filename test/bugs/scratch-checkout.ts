@@ -40,6 +40,9 @@ export class ScratchCheckout {
     }
     // Otherwise `git apply` would resolve paths in a repository that contains the directory.
     execFileSync('git', ['init', '--quiet'], { cwd: path });
+    // The upgrade tests install the previous release from the history.
+    const objects = ['rev-parse', '--path-format=absolute', '--git-path', 'objects'];
+    writeFileSync(join(path, '.git/objects/info/alternates'), execFileSync('git', objects, { cwd: ROOT }));
   }
 
   /** Runs Node.js until it exits, prints the replay command of a failure, or has used its budget. */

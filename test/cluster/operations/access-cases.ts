@@ -62,6 +62,8 @@ interface Row {
   readonly user?: string;
   /** Where the old password is. Default: only in the SCRAM credentials. */
   readonly source?: 'config' | 'both';
+  /** The deletion of a token makes a broker check all connections, which can hide a missing check. */
+  readonly hasNoToken?: true;
   apply(user: string, actions: Actions): Promise<void>;
   /** The entrances that the old credentials still pass. */
   readonly open: readonly Entrance[];
@@ -88,6 +90,13 @@ const TABLE: readonly Row[] = [
     change: 'moldau users remove, for a user that only sasl.jaas.config lists',
     source: 'config',
     apply: (user, actions) => actions.users('remove', user, '--yes'),
+    open: [],
+  },
+  {
+    change: 'a deletion in the console, for a user that has only a password in sasl.jaas.config',
+    source: 'config',
+    hasNoToken: true,
+    apply: (user, actions) => actions.api('admin', 'DELETE', `/users/${user}`),
     open: [],
   },
   {
@@ -125,10 +134,12 @@ const TABLE: readonly Row[] = [
 ];
 
 /** Returns the entrances that the row's user passes before the change. */
-function findEntrances({ source }: Row): Entrance[] {
+function findEntrances({ source, hasNoToken }: Row): Entrance[] {
   const unusable: readonly Entrance[] =
     source === undefined ? ['PLAIN'] : source === 'config' ? MECHANISMS : [];
-  return ENTRANCES.filter((entrance) => !unusable.includes(entrance));
+  return ENTRANCES.filter(
+    (entrance) => !unusable.includes(entrance) && !(hasNoToken && entrance.includes('token')),
+  );
 }
 
 const STATIC_USERS = TABLE.flatMap(({ source }, index) => (source ? `user_user-${index}="${OLD}"` : []));
@@ -332,7 +343,8 @@ async function accessTable(deployment: Deployment): Promise<void> {
       return login.statusCode === 200;
     });
     const cookie = login!.headers['set-cookie']![0]!.split(';')[0]!;
-    const { tokenId, hmac } = await admin.admin.tokens.create({ owner: `User:${user}` });
+    const owner = `User:${row.hasNoToken ? 'another' : user}`;
+    const { tokenId, hmac } = await admin.admin.tokens.create({ owner });
     const token = [tokenId, Buffer.from(hmac).toString('base64'), ',tokenauth=true'] as const;
     const visitor: Visitor = { user, isStatic: row.source !== undefined, cookie, token, tls };
     const entered = await Promise.all(brokers.map((ports) => enter(ports, visitor, cleanup)));

@@ -240,6 +240,16 @@ async function removeUser({ address }: UpgradableBroker): Promise<void> {
   await kafka.admin.users.delete({ user: 'alice' });
 }
 
+/** Writes more than `moldau.metadata.snapshot.after.bytes`. */
+async function growMetadata({ address }: UpgradableBroker): Promise<void> {
+  await using kafka = connect({ brokers: [address] });
+  for (let rate = 1; rate <= 40; rate++)
+    await kafka.admin.quotas.alter({
+      entity: { user: 'u'.repeat(30_000) },
+      set: { producer_byte_rate: rate },
+    });
+}
+
 async function upgradeCluster(deployment: Deployment): Promise<void> {
   await using a = await UpgradableBroker.start(deployment, 'a', deployment.clusterFlags());
   await using b = await UpgradableBroker.start(deployment, 'b', deployment.clusterFlags());
@@ -275,6 +285,10 @@ async function upgradeSingleProcess(deployment: Deployment): Promise<void> {
   await upgradeUnderLoad(deployment, [broker], [restart, restart]);
   await removeUser(broker);
   await assert.rejects(broker.restartAs('previous'), /static-passwords-overridden/);
+  // A snapshot replaces the change, and must also keep the previous release from starting.
+  await restart();
+  await growMetadata(broker);
+  await assert.rejects(broker.restartAs('previous'), /format version 2/);
 }
 
 export const RELEASE_UPGRADE_CASES: readonly OperationsCase[] = [
