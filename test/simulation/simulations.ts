@@ -20,7 +20,7 @@ export const SIMULATIONS = {
   restarts: {
     description: 'The local log store, with many short lives that each end in the middle of some work',
     weight: 2,
-    regressions: [1_000_001],
+    regressions: [1_000_001, 1_696_332_624],
     run: async (swarm) => {
       await (await import('./disk/restart-simulation.ts')).runRestartSimulation(swarm);
       return [];

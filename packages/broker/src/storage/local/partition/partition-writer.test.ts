@@ -61,3 +61,23 @@ test('shuts down if the store has failed while a direct write was waiting for a 
   unlock();
   await fixture.run(fixture.store.close());
 });
+
+test('syncs a rolled segment whose truncation a killed process has left unsynced', async () => {
+  for (let seed = 1; seed <= 6; seed++) {
+    const fixture = await LocalLogFixture.start({}, seed);
+    appendMany(await fixture.open(), 2);
+    await fixture.runFor(20);
+    await fixture.reopen();
+    const name = 'topic-0/00000000000000000000.log';
+    const { length } = await fixture.content(name);
+    // An unacknowledged direct write has left these bytes.
+    await fixture.overwrite(name, length, new Uint8Array(100).fill(1));
+    const log = (await fixture.open(0, { ...TEST_CONFIG, segmentBytes: 1 })) as LocalPartitionLog;
+    appendMany(log, 1);
+    await fixture.runFor(20);
+    await fixture.run(log.flush());
+    await fixture.kill();
+    await fixture.powerCut();
+    assert.equal((await fixture.content(name)).length, length, `seed ${seed}`);
+  }
+});

@@ -91,6 +91,9 @@ export class PartitionWriter {
     for (const earlier of this.#log.segments.unfinishedBefore(segment)) {
       if (!earlier.created) continue;
       await earlier.trim();
+      // A killed process can have truncated the file without syncing it.
+      earlier.dirty = true;
+      earlier.log.dirty = true;
       await earlier.indexes.write(true);
       earlier.finished = true;
     }
