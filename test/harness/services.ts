@@ -192,7 +192,12 @@ export class Services {
 
   /** Stops both services and deletes their data. */
   async stop(): Promise<void> {
-    await Promise.allSettled([this.#runScript('s3', 'clean'), this.#runScript('postgres', 'clean')]);
+    const results = await Promise.allSettled([
+      this.#runScript('s3', 'clean'),
+      this.#runScript('postgres', 'clean'),
+    ]);
+    // A signal to the process group ends the scripts, but not the services. Their PID files are still needed.
+    if (results.some(({ status }) => status === 'rejected')) this.#stopNow();
     await rm(this.#directory, { recursive: true, force: true });
   }
 
