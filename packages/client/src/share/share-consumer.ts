@@ -108,6 +108,7 @@ class AssignmentResolver {
   readonly #topics: readonly string[];
   readonly #events: AssignmentResolverEvents;
   #lookupCount = 0;
+  #closed = false;
   #timer: Timer | undefined;
   /** The missing-topic error or the last lookup error, if any. */
   lastError: KafkaError | undefined;
@@ -119,10 +120,12 @@ class AssignmentResolver {
   }
 
   assigned(partitions: readonly SharePartition[]): void {
-    void this.#resolve(partitions);
+    // Heartbeats continue while the consumer sends its last acknowledgements.
+    if (!this.#closed) void this.#resolve(partitions);
   }
 
   close(): void {
+    this.#closed = true;
     this.#lookupCount++;
     this.#timer?.cancel();
   }

@@ -419,6 +419,8 @@ export class ShareFetcher {
   }
 
   #wakeAfter(delay: number, callback: () => void = () => {}): void {
+    // A response can arrive after `close()` has cancelled the timers.
+    if (this.#closed) return;
     const { clock } = this.#cluster;
     const dueAt = clock.monotonic() + delay;
     const timer = clock.setTimer(delay + 1, () => {

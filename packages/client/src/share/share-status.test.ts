@@ -1,4 +1,4 @@
-// Tests that a stalled share consumer reports the reason and backs off.
+// Tests that a stalled share consumer reports the reason, backs off, and stops retrying when it closes.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -26,6 +26,7 @@ import { createShareConsumer, type ShareConsumer } from './share-consumer.ts';
 interface Scenario {
   readonly simulation: Simulation;
   readonly cluster: ScriptedCluster;
+  readonly client: ReturnType<ScriptedCluster['client']>;
   readonly consumer: ShareConsumer;
   /** The partition error code for the next ShareFetch responses. */
   errorCode: number;
@@ -42,7 +43,7 @@ function scenario(name: string, notify: (scenario: Scenario) => Promise<void>): 
       const client = cluster.client();
       const consumer = createShareConsumer(client, { group: 'g', topics: ['t'] });
       let assigned: unknown;
-      const context: Scenario = { simulation, cluster, consumer, errorCode: 0, heartbeatError: 0 };
+      const context: Scenario = { simulation, cluster, client, consumer, errorCode: 0, heartbeatError: 0 };
       cluster
         .broker(1)
         .on(
@@ -118,6 +119,39 @@ void describe('share consumer status', () => {
     context.errorCode = 0;
     await simulation.sleep(5_000);
     assert.equal(stallReason(consumer), 'running');
+  });
+
+  scenario('leaves no timer if a fetch fails while the consumer closes', async (context) => {
+    const { simulation, cluster, consumer, client } = context;
+    await simulation.sleep(2_000);
+    const failure = Promise.withResolvers<void>();
+    const partitions = [newPartitionData({ partitionIndex: 0, errorCode: ErrorCode.KAFKA_STORAGE_ERROR })];
+    const responses = [newShareFetchableTopicResponse({ topicId: cluster.topics.get('t')!.id, partitions })];
+    cluster.broker(1).on({ request: shareFetchRequest, response: shareFetchResponse }, (_, __, reply) => {
+      void failure.promise.then(() => reply(newShareFetchResponse({ responses })));
+      return undefined;
+    });
+    await simulation.sleep(2_000);
+    const closed = consumer.close();
+    failure.resolve();
+    await closed;
+    await client.close();
+    await simulation.sleep(10);
+    assert.equal(simulation.scheduler.clock.pending, 0);
+  });
+
+  scenario('looks up no assignment that arrives while the consumer closes', async (context) => {
+    const { simulation, cluster, consumer } = context;
+    // The consumer waits for this fetch before it leaves the group.
+    cluster.broker(1).on({ request: shareFetchRequest, response: shareFetchResponse }, () => undefined);
+    await simulation.sleep(2_000);
+    cluster.topics.delete('t');
+    await consumer.close();
+    // A lookup that began before the consumer closed can still be sent.
+    await simulation.sleep(2_000);
+    const before = cluster.requests('Metadata').length;
+    await simulation.sleep(20_000);
+    assert.equal(cluster.requests('Metadata').length, before);
   });
 
   scenario('reports a deleted topic and resumes when it is recreated', async (context) => {
