@@ -90,9 +90,11 @@ export const SIMULATIONS = {
     description: 'Clients, the registry and connectors for months, with default configs',
     weight: 3,
     regressions: [
+      316_669_197,
       493_399_171,
       1_234_658_896,
       1_278_957_537,
+      1_883_648_769,
       2_216_776_211,
       2_219_318_051,
       2_443_810_750,

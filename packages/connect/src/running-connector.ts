@@ -184,6 +184,7 @@ async function openSink(
         }),
     );
     await Promise.all(tasks.map((task) => task.run().catch(fail)));
+    offsetBackup.onTasksEnded(sink);
   };
   const finished = run().catch((error: unknown) => (scope.signal.aborted ? undefined : fail(error)));
   const ended = finished.then(async () => {

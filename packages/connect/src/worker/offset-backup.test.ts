@@ -105,6 +105,22 @@ test('restores offsets that expire soon after a worker has run without renewing 
     assert.deepEqual([written.shop, warnings(simulation)], [[1], ['sink.offsets_restored']]);
   }));
 
+test('copies the last offsets of a sink as soon as it is paused', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const { written, start } = await createShop(simulation);
+    const worker = await start['a worker']('away');
+    await simulation.sleep(10 * SECOND);
+    await simulation.produce('payments', 2);
+    await simulation.sleep(SECOND);
+    await worker.writeConfigs(targetRecord('shop', 'PAUSED'));
+    await simulation.sleep(SECOND);
+    simulation.cluster.network.partition('away', simulation.cluster.address().host);
+    await simulation.skip(8 * DAY);
+    await (await start['a worker']()).writeConfigs(targetRecord('shop', 'STARTED'));
+    await simulation.sleep(10 * SECOND);
+    assert.deepEqual([written.shop, warnings(simulation)], [[1, 2], ['sink.offsets_restored']]);
+  }));
+
 test('renews the offsets of a paused sink within a retention of one hour', () =>
   SimulatedConnect.run(
     async (simulation) => {

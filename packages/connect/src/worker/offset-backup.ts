@@ -138,6 +138,12 @@ export class OffsetBackup {
     };
   }
 
+  /** Starts to copy the last offsets of a sink whose tasks in this process have ended. */
+  onTasksEnded({ connector }: SinkGroup): void {
+    const sinks = this.#copyableSinks().filter((sink) => sink.connector === connector);
+    void this.#updateAll(sinks, this.#closing.signal);
+  }
+
   /**
    * Runs `change`, which alters or deletes the offsets of a stopped sink, and makes the copy follow.
    *
@@ -166,14 +172,15 @@ export class OffsetBackup {
     const { clock, closeTimeout } = this.#options.kafka.cluster;
     this.#closing.abort();
     const deadline = new AbortController();
-    const sinks = this.#options
-      .sinks()
-      .filter(({ isStopped }) => !isStopped || this.#options.isResponsible());
     const updated = Promise.race([
-      this.#updateAll(sinks, deadline.signal),
+      this.#updateAll(this.#copyableSinks(), deadline.signal),
       sleep(clock, closeTimeout, deadline.signal),
     ]);
     await Promise.all([this.#keeper.close(), updated.finally(() => deadline.abort())]);
+  }
+
+  #copyableSinks(): readonly SinkGroup[] {
+    return this.#options.sinks().filter(({ isStopped }) => !isStopped || this.#options.isResponsible());
   }
 
   #expiredOffset(sink: SinkGroup, { topic, partition }: TopicPartition): number | undefined {
