@@ -137,3 +137,24 @@ it('closing a file whose opening fails frees its slot once', async () => {
   await run(Promise.all(files.map((file) => file.size())));
   assert.equal(seen.peakOpen, 1);
 });
+
+it('serves a waiter if a file was reopened while its close was waiting for an eviction', async () => {
+  const { files, run } = await setUp(2, 1);
+  const [closed, other] = files as [PooledFile, PooledFile];
+  await run(closed.write([bytes(1)], 0));
+  await run(Promise.allSettled([other.size(), closed.close(), closed.size()]));
+  await run(other.write([bytes(1)], 0));
+  await run(closed.size());
+});
+
+it('evicts a file that was reopened while an earlier open was failing', async () => {
+  const { disk, files, run } = await setUp(2, 1);
+  const [reopened, other] = files as [PooledFile, PooledFile];
+  disk.faults.fail({ operation: 'open', path: '/f0' });
+  const failed = assert.rejects(reopened.size(), { code: 'IO' });
+  const closing = reopened.close();
+  // The close takes the descriptor that is being opened.
+  await Promise.resolve();
+  await run(Promise.all([failed, closing, reopened.size()]));
+  await run(other.size());
+});

@@ -3,6 +3,7 @@
 //
 // Invariants:
 // - At most `max` files are open. A waiter gets a slot as soon as any file is idle.
+// - The pool tracks a file only while it has a descriptor. Evicting any other file would free no slot.
 // - A dirty file is synced before it is evicted, because the OS reports write-back errors only to open
 //   descriptors. If that sync fails, the file stays dirty and the next `sync` throws the error.
 // - After a failed sync, every read and sync of the file throws that error.
@@ -83,21 +84,16 @@ export class FilePool {
   /** Evicts the least recently used clean file. If there is none, evicts several dirty files concurrently. */
   #evictIdle(): void {
     for (const file of this.#idle) {
-      if (!file.dirty) return this.#evict(file);
+      if (!file.dirty) return file.evict();
       // The file became dirty while idle, through a failed sync or during recovery.
       this.#idle.delete(file);
       this.#idleDirty.add(file);
     }
     let count = 0;
     for (const file of this.#idleDirty) {
-      this.#evict(file);
+      file.evict();
       if (++count === DIRTY_EVICTION_BATCH) return;
     }
-  }
-
-  #evict(file: PooledFile): void {
-    this.untrack(file);
-    file.evict();
   }
 }
 
@@ -241,6 +237,7 @@ export class PooledFile {
   #takeHandle(): Promise<DiskFile | undefined> {
     const handle = this.#handle;
     this.#handle = undefined;
+    this.#pool.untrack(this);
     return handle === undefined ? Promise.resolve(undefined) : handle.catch(() => undefined);
   }
 
@@ -253,8 +250,7 @@ export class PooledFile {
     const opening = this.#acquireAndOpen(mode, this.#evicting, this.#moving);
     this.#handle = opening;
     opening.catch(() => {
-      this.#pool.untrack(this);
-      if (this.#handle === opening) this.#handle = undefined;
+      if (this.#handle === opening) void this.#takeHandle();
     });
     return opening;
   }
