@@ -3,6 +3,8 @@ import { test } from 'node:test';
 import {
   appendMany,
   LocalLogFixture,
+  range,
+  readAll,
   TEST_CONFIG,
 } from '../../../../test-support/storage/local-log-fixture.ts';
 import type { LocalPartitionLog } from './local-partition-log.ts';
@@ -60,6 +62,29 @@ test('shuts down if the store has failed while a direct write was waiting for a 
   logs[0]!.state.context.writeFailed(new Error('the device has failed'));
   unlock();
   await fixture.run(fixture.store.close());
+});
+
+test('fails a direct write if its partition becomes inaccessible while the write waits', async () => {
+  const fixture = await LocalLogFixture.start({ directMinBytes: 1000 });
+  const log = (await fixture.open()) as LocalPartitionLog;
+  appendMany(log, 1);
+  await fixture.runFor(20);
+  await fixture.run(log.state.context.awaitCheckpoint(log));
+  // This batch is only in the WAL, and the failed flush drops it from memory.
+  appendMany(log, 1);
+  await fixture.runFor(20);
+  const unlock = await log.state.io.acquire();
+  const flushed = log.flush();
+  appendMany(log, 1, { size: 2000 });
+  await fixture.runFor(20);
+  fixture.disk.faults.fail({ operation: 'write', path: '/topic-0/', code: 'DENIED' });
+  unlock();
+  await fixture.run(flushed);
+  await fixture.runFor(200);
+  const acknowledged = range(0, log.durableEndOffset);
+  await fixture.powerCut();
+  assert.deepEqual(await readAll(fixture, await fixture.open()), acknowledged);
+  assert.deepEqual(acknowledged, [0, 1]);
 });
 
 test('syncs a rolled segment whose truncation a killed process has left unsynced', async () => {

@@ -142,6 +142,12 @@ export class PartitionWriter {
         `The batches for ${this.#log.directory} were discarded before their write.`,
       );
     }
+    if (this.#log.offlineError !== undefined) {
+      // The log has gone offline during the wait. It may have dropped unflushed batches that precede these,
+      // so the write would not reach the position that the frame records.
+      unlock();
+      throw this.#log.offlineError;
+    }
     const segment = this.#log.segments.find(target.segmentBase)!;
     const batches: AppendedBatch[] = [];
     let bytes = 0;
