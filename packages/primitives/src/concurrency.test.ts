@@ -50,3 +50,15 @@ it('forEachConcurrent starts the items in order and respects the limit', async (
     /failed/,
   );
 });
+
+it('forEachConcurrent starts no call after a failure, and rejects only when no call is running', async () => {
+  const finished: number[] = [];
+  const work = async (item: number): Promise<void> => {
+    if (item === 1) throw new Error('first');
+    await nextTurn();
+    finished.push(item);
+    if (item === 2) throw new Error('second');
+  };
+  await assert.rejects(forEachConcurrent([1, 2, 3, 4], 3, work), /first/);
+  assert.deepEqual(finished, [2, 3]);
+});

@@ -57,7 +57,8 @@ export class KeyedMutex<Key> {
 
 /**
  * Calls `work` for each item, with at most `concurrency` calls in progress. The calls start in the order of
- * the items. Rejects as soon as one call fails, but does not cancel the remaining work.
+ * the items. After a failure it starts no further call, and rejects with the first error once the running
+ * calls have ended. The caller can then release a lock or close a file that those calls use.
  */
 export async function forEachConcurrent<Item>(
   items: Iterable<Item>,
@@ -65,8 +66,18 @@ export async function forEachConcurrent<Item>(
   work: (item: Item) => Promise<void>,
 ): Promise<void> {
   const remaining = items[Symbol.iterator]();
+  const errors: unknown[] = [];
   const worker = async (): Promise<void> => {
-    for (let next = remaining.next(); next.done !== true; next = remaining.next()) await work(next.value);
+    try {
+      while (errors.length === 0) {
+        const next = remaining.next();
+        if (next.done === true) return;
+        await work(next.value);
+      }
+    } catch (error) {
+      errors.push(error);
+    }
   };
   await Promise.all(Array.from({ length: concurrency }, worker));
+  if (errors.length > 0) throw errors[0];
 }
