@@ -59,7 +59,12 @@ async function storeWith(...frames: Frames): Promise<LocalLogFixture> {
 }
 
 /** Writes a WAL file whose first frame follows the checkpoint. */
-async function writeWal(fixture: LocalLogFixture, path: string, frames: Frames, laterEpochs = 0) {
+async function writeWal(
+  fixture: LocalLogFixture,
+  path: string,
+  frames: Frames,
+  { laterEpochs = 0, confirms = true } = {},
+) {
   const { walSequence, walEpoch } = (await fixture.run(readCheckpoint(fixture.disk, DIRECTORY)))!;
   const partitions = [0, 1, 2].map((partition) => ({
     id: { topic: 'topic', topicId: TOPIC_ID, partition },
@@ -69,7 +74,7 @@ async function writeWal(fixture: LocalLogFixture, path: string, frames: Frames, 
   const encoded = frames.flatMap((sections, i) => {
     if (sections === undefined) return [];
     const frame = new FrameWriter();
-    frame.begin(walSequence + i, walSequence + i - 1, walEpoch + laterEpochs);
+    frame.begin(walSequence + i, confirms ? walSequence + i - 1 : 0, walEpoch + laterEpochs);
     for (const section of sections) section(frame, partitions);
     return frame.finish().buffers;
   });
@@ -86,9 +91,9 @@ async function assertHolds(fixture: LocalLogFixture, partition: number, endOffse
   assert.deepEqual(await readAll(fixture, await fixture.open(partition)), range(0, endOffset));
 }
 
-/** Starts the store while partition 0 is inaccessible, so that its frames are retained. */
-async function deferRecovery(fixture: LocalLogFixture): Promise<void> {
-  fixture.disk.faults.fail({ operation: 'open', path: '/topic-0/', code: 'DENIED', times: Infinity });
+/** Starts the store while the partitions in `path` are inaccessible, so that their frames are retained. */
+async function deferRecovery(fixture: LocalLogFixture, path = '/topic-0/'): Promise<void> {
+  fixture.disk.faults.fail({ operation: 'open', path, code: 'DENIED', times: Infinity });
   await fixture.kill();
   await fixture.run(fixture.store.close());
   fixture.disk.faults.clear();
@@ -111,7 +116,7 @@ describe('a frame', () => {
 
   it('of a failed commit is ignored if a later file starts with its sequence number', async () => {
     const fixture = await storeWith([batches(5, 8)]);
-    await writeWal(fixture, 'wal/00000001.wal', [[batches(5, 6)]], 1);
+    await writeWal(fixture, 'wal/00000001.wal', [[batches(5, 6)]], { laterEpochs: 1 });
     await fixture.kill();
     await assertHolds(fixture, 0, 6);
   });
@@ -203,6 +208,31 @@ describe('a deferred recovery', () => {
     await fixture.kill();
     assert.match((await fixture.open()).offlineError!.message, /WAL frame \d+ is missing or corrupt/);
     await assertHolds(fixture, 1, 6);
+  });
+
+  it('drops a torn direct write that the carry-over frame of a killed recovery follows', async () => {
+    const carried = batches(5, 6, { partition: 1 });
+    const fixture = await storeWith([batches(5, 6), carried], [directWrite(6)]);
+    await writeWal(fixture, 'wal/00000100.wal', [undefined, undefined, [carried]], {
+      laterEpochs: 1,
+      confirms: false,
+    });
+    await deferRecovery(fixture);
+    await fixture.kill();
+    await assertHolds(fixture, 0, 6);
+    await assertHolds(fixture, 1, 6);
+  });
+
+  it('reports a missing last frame although another partition has lost a direct write', async () => {
+    const fixture = await storeWith(
+      [directWrite(5)],
+      [batches(5, 6, { partition: 1 })],
+      [batches(6, 7, { partition: 1 })],
+    );
+    await deferRecovery(fixture, '/topic-');
+    await fixture.overwrite(WAL, 2 * 4 * KB, new Uint8Array(4 * KB));
+    await fixture.kill();
+    assert.match(String((await fixture.open(1)).offlineError), /WAL frame \d+ is missing or corrupt/);
   });
 
   it('can be repeated whichever read of the WAL fails', async () => {

@@ -96,8 +96,8 @@ export class WalReplay {
   /** The direct writes of the last frame. No later frame confirms that their fsync succeeded. */
   readonly #lastDirectWrites = new Map<LocalPartitionLog, SegmentSection>();
   #lastFrame: FrameLocation | undefined;
-  /** True if a direct write has failed verification. */
-  #hasInvalidDirectWrite = false;
+  /** The sequence number of the last frame in which a direct write has failed verification. */
+  #invalidDirectWriteSequence: number | undefined;
   /** Direct writes whose data is lost, with the reason. */
   readonly #lost = new Map<SegmentSection, string>();
   /** The max timestamps of directly written batches that have been verified but not yet applied. */
@@ -161,11 +161,13 @@ export class WalReplay {
     try {
       const scanned = await this.replay({ fromSequence, fromEpoch, only: files }, toSequence);
       for (const { file } of scanned.files) await file.close();
+      // A frame can be torn in a direct write that could not be verified before. It need not be the last
+      // one, because a killed recovery can have added a carry-over frame, which confirms nothing.
+      if (this.#invalidDirectWriteSequence === this.lastSequence + 1) return;
     } catch (error) {
       if (!isCorruption(error)) throw error;
     }
-    // The last frame can be torn in a direct write that could not be verified before.
-    if (this.lastSequence >= toSequence - Number(this.#hasInvalidDirectWrite)) return;
+    if (this.lastSequence >= toSequence) return;
     const message = `WAL frame ${this.lastSequence + 1} is missing or corrupt in ${files.join(', ')}.`;
     for (const { id } of this.partitions.values())
       this.#log(id).state.takeOffline(new LogError('CORRUPT', message));
@@ -271,7 +273,7 @@ export class WalReplay {
     await this.#confine(log, async () => {
       if (!log.isInaccessible) problem = await this.#checkSegment(section, id);
     });
-    this.#hasInvalidDirectWrite ||= problem !== undefined;
+    if (problem !== undefined) this.#invalidDirectWriteSequence = this.lastSequence + 1;
     return problem;
   }
 
