@@ -96,7 +96,7 @@ const DATA_LOSS: readonly IntendedDifference[] = [
       'Cast, HeaderFrom: Kafka chooses the format of a time by its value, and drops dates before 1970-01-02.',
     applies: (difference, test) =>
       is(test, 'Cast', 'HeaderFrom') &&
-      inTarget(difference, test) &&
+      (inTarget(difference, test) || inTargetDefault(difference, test)) &&
       /\d\d:\d\d:\d\d\.\d{3}Z/.test(String(difference.kafka)) &&
       sameNumbers(
         {
@@ -227,6 +227,12 @@ function target({ config, data }: Case): {
 function inTarget({ path }: Difference, { config }: Case): boolean {
   const name = targetName(config);
   return path === 'error' || path === '/headers/0/1' || path === `/value/value/string:${name}`;
+}
+
+/** Whether the difference is in the default value of the target field. */
+function inTargetDefault({ path }: Difference, { config, data }: Case): boolean {
+  const index = data?.schema?.fields?.findIndex(({ field }) => field === targetName(config));
+  return path === `/value/schema/string:fields/${index}/string:default`;
 }
 
 /** Whether both are the same text once each number in them is replaced by `canonical`. */
