@@ -68,6 +68,25 @@ describe('coordinators', () => {
     assert.equal(context.requestCount('FindCoordinator'), 3);
     await cluster.close();
   });
+
+  for (const target of [group('a'), 'controller'] as const) {
+    scenario(
+      `leave no timer if the client closes before it retries for ${JSON.stringify(target)}`,
+      async (context) => {
+        context.controller = -1;
+        const coordinators = [newCoordinator({ key: 'a', errorCode: ErrorCode.COORDINATOR_NOT_AVAILABLE })];
+        for (const broker of context.brokers)
+          broker.on(FIND, () => newFindCoordinatorResponse({ coordinators }));
+        const cluster = context.open({ retryBackoff: { initial: 5000, max: 5000 } });
+        const response = sendHeartbeat(cluster, target, 60_000);
+        await context.simulation.sleep(target === 'controller' ? 8000 : 1000);
+        await cluster.close();
+        assert.equal(await response, 'CLOSED');
+        await context.simulation.sleep(100);
+        assert.equal(context.simulation.scheduler.clock.pending, 0);
+      },
+    );
+  }
 });
 
 describe('topics', () => {

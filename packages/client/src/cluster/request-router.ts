@@ -15,7 +15,7 @@
 //   permanently.
 // - A lookup stops retrying once no request is waiting for it.
 
-import { backoff } from '@moldau/primitives';
+import { backoff, sleep } from '@moldau/primitives';
 import { isRetriable } from '@moldau/protocol';
 import {
   findCoordinatorRequest,
@@ -43,7 +43,7 @@ interface Route {
 }
 
 export interface RequestRouterOptions {
-  readonly cluster: Pick<Cluster, 'image' | 'clock' | 'retryBackoff' | 'refreshMetadata'>;
+  readonly cluster: Pick<Cluster, 'image' | 'clock' | 'retryBackoff' | 'refreshMetadata' | 'closed'>;
   readonly brokers: BrokerPool;
   readonly coordinators: CoordinatorCache;
 }
@@ -140,7 +140,9 @@ export class RequestRouter {
     this.#afterRefresh([request], () => {
       if (request.settled || brokers.submit(cluster.image.controller, connectionKey, request)) return;
       // No controller is elected at the moment.
-      cluster.clock.setTimer(cluster.retryBackoff.initial, () => this.routeRequest(request));
+      void sleep(cluster.clock, cluster.retryBackoff.initial, cluster.closed).then(() =>
+        this.routeRequest(request),
+      );
     });
   }
 
@@ -159,7 +161,7 @@ interface Lookup {
 }
 
 export interface CoordinatorCacheOptions {
-  readonly cluster: Pick<Cluster, 'request' | 'clock' | 'random' | 'retryBackoff'>;
+  readonly cluster: Pick<Cluster, 'request' | 'clock' | 'random' | 'retryBackoff' | 'closed'>;
   /** Called when a coordinator has been found. `waiting` holds the requests that were queued for it. */
   onFound(coordinator: BrokerInfo, waiting: readonly PendingRequest[]): void;
 }
@@ -257,7 +259,7 @@ export class CoordinatorCache {
   }
 
   #handleFailure(lookup: Lookup, error: unknown): void {
-    const { clock, random, retryBackoff } = this.#options.cluster;
+    const { clock, random, retryBackoff, closed } = this.#options.cluster;
     const retriable =
       error instanceof KafkaError &&
       (error.retriable || (error.errorCode !== undefined && isRetriable(error.errorCode)));
@@ -269,7 +271,9 @@ export class CoordinatorCache {
     }
     for (const request of lookup.waiting) request.failure = error;
     lookup.failures++;
-    clock.setTimer(backoff(retryBackoff, lookup.failures, random), () => this.#enqueue(lookup));
+    void sleep(clock, backoff(retryBackoff, lookup.failures, random), closed).then(() =>
+      this.#enqueue(lookup),
+    );
   }
 }
 

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import { ErrorCode } from '@moldau/protocol';
+import { newInitProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
 import {
   newBatchIndexAndErrorMessage,
   newPartitionProduceResponse,
@@ -14,7 +15,7 @@ import {
 import type { OpenCluster } from '../cluster/open-cluster.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { forEachSeed, type Simulation } from '../../test-support/scripted/scripted-broker.ts';
-import { PRODUCE, ScriptedCluster } from '../../test-support/scripted/scripted-cluster.ts';
+import { INIT_PRODUCER_ID, PRODUCE, ScriptedCluster } from '../../test-support/scripted/scripted-cluster.ts';
 import { createProducer } from './producer.ts';
 
 interface Scenario {
@@ -106,6 +107,20 @@ void describe('a producer', () => {
     assert.equal(await outcome(producer.send('t', { value: 'c' })), 'done');
     await producer.close();
   });
+
+  scenario(
+    'leaves no timer if its client closes before InitProducerId is retried',
+    async ({ simulation, cluster, client }) => {
+      const errorCode = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
+      cluster.broker(1).on(INIT_PRODUCER_ID, () => newInitProducerIdResponse({ errorCode }));
+      const sent = outcome(createProducer(client).send('t', { value: 'a' }));
+      await simulation.sleep(5000);
+      await client.close();
+      assert.equal(await sent, 'CLOSED');
+      await simulation.sleep(20);
+      assert.equal(simulation.scheduler.clock.pending, 0);
+    },
+  );
 
   scenario(
     'with acks=0 replaces a connection that the broker stopped reading',

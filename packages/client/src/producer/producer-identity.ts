@@ -23,7 +23,7 @@
 // - If InitProducerId fails with a fatal error, such as a missing ACL, every later send fails. Other
 //   non-retriable errors, such as failed authentication, fail only the batches that are waiting for the id.
 
-import { backoff } from '@moldau/primitives';
+import { backoff, sleep } from '@moldau/primitives';
 import { isRetriable } from '@moldau/protocol';
 import {
   initProducerIdRequest,
@@ -180,7 +180,9 @@ export class IdempotentIdentity implements ProducerIdentity {
       if (error instanceof KafkaError && error.retriable && !this.#cluster.closed.aborted) {
         this.retriedError = error;
         const delay = backoff(this.#cluster.retryBackoff, failures + 1, this.#cluster.random);
-        this.#cluster.clock.setTimer(delay, () => void this.#initProducerId(failures + 1));
+        void sleep(this.#cluster.clock, delay, this.#cluster.closed).then(() =>
+          this.#initProducerId(failures + 1),
+        );
         return;
       }
       this.#initializing = false;
