@@ -74,7 +74,7 @@ export const SIMULATIONS = {
   'read-ahead': {
     description: 'Reads from object storage during merges, compaction and retention',
     weight: 0.5,
-    regressions: [1_000_001],
+    regressions: [1_000_001, 649_144_399],
     run: async ({ seed }) => {
       await (await loadStorage()).simulateReads(seed);
       return [];

@@ -39,11 +39,17 @@ export class ReadCache {
   readonly #scheduler: ReadScheduler;
   readonly #cache: ChunkCache<StoredLog, StoredChunk>;
   readonly #streams = new Map<StoredLog, Set<OpenStream>>();
+  /** The memory that the streams left for cached chunks when the scheduler last planned. */
+  #spareBytes: number;
 
   constructor(scheduler: ReadScheduler, { readCacheBytes }: Pick<ClusterLogConfig, 'readCacheBytes'>) {
     this.#scheduler = scheduler;
     this.#cache = new ChunkCache(readCacheBytes, MIN_CHUNK_WEIGHT);
-    scheduler.onMemoryNeeded = (bytes) => this.#cache.shrinkTo(readCacheBytes - bytes);
+    this.#spareBytes = readCacheBytes;
+    scheduler.onMemoryNeeded = (bytes) => {
+      this.#spareBytes = readCacheBytes - bytes;
+      this.#cache.shrinkTo(this.#spareBytes);
+    };
   }
 
   get bytes(): number {
@@ -153,7 +159,10 @@ export class ReadCache {
   #findChunk(log: StoredLog, stream: OpenStream | undefined, offset: number): StoredChunk | undefined {
     if (stream !== undefined && offset < stream.state.offset) return stream.state.chunk;
     const chunk = stream && this.#scheduler.poll(stream);
-    return chunk === undefined ? this.#findCached(log, offset) : this.#cache.insert(log, chunk);
+    if (chunk === undefined) return this.#findCached(log, offset);
+    // One turn of the event loop can add many chunks before the scheduler plans again.
+    this.#cache.shrinkTo(this.#spareBytes);
+    return this.#cache.insert(log, chunk);
   }
 
   /** @param startsRead false if the read has already found batches before `offset` */
