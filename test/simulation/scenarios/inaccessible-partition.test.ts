@@ -33,3 +33,25 @@ test('a topic and a group coordinator resume after the permissions of their file
     await world.until(MINUTE, () => values.length >= 2);
     assert.deepEqual(values, ['in the WAL', 'retried']);
   }));
+
+test('a group does not reset its offsets while the partition that holds them is inaccessible', () =>
+  simulate({}, async (world) => {
+    const { cluster } = world.brokers;
+    assert(cluster instanceof SimulatedCluster);
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+    for (const value of ['consumed', 'unread']) await kafka.producer().send('orders', { value });
+    (await kafka.admin.groups.alterOffsets('g', [{ topic: 'orders', partition: 0, offset: 1 }])).orThrow();
+    cluster.processCrash();
+    for (const operation of ['open', 'metadata'] as const)
+      cluster.disk.faults.fail({ operation, path: '/__consumer_offsets-', code: 'DENIED', times: Infinity });
+    await world.brokers.start(0);
+
+    const offsets = kafka.admin.groups.committed('g', { timeout: 2 * MINUTE });
+    await world.sleep(10 * SECOND);
+    cluster.disk.faults.clear();
+    assert.deepEqual(
+      (await world.within(MINUTE, offsets)).map(({ offset }) => offset),
+      [1],
+    );
+  }));

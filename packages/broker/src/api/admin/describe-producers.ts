@@ -110,6 +110,8 @@ function describePartitionProducers(
   const partition = broker.partitions.get(topic.id, partitionIndex);
   if (!image.replicas.includes(broker.brokerId) || partition === undefined)
     return newPartitionResponse({ partitionIndex, errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER });
+  if (partition.log.offlineError !== undefined)
+    return newPartitionResponse({ partitionIndex, errorCode: ErrorCode.KAFKA_STORAGE_ERROR });
   const activeProducers = [...partition.producers.entries()].map(([producerId, entry]) =>
     newProducerState({
       producerId,

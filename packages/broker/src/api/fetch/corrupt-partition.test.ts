@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
+import {
+  describeProducersRequest,
+  describeProducersResponse,
+} from '@moldau/protocol/messages/describe-producers';
 import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/messages/list-offsets';
 import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
@@ -40,6 +44,14 @@ test('a partition with missing files returns KAFKA_STORAGE_ERROR while other par
       7,
     );
     assert.equal(listed.topics[0]!.partitions[0]!.errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+    const producers = await sendRequest(
+      client,
+      describeProducersRequest,
+      describeProducersResponse,
+      { topics: [{ name: 'corrupt', partitionIndexes: [0] }] },
+      0,
+    );
+    assert.equal(producers.topics[0]!.partitions[0]!.errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
     const metadata = await sendRequest(client, metadataRequest, metadataResponse, { topics: null }, 12);
     const offline = metadata.topics.map(
       ({ name, partitions }) => [name!, partitions[0]!.offlineReplicas] as const,

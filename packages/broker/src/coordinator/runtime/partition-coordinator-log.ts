@@ -86,6 +86,8 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
         );
       for (const buffer of slice.buffers) offset = visitBatches(buffer, offset, visitor);
     }
+    // The offsets of an offline log can omit batches in the write-ahead log, so it can even look empty.
+    if (partition.log.offlineError !== undefined) throw partition.log.offlineError;
   }
 
   /**
