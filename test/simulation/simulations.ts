@@ -62,7 +62,7 @@ export const SIMULATIONS = {
   'machines-transactions': {
     description: 'The workload of `transactions` on three machines with the cluster engine',
     weight: 1,
-    regressions: [1_000_001],
+    regressions: [1_000_001, 2_815_374_517, 2_789_681_683],
     run: async (swarm) => (await (await loadBroker()).runMachinesTransactions(swarm)).violations,
   },
   sequencer: {

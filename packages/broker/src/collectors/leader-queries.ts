@@ -70,7 +70,7 @@ export function findLocalPartition(
 ): Partition | undefined {
   if (!brokerIds.has(topic.partitions[index]?.leader ?? -1)) return undefined;
   const partition = partitions.get(topic.id, index);
-  return partition?.closed === false && partition.log.offlineError === undefined ? partition : undefined;
+  return partition?.log.offlineError === undefined ? partition : undefined;
 }
 
 /** Returns one result for each of `ids`, in which the partitions of a topic must be adjacent. */

@@ -24,6 +24,8 @@ const ID = 'AAAAAAAAAAAAAAAAAAAAAQ';
 let clock: SimulatedClock;
 let calls: string[];
 let failures: LogError[];
+/** Opening a partition in this map waits for its promise. */
+const slowOpens = new Map<number, Promise<void>>();
 let image = emptyImage();
 let listeners: MetadataListener[];
 let partitions: PartitionManager;
@@ -34,6 +36,7 @@ const logs = {
     calls.push(`open ${partition} in epoch ${epoch}`);
     const failure = failures.shift();
     if (failure !== undefined) throw failure;
+    await slowOpens.get(partition);
     return { durableEndOffset: 0, recordAborted: () => {} } as unknown as PartitionLog;
   },
   release: async ({ partition }: { partition: number }) => void calls.push(`release ${partition}`),
@@ -44,6 +47,7 @@ beforeEach(async () => {
   clock = new SimulatedClock();
   calls = [];
   failures = [];
+  slowOpens.clear();
   image = emptyImage();
   await start();
 });
@@ -122,6 +126,23 @@ test('reopens a partition for a new leader epoch', async () => {
   assert.deepEqual(calls, ['open 0 in epoch 0', 'release 0', 'open 0 in epoch 2']);
   assert.notEqual(partitions.get(ID, 0), before);
 });
+
+for (const isOpen of [true, false]) {
+  test(`hides the log of an earlier leader epoch that ${isOpen ? 'was open' : 'opens late'}, while other work delays the next one`, async () => {
+    const [first, second] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    slowOpens.set(0, first.promise).set(1, second.promise);
+    const changes = [change([created(LOCAL, LOCAL)])];
+    if (isOpen) first.resolve();
+    await setImmediate();
+    changes.push(change([leaderChanged(REMOTE, 1)]), change([leaderChanged(LOCAL, 2)]));
+    first.resolve();
+    await setImmediate();
+    assert.equal(partitions.get(ID, 0), undefined);
+    second.resolve();
+    await Promise.all(changes);
+    assert.equal(partitions.get(ID, 0)?.closed, false);
+  });
+}
 
 test('retries a partition that failed to open', async () => {
   failures = [new LogError('IO', 'object storage is unavailable')];

@@ -137,10 +137,12 @@ export class PartitionManager {
   }
 
   /**
-   * Returns the partition if it has been opened in this process. The partition may have been closed since.
+   * Returns the partition if it is open in this process. A closed partition lacks the records of later
+   * leaders, so it is not returned even if the leadership has come back.
    */
   get(topicId: string, index: number): Partition | undefined {
-    return this.#byId.get(topicId)?.opened[index]?.partition;
+    const partition = this.#byId.get(topicId)?.opened[index]?.partition;
+    return partition?.closed === false ? partition : undefined;
   }
 
   /** Returns the topic's counters, or undefined if this process has not seen the topic yet. */
@@ -301,7 +303,7 @@ export class PartitionManager {
     leaderEpoch: number | undefined,
     config: TopicConfig,
   ): Promise<void> {
-    const { logs, shared, clock, createPreparer, producerMemory } = this.#options;
+    const { logs, metadata, shared, clock, createPreparer, producerMemory } = this.#options;
     const id: PartitionId = { topic: topic.name, topicId: topic.id, partition: index };
     const before = topic.opened[index]?.partition;
     if (before !== undefined) {
@@ -322,6 +324,9 @@ export class PartitionManager {
       throw error;
     }
     topic.opened[index] = { partition, leaderEpoch };
+    // The leadership can have moved while the log was being opened.
+    const current = metadata.image.topics.get(topic.name)?.partitions[index];
+    if (this.#localEpoch(current) !== leaderEpoch) partition.close();
   }
 
   async #remove(topic: Topic): Promise<void> {

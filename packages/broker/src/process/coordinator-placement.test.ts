@@ -32,7 +32,7 @@ test('a broker becomes coordinator immediately and loads its state once the part
   const opened = Promise.withResolvers<void>();
   const partitions = {
     whenIdle: () => opened.promise,
-    get: () => ({ drain: async () => {}, logStartOffset: 0, highWatermark: 0 }),
+    get: () => ({ drain: async () => {}, logStartOffset: 0, highWatermark: 0, log: {} }),
   };
   const placement = new CoordinatorPlacement(
     [{ id: 1, context } as unknown as Broker],

@@ -44,7 +44,7 @@ export async function collectPartitionMetrics(
       broker.leaders += 1;
       if (isr.length < replicas.length) broker.underReplicated += 1;
       const partition = partitions.get(topic.id, index);
-      if (partition === undefined || partition.closed || partition.log.offlineError !== undefined) {
+      if (partition === undefined || partition.log.offlineError !== undefined) {
         unavailable += 1;
         continue;
       }

@@ -60,6 +60,32 @@ test('a lagging follower returns OFFSET_NOT_AVAILABLE until it catches up', asyn
   );
 });
 
+test('a new leader does not serve its follower view while it opens the partition', async () => {
+  const machines = new SimulatedMachines({ seed: 1, machines: 2 });
+  await machines.scheduler.run(
+    (async () => {
+      await machines.startAll();
+      const client = await machines.connect();
+      await createTopic(client, TOPIC, 1, {}, 2);
+      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+      const follower = 1 - leader;
+      const rackId = machines.getRack(follower);
+      const atFollower = await machines.connect(follower);
+      await produce(await machines.connect(leader), TOPIC, testBatch(['0']));
+      await fetchWhenAvailable(machines, atFollower, 0, rackId);
+
+      machines.process(follower)!.database.pause();
+      await produce(await machines.connect(leader), TOPIC, testBatch(['1']));
+      await machines.stop(leader);
+      while ((await findLeaderIndex(machines, atFollower, TOPIC, 0)) !== follower) await machines.sleep(10);
+      assert.equal(
+        (await fetch(atFollower, TOPIC, 2, { rackId })).errorCode,
+        ErrorCode.NOT_LEADER_OR_FOLLOWER,
+      );
+    })(),
+  );
+});
+
 test('a client without a matching follower rack reads only from the leader', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 2 });
   await machines.scheduler.run(

@@ -41,7 +41,8 @@ export function findReadablePartition(
     return resolved;
   const { image, topic: found } = resolved;
   if (image === undefined || found === undefined || !image.replicas.includes(brokerId)) return resolved;
-  if (isLeaderOnly(broker, topic)) return resolved;
+  // A new leader must not serve its lagging follower view, because clients trust a leader's end offset.
+  if (image.leader === brokerId || isLeaderOnly(broker, topic)) return resolved;
   const partition = partitions.getFollower(found, index);
   // The partition is still being opened. The client will retry.
   if (partition === undefined)

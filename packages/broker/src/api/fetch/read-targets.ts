@@ -239,7 +239,7 @@ function checkTarget(broker: BrokerContext, target: FetchTarget, limits: FetchLi
   };
   const diverging = findDivergence(partition, target);
   if (diverging === 'unknown-epoch')
-    return { partition: undefined, read: failedRead(target, resolved, ErrorCode.OFFSET_OUT_OF_RANGE) };
+    return { partition: undefined, read: failedRead(target, resolved, beyondEndError(broker, image.leader)) };
   if (diverging !== undefined) return { partition: undefined, read: { ...read, diverging } };
   if (target.fetchOffset < partition.logStartOffset || target.fetchOffset > partition.log.endOffset) {
     const isBeyondEnd = target.fetchOffset > partition.log.endOffset;
@@ -250,7 +250,7 @@ function checkTarget(broker: BrokerContext, target: FetchTarget, limits: FetchLi
 }
 
 /**
- * Returns the error for a fetch offset beyond the log end. OFFSET_OUT_OF_RANGE makes a consumer reset its
+ * Returns the error for an offset or epoch beyond the log end. OFFSET_OUT_OF_RANGE makes a consumer reset its
  * position, so it is returned only by a leader whose cluster membership is confirmed.
  */
 function beyondEndError({ brokerId, confirmation }: BrokerContext, leader: number): ErrorCode {

@@ -260,8 +260,13 @@ export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
   ],
   async handle(broker, context, request) {
     const response = await broker.groups.offsetFetch(request, context);
-    const groups = request.groups.map(({ groupId }) => groupId);
-    const groupIds = groups.length > 0 ? groups : [request.groupId];
+    const groups =
+      request.groups.length > 0
+        ? response.groups
+        : [{ groupId: request.groupId, errorCode: response.errorCode }];
+    const groupIds = groups
+      .filter(({ errorCode }) => errorCode === ErrorCode.NONE)
+      .map(({ groupId }) => groupId);
     return (await isStillCoordinator(broker, groupIds)) ? response : toNotCoordinatorResponse(response);
   },
 });
@@ -278,10 +283,9 @@ async function isStillCoordinator(
   const topic = metadata.image.topics.get(GROUP_METADATA_TOPIC);
   if (topic === undefined) return true;
   const indexes = new Set(groupIds.map((groupId) => groups.partitionFor(groupId)));
-  const checks = Array.from(indexes, async (index) =>
-    partitions.get(topic.id, index)?.log.confirmLeadership?.(),
-  );
-  const confirmed = await Promise.allSettled(checks);
+  const logs = Array.from(indexes, (index) => partitions.get(topic.id, index)?.log);
+  if (logs.includes(undefined)) return false;
+  const confirmed = await Promise.allSettled(logs.map(async (log) => log!.confirmLeadership?.()));
   return confirmed.every(({ status }) => status === 'fulfilled');
 }
 
