@@ -38,7 +38,7 @@ export const SIMULATIONS = {
   cluster: {
     description: 'Idempotent producers and a consumer group on the local engine',
     weight: 1,
-    regressions: [1_000_001, 1_000_002],
+    regressions: [1_000_001, 1_000_002, 3_053_809_038, 3_375_298_061],
     run: async (swarm) => (await (await loadBroker()).runClusterSimulation(swarm)).violations,
   },
   transactions: {
@@ -56,7 +56,7 @@ export const SIMULATIONS = {
   machines: {
     description: 'The workload of `cluster` on three machines with the cluster engine',
     weight: 1,
-    regressions: [900_019, 1_000_001, 600_957_412, 3_980_722_546],
+    regressions: [900_019, 1_000_001, 600_957_412, 3_980_722_546, 309_766_153],
     run: async (swarm) => (await (await loadBroker()).runMachinesSimulation(swarm)).violations,
   },
   'machines-transactions': {

@@ -57,6 +57,7 @@ export class FaultInjector {
   #stopping = false;
   /** True while faults are being injected. */
   #active = false;
+  #linesRead = 0;
   readonly counts: Record<string, number> = {};
 
   constructor(
@@ -85,12 +86,23 @@ export class FaultInjector {
           );
         cluster.processCrash();
       }
+      if (!this.#active && cluster.alive && this.#needsRestart()) {
+        this.#count('restart-after-device-error');
+        cluster.processCrash();
+      }
       if (cluster.down && !this.#stopping) void this.#start();
       if (this.#state.swarm.limit('corrupt-requests', false, true) && this.#random.chance(0.05))
         this.#sendCorruptRequests();
       await cluster.sleep(SUPERVISION_MS);
     }
     if (cluster.alive) await this.#checkMemory();
+  }
+
+  /** Reads the new log lines, as an operator does. After a device error, only a restart recovers a partition. */
+  #needsRestart(): boolean {
+    const lines = this.#cluster.logged.slice(this.#linesRead);
+    this.#linesRead += lines.length;
+    return lines.some((line) => line.includes('"willRetry":false'));
   }
 
   /** Once the clients have stopped, every request must end and free its memory. */
@@ -105,6 +117,7 @@ export class FaultInjector {
   async #start(): Promise<void> {
     const cluster = this.#cluster;
     this.#count('start');
+    this.#linesRead = cluster.logged.length;
     if (this.#active && this.#state.swarm.limit('recovery-faults', false, true) && this.#random.chance(0.5))
       this.#aim(true);
     try {

@@ -88,19 +88,11 @@ export class PartitionRecovery {
     const logs = new Set<LocalPartitionLog>();
     const fail = (log: LocalPartitionLog, err: Error): void => {
       const { state } = log;
-      const isRepeated = state.isRetriable && err.message === state.inaccessibleCause?.message;
+      const isRepeated = err.message === state.inaccessibleCause?.message;
       logs.delete(log);
       state.markInaccessible(err);
-      if (isRepeated) return;
-      logger?.warn(
-        {
-          event: 'storage.partition_recovery_failed',
-          partition: state.directory,
-          willRetry: state.isRetriable,
-          err,
-        },
-        'recovery of an inaccessible partition failed',
-      );
+      // `markInaccessible` logs the error that ends the retries.
+      if (!isRepeated && state.isRetriable) state.logFailedRecovery(err);
     };
     for (const log of this.#retriableLogs()) {
       if (this.#stopped || !this.#deps.isWritable()) return;

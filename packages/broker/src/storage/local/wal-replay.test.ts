@@ -235,6 +235,15 @@ describe('a deferred recovery', () => {
     assert.match(String((await fixture.open(1)).offlineError), /WAL frame \d+ is missing or corrupt/);
   });
 
+  it('logs the device error that ends its retries', async () => {
+    const fixture = await storeWith([batches(5, 6)]);
+    await deferRecovery(fixture);
+    fixture.disk.faults.fail({ operation: 'open', path: '/topic-0/', times: Infinity });
+    await fixture.kill();
+    await fixture.open();
+    assert.match(fixture.warnings.join(), /recovery of an inaccessible partition failed: .*device/);
+  });
+
   it('can be repeated whichever read of the WAL fails', async () => {
     for (let after = 0, hasFailed = true; hasFailed; after++) {
       const fixture = await storeWith([batches(5, 6)], [batches(6, 7)]);

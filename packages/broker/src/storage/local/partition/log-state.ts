@@ -230,9 +230,25 @@ export class LogState {
   /** Takes the partition offline until its files can be used. Returns the same error as `takeOffline`. */
   markInaccessible(cause: Error): LogError {
     this.isInaccessible = true;
-    if (this.isRetriable) this.inaccessibleCause = cause;
+    if (this.isRetriable) {
+      this.inaccessibleCause = cause;
+      if (this.offlineError !== undefined && !this.isRetriable) this.logFailedRecovery(cause);
+    }
     this.context.onInaccessible();
     return this.takeOffline(cause);
+  }
+
+  /** Logs why a partition that was already offline is still inaccessible. */
+  logFailedRecovery(err: Error): void {
+    this.context.logger?.warn(
+      {
+        event: 'storage.partition_recovery_failed',
+        partition: this.directory,
+        willRetry: this.isRetriable,
+        err,
+      },
+      'recovery of an inaccessible partition failed',
+    );
   }
 
   #markOffline(cause: Error): LogError {
