@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
+import { deleteGroupsRequest, deleteGroupsResponse } from '@moldau/protocol/messages/delete-groups';
+import { offsetDeleteRequest, offsetDeleteResponse } from '@moldau/protocol/messages/offset-delete';
 import {
   newOffsetFetchRequest,
   newOffsetFetchRequestTopic,
@@ -16,7 +18,7 @@ import { findCoordinator } from '../../test-support/requests/groups.ts';
 import { LEASE_MS } from '../../test-support/machines/simulated-metadata.ts';
 import { SimulatedMachines } from '../../test-support/machines/simulated-machines.ts';
 
-test('a replaced coordinator returns NOT_COORDINATOR in OffsetFetch v1, which has no top-level error', async () => {
+test('a replaced coordinator returns NOT_COORDINATOR for requests that write nothing', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 3 });
   await machines.scheduler.run(
     (async () => {
@@ -28,16 +30,32 @@ test('a replaced coordinator returns NOT_COORDINATOR in OffsetFetch v1, which ha
         found = await findCoordinator(client, 'group');
       }
       const coordinator = await machines.connect(found.nodeId);
+      // OffsetFetch v1 has no top-level error.
       const topics = [newOffsetFetchRequestTopic({ name: 'clicks', partitionIndexes: [0] })];
       const request = newOffsetFetchRequest({ groupId: 'group', topics });
       const offsets = () => coordinator.request(offsetFetchRequest, offsetFetchResponse, request, 1);
       const offsetFetchError = async () => (await offsets()).topics[0]?.partitions[0]?.errorCode;
       while ((await offsetFetchError()) !== ErrorCode.NONE) await machines.sleep(10);
+      const deletionErrors = async () => [
+        (
+          await sendRequest(
+            coordinator,
+            deleteGroupsRequest,
+            deleteGroupsResponse,
+            { groupsNames: ['group'] },
+            2,
+          )
+        ).results[0]?.errorCode,
+        (await sendRequest(coordinator, offsetDeleteRequest, offsetDeleteResponse, { groupId: 'group' }, 0))
+          .errorCode,
+      ];
+      assert.deepEqual(await deletionErrors(), [ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.GROUP_ID_NOT_FOUND]);
 
       // The broker's metadata is frozen, but it can still reach the sequencer.
       machines.process(found.nodeId)!.metadata.disconnect();
       await machines.sleep(LEASE_MS + 100);
       assert.equal(await offsetFetchError(), ErrorCode.NOT_COORDINATOR);
+      assert.deepEqual(await deletionErrors(), [ErrorCode.NOT_COORDINATOR, ErrorCode.NOT_COORDINATOR]);
     })(),
   );
 });

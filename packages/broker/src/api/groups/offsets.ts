@@ -38,10 +38,9 @@ import {
   txnOffsetCommitResponse,
 } from '@moldau/protocol/messages/txn-offset-commit';
 import { AclOperation } from '@moldau/protocol/acls';
-import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
-import type { BrokerContext } from '../context.ts';
+import { GROUP_STATE_ERRORS, isStillCoordinator } from './coordinator-check.ts';
 
 /** From these versions, topics are identified by ID. */
 const COMMIT_BY_ID_VERSION = 10;
@@ -260,6 +259,7 @@ export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
   ],
   async handle(broker, context, request) {
     const response = await broker.groups.offsetFetch(request, context);
+    // Stale offsets would make a consumer reprocess records.
     const groups =
       request.groups.length > 0
         ? response.groups
@@ -270,24 +270,6 @@ export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
     return (await isStillCoordinator(broker, groupIds)) ? response : toNotCoordinatorResponse(response);
   },
 });
-
-/**
- * Returns false if another broker may have become the coordinator of one of the groups without this broker
- * noticing. Offsets from this broker could then be stale, and would make a consumer reprocess records.
- * Coordinator APIs that write records need no such check, because a replaced coordinator's writes are fenced.
- */
-async function isStillCoordinator(
-  { groups, partitions, metadata }: BrokerContext,
-  groupIds: readonly string[],
-): Promise<boolean> {
-  const topic = metadata.image.topics.get(GROUP_METADATA_TOPIC);
-  if (topic === undefined) return true;
-  const indexes = new Set(groupIds.map((groupId) => groups.partitionFor(groupId)));
-  const logs = Array.from(indexes, (index) => partitions.get(topic.id, index)?.log);
-  if (logs.includes(undefined)) return false;
-  const confirmed = await Promise.allSettled(logs.map(async (log) => log!.confirmLeadership?.()));
-  return confirmed.every(({ status }) => status === 'fulfilled');
-}
 
 /**
  * Replaces the response's offsets with NOT_COORDINATOR errors. Each partition gets the error too, because the
@@ -349,5 +331,11 @@ export const offsetDelete = defineApi<OffsetDeleteRequest, OffsetDeleteResponse>
     ],
     size: 500,
   },
-  handle: (broker, context, request) => broker.groups.offsetDelete(request, context),
+  async handle(broker, context, request) {
+    const response = await broker.groups.offsetDelete(request, context);
+    // Deleting offsets that this broker does not know writes nothing, so no fencing has checked the result.
+    const usesState = response.errorCode === ErrorCode.NONE || GROUP_STATE_ERRORS.has(response.errorCode);
+    if (!usesState || (await isStillCoordinator(broker, [request.groupId]))) return response;
+    return newOffsetDeleteResponse({ errorCode: ErrorCode.NOT_COORDINATOR });
+  },
 });
