@@ -22,6 +22,8 @@ const MAX_PAUSE_MS = 60;
 interface PendingBatch {
   readonly sequence: number;
   readonly values: readonly string[];
+  /** True once an attempt has ended without saying whether the batch is stored. */
+  mayBeStored?: boolean;
 }
 
 /** The result of sending a batch: its offset, an error, or undefined if there was no response. */
@@ -29,10 +31,11 @@ type SendResult = { readonly baseOffset: number } | { readonly error: number } |
 
 /**
  * A leader that is fenced during a commit does not know whether the batch is stored. If it leads again, it
- * can accept the next batch. `PartitionHistory.finish` checks that this leaves no gap.
+ * can accept the next batch. An attempt without a response can also have stored a batch whose retry fails.
+ * `PartitionHistory.finish` checks that this leaves no gap.
  */
-const mayBeStored = (result: SendResult): boolean =>
-  result !== undefined && 'error' in result && result.error === ErrorCode.NOT_LEADER_OR_FOLLOWER;
+const isUncertain = (result: SendResult): boolean =>
+  result === undefined || ('error' in result && result.error === ErrorCode.NOT_LEADER_OR_FOLLOWER);
 
 export class IdempotentProducer {
   readonly #state: ClusterRun;
@@ -156,9 +159,10 @@ export class IdempotentProducer {
     let done = 0;
     for (const [i, outcome] of results.entries()) {
       const description = `sequence ${batches[i]!.sequence} of ${this.#name} for ${partition.name}`;
+      batches[i]!.mayBeStored ||= isUncertain(outcome);
       if (outcome === undefined) continue;
       if ('baseOffset' in outcome) {
-        if (!results.slice(done, i).every(mayBeStored))
+        if (!batches.slice(done, i).every(({ mayBeStored }) => mayBeStored))
           recordViolation(this.#state, `${description} was acknowledged although an earlier batch was not`);
         for (const violation of partition.acknowledge(outcome.baseOffset, batches[i]!.values))
           recordViolation(this.#state, violation);
