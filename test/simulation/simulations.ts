@@ -50,7 +50,7 @@ export const SIMULATIONS = {
   shares: {
     description: 'A share group on the local engine',
     weight: 0.5,
-    regressions: [1_000_001, 1_000_002],
+    regressions: [1_000_001, 1_000_002, 3_147_257_057],
     run: async (swarm) => (await (await loadBroker()).runShareSimulation(swarm)).violations,
   },
   machines: {

@@ -66,7 +66,8 @@ class ShareGroupSimulation {
   readonly violations: string[] = [];
   readonly #holders = new Map<number, Holder>();
   readonly #done = new Set<number>();
-  readonly #delivered = new Set<number>();
+  /** The member that received each record last. */
+  readonly #delivered = new Map<number, ShareMember>();
   readonly #rejected = new Set<number>();
   deliveries = 0;
   crashes = 0;
@@ -196,7 +197,7 @@ class ShareGroupSimulation {
           `${offset} was delivered to ${member.memberId} while ${holder.member.memberId} holds it`,
         );
       this.#holders.set(offset, { member, untilMs: nowMs + LOCK_MS - 50 });
-      this.#delivered.add(offset);
+      this.#delivered.set(offset, member);
       this.deliveries++;
     }
     return offsets;
@@ -217,7 +218,9 @@ class ShareGroupSimulation {
       return;
     for (const { firstOffset, acknowledgeTypes } of acks) {
       if (acknowledgeTypes[0] !== RELEASE) this.#done.add(firstOffset);
-      if (acknowledgeTypes[0] === REJECT) this.#rejected.add(firstOffset);
+      // As in Kafka, a late acknowledgement succeeds without effect if another member has completed the record.
+      if (acknowledgeTypes[0] === REJECT && this.#delivered.get(firstOffset) === member)
+        this.#rejected.add(firstOffset);
     }
   }
 
