@@ -220,8 +220,9 @@ export class LogState {
   takeOffline(cause: Error): LogError {
     if (this.offlineError !== undefined) return this.offlineError;
     const offlineError = this.#markOffline(cause);
+    const willRetry = this.isInaccessible ? this.isRetriable : undefined;
     this.context.logger?.error?.(
-      { event: 'storage.partition_offline', partition: this.directory, err: cause },
+      { event: 'storage.partition_offline', partition: this.directory, willRetry, err: cause },
       'partition is offline',
     );
     return offlineError;
