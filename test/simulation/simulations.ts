@@ -56,7 +56,7 @@ export const SIMULATIONS = {
   machines: {
     description: 'The workload of `cluster` on three machines with the cluster engine',
     weight: 1,
-    regressions: [900_019, 1_000_001, 600_957_412, 3_980_722_546, 309_766_153],
+    regressions: [900_019, 1_000_001, 600_957_412, 3_980_722_546, 309_766_153, 1_731_218_110, 4_076_364_230],
     run: async (swarm) => (await (await loadBroker()).runMachinesSimulation(swarm)).violations,
   },
   'machines-transactions': {

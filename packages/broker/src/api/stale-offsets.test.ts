@@ -100,3 +100,25 @@ test('a leader whose membership is unconfirmed reports neither a log end offset 
     })(),
   );
 });
+
+test('a member that has not seen its leadership move does not return OFFSET_OUT_OF_RANGE', async () => {
+  const machines = new SimulatedMachines({ seed: 1, machines: 2 });
+  await machines.scheduler.run(
+    (async () => {
+      await machines.startAll();
+      const first = await machines.connect();
+      await createTopic(first, 'clicks', 1, {}, 2);
+      const leaderIndex = await findLeaderIndex(machines, first, 'clicks', 0);
+      const leader = await machines.connect(leaderIndex);
+      while ((await fetch(leader, 'clicks', 0)).errorCode !== ErrorCode.NONE) await machines.sleep(10);
+
+      const { metadata } = machines.process(leaderIndex)!;
+      metadata.disconnect();
+      const before = metadata.image.topics.get('clicks')!.partitions[0]!;
+      const state = { ...before, leader: 1 - leaderIndex, leaderEpoch: before.leaderEpoch + 1 };
+      machines.metadata.change([{ kind: 'partition-changed', topic: 'clicks', partition: 0, state }]);
+      assert.equal((await fetch(leader, 'clicks', 1)).errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+      assert.equal(metadata.isConfirmed, true);
+    })(),
+  );
+});

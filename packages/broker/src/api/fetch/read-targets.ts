@@ -99,7 +99,11 @@ export async function readTargets(
     if (processed % TARGETS_PER_STEP === 0) await limits.yieldIfNeeded();
     const checked = checkTarget(broker, target, limits);
     if (checked.partition === undefined) {
-      reads.push(checked.read);
+      reads.push(
+        checked.read.error === ErrorCode.OFFSET_OUT_OF_RANGE
+          ? await confirmOutOfRange(checked.read)
+          : checked.read,
+      );
       const { error, diverging, preferredReadReplica } = checked.read;
       urgent ||= error !== ErrorCode.NONE || diverging !== undefined || preferredReadReplica >= 0;
       continue;
@@ -257,6 +261,21 @@ function beyondEndError({ brokerId, confirmation }: BrokerContext, leader: numbe
   // A follower may lag the leader.
   if (leader !== brokerId) return ErrorCode.OFFSET_NOT_AVAILABLE;
   return confirmation.isConfirmed ? ErrorCode.OFFSET_OUT_OF_RANGE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
+}
+
+/**
+ * Checks the leadership before a position beyond the log end is reported as out of range. A confirmed member
+ * can still have missed a planned leader change, such as a preferred leader election.
+ */
+async function confirmOutOfRange(read: TargetRead): Promise<TargetRead> {
+  const { log } = read.resolved.partition!;
+  try {
+    if (read.target.fetchOffset >= log.startOffset) await log.confirmLeadership?.();
+    return read;
+  } catch (error) {
+    if (!(error instanceof LogError)) throw error;
+    return { ...read, error: ErrorCode.NOT_LEADER_OR_FOLLOWER };
+  }
 }
 
 function resolveTarget(broker: BrokerContext, target: FetchTarget, limits: FetchLimits): LeaderLookup {
