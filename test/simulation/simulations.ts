@@ -44,7 +44,7 @@ export const SIMULATIONS = {
   transactions: {
     description: 'Transactional copiers and their zombies on the local engine',
     weight: 1,
-    regressions: [7, 3_595_455_314, 1_950_178_266],
+    regressions: [7, 3_595_455_314, 1_950_178_266, 799_556_063],
     run: async (swarm) => (await (await loadBroker()).runTransactionSimulation(swarm)).violations,
   },
   shares: {

@@ -55,3 +55,19 @@ test('a group does not reset its offsets while the partition that holds them is 
       [1],
     );
   }));
+
+test('a group coordinator loads its state again after a read has failed', () =>
+  simulate({}, async (world) => {
+    const { cluster } = world.brokers;
+    assert(cluster instanceof SimulatedCluster);
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+    (await kafka.admin.groups.alterOffsets('g', [{ topic: 'orders', partition: 0, offset: 0 }])).orThrow();
+    await cluster.stop();
+    cluster.disk.faults.fail({ operation: 'read', path: '/__consumer_offsets-', times: 3 });
+    await world.brokers.start(0);
+
+    const offsets = await world.within(MINUTE, kafka.admin.groups.committed('g'));
+    assert.equal(offsets.length, 1);
+    assert.match(cluster.logged.join(), /coordinator\.load_failed/);
+  }));

@@ -17,10 +17,14 @@ import type { MetadataImage } from '../metadata-image/image.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
 import type { Logger } from '../instrumentation/logger.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
+import { LogError } from '../storage/partition-log.ts';
 import type { Broker } from './broker.ts';
 
 /** How long to wait before checking again whether a coordinator partition is open. */
 const RETRY_MS = 200;
+/** The delay before a load that failed with an I/O error is repeated. It doubles with each failure. */
+const FIRST_RELOAD_MS = 500;
+const MAX_RELOAD_MS = 30_000;
 
 /** The notifications that a coordinator receives. */
 interface Coordinator {
@@ -56,7 +60,7 @@ export class CoordinatorPlacement {
   );
   readonly #clock: Clock;
   readonly #unsubscribe: () => void;
-  #closed = false;
+  readonly #closing = new AbortController();
 
   constructor(
     brokers: readonly Broker[],
@@ -77,7 +81,7 @@ export class CoordinatorPlacement {
   }
 
   close(): void {
-    this.#closed = true;
+    this.#closing.abort();
     this.#unsubscribe();
   }
 
@@ -114,15 +118,15 @@ export class CoordinatorPlacement {
     }
   }
 
-  /** Makes the coordinator of a reopened partition load its state from the new log. */
-  #reload(topic: string, index: number): void {
+  /** Makes the coordinator load its state again, after its partition was reopened or a load has failed. */
+  #reload(topic: string, index: number, reloadMs?: number): void {
     const type = COORDINATOR_TYPES.find((each) => each.topic === topic);
     const before = type && this.#reportedFor(type).get(index);
-    if (this.#closed || type === undefined || before === undefined) return;
+    if (this.#closing.signal.aborted || type === undefined || before === undefined) return;
     const current = { ...before };
     this.#reportedFor(type).set(index, current);
     this.#resign(type, index, before.leader);
-    this.#becomeLeader(type, index, current);
+    this.#becomeLeader(type, index, current, reloadMs);
   }
 
   #reportedFor(type: CoordinatorType): Map<number, Leadership> {
@@ -138,7 +142,12 @@ export class CoordinatorPlacement {
    * Notifies the coordinator of its election immediately, even if the partition is not open yet. Requests to
    * the coordinator wait until the partition is open and loaded.
    */
-  #becomeLeader(type: CoordinatorType, index: number, reported: Leadership): void {
+  #becomeLeader(
+    type: CoordinatorType,
+    index: number,
+    reported: Leadership,
+    reloadMs = FIRST_RELOAD_MS,
+  ): void {
     const broker = this.#brokers.get(reported.leader);
     if (broker === undefined) return;
     type
@@ -148,12 +157,16 @@ export class CoordinatorPlacement {
         reported.leaderEpoch,
         new OpeningCoordinatorLog(this.#waitForLog(type, index, reported)),
       )
-      .catch((error: unknown) =>
+      .catch(async (error: unknown) => {
         this.#logger.error(
           { event: 'coordinator.load_failed', topic: type.topic, partition: index, err: error },
           'failed to load coordinator state',
-        ),
-      );
+        );
+        if (!(error instanceof LogError && error.code === 'IO')) return;
+        await sleep(this.#clock, reloadMs, this.#closing.signal);
+        if (this.#reportedFor(type).get(index) === reported)
+          this.#reload(type.topic, index, Math.min(2 * reloadMs, MAX_RELOAD_MS));
+      });
   }
 
   /**
@@ -163,7 +176,8 @@ export class CoordinatorPlacement {
   async #waitForLog(type: CoordinatorType, index: number, reported: Leadership): Promise<CoordinatorLog> {
     for (;;) {
       await this.#partitions.whenIdle(type.topic);
-      if (this.#closed || this.#reportedFor(type).get(index) !== reported) return new Promise(() => {});
+      if (this.#closing.signal.aborted || this.#reportedFor(type).get(index) !== reported)
+        return new Promise(() => {});
       const partition = this.#partitions.get(reported.topicId, index);
       if (partition !== undefined)
         return new PartitionCoordinatorLog(partition, reported.leaderEpoch, this.#clock);

@@ -91,8 +91,8 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
   }
 
   /**
-   * Reads from the partition, and retries for as long as storage is unavailable. It must not give up, because
-   * the coordinator never restarts a failed load. A leader change closes the log, which ends the retries.
+   * Reads from the partition, and retries for as long as storage is unavailable, so that an outage does not
+   * restart the load. A leader change closes the log, which ends the retries.
    */
   async #read(offset: number, limits: ReadLimits): Promise<LogSlice> {
     for (;;) {
