@@ -38,7 +38,7 @@ export const SIMULATIONS = {
   cluster: {
     description: 'Idempotent producers and a consumer group on the local engine',
     weight: 1,
-    regressions: [1_000_001, 1_000_002, 3_053_809_038, 3_375_298_061, 4_090_843_824],
+    regressions: [1_000_001, 1_000_002, 3_053_809_038, 3_375_298_061, 4_090_843_824, 2_901_739_142],
     run: async (swarm) => (await (await loadBroker()).runClusterSimulation(swarm)).violations,
   },
   transactions: {

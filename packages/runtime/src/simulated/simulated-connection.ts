@@ -275,6 +275,8 @@ export class SimulatedPipe {
     if (onSent !== undefined) {
       this.#sentCallbacks.push({ upTo: this.#written, onSent });
     }
+    // The operating system accepts bytes for a peer that has closed, and discards them.
+    if (this.#closed) return this.#dropUnsent();
     this.#send();
     this.#notifySent();
   }
