@@ -91,6 +91,10 @@ export async function recoverStore(
       partitions: [...partitions.values()],
       removed: [],
     });
+  } else if (checkpoint !== undefined) {
+    // A killed process may not have synced this checkpoint. A power failure would restore the previous one,
+    // after its WAL files have been reused or deleted.
+    await disk.syncDirectory(directory);
   }
   for (const path of removedDirectories.values()) {
     await disk.removeTree(path).catch((error: unknown) => {
@@ -163,12 +167,10 @@ export async function recoverDeferred(
  * they would never be reused. Returns the remaining files.
  */
 async function dropUndersizedFiles(
-  { disk, directory, config }: RecoveryOptions,
+  { disk, config }: RecoveryOptions,
   files: readonly WalFile[],
 ): Promise<WalFile[]> {
   const undersized = files.filter(({ capacity }) => capacity < config.walFileBytes);
-  // A killed process may not have synced the checkpoint that made these files obsolete.
-  if (undersized.length > 0) await disk.syncDirectory(directory);
   for (const { file, path } of undersized) {
     await file.close();
     await disk.remove(path);
