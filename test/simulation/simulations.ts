@@ -8,7 +8,7 @@ export const SIMULATIONS = {
     weight: 9,
     regressions: [
       564, 1728, 5134, 9500, 10_229, 10_372, 10_433, 19_842, 1_853_284_334, 3_330_637_509, 3_334_135_869,
-      2_548_650_008, 3_746_351_268, 4_142_892_877, 1_500_051_669, 188_290_960, 247_882_184,
+      2_548_650_008, 3_746_351_268, 4_142_892_877, 1_500_051_669, 188_290_960, 247_882_184, 3_252_559_962,
       // These fail without the fixes 21218949, 24dbc576, e75b17cd and b9bf9cd3.
       1_868_832_095, 1_567_103_604, 1_874_831_773, 2_825_879_650,
     ],
@@ -38,7 +38,9 @@ export const SIMULATIONS = {
   cluster: {
     description: 'Idempotent producers and a consumer group on the local engine',
     weight: 1,
-    regressions: [1_000_001, 1_000_002, 3_053_809_038, 3_375_298_061, 4_090_843_824, 2_901_739_142],
+    regressions: [
+      1_000_001, 1_000_002, 3_053_809_038, 3_375_298_061, 4_090_843_824, 2_901_739_142, 1_523_769_153,
+    ],
     run: async (swarm) => (await (await loadBroker()).runClusterSimulation(swarm)).violations,
   },
   transactions: {

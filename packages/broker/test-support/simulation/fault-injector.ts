@@ -12,7 +12,8 @@ import { recordViolation, type SimulatedRun } from './run-state.ts';
 
 const SUPERVISION_MS = 5;
 const SHUTDOWN_TIMEOUT_MS = 5000;
-const IDLE_TIMEOUT_MS = 60_000;
+/** A quota can mute a connection and its queued requests for minutes. Idle ones close after ten. */
+const IDLE_TIMEOUT_MS = 300_000;
 const UNLIMITED_CAPACITY = 2 ** 40;
 /**
  * The probability that an in-flight operation triggers a fault, the range of its delay, and the maximum disk
@@ -98,7 +99,7 @@ export class FaultInjector {
     if (cluster.alive) await this.#checkMemory();
   }
 
-  /** Reads the new log lines, as an operator does. After a device error, only a restart recovers a partition. */
+  /** Reads the new log lines, as an operator does. A device error of a partition requires a restart. */
   #needsRestart(): boolean {
     const lines = this.#cluster.logged.slice(this.#linesRead);
     this.#linesRead += lines.length;

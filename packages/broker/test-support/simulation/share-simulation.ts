@@ -218,7 +218,7 @@ class ShareGroupSimulation {
       return;
     for (const { firstOffset, acknowledgeTypes } of acks) {
       if (acknowledgeTypes[0] !== RELEASE) this.#done.add(firstOffset);
-      // As in Kafka, a late acknowledgement succeeds without effect if another member has completed the record.
+      // As in Kafka, a late acknowledgement of a completed record succeeds without effect.
       if (acknowledgeTypes[0] === REJECT && this.#delivered.get(firstOffset) === member)
         this.#rejected.add(firstOffset);
     }
