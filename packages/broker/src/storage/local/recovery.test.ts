@@ -174,6 +174,24 @@ describe('recovery', () => {
     }
   });
 
+  it('syncs the checkpoint of a killed recovery before it serves the recovered batches', async () => {
+    for (let seed = 1; seed <= 20; seed++) {
+      // The frames are not synced, as after a kill between a write and its fsync.
+      const fixture = await LocalLogFixture.start({ walFileBytes: 64 * KB, durability: 'os' }, seed);
+      appendMany(await fixture.open(), 5);
+      await fixture.runFor(20);
+      fixture.onCall = () => {
+        if (fixture.calls.at(-2)?.startsWith(`rename ${DIRECTORY}/checkpoint`)) throw new Error('killed');
+      };
+      await assert.rejects(fixture.kill(), /killed/);
+      fixture.onCall = () => {};
+      await fixture.kill();
+      assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 5));
+      await fixture.powerCut();
+      assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 5), `seed ${seed}`);
+    }
+  });
+
   it('does not replay a carry-over frame that has outlived the frame before it', async () => {
     const config = { maxFlushedAtStartup: 0, walFileBytes: 64 * KB, directMinBytes: Infinity };
     const fixture = await LocalLogFixture.start(config);
