@@ -113,3 +113,14 @@ it('reports IO and stays online after a failed fsync, which can have lost batche
   await assert.rejects(fixture.run(Promise.resolve(read)), { code: 'IO' });
   assert.equal(log.offlineError, undefined);
 });
+
+it('reports OFFLINE instead of an empty log if the partition goes offline during a read', async () => {
+  const { fixture, log } = await restarted();
+  fixture.disk.faults.at(/^open .*\.log$/, 0, () => 10);
+  const limits = { maxBytes: 1, atLeastOneBatch: true, upToOffset: Infinity };
+  const read = assert.rejects(Promise.resolve(log.read(0, limits)), { code: 'OFFLINE' });
+  await fixture.runFor(5);
+  fixture.disk.faults.fail({ operation: 'open', path: '/topic-0/', code: 'DENIED', times: Infinity });
+  appendMany(log, 1);
+  await fixture.run(read);
+});

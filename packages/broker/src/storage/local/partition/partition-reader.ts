@@ -72,6 +72,8 @@ async function readSegments(log: LogState, offset: number, limits: ReadLimits): 
   await log.segments.load();
   for (;;) {
     const slice = await readKnownSegments(log, offset, limits);
+    // An offline log is closed too, but an empty result would mean that it has no such batch.
+    if (slice === EMPTY_SLICE && log.offlineError !== undefined) throw log.offlineError;
     if (slice !== undefined) return slice;
   }
 }
