@@ -93,6 +93,11 @@ const BATCH_BYTES = 80;
  * Maximum number of snapshots that one pruning run writes. A run can also write up to this many tombstones.
  */
 const MAX_SNAPSHOTS_PER_PRUNE = 500;
+/**
+ * After this many pruning runs, an hour by default, all snapshots are rewritten if the log has other records.
+ * A quiet group would otherwise keep a segment for every week until it reaches `updatesPerSnapshot`.
+ */
+const PRUNES_PER_REWRITE = 12;
 
 export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
   readonly config: ShareCoordinatorConfig;
@@ -103,6 +108,9 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
   #endOffset = 0;
   #nextPruneMs = Infinity;
   #prunedBefore = 0;
+  #pruneCount = 0;
+  /** The snapshots below this offset are due to be rewritten. */
+  #rewriteBefore = 0;
 
   /** @param hasPartition returns whether a topic partition still exists */
   constructor(
@@ -180,7 +188,7 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
   /**
    * Runs one round of pruning:
    * - Deletes the log's records before the oldest snapshot that is still in use.
-   * - Rewrites snapshots that lag too far behind the log end, so that an idle group does not block pruning.
+   * - Rewrites old snapshots, so that an idle or quiet group does not block pruning.
    * - Deletes the state of share partitions whose topic partition no longer exists.
    */
   expire(context: DecisionContext): ShareDecision {
@@ -189,7 +197,10 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
     const beforeOffset = bySnapshotOffset[0]?.snapshotOffset ?? this.#endOffset;
     const effects: PruneLog[] = beforeOffset > this.#prunedBefore ? [{ beforeOffset }] : [];
     this.#prunedBefore = Math.max(this.#prunedBefore, beforeOffset);
+    if (++this.#pruneCount % PRUNES_PER_REWRITE === 0 && this.#endOffset - beforeOffset > this.#entries.size)
+      this.#rewriteBefore = this.#endOffset;
     const isOldSnapshot = ({ snapshotOffset }: ShareEntry): boolean =>
+      snapshotOffset < this.#rewriteBefore ||
       this.#endOffset - snapshotOffset > this.config.maxSnapshotLag + this.#entries.size;
     const deleted = bySnapshotOffset.filter(
       ({ topicId, partition }) => !this.#hasPartition(topicId, partition),

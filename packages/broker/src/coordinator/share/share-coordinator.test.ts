@@ -195,6 +195,19 @@ test('prunes the log up to the oldest snapshot and re-snapshots idle partitions'
   assert.equal(await fixture.read(), 'INVALID_REQUEST', 'the state is deleted with its topic');
 });
 
+test('prunes the few updates of a quiet partition, and then writes nothing more', async () => {
+  const fixture = new Fixture();
+  await fixture.coordinator.onElection(0, 1, fixture.log);
+  await fixture.initialize();
+  await fixture.write({ startOffset: 5 });
+  for (let prune = 0; prune < 40; prune++) {
+    fixture.clock.advance(fixture.config.pruneIntervalMs);
+    await setImmediate();
+    fixture.log.flush();
+  }
+  assert.deepEqual([(fixture.log as PrunedLog).deletedBefore, fixture.kinds.length], [2, 3]);
+});
+
 test('limits state batches per partition by snapshot size and by memory', async () => {
   const gaps = (from: number, length: number) =>
     Array.from({ length }, (_, i) => [from + 2 * i, from + 2 * i, 2, 1]);
