@@ -1,7 +1,7 @@
 // Notifies the coordinators when they gain or lose a partition. This applies to `__consumer_offsets`,
 // `__transaction_state` and `__share_group_state`. The leader of each partition is the coordinator for the
 // keys that hash to that partition.
-import { sleep } from '@moldau/primitives';
+import { backoff, sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import {
   GROUP_METADATA_TOPIC,
@@ -22,9 +22,8 @@ import type { Broker } from './broker.ts';
 
 /** How long to wait before checking again whether a coordinator partition is open. */
 const RETRY_MS = 200;
-/** The delay before a load that failed with an I/O error is repeated. It doubles with each failure. */
-const FIRST_RELOAD_MS = 500;
-const MAX_RELOAD_MS = 30_000;
+/** The delay before a load that failed with an I/O error is repeated. */
+const RELOAD_BACKOFF = { initial: 500, max: 30_000 };
 
 /** The notifications that a coordinator receives. */
 interface Coordinator {
@@ -119,14 +118,14 @@ export class CoordinatorPlacement {
   }
 
   /** Makes the coordinator load its state again, after its partition was reopened or a load has failed. */
-  #reload(topic: string, index: number, reloadMs?: number): void {
+  #reload(topic: string, index: number, failures = 0): void {
     const type = COORDINATOR_TYPES.find((each) => each.topic === topic);
     const before = type && this.#reportedFor(type).get(index);
     if (this.#closing.signal.aborted || type === undefined || before === undefined) return;
     const current = { ...before };
     this.#reportedFor(type).set(index, current);
     this.#resign(type, index, before.leader);
-    this.#becomeLeader(type, index, current, reloadMs);
+    this.#becomeLeader(type, index, current, failures);
   }
 
   #reportedFor(type: CoordinatorType): Map<number, Leadership> {
@@ -142,12 +141,7 @@ export class CoordinatorPlacement {
    * Notifies the coordinator of its election immediately, even if the partition is not open yet. Requests to
    * the coordinator wait until the partition is open and loaded.
    */
-  #becomeLeader(
-    type: CoordinatorType,
-    index: number,
-    reported: Leadership,
-    reloadMs = FIRST_RELOAD_MS,
-  ): void {
+  #becomeLeader(type: CoordinatorType, index: number, reported: Leadership, failures = 0): void {
     const broker = this.#brokers.get(reported.leader);
     if (broker === undefined) return;
     type
@@ -163,9 +157,9 @@ export class CoordinatorPlacement {
           'failed to load coordinator state',
         );
         if (!(error instanceof LogError && error.code === 'IO')) return;
-        await sleep(this.#clock, reloadMs, this.#closing.signal);
-        if (this.#reportedFor(type).get(index) === reported)
-          this.#reload(type.topic, index, Math.min(2 * reloadMs, MAX_RELOAD_MS));
+        const delayMs = backoff(RELOAD_BACKOFF, failures + 1, broker.context.random);
+        await sleep(this.#clock, delayMs, this.#closing.signal);
+        if (this.#reportedFor(type).get(index) === reported) this.#reload(type.topic, index, failures + 1);
       });
   }
 

@@ -209,13 +209,9 @@ export const deleteGroups = defineApi<DeleteGroupsRequest, DeleteGroupsResponse>
   async handle(broker, context, request) {
     const response = await broker.groups.deleteGroups(request, context);
     const rejected = response.results.filter((result) => GROUP_STATE_ERRORS.has(result.errorCode));
-    if (
-      !(await isStillCoordinator(
-        broker,
-        rejected.map(({ groupId }) => groupId),
-      ))
-    )
-      for (const result of rejected) result.errorCode = ErrorCode.NOT_COORDINATOR;
+    const groupIds = rejected.map(({ groupId }) => groupId);
+    if (await isStillCoordinator(broker, groupIds)) return response;
+    for (const result of rejected) result.errorCode = ErrorCode.NOT_COORDINATOR;
     return response;
   },
 });
