@@ -267,3 +267,12 @@ export class SimulatedMachines implements SimulatedBrokers {
 export const machineSecret = (host: string): string => `secret of ${host}`;
 
 export const machineHost = (machine: number): string => `machine-${machine}`;
+
+/** Starts all machines, and runs the simulation until `body` settles. */
+export function simulateMachines(
+  options: MachinesOptions,
+  body: (machines: SimulatedMachines) => Promise<void>,
+): Promise<void> {
+  const machines = new SimulatedMachines(options);
+  return machines.scheduler.run(machines.startAll().then(() => body(machines)));
+}

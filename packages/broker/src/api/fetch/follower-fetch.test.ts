@@ -6,122 +6,97 @@ import type { PartitionData } from '@moldau/protocol/messages/fetch';
 import { testBatch, recordsIn, concatRecords } from '../../../test-support/batches.ts';
 import { createTopic, fetch, findLeaderIndex, produce } from '../../../test-support/requests/topics.ts';
 import type { SimulatedClient } from '../../../test-support/simulation/simulated-client.ts';
-import { SimulatedMachines } from '../../../test-support/machines/simulated-machines.ts';
+import {
+  type SimulatedMachines,
+  simulateMachines,
+} from '../../../test-support/machines/simulated-machines.ts';
 
 const TOPIC = 'clicks';
 
-test('a follower in the rack of the client serves both old and new records', async () => {
-  const machines = new SimulatedMachines({ seed: 1, machines: 3 });
-  await machines.scheduler.run(
-    (async () => {
-      await machines.startAll();
-      const first = await machines.connect();
-      await createTopic(first, TOPIC, 1, {}, 3);
-      const leader = await findLeaderIndex(machines, first, TOPIC, 0);
-      const follower = (leader + 1) % 3;
-      const rackId = machines.getRack(follower);
-      const atLeader = await machines.connect(leader);
-      await produce(atLeader, TOPIC, testBatch(['before']));
+test('a follower in the rack of the client serves both old and new records', () =>
+  simulateMachines({ seed: 1, machines: 3 }, async (machines) => {
+    const first = await machines.connect();
+    await createTopic(first, TOPIC, 1, {}, 3);
+    const leader = await findLeaderIndex(machines, first, TOPIC, 0);
+    const follower = (leader + 1) % 3;
+    const rackId = machines.getRack(follower);
+    const atLeader = await machines.connect(leader);
+    await produce(atLeader, TOPIC, testBatch(['before']));
 
-      const redirect = await fetch(atLeader, TOPIC, 0, { rackId, maxWaitMs: 5000 });
-      assert.equal(redirect.preferredReadReplica, follower);
-      assert.deepEqual(recordValues(redirect), []);
+    const redirect = await fetch(atLeader, TOPIC, 0, { rackId, maxWaitMs: 5000 });
+    assert.equal(redirect.preferredReadReplica, follower);
+    assert.deepEqual(recordValues(redirect), []);
 
-      const atFollower = await machines.connect(follower);
-      assert.deepEqual(recordValues(await fetchWhenAvailable(machines, atFollower, 0, rackId)), ['before']);
-      const pending = fetch(atFollower, TOPIC, 1, { rackId, maxWaitMs: 5000 });
-      await produce(atLeader, TOPIC, testBatch(['after']));
-      assert.deepEqual(recordValues(await pending), ['after']);
-    })(),
-  );
-});
+    const atFollower = await machines.connect(follower);
+    assert.deepEqual(recordValues(await fetchWhenAvailable(machines, atFollower, 0, rackId)), ['before']);
+    const pending = fetch(atFollower, TOPIC, 1, { rackId, maxWaitMs: 5000 });
+    await produce(atLeader, TOPIC, testBatch(['after']));
+    assert.deepEqual(recordValues(await pending), ['after']);
+  }));
 
-test('a lagging follower returns OFFSET_NOT_AVAILABLE until it catches up', async () => {
-  const machines = new SimulatedMachines({ seed: 1, machines: 2 });
-  await machines.scheduler.run(
-    (async () => {
-      await machines.startAll();
-      const client = await machines.connect();
-      await createTopic(client, TOPIC, 1, {}, 2);
-      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
-      const follower = 1 - leader;
-      const rackId = machines.getRack(follower);
-      const [atLeader, atFollower] = [await machines.connect(leader), await machines.connect(follower)];
-      await produce(atLeader, TOPIC, testBatch(['0']));
-      await fetchWhenAvailable(machines, atFollower, 0, rackId);
+test('a lagging follower returns OFFSET_NOT_AVAILABLE until it catches up', () =>
+  simulateMachines({ seed: 1, machines: 2 }, async (machines) => {
+    const client = await machines.connect();
+    await createTopic(client, TOPIC, 1, {}, 2);
+    const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+    const follower = 1 - leader;
+    const rackId = machines.getRack(follower);
+    const [atLeader, atFollower] = [await machines.connect(leader), await machines.connect(follower)];
+    await produce(atLeader, TOPIC, testBatch(['0']));
+    await fetchWhenAvailable(machines, atFollower, 0, rackId);
 
-      machines.process(follower)!.database.pause();
-      for (const value of ['1', '2']) await produce(atLeader, TOPIC, testBatch([value]));
-      const early = await fetch(atFollower, TOPIC, 2, { rackId });
-      assert.equal(early.errorCode, ErrorCode.OFFSET_NOT_AVAILABLE);
-      machines.process(follower)!.database.resume();
-      assert.deepEqual(recordValues(await fetchWhenAvailable(machines, atFollower, 2, rackId)), ['2']);
-    })(),
-  );
-});
+    machines.process(follower)!.database.pause();
+    for (const value of ['1', '2']) await produce(atLeader, TOPIC, testBatch([value]));
+    const early = await fetch(atFollower, TOPIC, 2, { rackId });
+    assert.equal(early.errorCode, ErrorCode.OFFSET_NOT_AVAILABLE);
+    machines.process(follower)!.database.resume();
+    assert.deepEqual(recordValues(await fetchWhenAvailable(machines, atFollower, 2, rackId)), ['2']);
+  }));
 
-test('a new leader does not serve its follower view while it opens the partition', async () => {
-  const machines = new SimulatedMachines({ seed: 1, machines: 2 });
-  await machines.scheduler.run(
-    (async () => {
-      await machines.startAll();
-      const client = await machines.connect();
-      await createTopic(client, TOPIC, 1, {}, 2);
-      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
-      const follower = 1 - leader;
-      const rackId = machines.getRack(follower);
-      const atFollower = await machines.connect(follower);
-      await produce(await machines.connect(leader), TOPIC, testBatch(['0']));
-      await fetchWhenAvailable(machines, atFollower, 0, rackId);
+test('a new leader does not serve its follower view while it opens the partition', () =>
+  simulateMachines({ seed: 1, machines: 2 }, async (machines) => {
+    const client = await machines.connect();
+    await createTopic(client, TOPIC, 1, {}, 2);
+    const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+    const follower = 1 - leader;
+    const rackId = machines.getRack(follower);
+    const atFollower = await machines.connect(follower);
+    await produce(await machines.connect(leader), TOPIC, testBatch(['0']));
+    await fetchWhenAvailable(machines, atFollower, 0, rackId);
 
-      machines.process(follower)!.database.pause();
-      await produce(await machines.connect(leader), TOPIC, testBatch(['1']));
-      await machines.stop(leader);
-      while ((await findLeaderIndex(machines, atFollower, TOPIC, 0)) !== follower) await machines.sleep(10);
-      assert.equal(
-        (await fetch(atFollower, TOPIC, 2, { rackId })).errorCode,
-        ErrorCode.NOT_LEADER_OR_FOLLOWER,
-      );
-    })(),
-  );
-});
+    machines.process(follower)!.database.pause();
+    await produce(await machines.connect(leader), TOPIC, testBatch(['1']));
+    await machines.stop(leader);
+    while ((await findLeaderIndex(machines, atFollower, TOPIC, 0)) !== follower) await machines.sleep(10);
+    assert.equal((await fetch(atFollower, TOPIC, 2, { rackId })).errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+  }));
 
-test('a client without a matching follower rack reads only from the leader', async () => {
-  const machines = new SimulatedMachines({ seed: 1, machines: 2 });
-  await machines.scheduler.run(
-    (async () => {
-      await machines.startAll();
-      const client = await machines.connect();
-      await createTopic(client, TOPIC, 1, {}, 2);
-      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
-      for (const rackId of ['', 'far', machines.getRack(leader)]) {
-        const data = await fetch(await machines.connect(leader), TOPIC, 0, { rackId });
-        assert.deepEqual([data.errorCode, data.preferredReadReplica], [ErrorCode.NONE, -1]);
-        const elsewhere = await fetch(await machines.connect(1 - leader), TOPIC, 0, { rackId });
-        assert.equal(elsewhere.errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
-      }
-    })(),
-  );
-});
+test('a client without a matching follower rack reads only from the leader', () =>
+  simulateMachines({ seed: 1, machines: 2 }, async (machines) => {
+    const client = await machines.connect();
+    await createTopic(client, TOPIC, 1, {}, 2);
+    const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+    for (const rackId of ['', 'far', machines.getRack(leader)]) {
+      const data = await fetch(await machines.connect(leader), TOPIC, 0, { rackId });
+      assert.deepEqual([data.errorCode, data.preferredReadReplica], [ErrorCode.NONE, -1]);
+      const elsewhere = await fetch(await machines.connect(1 - leader), TOPIC, 0, { rackId });
+      assert.equal(elsewhere.errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+    }
+  }));
 
-test('a compacted topic is always read from the leader', async () => {
-  const machines = new SimulatedMachines({ seed: 1, machines: 2 });
-  await machines.scheduler.run(
-    (async () => {
-      await machines.startAll();
-      const client = await machines.connect();
-      await createTopic(client, TOPIC, 1, { 'cleanup.policy': 'compact' }, 2);
-      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
-      const rackId = machines.getRack(1 - leader);
-      const atLeader = await fetch(await machines.connect(leader), TOPIC, 0, { rackId });
-      const follower = await fetch(await machines.connect(1 - leader), TOPIC, 0, { rackId });
-      assert.deepEqual(
-        [atLeader.preferredReadReplica, follower.errorCode],
-        [-1, ErrorCode.NOT_LEADER_OR_FOLLOWER],
-      );
-    })(),
-  );
-});
+test('a compacted topic is always read from the leader', () =>
+  simulateMachines({ seed: 1, machines: 2 }, async (machines) => {
+    const client = await machines.connect();
+    await createTopic(client, TOPIC, 1, { 'cleanup.policy': 'compact' }, 2);
+    const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+    const rackId = machines.getRack(1 - leader);
+    const atLeader = await fetch(await machines.connect(leader), TOPIC, 0, { rackId });
+    const follower = await fetch(await machines.connect(1 - leader), TOPIC, 0, { rackId });
+    assert.deepEqual(
+      [atLeader.preferredReadReplica, follower.errorCode],
+      [-1, ErrorCode.NOT_LEADER_OR_FOLLOWER],
+    );
+  }));
 
 const recordValues = (data: PartitionData): string[] =>
   recordsIn(concatRecords(data.records)).map(({ value }) => value);

@@ -30,6 +30,7 @@ import {
   LEGACY_MEMBER_ID,
   machineSecret,
   SimulatedMachines,
+  simulateMachines,
 } from '../../../test-support/machines/simulated-machines.ts';
 import { createMemberDialer } from '../../peers/authenticated-dial.ts';
 import { PeerConnection, UPGRADE_CHECK_INTERVAL_MS } from '../../peers/peer-connection.ts';
@@ -149,8 +150,7 @@ const member = (id: string): Membership => ({
 });
 
 function withTwoMachines(run: (machines: SimulatedMachines) => Promise<void>): Promise<void> {
-  const machines = new SimulatedMachines({ seed: 1, machines: 2 });
-  return machines.scheduler.run(machines.startAll().then(() => run(machines)));
+  return simulateMachines({ seed: 1, machines: 2 }, run);
 }
 
 test('closes the connections that used the secret of an older process when a process leaves', () =>
