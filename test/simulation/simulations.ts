@@ -26,6 +26,15 @@ export const SIMULATIONS = {
       return [];
     },
   },
+  stalls: {
+    description: 'The local log store, with work that queues behind a stalled disk call',
+    weight: 2,
+    regressions: [1_000_001],
+    run: async (swarm) => {
+      await (await import('./disk/stall-simulation.ts')).runStallSimulation(swarm);
+      return [];
+    },
+  },
   compaction: {
     description: 'Reads of a local log during compaction and retention, with failed calls and crashes',
     weight: 2,

@@ -23,15 +23,13 @@ import { LogError } from '@moldau/broker/storage';
 import type { Disk } from '@moldau/runtime';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 
-import type { ModelPartition } from './log-model.ts';
+import { runOperation } from './operations.ts';
 import { corruptWhileRunning, denyAccess, fillDisk, loseSnapshot, runOfflineTool } from './outages.ts';
 import { KB } from './store-config.ts';
 import { isCorruption, StoreRig, type Termination } from './store-rig.ts';
 
 const MAX_ROUNDS = 12;
 
-/** Appends are always enabled. */
-const OPERATIONS = ['read', 'delete-records', 'delete-all', 'retention', 'recreate', 'idle'] as const;
 const TERMINATIONS = ['power-cut', 'kill', 'kill', 'close'] as const;
 const FAULTS = ['failed-sync', 'failed-write', 'failed-metadata', 'full-wal', 'full-disk'] as const;
 
@@ -157,42 +155,8 @@ async function operations(rig: StoreRig, count: number, random: SeededRandom, pr
   for (let i = 0; i < count && !rig.fatal; i++) {
     rig.random = random.fork();
     if (!rig.swarm.runs(`${rig.round}.${prefix}${i}`)) continue;
-    await operation(rig, rig.models[rig.random.integer(rig.models.length)]!);
+    await runOperation(rig, rig.models[rig.random.integer(rig.models.length)]!);
     if (rig.chance(2)) await rig.sleep(rig.random.integer(3));
-  }
-}
-
-async function operation(rig: StoreRig, model: ModelPartition): Promise<void> {
-  const log = model.log!;
-  const operation = rig.chance(3) ? rig.swarm.pick(rig.random, OPERATIONS) : undefined;
-  if (operation === undefined || (operation === 'recreate' && !rig.chance(4))) {
-    const { endOffset } = log;
-    await rig.append(model);
-    return rig.note(`append ${endOffset} to ${log.endOffset - 1} to ${model.id.topic}`);
-  }
-  const { startOffset, durableEndOffset: end } = log;
-  const offset = operation === 'delete-all' ? end : startOffset + rig.random.integer(end - startOffset + 1);
-  rig.note(`${operation} ${model.id.topic} at ${offset}`);
-  switch (operation) {
-    case 'read':
-      return tolerate(rig, model.spotCheck(offset));
-    case 'delete-records':
-    case 'delete-all':
-      model.possibleStart = Math.max(model.possibleStart, offset);
-      await tolerate(rig, log.deleteBefore(offset));
-      if (operation !== 'delete-all' || !rig.swarm.enables('append-during-deletion', 0.7)) return undefined;
-      // The segments are deleted in the background, after a checkpoint.
-      await rig.sleep(rig.random.integer(3));
-      return rig.append(model, true);
-    case 'retention':
-      model.possibleStart = Math.max(model.possibleStart, log.endOffset);
-      log.configure({ ...rig.logConfig, retentionBytes: 30 * KB });
-      await tolerate(rig, log.applyRetention(rig.scheduler.clock.now()));
-      return log.configure(rig.logConfig);
-    case 'recreate':
-      return rig.recreate(model);
-    case 'idle':
-      return rig.sleep(rig.random.integer(15));
   }
 }
 
@@ -225,12 +189,4 @@ function scheduleDiskFull(rig: StoreRig, afterMs: number, capacity: number, unti
   };
   rig.scheduler.clock.setTimer(afterMs, set(capacity));
   rig.scheduler.clock.setTimer(untilMs, set(2 ** 40));
-}
-
-async function tolerate(rig: StoreRig, work: Promise<unknown>): Promise<void> {
-  try {
-    await work;
-  } catch (error) {
-    if (!rig.faulty || !(error instanceof LogError)) throw error;
-  }
 }

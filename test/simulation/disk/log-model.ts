@@ -37,11 +37,15 @@ export class ModelPartition implements LogObserver {
   acknowledgedStart = 0;
   /** The highest start offset that the log may have moved to. */
   possibleStart = 0;
+  /** True while a retention limit is set, which also applies to new batches. */
+  hasRetention = false;
   appended = 0;
   /** A deletion was started and may have completed. */
   mayBeRemoved = false;
   /** False once this observer's simulated process has crashed. */
   alive = true;
+  /** True once the shutdown or the deletion has begun. A read may then return nothing. */
+  isClosing = false;
   readonly #candidates = new Map<number, AppendedBatch[]>();
   #acknowledgedBatches: AppendedBatch[] = [];
   #pending: AppendedBatch[] = [];
@@ -60,6 +64,7 @@ export class ModelPartition implements LogObserver {
     // Append first. A snapshot taken during the append must exclude these batches, as a partition's producer
     // state does.
     log.append(batches);
+    if (this.hasRetention) this.possibleStart = Math.max(this.possibleStart, log.endOffset);
     for (const batch of batches) {
       const candidates = this.#candidates.get(batch.baseOffset) ?? [];
       candidates.push(batch);
@@ -143,8 +148,9 @@ export class ModelPartition implements LogObserver {
   /**
    * After a restart, reads the whole log and checks it against the model. Unacknowledged batches that
    * survived are treated as acknowledged from then on.
+   * @param skipsReads checks only the offsets and the state, unless such batches have survived
    */
-  async verify(): Promise<void> {
+  async verify(skipsReads: boolean): Promise<void> {
     const log = this.log!;
     const label = `${this.id.topic}-${this.id.partition}`;
     assert(
@@ -159,8 +165,11 @@ export class ModelPartition implements LogObserver {
       `${label} starts at ${log.startOffset}, expected between ${this.acknowledgedStart} and ` +
         `${this.possibleStart}`,
     );
-    const recovered: AppendedBatch[] = [];
-    let offset = log.startOffset;
+    const isKnown = skipsReads && log.endOffset === this.acknowledgedEnd;
+    const recovered = isKnown
+      ? this.#acknowledgedBatches.filter((batch) => batch.lastOffset >= log.startOffset)
+      : [];
+    let offset = isKnown ? log.endOffset : log.startOffset;
     while (offset < log.endOffset) {
       const slice = await log.read(offset, {
         maxBytes: 10_000,
@@ -201,7 +210,7 @@ export class ModelPartition implements LogObserver {
         'a batch was served before it was acknowledged',
       );
     }
-    if (slice.byteLength === 0)
+    if (slice.byteLength === 0 && !this.isClosing)
       assert(offset >= durable || offset < log.startOffset, `nothing to read at ${offset}`);
   }
 

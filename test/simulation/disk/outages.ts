@@ -112,7 +112,7 @@ async function repairOnline(
 }
 
 /** Ends the denial, but fails an fsync of the partition. Only a startup may then recover the partition. */
-async function failRepair(rig: StoreRig, path: string): Promise<void> {
+export async function failRepair(rig: StoreRig, path: string): Promise<void> {
   const { faults } = rig.disk;
   const [after, fillsDisk] = [rig.random.integer(3), rig.chance(2)];
   let [hasFailed, isRetried] = [false, false];

@@ -13,24 +13,27 @@ import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { LogError } from '@moldau/broker/storage';
 
 import type { ModelPartition } from './log-model.ts';
+import { failRepair } from './outages.ts';
 import { KB } from './store-config.ts';
 import { DIRECTORY, PROGRESS_TIMEOUT_MS, StoreRig } from './store-rig.ts';
 
 const LIVES = 25;
 /** A crash follows one of the first calls that match a pattern. */
-const MOMENTS = [
-  /^sync write/,
-  /^metadata remove/,
-  /^metadata remove .*snapshot/,
-  /^metadata rename/,
-  /checkpoint/,
-];
+const MOMENTS = {
+  commit: /^sync write .*\.wal$/,
+  'direct-write': /^sync write .*\.log$/,
+  truncation: /^resize truncate .*\.log$/,
+  removal: /^metadata remove/,
+  'snapshot-removal': /^metadata remove .*snapshot/,
+  rename: /^metadata rename/,
+  checkpoint: /checkpoint/,
+};
 
 /** @throws if a guarantee was violated */
 export async function runRestartSimulation(swarm: Swarm): Promise<void> {
   const rig = new StoreRig(swarm, (disk) => disk);
   const root = rig.random;
-  rig.maxTimestampErrorMs = 1000;
+  rig.maxTimestampErrorMs = swarm.limit('maxTimestampErrorMs', 1000, 100);
   // As in Kafka, a log without any snapshot forgets the producers of deleted batches. So store one first.
   rig.logConfig = { ...rig.logConfig, segmentBytes: 24 * KB };
   await rig.start();
@@ -40,28 +43,57 @@ export async function runRestartSimulation(swarm: Swarm): Promise<void> {
   for (rig.round = 1; rig.round <= LIVES; rig.round++) {
     rig.random = root.fork();
     if (!swarm.runs(`${rig.round}`)) continue;
-    // What a killed process has left unsynced matters only if the power fails soon afterwards.
-    if (wasKilled && swarm.enables('recovery-faults', 0.8)) {
-      chooseLimits(rig);
-      await rig.scheduler.run(Promise.race([rig.open(), crashAt(rig, /checkpoint\.tmp/)]));
-      await rig.terminate('power-cut');
-    }
+    if (swarm.enables('debris') && rig.chance(2)) await rig.scheduler.run(leaveDebris(rig));
+    if (swarm.enables('recovery-faults', 0.8)) await interruptRecoveries(rig, wasKilled);
     if (swarm.enables('short-indexes')) await shortenIndexes(rig);
     chooseLimits(rig);
-    await rig.start();
-    for (const model of rig.models) await rig.scheduler.run(check(rig, model));
+    // A read loads the segments, and so repairs what a process that only writes would not notice.
+    rig.skipsReads = swarm.enables('no-reads', 0.3);
+    if (swarm.enables('failed-repair', 0.2) && rig.chance(4)) await startWithFailedRepair(rig);
+    else await rig.start();
+    if (!rig.skipsReads) for (const model of rig.models) await rig.scheduler.run(check(model));
     await live(rig);
-    wasKilled = rig.chance(2);
+    wasKilled = rig.chance(swarm.limit('killsOneIn', 2, 1));
     await rig.terminate(wasKilled ? 'kill' : 'power-cut');
     rig.heal();
   }
+  rig.skipsReads = false;
   await rig.start();
+}
+
+/** Runs processes that end during their recovery or right after it. One partition can be inaccessible. */
+async function interruptRecoveries(rig: StoreRig, wasKilled: boolean): Promise<void> {
+  const isDenied = rig.swarm.enables('denied-recovery', 0.3) && rig.chance(2);
+  // What a killed process has left unsynced matters only if the power fails soon afterwards.
+  for (let count = isDenied ? 2 : Number(wasKilled && !rig.chance(3)); count > 0; count--) {
+    chooseLimits(rig);
+    if (isDenied) rig.deny(rig.models[0]!);
+    const crashes = count > 1 || !isDenied;
+    await rig.scheduler.run(
+      Promise.race([rig.open(), ...(crashes ? [crashAt(rig, /checkpoint\.tmp/)] : [])]),
+    );
+    await rig.terminate(isDenied && rig.chance(2) ? 'kill' : 'power-cut');
+    rig.heal();
+  }
+}
+
+async function startWithFailedRepair(rig: StoreRig): Promise<void> {
+  const path = rig.deny(rig.models[0]!);
+  await rig.scheduler.run(rig.open());
+  await failRepair(rig, path);
 }
 
 /** Each process has its own limits, so that it inherits states that it would not have created. */
 function chooseLimits(rig: StoreRig): void {
-  rig.config = { ...rig.config, maxFlushedAtStartup: rig.chance(2) ? 0 : 100 };
-  rig.logConfig = { ...rig.logConfig, segmentBytes: rig.chance(2) ? 4 * KB : 512 * KB };
+  rig.config = {
+    ...rig.config,
+    maxFlushedAtStartup: rig.chance(2) ? 0 : 100,
+    directMinBytes: [1, 8 * KB, Infinity][rig.random.integer(3)]!,
+  };
+  rig.logConfig = {
+    ...rig.logConfig,
+    segmentBytes: rig.chance(rig.swarm.limit('rollsOneIn', 2, 10)) ? 4 * KB : 512 * KB,
+  };
 }
 
 async function live(rig: StoreRig): Promise<void> {
@@ -88,18 +120,29 @@ async function live(rig: StoreRig): Promise<void> {
     await Promise.race([rig.store!.close().catch((error) => assert(fillsDisk, error)), late]);
   };
   if (fillsDisk) fillDiskAtCheckpoint(rig);
-  const moment = fillsDisk ? undefined : MOMENTS[random.integer(MOMENTS.length + 1)];
-  if (moment === undefined) await scheduler.run(shutDown());
+  const moment = swarm.pick(random, Object.entries(MOMENTS), ([name]) => `at-${name}`)?.[1];
+  if (moment === undefined || fillsDisk || rig.chance(swarm.limit('shutdownsOneIn', 6, 2)))
+    await scheduler.run(shutDown());
   else await scheduler.run(Promise.race([crashAt(rig, moment), rig.chance(3) ? work() : shutDown()]));
 }
 
-/** Resolves during or shortly after one of the next calls that match `pattern`. */
+/**
+ * Resolves during one of the next calls that match `pattern`, shortly after it, or when the next sync starts.
+ * In the last case, the process leaves as much unsynced as possible.
+ */
 function crashAt(rig: StoreRig, pattern: RegExp): Promise<void> {
-  const [after, delayMs] = [rig.random.integer(rig.chance(2) ? 1 : 6), rig.random.integer(30) / 100];
+  const { faults } = rig.disk;
+  const after = rig.random.integer(rig.chance(2) ? 1 : 6);
+  const delayMs = [0, rig.random.integer(30) / 100, undefined][rig.random.integer(3)];
   return new Promise((resolve) => {
-    rig.disk.faults.at(pattern, after, ({ description }) => {
-      rig.note(`crash ${delayMs} ms after "${description}"`);
-      void rig.sleep(delayMs).then(resolve);
+    const crash = (afterMs: number, description: string): number => {
+      rig.note(`crash ${afterMs} ms after "${description}"`);
+      void rig.sleep(afterMs).then(resolve);
+      return 0;
+    };
+    faults.at(pattern, after, ({ description }) => {
+      if (delayMs !== undefined) return crash(delayMs, description);
+      faults.at(/^(sync|metadata) sync/, 0, (sync) => crash(0, sync.description));
       return 0;
     });
   });
@@ -116,12 +159,29 @@ function fillDiskAtCheckpoint(rig: StoreRig): void {
   });
 }
 
+/**
+ * Adds what a crash leaves only rarely: the bytes of an unacknowledged direct write, or a segment whose
+ * frames were lost after a recovery had created it.
+ */
+async function leaveDebris(rig: StoreRig): Promise<void> {
+  const { disk, random, models } = rig;
+  const directory = `${DIRECTORY}/${models[0]!.id.topic}-0`;
+  const names = (await disk.list(directory)).map(({ name }) => name).filter((name) => name.endsWith('.log'));
+  const active = rig.chance(3) ? undefined : names.toSorted().at(-1);
+  const offset = models[0]!.acknowledgedEnd + (active === undefined ? random.integer(3) : 0);
+  const name = active ?? `${String(offset).padStart(20, '0')}.log`;
+  rig.note(`leave debris in ${name}`);
+  const file = await disk.open(`${directory}/${name}`, { mode: 'create' });
+  await file.writeDurably([rig.newBatch(offset, 5, 100).bytes], await file.size());
+  await file.close();
+}
+
 /** Index files are never synced, so a power failure can keep any prefix of each. */
 async function shortenIndexes({ disk, scheduler, random, models }: StoreRig): Promise<void> {
   const directory = `${DIRECTORY}/${models[0]!.id.topic}-0`;
   const shorten = async (): Promise<void> => {
     for (const { name } of (await disk.exists(directory)) ? await disk.list(directory) : []) {
-      if (!/\.(time)?index$/.test(name) || random.chance(0.5)) continue;
+      if (!/\.(time)?index$/.test(name) || random.chance(0.25)) continue;
       const entryBytes = name.endsWith('.index') ? 8 : 12;
       const file = await disk.open(`${directory}/${name}`, { mode: 'write' });
       await file.truncate(random.integer(1 + Math.floor((await file.size()) / entryBytes)) * entryBytes);
@@ -131,13 +191,14 @@ async function shortenIndexes({ disk, scheduler, random, models }: StoreRig): Pr
   await scheduler.run(shorten());
 }
 
-async function check(rig: StoreRig, model: ModelPartition): Promise<void> {
+async function check(model: ModelPartition): Promise<void> {
   assert(model.hasState, `${model.id.topic} has lost its producer state`);
-  const batches = model.retainedBatches;
-  if (batches.length === 0) return;
-  // Few batches raise the largest timestamp, and only those can be the result of a lookup.
-  const timestamp = Math.max(...batches.slice(rig.random.integer(batches.length)).map((b) => b.maxTimestamp));
-  const expected = batches.find(({ maxTimestamp }) => maxTimestamp >= timestamp)!.baseOffset;
-  const found = (await model.log!.findByTimestamp(timestamp))?.baseOffset ?? Infinity;
-  assert(found <= expected, `a lookup by timestamp has found offset ${found} instead of ${expected}`);
+  // Only a batch that raises the largest timestamp can be the result of a lookup.
+  let largest = -1;
+  for (const { baseOffset, maxTimestamp } of model.retainedBatches) {
+    if (maxTimestamp <= largest) continue;
+    largest = maxTimestamp;
+    const found = (await model.log!.findByTimestamp(maxTimestamp))?.baseOffset ?? Infinity;
+    assert(found <= baseOffset, `a lookup by timestamp has found offset ${found} instead of ${baseOffset}`);
+  }
 }

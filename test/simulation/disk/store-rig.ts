@@ -40,6 +40,8 @@ export class StoreRig {
   models: ModelPartition[] = [];
   #nextTopicId = 1;
   ignoresPressure = false;
+  /** If true, a startup reads a partition only if it has unacknowledged batches. */
+  skipsReads = false;
   /** How far the timestamp of a batch can be ahead of the clock. */
   maxTimestampErrorMs = 0;
   fatal = false;
@@ -161,12 +163,13 @@ export class StoreRig {
     });
     for (const model of this.models) {
       model.alive = true;
+      model.isClosing = model.hasRetention = false;
       model.log = await this.store.open(model.id, this.logConfig, model);
     }
   }
 
   async verify(model: ModelPartition): Promise<void> {
-    if (!model.mayBeRemoved || model.log!.endOffset > 0) return model.verify();
+    if (!model.mayBeRemoved || model.log!.endOffset > 0) return model.verify(this.skipsReads);
     // The deletion was not acknowledged, but it was durable.
     const next = this.newPartition(model.id.partition);
     this.models = this.models.map((other) => (other === model ? next : other));
@@ -185,7 +188,7 @@ export class StoreRig {
       const size = (isBulk ? this.chance(2) : this.swarm.enables('large-batches') && this.chance(8))
         ? 8 * KB + this.random.integer(20 * KB)
         : 100 + this.random.integer(maxPadding);
-      batches.push(this.#batch(offset, records, size));
+      batches.push(this.newBatch(offset, records, size));
       offset += records;
     }
     try {
@@ -202,7 +205,7 @@ export class StoreRig {
     }
   }
 
-  #batch(baseOffset: number, records: number, sizeInBytes: number) {
+  newBatch(baseOffset: number, records: number, sizeInBytes: number) {
     const from = this.random.integer(PAYLOAD.length - sizeInBytes);
     const bytes = PAYLOAD.slice(from, from + sizeInBytes);
     const errorMs = this.maxTimestampErrorMs && this.random.integer(this.maxTimestampErrorMs);
@@ -228,7 +231,7 @@ export class StoreRig {
     const store = this.store!;
     const next = this.newPartition(model.id.partition);
     try {
-      model.mayBeRemoved = true;
+      model.mayBeRemoved = model.isClosing = true;
       await store.remove(model.id);
       model.alive = false;
       this.models = this.models.map((other) => (other === model ? next : other));

@@ -40,6 +40,9 @@ const FAULTS = [
   'full-disk',
 ] as const;
 
+/** Parts of the paths of the coordinators' partitions, and of the first partition of every topic. */
+const DENIED_PATHS = ['/__consumer_offsets-', '/__transaction_state-', '/__share_group_state-', '-0/'];
+
 /** Is notified when the broker crashes or starts. */
 export interface FaultObserver {
   /** Called just before a crash. */
@@ -121,6 +124,7 @@ export class FaultInjector {
     this.#linesRead = cluster.logged.length;
     if (this.#active && this.#state.swarm.limit('recovery-faults', false, true) && this.#random.chance(0.5))
       this.#aim(true);
+    if (this.#active) this.#maybeDenyAccess(0.5);
     try {
       await cluster.start();
       this.#observer?.started();
@@ -145,6 +149,7 @@ export class FaultInjector {
       await cluster.sleep(10 + this.#random.integer(swarm.limit('faultIntervalMs', 600, 150)));
       if (!swarm.runs(`${step}`)) continue;
       if (swarm.limit('aimed-faults', false, true)) this.#aim(false);
+      this.#maybeDenyAccess(0.1);
       await this.#injectFault();
     }
     this.#active = false;
@@ -199,6 +204,22 @@ export class FaultInjector {
       },
       () => {},
     );
+  }
+
+  /** Makes the files of some partitions inaccessible for up to two seconds, or fails a few of their reads. */
+  #maybeDenyAccess(probability: number): void {
+    if (!this.#state.swarm.limit('denied-partitions', false, true, false)) return;
+    if (!this.#random.chance(probability)) return;
+    const { disk, scheduler } = this.#cluster;
+    const path = DENIED_PATHS[this.#random.integer(DENIED_PATHS.length)]!;
+    if (this.#random.chance(0.3)) {
+      this.#count(`failed reads of ${path}`);
+      return disk.faults.fail({ operation: 'read', path, times: 1 + this.#random.integer(4) });
+    }
+    this.#count(`denied access to ${path}`);
+    for (const operation of ['open', 'metadata'] as const)
+      disk.faults.fail({ operation, path, code: 'DENIED', times: Infinity });
+    scheduler.clock.setTimer(this.#random.integer(2000), () => disk.faults.clear());
   }
 
   #aim(inRecovery: boolean): void {
