@@ -53,10 +53,10 @@ export async function runStallSimulation(swarm: Swarm): Promise<void> {
 }
 
 async function live(rig: StoreRig): Promise<void> {
-  let isStopping = false;
+  const stopping = new AbortController();
   rig.hasAimedError = false;
   const repeat = async (step: () => Promise<void>): Promise<void> => {
-    while (!isStopping && !rig.fatal) {
+    while (!stopping.signal.aborted && !rig.fatal) {
       await step();
       await rig.sleep(rig.random.integer(30) / 10);
     }
@@ -71,7 +71,7 @@ async function live(rig: StoreRig): Promise<void> {
   const stop = async (): Promise<void> => {
     await Promise.race([stall(rig), rig.sleep(2 * STALL_MS)]);
     await rig.sleep(rig.random.integer(2 * STALL_MS));
-    isStopping = true;
+    stopping.abort();
     if (rig.chance(2)) await stopped;
     rig.note('close');
     // A shutdown fails or abandons the operations that still run.
