@@ -62,11 +62,18 @@ export async function outlastOffsetRetention(system: System): Promise<void> {
   const sink = readers.find(({ name }) => name === 'sink');
   // A worker whose credentials have expired cannot update the copy when it stops.
   if (sink === undefined || system.plan.security !== 'none') return;
-  await sink.deployment.stop();
-  system.journal.note(`the sink is stopped for ${formatDuration(LONG_PAUSE_MS)}`);
+  // A paused sink must have a current copy, so its workers need no orderly shutdown.
+  const isKilled = system.world.random.chance(0.5);
+  if (isKilled) {
+    await setPaused(system, sink, true);
+    await system.world.sleep(5 * SECOND);
+    sink.deployment.kill();
+  } else await sink.deployment.stop();
+  system.journal.note(`the sink is ${isKilled ? 'killed, and stays down' : 'stopped'} for ${formatDuration(LONG_PAUSE_MS)}`);
   // Unlike `system.pass`, this does not excuse the loss of offsets.
   await system.world.skip(LONG_PAUSE_MS, 3 * DAY);
   sink.deployment.start();
+  if (isKilled) await setPaused(system, sink, false);
   system.send(5);
   await system.settle();
 }
