@@ -379,7 +379,8 @@ export class LocalLogStore implements LogStore {
       // Indexes can safely be left unwritten when time runs out, because missing index entries are rebuilt
       // from the segment later.
       for (const log of this.#open.values())
-        if (hasTimeLeft()) await runUnlessInaccessible(log.state, () => log.writeAllIndexes());
+        if (hasTimeLeft() && !this.#removing.has(log))
+          await runUnlessInaccessible(log.state, () => log.writeAllIndexes());
     }
     await this.#files.close();
     await this.#wal.close();

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LocalLogFixture, TOPIC_ID, appendMany } from '../../../test-support/storage/local-log-fixture.ts';
+import type { LocalPartitionLog } from './partition/local-partition-log.ts';
 
 const REMOVED = { topic: 'topic', topicId: TOPIC_ID, partition: 0 };
 
@@ -43,4 +44,16 @@ test('discards pending batches and a pending start offset change', async () => {
   await fixture.runFor();
   assert.equal(other.durableEndOffset, 1, 'other partitions are unaffected');
   assert.deepEqual(fixture.fatal, []);
+});
+
+test('a shutdown writes no indexes for a partition that is being removed', async () => {
+  const fixture = await LocalLogFixture.start();
+  const log = (await fixture.open()) as LocalPartitionLog;
+  appendMany(log, 20, { size: 1000 });
+  await fixture.runFor(20);
+  await fixture.run(log.flush());
+  fixture.disk.faults.at(/^metadata list .*-delete/, 0, () => 100);
+  const removed = fixture.store.remove(REMOVED);
+  await fixture.runFor(20);
+  await fixture.run(Promise.all([removed, fixture.store.close()]));
 });
