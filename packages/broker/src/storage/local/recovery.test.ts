@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import { LogError } from '../partition-log.ts';
+import type { LocalPartitionLog } from './partition/local-partition-log.ts';
 import {
   DIRECTORY,
   KB,
@@ -236,6 +237,23 @@ describe('recovery', () => {
       assert(!(await fixture.names('topic-0')).includes(leftover));
       assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 6));
     });
+
+  it('keeps a new segment although the removal of a leftover with the same name is slow', async () => {
+    const fixture = await LocalLogFixture.start();
+    appendMany(await fixture.open(), 2);
+    await fixture.runFor(20);
+    await fixture.reopen();
+    await fixture.run(fixture.disk.open(`${DIRECTORY}/topic-0/00000000000000000002.log`, { mode: 'create' }));
+    fixture.disk.faults.at(/^metadata remove .*2\.log$/, 0, () => 50);
+    const log = (await fixture.open(0, { ...TEST_CONFIG, segmentBytes: 1 })) as LocalPartitionLog;
+    const loaded = log.state.segments.load();
+    await fixture.runFor(5);
+    appendMany(log, 1);
+    await fixture.runFor(5);
+    await fixture.run(Promise.all([loaded, log.state.context.awaitCheckpoint(log)]));
+    await fixture.reopen();
+    assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 3));
+  });
 
   it('frees the WAL if a partition with carried-over batches is corrupt', async () => {
     const wal = { walFileBytes: 64 * KB, walMaxBytes: 256 * KB, walCheckpointBytes: 64 * KB };

@@ -141,6 +141,8 @@ export class SegmentList {
    * segment, they would pass for part of the log. The caller must sync the directory before that checkpoint.
    */
   async removeLeftoversBefore({ baseOffset }: Segment): Promise<void> {
+    // A scan that began before this segment can be removing a leftover of the same name.
+    await this.#loading?.catch(() => {});
     if (baseOffset <= this.#checkpointBase) return;
     const { disk } = this.#files;
     const offsetOf = (name: string): number => parseOffsetName(name)!.offset;
