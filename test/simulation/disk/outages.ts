@@ -200,3 +200,21 @@ export async function runOfflineTool(rig: StoreRig): Promise<void> {
   );
   await rig.start();
 }
+
+/**
+ * Adds what a crash leaves only rarely: the bytes of an unacknowledged direct write, or a segment whose
+ * frames were lost after a recovery had created it.
+ */
+export async function leaveDebris(rig: StoreRig): Promise<void> {
+  const { disk, random, models } = rig;
+  const directory = `${DIRECTORY}/${models[0]!.id.topic}-0`;
+  if (!(await disk.exists(directory))) return;
+  const names = (await disk.list(directory)).map(({ name }) => name).filter((name) => name.endsWith('.log'));
+  const active = rig.chance(3) ? undefined : names.toSorted().at(-1);
+  const offset = models[0]!.acknowledgedEnd + (active === undefined ? random.integer(3) : 0);
+  const name = active ?? `${String(offset).padStart(20, '0')}.log`;
+  rig.note(`leave debris in ${name}`);
+  const file = await disk.open(`${directory}/${name}`, { mode: 'create' });
+  await file.writeDurably([rig.newBatch(offset, 5, 100).bytes], await file.size());
+  await file.close();
+}

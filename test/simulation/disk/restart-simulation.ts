@@ -13,7 +13,7 @@ import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { LogError } from '@moldau/broker/storage';
 
 import type { ModelPartition } from './log-model.ts';
-import { failRepair } from './outages.ts';
+import { failRepair, leaveDebris } from './outages.ts';
 import { KB } from './store-config.ts';
 import { DIRECTORY, PROGRESS_TIMEOUT_MS, StoreRig } from './store-rig.ts';
 
@@ -22,7 +22,6 @@ const LIVES = 25;
 const MOMENTS = {
   commit: /^sync write .*\.wal$/,
   'direct-write': /^sync write .*\.log$/,
-  truncation: /^resize truncate .*\.log$/,
   removal: /^metadata remove/,
   'snapshot-removal': /^metadata remove .*snapshot/,
   rename: /^metadata rename/,
@@ -72,7 +71,7 @@ async function interruptRecoveries(rig: StoreRig, wasKilled: boolean): Promise<v
     await rig.scheduler.run(
       Promise.race([rig.open(), ...(crashes ? [crashAt(rig, /checkpoint\.tmp/)] : [])]),
     );
-    await rig.terminate(isDenied && rig.chance(2) ? 'kill' : 'power-cut');
+    await rig.terminate(rig.chance(isDenied ? 2 : 4) ? 'kill' : 'power-cut');
     rig.heal();
   }
 }
@@ -121,9 +120,12 @@ async function live(rig: StoreRig): Promise<void> {
   };
   if (fillsDisk) fillDiskAtCheckpoint(rig);
   const moment = swarm.pick(random, Object.entries(MOMENTS), ([name]) => `at-${name}`)?.[1];
-  if (moment === undefined || fillsDisk || rig.chance(swarm.limit('shutdownsOneIn', 6, 2)))
-    await scheduler.run(shutDown());
-  else await scheduler.run(Promise.race([crashAt(rig, moment), rig.chance(3) ? work() : shutDown()]));
+  const crashes = [];
+  if (moment !== undefined && !fillsDisk && !rig.chance(swarm.limit('shutdownsOneIn', 6, 2)))
+    crashes.push(crashAt(rig, moment));
+  // Few lives truncate a segment, so this moment does not replace the other one.
+  if (swarm.enables('at-truncation')) crashes.push(crashAt(rig, /^resize truncate .*\.log$/));
+  await scheduler.run(Promise.race([...crashes, crashes.length > 0 && rig.chance(3) ? work() : shutDown()]));
 }
 
 /**
@@ -157,23 +159,6 @@ function fillDiskAtCheckpoint(rig: StoreRig): void {
     void rig.sleep(100).then(() => faults.clear());
     return 30;
   });
-}
-
-/**
- * Adds what a crash leaves only rarely: the bytes of an unacknowledged direct write, or a segment whose
- * frames were lost after a recovery had created it.
- */
-async function leaveDebris(rig: StoreRig): Promise<void> {
-  const { disk, random, models } = rig;
-  const directory = `${DIRECTORY}/${models[0]!.id.topic}-0`;
-  const names = (await disk.list(directory)).map(({ name }) => name).filter((name) => name.endsWith('.log'));
-  const active = rig.chance(3) ? undefined : names.toSorted().at(-1);
-  const offset = models[0]!.acknowledgedEnd + (active === undefined ? random.integer(3) : 0);
-  const name = active ?? `${String(offset).padStart(20, '0')}.log`;
-  rig.note(`leave debris in ${name}`);
-  const file = await disk.open(`${directory}/${name}`, { mode: 'create' });
-  await file.writeDurably([rig.newBatch(offset, 5, 100).bytes], await file.size());
-  await file.close();
 }
 
 /** Index files are never synced, so a power failure can keep any prefix of each. */

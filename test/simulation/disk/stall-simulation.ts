@@ -9,6 +9,7 @@ import assert from 'node:assert/strict';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 
 import { runOperation } from './operations.ts';
+import { leaveDebris } from './outages.ts';
 import { KB } from './store-config.ts';
 import { PROGRESS_TIMEOUT_MS, StoreRig } from './store-rig.ts';
 
@@ -44,11 +45,15 @@ export async function runStallSimulation(swarm: Swarm): Promise<void> {
   for (rig.round = 1; rig.round <= LIVES; rig.round++) {
     rig.random = root.fork();
     if (!swarm.runs(`${rig.round}`)) continue;
+    if (swarm.enables('debris')) await rig.scheduler.run(leaveDebris(rig));
+    rig.skipsReads = swarm.enables('no-reads');
     await rig.start();
     const late = rig.sleep(PROGRESS_TIMEOUT_MS).then(() => assert.fail('an operation or the shutdown hangs'));
     await rig.scheduler.run(Promise.race([live(rig), late]));
     await rig.terminate('power-cut');
+    rig.heal();
   }
+  rig.skipsReads = false;
   await rig.start();
 }
 
