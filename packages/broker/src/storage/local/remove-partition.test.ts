@@ -1,7 +1,15 @@
 // Removing a partition must resolve all of its pending appends.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LocalLogFixture, TOPIC_ID, appendMany } from '../../../test-support/storage/local-log-fixture.ts';
+import {
+  LocalLogFixture,
+  OTHER_TOPIC_ID,
+  TEST_CONFIG,
+  TOPIC_ID,
+  appendMany,
+  range,
+  readAll,
+} from '../../../test-support/storage/local-log-fixture.ts';
 import type { LocalPartitionLog } from './partition/local-partition-log.ts';
 
 const REMOVED = { topic: 'topic', topicId: TOPIC_ID, partition: 0 };
@@ -56,4 +64,24 @@ test('a shutdown writes no indexes for a partition that is being removed', async
   const removed = fixture.store.remove(REMOVED);
   await fixture.runFor(20);
   await fixture.run(Promise.all([removed, fixture.store.close()]));
+});
+
+test('a slow scan of a removed partition does not delete the segments of its successor', async () => {
+  const fixture = await LocalLogFixture.start();
+  appendMany(await fixture.open(), 2);
+  await fixture.runFor(20);
+  await fixture.reopen();
+  const removed = (await fixture.open()) as LocalPartitionLog;
+  fixture.disk.faults.at(/^metadata list .*topic-0$/, 1, () => 200);
+  const scan = removed.state.segments.load().catch(() => {});
+  await fixture.runFor(5);
+  await fixture.run(fixture.store.remove(REMOVED));
+  const config = { ...TEST_CONFIG, segmentBytes: 1 };
+  const successor = await fixture.open(0, config, OTHER_TOPIC_ID);
+  for (let i = 0; i < 4; i++) appendMany(successor, 1);
+  await fixture.runFor(20);
+  await fixture.run((successor as LocalPartitionLog).flush());
+  await fixture.run(scan);
+  await fixture.reopen();
+  assert.deepEqual(await readAll(fixture, await fixture.open(0, config, OTHER_TOPIC_ID)), range(0, 4));
 });

@@ -350,6 +350,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     this.close();
     await this.state.io.run(async () => {
       this.state.removed = true;
+      await this.state.segments.detach();
       for (const segment of this.state.segments.known) {
         await segment.close();
         // No later sync will report the failed fsync of an eviction, which must prevent an online recovery.

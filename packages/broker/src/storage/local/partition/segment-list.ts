@@ -4,7 +4,9 @@
 // Invariants:
 // - Base offsets increase. The last segment is the active one.
 // - A segment file that a crash has left behind is removed before a later segment is created.
+// - No scan runs after `detach`.
 import { forEachConcurrent } from '@moldau/primitives';
+import { LogError } from '../../partition-log.ts';
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import { finishSwaps } from '../compaction/swap-record.ts';
 import type { FilePool } from '../segment/file-pool.ts';
@@ -27,6 +29,7 @@ export class SegmentList {
   /** True if the directory may hold older segments that have not been loaded. */
   #mayHaveOlderSegments: boolean;
   #loading: Promise<void> | undefined;
+  #isDetached = false;
 
   /**
    * The end offset in the checkpoint from which the log was opened. Segment files that start at or after it
@@ -160,8 +163,22 @@ export class SegmentList {
     }
   }
 
-  /** Loads all segments. Also deletes files left by removed segments or a crash. */
+  /**
+   * Waits for a running scan, and makes `load` fail. Another log can get the same directory, so neither a
+   * scan nor the repair of a transaction index may change it afterwards.
+   */
+  async detach(): Promise<void> {
+    this.#isDetached = true;
+    await this.#loading?.catch(() => {});
+  }
+
+  /**
+   * Loads all segments. Also deletes files left by removed segments or a crash.
+   * @throws DiskError, or LogError `CLOSED` after `detach`
+   */
   load(): Promise<readonly Segment[]> {
+    if (this.#isDetached)
+      return Promise.reject(new LogError('CLOSED', `The log ${this.directory} is closed.`));
     if (!this.#mayHaveOlderSegments) return Promise.resolve(this.#segments);
     this.#loading ??= this.#loadOlder().finally(() => {
       this.#loading = undefined;
