@@ -24,6 +24,7 @@ const STALLED_CALLS = {
   'segment-close': /^metadata close .*\.log/,
   'directory-sync': /^metadata sync/,
   removal: /^metadata (remove|rename) .*\/topic/,
+  scan: /^metadata list .*\/topic/,
   index: /(snapshot|index)$/,
   read: /^read .*\.log/,
 };
@@ -66,9 +67,10 @@ async function live(rig: StoreRig): Promise<void> {
       await rig.sleep(rig.random.integer(30) / 10);
     }
   };
+  const recreates = rig.swarm.enables('frequent-recreation', 0.2);
   // A recreation replaces the model of its partition.
   const clients = rig.models.flatMap((_, i) => [
-    repeat(() => runOperation(rig, rig.models[i]!)),
+    repeat(() => runOperation(rig, rig.models[i]!, recreates && rig.chance(4) ? 'recreate' : undefined)),
     repeat(() => rig.append(rig.models[i]!)),
     repeat(() => runOperation(rig, rig.models[i]!, 'read')),
   ]);
@@ -98,7 +100,7 @@ function stall(rig: StoreRig): Promise<void> {
   ];
   const outcome = swarm.pick(random, OUTCOMES) ?? 'success';
   return new Promise((resolve) => {
-    faults.at(pattern, random.integer(4), ({ operation, path, description }) => {
+    faults.at(pattern, random.integer(rig.chance(2) ? 2 : 5), ({ operation, path, description }) => {
       rig.note(`"${description}" stalls, and ends with ${outcome}`);
       if (outcome !== 'success') rig.faulty = rig.hasAimedError = true;
       if (outcome === 'other-error') faults.fail({ operation: 'sync', after: random.integer(4) });
