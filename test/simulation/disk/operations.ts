@@ -28,11 +28,11 @@ export async function runOperation(
   rig.note(`${operation} ${model.id.topic} at ${offset}`);
   switch (operation) {
     case 'read':
-      return tolerate(rig, model.spotCheck(offset));
+      return tolerate(rig, model, model.spotCheck(offset));
     case 'delete-records':
     case 'delete-all':
       model.possibleStart = Math.max(model.possibleStart, offset);
-      await tolerate(rig, log.deleteBefore(offset));
+      await tolerate(rig, model, log.deleteBefore(offset));
       if (operation !== 'delete-all' || !rig.swarm.enables('append-during-deletion', 0.7)) return undefined;
       // The segments are deleted in the background, after a checkpoint.
       await rig.sleep(rig.random.integer(3));
@@ -41,7 +41,7 @@ export async function runOperation(
       model.possibleStart = Math.max(model.possibleStart, log.endOffset);
       model.hasRetention = true;
       log.configure({ ...rig.logConfig, retentionBytes: 30 * KB });
-      await tolerate(rig, log.applyRetention(rig.scheduler.clock.now()));
+      await tolerate(rig, model, log.applyRetention(rig.scheduler.clock.now()));
       model.hasRetention = false;
       return log.configure(rig.logConfig);
     case 'recreate':
@@ -51,10 +51,11 @@ export async function runOperation(
   }
 }
 
-async function tolerate(rig: StoreRig, work: Promise<unknown>): Promise<void> {
+async function tolerate(rig: StoreRig, model: ModelPartition, work: Promise<unknown>): Promise<void> {
   try {
     await work;
   } catch (error) {
-    if (!rig.faulty || !(error instanceof LogError)) throw error;
+    if (!(error instanceof LogError)) throw error;
+    if (!rig.faulty && !(model.isClosing && error.code === 'CLOSED')) throw error;
   }
 }
