@@ -29,7 +29,7 @@ export const SIMULATIONS = {
   stalls: {
     description: 'The local log store, with work that queues behind a stalled disk call',
     weight: 2,
-    regressions: [1_000_001],
+    regressions: [2_573_251_678, 4_265_060_107],
     run: async (swarm) => {
       await (await import('./disk/stall-simulation.ts')).runStallSimulation(swarm);
       return [];
@@ -109,6 +109,7 @@ export const SIMULATIONS = {
       2_216_776_211,
       2_219_318_051,
       2_443_810_750,
+      2_726_907_807,
       3_483_076_337,
       3_894_538_306,
       // These seeds include every role, and are cheap.

@@ -235,3 +235,13 @@ describe('startup', () => {
     assert.equal((await fixture.content('topic-0/00000000000000000000.kept')).length, 3 * 200);
   });
 });
+
+it('shuts down if the store fails while its last frame waits for a free WAL file', async () => {
+  const config = { walFileBytes: 4 * KB, walMaxBytes: 4 * KB, walSmallFileBytes: 4 * KB, idleMarkMs: 1000 };
+  const fixture = await LocalLogFixture.start(config);
+  appendMany(await fixture.open(), 1);
+  await fixture.runFor(20);
+  fixture.disk.faults.fail({ operation: 'sync', path: '/topic-0/' });
+  await fixture.run(fixture.store.close());
+  assert.equal(fixture.fatal.length, 1);
+});

@@ -433,6 +433,7 @@ export class LocalLogStore implements LogStore {
     };
     this.#diskState.onFailed = (reason) => {
       this.#commit.stop();
+      this.#wal.fail(reason);
       for (const log of this.#open.values()) log.discard(reason);
       this.#options.onFatal(reason);
     };

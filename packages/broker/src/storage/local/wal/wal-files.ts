@@ -57,7 +57,8 @@ export class WalFiles {
   readonly #retained: Set<WalFile>;
   #current: WalFile | undefined;
   #next: Promise<WalFile> | undefined;
-  #waiting: (() => void)[] = [];
+  readonly #waiting: (() => void)[] = [];
+  #failure: Error | undefined;
   /** The number of frames in the current file. */
   #frames = 0;
   /** The average size of the frames in the file that was written last. */
@@ -115,7 +116,7 @@ export class WalFiles {
 
   /**
    * Seals the current file and returns a new one with space for `bytes`.
-   * @throws DiskError, including `NO_SPACE`
+   * @throws DiskError, including `NO_SPACE`, or the reason that was passed to `fail`
    */
   async advance(bytes: number): Promise<WalFile> {
     const needed = alignUp(bytes);
@@ -126,6 +127,7 @@ export class WalFiles {
     }
     const { walFileBytes, walMaxBytes } = this.#config;
     while (this.#sealed.length > 0 && this.sealedBytes + Math.max(needed, walFileBytes) > walMaxBytes) {
+      if (this.#failure !== undefined) throw this.#failure;
       await new Promise<void>((resolve) => {
         this.#waiting.push(resolve);
         this.onCheckpointMayBeDue();
@@ -181,10 +183,14 @@ export class WalFiles {
     }
     if (kept.length !== this.#sealed.length) {
       this.#sealed = kept;
-      const waiting = this.#waiting;
-      this.#waiting = [];
-      for (const wake of waiting) wake();
+      for (const wake of this.#waiting.splice(0)) wake();
     }
+  }
+
+  /** Ends the waits for a free file, because no checkpoint runs after the store has failed. */
+  fail(reason: Error): void {
+    this.#failure = reason;
+    for (const wake of this.#waiting.splice(0)) wake();
   }
 
   /** Excludes the files of the frames from `fromSequence` to `toSequence` from reuse. */
