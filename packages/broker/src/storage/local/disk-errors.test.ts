@@ -237,8 +237,8 @@ describe('startup', () => {
 });
 
 it('shuts down if the store fails while its last frame waits for a free WAL file', async () => {
-  const config = { walFileBytes: 4 * KB, walMaxBytes: 4 * KB, walSmallFileBytes: 4 * KB, idleMarkMs: 1000 };
-  const fixture = await LocalLogFixture.start(config);
+  const fixture = await LocalLogFixture.start({ walFileBytes: 8 * KB, walMaxBytes: 8 * KB, idleMarkMs: 1 });
+  // The commit and its idle mark fill the only file.
   appendMany(await fixture.open(), 1);
   await fixture.runFor(20);
   fixture.disk.faults.fail({ operation: 'sync', path: '/topic-0/' });
