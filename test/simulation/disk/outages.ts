@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 
 import { recoverIntoSegments } from '@moldau/broker/local-storage';
-import { writeCheckpoint } from '@moldau/broker/storage';
+import { readCheckpoint, writeCheckpoint } from '@moldau/broker/storage';
 import { readFileIfExists } from '@moldau/runtime';
 
 import type { ModelPartition } from './log-model.ts';
@@ -210,7 +210,10 @@ export async function leaveDebris(rig: StoreRig): Promise<void> {
   const directory = `${DIRECTORY}/${models[0]!.id.topic}-0`;
   if (!(await disk.exists(directory))) return;
   const names = (await disk.list(directory)).map(({ name }) => name).filter((name) => name.endsWith('.log'));
-  const active = rig.chance(3) ? undefined : names.toSorted().at(-1);
+  // No write can hit a deleted segment that the checkpoint no longer names.
+  const { partitions = [] } = (await readCheckpoint(disk, DIRECTORY)) ?? {};
+  const isNamed = partitions.some(({ id, active }) => id.topicId === models[0]!.id.topicId && active);
+  const active = isNamed && !rig.chance(3) ? names.toSorted().at(-1) : undefined;
   const offset = models[0]!.acknowledgedEnd + (active === undefined ? random.integer(3) : 0);
   const name = active ?? `${String(offset).padStart(20, '0')}.log`;
   rig.note(`leave debris in ${name}`);

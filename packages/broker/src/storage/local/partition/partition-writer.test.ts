@@ -7,6 +7,7 @@ import {
   readAll,
   TEST_CONFIG,
 } from '../../../../test-support/storage/local-log-fixture.ts';
+import type { PartitionLog } from '../../partition-log.ts';
 import type { LocalPartitionLog } from './local-partition-log.ts';
 
 test('keeps the snapshot of the last checkpoint until a newer one is durable', async () => {
@@ -105,4 +106,28 @@ test('syncs a rolled segment whose truncation a killed process has left unsynced
     await fixture.powerCut();
     assert.equal((await fixture.content(name)).length, length, `seed ${seed}`);
   }
+});
+
+test('truncates uncommitted bytes before a checkpoint drops their segment', async () => {
+  const fixture = await LocalLogFixture.start();
+  appendMany(await fixture.open(), 2);
+  await fixture.runFor(20);
+  await fixture.reopen();
+  const name = 'topic-0/00000000000000000000.log';
+  await fixture.overwrite(name, (await fixture.content(name)).length, new Uint8Array(100).fill(1));
+  const config = { ...TEST_CONFIG, retentionMs: 0 };
+  const expire = (log: PartitionLog) => log.applyRetention(Number.MAX_SAFE_INTEGER);
+  // The process is killed between the checkpoint and the deletion of the segment.
+  const killed = Promise.withResolvers<void>();
+  fixture.disk.faults.at(/^metadata rename .*\.deleted/, 0, () => {
+    killed.resolve();
+    return 1000;
+  });
+  await fixture.run(Promise.race([expire(await fixture.open(0, config)), killed.promise]));
+  await fixture.kill();
+  const log = await fixture.open(0, config);
+  appendMany(log, 1);
+  await fixture.runFor(20);
+  await fixture.run(expire(log));
+  assert(!(await fixture.names('topic-0')).includes('00000000000000000000.log'));
 });

@@ -10,7 +10,8 @@
 //
 // Invariants:
 // - A file is created only for durable batches, so discarded batches never leave a file.
-// - Uncommitted bytes at the end of a segment are truncated before the segment is finished.
+// - Uncommitted bytes at the end of a segment are truncated before it is finished or checkpointed. Once a
+//   checkpoint no longer names the segment, its file size is taken for the size of its batches.
 // - The caller of `syncPartition` holds the log's I/O mutex.
 // - Everything that `log.checkpoint` describes is durable.
 // - If a commit happens during a sync, the log stays dirty (see `dirtyFrom`).
@@ -91,9 +92,6 @@ export class PartitionWriter {
     for (const earlier of this.#log.segments.unfinishedBefore(segment)) {
       if (!earlier.created) continue;
       await earlier.trim();
-      // A killed process can have truncated the file without syncing it.
-      earlier.dirty = true;
-      earlier.log.dirty = true;
       await earlier.indexes.write(true);
       earlier.finished = true;
     }
@@ -249,7 +247,7 @@ export async function syncPartition(log: LogState, writer: PartitionWriter): Pro
 async function syncSegments(log: LogState, writer: PartitionWriter): Promise<void> {
   await writer.flush();
   for (const segment of log.segments.known) {
-    if (!segment.trimLater) continue;
+    if (segment.finished) continue;
     segment.trimLater = false;
     await segment.trim();
   }

@@ -204,10 +204,9 @@ export class Segment {
     if (!this.#trimmed && this.created) {
       const size = await this.log.size();
       this.#checkSize(size);
-      if (size > this.written.size) {
-        await this.log.truncate(this.written.size);
-        this.dirty = true;
-      }
+      if (size > this.written.size) await this.log.truncate(this.written.size);
+      // A killed process can also have truncated the file without syncing it.
+      this.dirty = this.log.dirty = true;
       this.#trimmed = true;
     }
   }
