@@ -34,10 +34,11 @@ const OUTCOMES = ['success', 'denied', 'device-error', 'no-space', 'other-error'
 export async function runStallSimulation(swarm: Swarm): Promise<void> {
   const rig = new StoreRig(swarm, (disk) => disk);
   const root = rig.random;
-  // With these limits, a short life has direct writes, checkpoints and evictions.
+  // With these limits, a short life has direct writes, checkpoints, evictions and a full WAL.
   rig.config = {
     ...rig.config,
     directMinBytes: swarm.limit('busyDirectMinBytes', 4 * KB, 1, Infinity),
+    walMaxBytes: swarm.limit('busyWalBytes', 256 * KB, 2 * rig.config.walFileBytes),
     walCheckpointBytes: 8 * KB,
     walCheckpointBytesPerPartition: swarm.limit('busyCheckpointBytes', 8 * KB, 32 * KB),
     flushBytes: swarm.limit('busyFlushBytes', KB, 1, 8 * KB),
