@@ -420,7 +420,8 @@ async function restore(log: LogState, observer: LogObserver): Promise<number> {
  */
 async function mayLackBatchesFrom(log: LogState, offset: number): Promise<boolean> {
   if (offset >= log.startOffset) return false;
-  if (offset < (log.snapshots.newest?.offset ?? 0)) return true;
+  // Only the snapshot that a checkpoint names keeps later segments from being deleted.
+  if (offset < (log.snapshots.newest?.offset ?? Infinity)) return true;
   return offset < ((await log.segments.load())[0]?.baseOffset ?? Infinity);
 }
 

@@ -5,12 +5,14 @@ import { describe, it } from 'node:test';
 import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
 
 import {
+  DIRECTORY,
   LocalLogFixture,
   TEST_CONFIG,
   appendMany,
   sliceBaseOffsets,
   range,
 } from '../../../../test-support/storage/local-log-fixture.ts';
+import { readCheckpoint, writeCheckpoint } from '../checkpoint-file.ts';
 
 const SEGMENTS = 200;
 
@@ -64,7 +66,7 @@ describe('opening a log with many small segments', () => {
 });
 
 describe('opening a log whose newest snapshot is lost', () => {
-  async function openAfterRetention(restoresFirstSegment: boolean): Promise<string[]> {
+  async function openAfterRetention(restoresFirstSegment: boolean, isNamed = true): Promise<string[]> {
     const fixture = await LocalLogFixture.start({ flushBytes: 0, tailMaxBytes: 0 });
     const config = { ...TEST_CONFIG, segmentBytes: 1, retentionMs: 1 };
     const log = await fixture.open(0, config);
@@ -78,6 +80,12 @@ describe('opening a log whose newest snapshot is lost', () => {
     assert((await fixture.names('topic-0')).includes('00000000000000000002.snapshot'));
     await fixture.run(fixture.disk.remove('/data/log/topic-0/00000000000000000003.snapshot'));
     if (restoresFirstSegment) await fixture.run(replaceFileAtomically(fixture.disk, firstPath, first!));
+    if (!isNamed) {
+      const checkpoint = (await fixture.run(readCheckpoint(fixture.disk, DIRECTORY)))!;
+      const partitions = checkpoint.partitions.map((entry) => ({ ...entry, snapshot: undefined }));
+      await fixture.run(writeCheckpoint(fixture.disk, DIRECTORY, { ...checkpoint, partitions }));
+      await fixture.kill();
+    }
     await fixture.open(0, config);
     return fixture.observers[0]!.events;
   }
@@ -88,5 +96,9 @@ describe('opening a log whose newest snapshot is lost', () => {
 
   it('does not restore it either if a power failure has undone the deletion of the first segment', async () => {
     assert.deepEqual(await openAfterRetention(true), ['restore nothing at 3']);
+  });
+
+  it('does not restore it either if no checkpoint has named a snapshot', async () => {
+    assert.deepEqual(await openAfterRetention(true, false), ['restore nothing at 3']);
   });
 });
