@@ -69,7 +69,7 @@ export async function outlastOffsetRetention(system: System): Promise<void> {
     await system.world.sleep(5 * SECOND);
     sink.deployment.kill();
   } else await sink.deployment.stop();
-  system.journal.note(`the sink is ${isKilled ? 'killed, and stays down' : 'stopped'} for ${formatDuration(LONG_PAUSE_MS)}`);
+  system.journal.note(`the sink is ${isKilled ? 'killed' : 'stopped'} for ${formatDuration(LONG_PAUSE_MS)}`);
   // Unlike `system.pass`, this does not excuse the loss of offsets.
   await system.world.skip(LONG_PAUSE_MS, 3 * DAY);
   sink.deployment.start();
