@@ -110,6 +110,7 @@ export const SIMULATIONS = {
       2_219_318_051,
       2_443_810_750,
       2_726_907_807,
+      3_095_591_021,
       3_483_076_337,
       3_894_538_306,
       // These seeds include every role, and are cheap.

@@ -37,7 +37,7 @@ interface Waiter {
 }
 
 const MAX_POLL_RECORDS = 1000;
-/** How often readToEnd() checks whether its consumer is stalled. */
+/** How often write() and readToEnd() check whether their consumer is stalled. */
 const STALL_CHECK_MS = 30_000;
 
 export class CompactedTopic {
@@ -101,14 +101,17 @@ export class CompactedTopic {
   /**
    * Produces a record, and resolves when this worker has read it back.
    *
-   * @throws KafkaError if the record cannot be produced
+   * @throws KafkaError if the record cannot be produced, or `TIMED_OUT` if it cannot be read back
    */
   async write([key, value]: TopicEntry): Promise<void> {
     const { partition, offset } = await this.#producer.send(this.topic, {
       key: Buffer.from(key),
       value: value === null ? null : Buffer.from(JSON.stringify(value)),
     });
-    await this.#waitForOffset(partition, offset + 1);
+    await this.#unlessStalled(this.#waitForOffset(partition, offset + 1), (reason) => {
+      const message = `the record was stored, but cannot be read back: ${reason}`;
+      return new KafkaError('TIMED_OUT', { message, topic: this.topic, partition, offset });
+    });
   }
 
   async close(): Promise<void> {
@@ -133,16 +136,17 @@ export class CompactedTopic {
     const nonEmpty = ends.filter(({ partition, offset }) => offset > (begin.get(partition) ?? 0));
     await this.#unlessStalled(
       Promise.all(nonEmpty.map(({ partition, offset }) => this.#waitForOffset(partition, offset))),
+      (reason) => new Error(`Cannot read the topic ${this.topic} to its end: ${reason}`),
     );
   }
 
   /** The consumer retries forever, for example with a rejected password, and nothing else would report it. */
-  async #unlessStalled(reading: Promise<unknown>): Promise<void> {
+  async #unlessStalled(reading: Promise<unknown>, toError: (reason: string) => Error): Promise<void> {
     const stalled = Promise.withResolvers<never>();
     const check = (): void => {
       const { status } = this.#consumer;
       if (status.state !== 'stalled') timer = this.#clock.setTimer(STALL_CHECK_MS, check);
-      else stalled.reject(new Error(`Cannot read the topic ${this.topic} to its end: ${status.reason}`));
+      else stalled.reject(toError(status.reason));
     };
     let timer = this.#clock.setTimer(STALL_CHECK_MS, check);
     try {

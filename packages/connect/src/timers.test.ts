@@ -95,6 +95,16 @@ test('opening an internal topic fails if its consumer stalls before the end', ()
     });
   }));
 
+test('a write to an internal topic times out if its consumer stalls before reading it back', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const spec = { topic: 'configs', partitions: 1 };
+    const producer = simulation.kafka.producer();
+    const topic = await CompactedTopic.open(simulation.connect('worker'), producer, spec, () => {});
+    simulation.cluster.network.partition('worker', simulation.cluster.address().host);
+    const outcome = Promise.race([topic.write(['a', 1]), simulation.sleep(5 * MINUTE)]);
+    await assert.rejects(outcome, { code: 'TIMED_OUT', message: /was stored, but cannot be read back: ./ });
+  }));
+
 test('a sink commits periodically, and is stalled when its commits have failed for a minute', async () => {
   await SimulatedConnect.run(async (simulation) => {
     await startSink(simulation, async () => {});
