@@ -7,7 +7,7 @@ import { DAY, HOUR, MINUTE, SECOND } from '../world.ts';
 import type { Deployment } from './deployment.ts';
 import { formatDuration } from './journal.ts';
 import { partitionName } from './ledger.ts';
-import { type EventName, pick } from './plan.ts';
+import { type EventName, pick, type RepeatedEvent } from './plan.ts';
 import { TOPIC } from './roles.ts';
 import type { Reader, System } from './system.ts';
 
@@ -46,10 +46,7 @@ export async function runEvents(system: System, swarm: Swarm): Promise<void> {
   system.send(5);
 }
 
-/**
- * Pauses the readers for longer than the retention of offsets. Random pauses are rarely that long. Then
- * stops the sink for as long, because its workers keep a copy of its offsets.
- */
+/** Pauses the readers for longer than the retention of offsets. Random pauses are rarely that long. */
 export async function outlastOffsetRetention(system: System): Promise<void> {
   const readers = system.readers.filter(({ name }) => name !== 'share');
   // A reader that has lost its offsets repeats records only if the topic still has them.
@@ -59,7 +56,12 @@ export async function outlastOffsetRetention(system: System): Promise<void> {
   system.send(5);
   for (const reader of readers) await setPaused(system, reader, false);
   await system.settle();
-  const sink = readers.find(({ name }) => name === 'sink');
+  await stopSinkForLong(system);
+}
+
+/** Stops the sink for longer than the retention of offsets. Its workers keep a copy of them. */
+async function stopSinkForLong(system: System): Promise<void> {
+  const sink = system.readers.find(({ name }) => name === 'sink');
   // A worker whose credentials have expired cannot update the copy when it stops.
   if (sink === undefined || system.plan.security !== 'none') return;
   // A paused sink must have a current copy, so its workers need no orderly shutdown.
@@ -79,14 +81,17 @@ export async function outlastOffsetRetention(system: System): Promise<void> {
 }
 
 /** Repeats one event while the readers are busy. A single event rarely hits a request in flight. */
-export async function repeatEvent(system: System, swarm: Swarm, event: EventName): Promise<void> {
+export async function repeatEvent(system: System, swarm: Swarm, event: RepeatedEvent): Promise<void> {
   const { world } = system;
+  const paused = swarm.enables('paused', 0.3) ? system.readers.filter(({ name }) => name !== 'share') : [];
   for (let step = 0; step < REPETITIONS; step++) {
     if (!swarm.runs(`${step}`)) continue;
     await sendSlowBacklog(system, 8);
-    await EVENT_BY_NAME[event](system);
+    for (const reader of paused) await setPaused(system, reader, true);
+    await (event === 'long-stop' ? stopSinkForLong(system) : EVENT_BY_NAME[event](system));
     if (event === 'rotate-credentials') await resetOneConnection(system);
     await world.sleep(MINUTE);
+    for (const reader of paused) await setPaused(system, reader, false);
     system.send(5);
     await system.settle();
   }

@@ -37,6 +37,7 @@ const EVENTS = [
 export type WriterName = (typeof WRITERS)[number];
 export type ReaderName = (typeof READERS)[number];
 export type EventName = (typeof EVENTS)[number];
+export type RepeatedEvent = EventName | 'long-stop';
 
 export interface Plan {
   readonly seed: number;
@@ -69,7 +70,7 @@ export interface Plan {
   /** Whether the sink connector sometimes leaves a rejection unhandled, which must fail only its task. */
   readonly hasSinkBug: boolean;
   /** If set, the run repeats only this event, and also has a consumer that never reads. */
-  readonly repeatedEvent?: EventName;
+  readonly repeatedEvent?: RepeatedEvent;
 }
 
 export function pick<T>(random: SeededRandom, items: readonly T[]): T {
@@ -127,6 +128,8 @@ export function chooseRepeatingPlan(seed: number): Plan {
     { repeatedEvent: 'recreate-topic', security: 'none' },
     { repeatedEvent: 'move-leaders', security: 'none', brokers: Math.max(2, plan.brokers), partitions: 4 },
     { repeatedEvent: 'rotate-credentials', security: 'password' },
+    { repeatedEvent: 'rotate-credentials', security: 'password', readers: ['sink'] },
+    { repeatedEvent: 'long-stop', security: 'none', readers: ['sink'], retentionMs: 90 * DAY },
   ];
   return { ...plan, ...variants[seed % variants.length] };
 }
