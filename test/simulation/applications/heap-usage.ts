@@ -9,8 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { writeHeapSnapshot } from 'node:v8';
 
-/** The simulated disk, and the brokers' cache of recent batches, which is limited to megabytes. */
-const EXCLUDED_CLASSES = new Set(['SimulatedFileContent', 'Tail', 'TailMemory']);
+/** The simulated disk, and the brokers' bounded memory of recent batches and audit events. */
+const EXCLUDED_CLASSES = new Set(['SimulatedFileContent', 'Tail', 'TailMemory', 'AuditLog']);
 
 /** Counts the objects and functions that are reachable, and adds up their bytes and those of other data. */
 export function measureHeap(): { readonly objects: number; readonly bytes: number } {

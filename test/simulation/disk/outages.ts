@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 
 import { recoverIntoSegments } from '@moldau/broker/local-storage';
-import { readCheckpoint, writeCheckpoint } from '@moldau/broker/storage';
+import { offsetName, readCheckpoint, writeCheckpoint } from '@moldau/broker/storage';
 import { readFileIfExists } from '@moldau/runtime';
 
 import type { ModelPartition } from './log-model.ts';
@@ -215,7 +215,7 @@ export async function leaveDebris(rig: StoreRig): Promise<void> {
   const isNamed = partitions.some(({ id, active }) => id.topicId === models[0]!.id.topicId && active);
   const active = isNamed && !rig.chance(3) ? names.toSorted().at(-1) : undefined;
   const offset = models[0]!.acknowledgedEnd + (active === undefined ? random.integer(3) : 0);
-  const name = active ?? `${String(offset).padStart(20, '0')}.log`;
+  const name = active ?? `${offsetName(offset)}.log`;
   rig.note(`leave debris in ${name}`);
   const file = await disk.open(`${directory}/${name}`, { mode: 'create' });
   await file.writeDurably([rig.newBatch(offset, 5, 100).bytes], await file.size());

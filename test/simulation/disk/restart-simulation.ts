@@ -60,20 +60,20 @@ export async function runRestartSimulation(swarm: Swarm): Promise<void> {
   await rig.start();
 }
 
-/** Runs processes that end during their recovery or right after it. One partition can be inaccessible. */
+/** Runs processes that end during their recovery or right after it. */
 async function interruptRecoveries(rig: StoreRig, wasKilled: boolean): Promise<void> {
-  const isDenied = rig.swarm.enables('denied-recovery', 0.3) && rig.chance(2);
-  // What a killed process has left unsynced matters only if the power fails soon afterwards.
-  for (let count = isDenied ? 2 : Number(wasKilled && !rig.chance(3)); count > 0; count--) {
+  const recover = async (crashes: boolean, isDenied = false): Promise<void> => {
     chooseLimits(rig);
     if (isDenied) rig.deny(rig.models[0]!);
-    const crashes = count > 1 || !isDenied;
-    await rig.scheduler.run(
-      Promise.race([rig.open(), ...(crashes ? [crashAt(rig, /checkpoint\.tmp/)] : [])]),
-    );
-    await rig.terminate(rig.chance(isDenied ? 2 : 4) ? 'kill' : 'power-cut');
+    const moment = rig.chance(2) ? /checkpoint\.tmp/ : /^metadata rename .*checkpoint/;
+    await rig.scheduler.run(Promise.race([rig.open(), ...(crashes ? [crashAt(rig, moment)] : [])]));
+    await rig.terminate(rig.chance(2) ? 'kill' : 'power-cut');
     rig.heal();
-  }
+  };
+  if (rig.swarm.enables('denied-recovery', 0.3) && rig.chance(2)) {
+    await recover(true, true);
+    await recover(false, true);
+  } else if (rig.chance(wasKilled ? 1 : 3)) await recover(true);
 }
 
 async function startWithFailedRepair(rig: StoreRig): Promise<void> {

@@ -101,8 +101,7 @@ export class StoreRig {
   deny({ id }: ModelPartition): string {
     this.note(`deny access to ${id.topic}`);
     const path = `/${id.topic}-${id.partition}/`;
-    for (const operation of ['open', 'metadata'] as const)
-      this.disk.faults.fail({ operation, path, code: 'DENIED', times: Infinity });
+    this.disk.faults.deny(path);
     return path;
   }
 

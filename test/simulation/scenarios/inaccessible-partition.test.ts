@@ -14,9 +14,7 @@ test('a topic and a group coordinator resume after the permissions of their file
     for (const value of ['consumed', 'in the WAL']) await producer.send('orders', { value });
     (await kafka.admin.groups.alterOffsets('g', [{ topic: 'orders', partition: 0, offset: 1 }])).orThrow();
     cluster.processCrash();
-    for (const path of ['/orders-0', '/__consumer_offsets-'])
-      for (const operation of ['open', 'metadata'] as const)
-        cluster.disk.faults.fail({ operation, path, code: 'DENIED', times: Infinity });
+    for (const path of ['/orders-0', '/__consumer_offsets-']) cluster.disk.faults.deny(path);
     await world.brokers.start(0);
 
     const values: string[] = [];
@@ -43,8 +41,7 @@ test('a group does not reset its offsets while the partition that holds them is 
     for (const value of ['consumed', 'unread']) await kafka.producer().send('orders', { value });
     (await kafka.admin.groups.alterOffsets('g', [{ topic: 'orders', partition: 0, offset: 1 }])).orThrow();
     cluster.processCrash();
-    for (const operation of ['open', 'metadata'] as const)
-      cluster.disk.faults.fail({ operation, path: '/__consumer_offsets-', code: 'DENIED', times: Infinity });
+    cluster.disk.faults.deny('/__consumer_offsets-');
     await world.brokers.start(0);
 
     const offsets = kafka.admin.groups.committed('g', { timeout: 2 * MINUTE });

@@ -217,8 +217,7 @@ export class FaultInjector {
       return disk.faults.fail({ operation: 'read', path, times: 1 + this.#random.integer(4) });
     }
     this.#count(`denied access to ${path}`);
-    for (const operation of ['open', 'metadata'] as const)
-      disk.faults.fail({ operation, path, code: 'DENIED', times: Infinity });
+    disk.faults.deny(path);
     scheduler.clock.setTimer(this.#random.integer(2000), () => disk.faults.clear());
   }
 

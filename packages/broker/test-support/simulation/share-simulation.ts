@@ -116,8 +116,7 @@ class ShareGroupSimulation {
     const cluster = this.#cluster;
     await cluster.sleep(cluster.random.integer(2_000));
     this.#swarm.note(cluster.scheduler.clock.monotonic(), 'deny access');
-    for (const operation of ['open', 'metadata'] as const)
-      cluster.disk.faults.fail({ operation, path: '/jobs-0', code: 'DENIED', times: Infinity });
+    cluster.disk.faults.deny('/jobs-0');
     // The broker notices the denial only when it uses a file.
     for (const { id, log } of cluster.running.brokers[0]!.context.partitions.all())
       if (id.topic === 'jobs') await (log as LocalPartitionLog).flush();

@@ -181,6 +181,12 @@ export class SimulatedDiskFaults extends SimulatedFaults<DiskOperation, FaultCod
     this.#triggers.push({ pattern, callsLeft: after, run });
   }
 
+  /** Denies access to every path that contains `path`, until `clear`. Open files stay usable. */
+  deny(path: string): void {
+    for (const operation of ['open', 'metadata'] as const)
+      this.fail({ operation, path, code: 'DENIED', times: Infinity });
+  }
+
   /** Also removes the triggers that `at` has added. */
   override clear(): void {
     super.clear();

@@ -127,8 +127,7 @@ test('a dead letter keeps its content if the source partition is inaccessible fo
     const { client, member } = await setUpJobs(cluster);
     // The dead letter is pending, because its topic does not exist yet.
     await member.acknowledge(parseAcks('0 3 3 1 1 1'));
-    for (const operation of ['open', 'metadata'] as const)
-      cluster.disk.faults.fail({ operation, path: '/jobs-0', code: 'DENIED', times: Infinity });
+    cluster.disk.faults.deny('/jobs-0');
     const { partitions } = cluster.running.brokers[0]!.context;
     const { log } = [...partitions.all()].find(({ id }) => id.topic === 'jobs')!;
     await (log as LocalPartitionLog).flush();

@@ -194,8 +194,7 @@ describe('a partition with inaccessible files', () => {
   const SMALL_WAL = { walFileBytes: 64 * KB, walMaxBytes: 256 * KB, walCheckpointBytes: 64 * KB };
 
   function deny({ disk }: LocalLogFixture): void {
-    for (const operation of ['open', 'metadata'] as const)
-      disk.faults.fail({ operation, path: '/topic-0/', code: 'DENIED', times: Infinity });
+    disk.faults.deny('/topic-0/');
   }
 
   /** Writes twice the maximum size of the WAL to another partition. */
