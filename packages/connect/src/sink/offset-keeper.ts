@@ -9,7 +9,7 @@
 // - A group is empty again after its renewal, so an operator can still alter or delete its offsets.
 
 import { type Kafka, KafkaError } from '@moldau/client';
-import { createMembership } from '@moldau/client/internal';
+import { createMembership, type GroupMetadata } from '@moldau/client/internal';
 import type { Timer } from '@moldau/runtime';
 import type { ConnectorLogger } from '../connector-log.ts';
 import { errorMessage, isRejection } from './retry.ts';
@@ -33,7 +33,10 @@ const RETENTION_CACHE_MS = 3_600_000;
 /** How often the keeper looks for groups that are due. A failed renewal is retried at this interval. */
 const CHECK_INTERVAL_MS = 60_000;
 const JOIN_TIMEOUT_MS = 30_000;
-const SESSION_TIMEOUT_MS = 10_000;
+/** A broker can reject a shorter timeout than the default of consumers (group.min.session.timeout.ms). */
+const SESSION_TIMEOUT_MS = 45_000;
+const HEARTBEAT_INTERVAL_MS = 2500;
+const REBALANCE_TIMEOUT_MS = 10_000;
 
 export class OffsetKeeper {
   readonly #options: OffsetKeeperOptions;
@@ -134,29 +137,58 @@ async function readRetentionMs({ admin }: Kafka, signal: AbortSignal | undefined
   }
 }
 
-async function renewIfEmpty({ admin, cluster }: Kafka, group: string, signal: AbortSignal): Promise<void> {
-  const description = await admin.groups.describe(group, { signal }).catch((error: unknown) => {
-    if (error instanceof KafkaError && error.code === 'GROUP_ID_NOT_FOUND') return undefined;
+async function renewIfEmpty(kafka: Kafka, group: string, signal: AbortSignal): Promise<void> {
+  if (await hasMembers(kafka, group, signal)) return;
+  const offsets = await kafka.admin.groups.committed(group, { signal });
+  if (offsets.length > 0) await runAsMember(kafka, { group, offsets, signal }, async () => {});
+}
+
+/**
+ * Returns false if the group is empty or does not exist.
+ *
+ * @throws KafkaError
+ */
+export async function hasMembers({ admin }: Kafka, group: string, signal?: AbortSignal): Promise<boolean> {
+  try {
+    return (await admin.groups.describe(group, signal && { signal })).state !== 'Empty';
+  } catch (error) {
+    if (error instanceof KafkaError && error.code === 'GROUP_ID_NOT_FOUND') return false;
     throw error;
-  });
-  if (description?.state !== 'Empty') return;
-  const topics = new Set((await admin.groups.committed(group, { signal })).map(({ topic }) => topic));
-  if (topics.size === 0) return;
-  signal.throwIfAborted();
+  }
+}
+
+interface MemberOptions {
+  readonly group: string;
+  /** The member subscribes to the topics of these offsets. */
+  readonly offsets: readonly { readonly topic: string }[];
+  readonly signal: AbortSignal | undefined;
+}
+
+/**
+ * Joins the group, runs `action` and leaves the group. The member does not fetch.
+ *
+ * @throws an error if the member cannot join, or the error of `action`
+ */
+export async function runAsMember<T>(
+  { cluster }: Kafka,
+  { group, offsets, signal }: MemberOptions,
+  action: (member: GroupMetadata) => Promise<T>,
+): Promise<T> {
+  signal?.throwIfAborted();
   const membership = createMembership(cluster, {
     groupId: group,
     protocol: 'classic',
     // A task that starts during the renewal must find a common assignor.
     assignors: ['cooperative-sticky', 'range'],
     sessionTimeout: SESSION_TIMEOUT_MS,
-    heartbeatInterval: SESSION_TIMEOUT_MS / 4,
-    rebalanceTimeout: SESSION_TIMEOUT_MS,
+    heartbeatInterval: HEARTBEAT_INTERVAL_MS,
+    rebalanceTimeout: REBALANCE_TIMEOUT_MS,
   });
   // While a group has members, the offsets of the topics that they do not subscribe to can expire.
-  membership.subscribe([...topics]);
-  const { promise: joined, resolve, reject } = Promise.withResolvers<void>();
-  const onAbort = (): void => reject(signal.reason);
-  signal.addEventListener('abort', onAbort);
+  membership.subscribe([...new Set(offsets.map(({ topic }) => topic))]);
+  const { promise: joined, resolve, reject } = Promise.withResolvers<GroupMetadata>();
+  const onAbort = (): void => reject(signal?.reason);
+  signal?.addEventListener('abort', onAbort);
   const timer = cluster.clock.setTimer(JOIN_TIMEOUT_MS, () =>
     reject(new Error(`Joining the group timed out after ${JOIN_TIMEOUT_MS} ms.`)),
   );
@@ -166,14 +198,14 @@ async function renewIfEmpty({ admin, cluster }: Kafka, group: string, signal: Ab
       revoke: () => Promise.resolve(),
       lost: () => {},
       changed: (state) => {
-        if (state.state === 'running') resolve();
+        if (state.state === 'running') resolve(membership.metadata!);
         else if (state.state === 'failed') reject(state.error);
       },
     });
-    await joined;
+    return await action(await joined);
   } finally {
     timer.cancel();
-    signal.removeEventListener('abort', onAbort);
+    signal?.removeEventListener('abort', onAbort);
     await membership.leave();
   }
 }

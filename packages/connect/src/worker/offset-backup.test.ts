@@ -1,6 +1,7 @@
 // Tier: ci, because it is slow.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { offsetCommitRequest } from '@moldau/protocol/messages/offset-commit';
 import { memorySink } from '../../test-support/memory-sink.ts';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import type { TopicEntry } from '../compacted-topic.ts';
@@ -181,18 +182,44 @@ test('a sink is stalled until its offsets can be restored, and can be closed mea
     assert.deepEqual([written.shop, running.status[0]!.state], [[1, 2], 'running']);
   }));
 
+/** Returns two new workers, after the offsets of the paused sink have expired. */
+async function expireOffsets(simulation: SimulatedConnect) {
+  const { start } = await createShop(simulation);
+  const first = await start['a worker']();
+  await simulation.sleep(10 * SECOND);
+  await first.writeConfigs(targetRecord('shop', 'PAUSED'));
+  await simulation.sleep(2 * SECOND);
+  await first.close();
+  await simulation.skip(8 * DAY);
+  return { leader: await start['a worker']('leader'), closing: await start['a worker']('closing') };
+}
+
+test('a restore whose commit is delayed does not undo a reset', (t) =>
+  SimulatedConnect.run(async (simulation) => {
+    const { leader, closing } = await expireOffsets(simulation);
+    const { cluster } = closing.options.kafka;
+    const request = cluster.request.bind(cluster);
+    const commit = Promise.withResolvers<Parameters<typeof request>>();
+    t.mock.method(cluster, 'request', async (...args: Parameters<typeof request>) => {
+      if (args[1].request !== offsetCommitRequest) return request(...args);
+      commit.resolve(args);
+      throw new Error('The request is delayed.');
+    });
+    const closed = closing.close();
+    const [, codecs, message] = await commit.promise;
+    await closed;
+    await leader.writeConfigs(targetRecord('shop', 'STOPPED'));
+    await simulation.sleep(15 * SECOND);
+    await new ConnectorOffsets(leader, new ConnectorViews(leader)).reset('shop');
+    const coordinator = { coordinator: 'group', key: 'connect-shop' } as const;
+    await simulation.kafka.cluster.request(coordinator, codecs, message, { maxVersion: 9 });
+    assert.deepEqual(await committed(simulation), []);
+  }));
+
 test('a restore that another worker has begun does not undo a reset', (t) =>
   SimulatedConnect.run(async (simulation) => {
-    const { start } = await createShop(simulation);
-    const first = await start['a worker']();
-    await simulation.sleep(10 * SECOND);
-    await first.writeConfigs(targetRecord('shop', 'PAUSED'));
-    await simulation.sleep(2 * SECOND);
-    await first.close();
-    await simulation.skip(8 * DAY);
-    const leader = await start['a worker']('leader');
-    const closing = await start['a worker']('closing');
-    // Looking up the topic IDs is the last step before the commit.
+    const { leader, closing } = await expireOffsets(simulation);
+    // Looking up the topic IDs is the last step before the worker joins the group.
     const { topics } = closing.options.kafka.admin;
     const described = await topics.describe(['payments']);
     const describe = t.mock.method(topics, 'describe', async () => {

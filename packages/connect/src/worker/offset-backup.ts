@@ -11,13 +11,14 @@
 // - The copy has only offsets that were committed. It can be a minute old if the last process crashed.
 // - An offset is never restored to another topic of the same name.
 // - A copy of offsets that were read before a reset is ignored, however late it is written.
+// - A restore commits as a member of the group. A reset needs an empty group, so it fences a late restore.
 
 import { type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
-import { uuidToString } from '@moldau/client/internal';
+import { createOffsetStore, uuidToString } from '@moldau/client/internal';
 import { Mutex, sleep } from '@moldau/primitives';
 import { isObject } from '@moldau/schemas/data/json';
 import { type ConnectorLogEvent, type ConnectorLogger, createConnectorLogger } from '../connector-log.ts';
-import { OffsetKeeper } from '../sink/offset-keeper.ts';
+import { hasMembers, OffsetKeeper, runAsMember } from '../sink/offset-keeper.ts';
 import { errorMessage, isRejection } from '../sink/retry.ts';
 import type { TaskOffsetBackup } from '../sink/sink-task.ts';
 
@@ -67,6 +68,14 @@ type Copy = {
 };
 
 const RESTORE_RETRY_MS = 5000;
+/** A restore fails with these codes if the members of the group have changed. */
+const MEMBERSHIP_CODES: ReadonlySet<string> = new Set([
+  'UNKNOWN_MEMBER_ID',
+  'ILLEGAL_GENERATION',
+  'REBALANCE_IN_PROGRESS',
+  'GROUP_ID_NOT_FOUND',
+  'INCONSISTENT_GROUP_PROTOCOL',
+]);
 
 export class OffsetBackup {
   readonly #options: OffsetBackupOptions;
@@ -108,9 +117,8 @@ export class OffsetBackup {
         if ((await this.#committed(sink, signal)).length === 0) await this.#restoreIfExpired(sink, signal);
         return;
       } catch (error) {
-        // A member of the group either restores the offsets itself or leaves.
-        const hasMember = error instanceof KafkaError && error.code === 'UNKNOWN_MEMBER_ID';
-        if (signal.aborted || (isRejection(error) && !hasMember)) throw error;
+        const wasFenced = error instanceof KafkaError && MEMBERSHIP_CODES.has(error.code);
+        if (signal.aborted || (isRejection(error) && !wasFenced)) throw error;
         this.#logFailure(sink, error);
         onRetry(errorMessage(error));
       }
@@ -231,7 +239,8 @@ export class OffsetBackup {
 
   /** For a group without offsets. Returns false if there is no copy, or if it is obsolete. */
   async #restoreIfExpired(sink: SinkGroup, signal: AbortSignal | undefined): Promise<boolean> {
-    const { groups } = this.#options.kafka.admin;
+    const { kafka } = this.#options;
+    const { group } = sink;
     const store = await this.#openStore();
     const copy = store && getCopy(store, sink);
     if (store === undefined || copy === undefined) return false;
@@ -243,17 +252,22 @@ export class OffsetBackup {
       ({ topic }) => ids.has(topic) && ids.get(topic) === copy.topicIds[topic],
     );
     if (offsets.length === 0) return false;
-    const hasOffsets = async (): Promise<boolean> => (await this.#committed(sink, signal)).length > 0;
-    await store.shared?.refresh();
-    // Another task can have restored the offsets, or another worker can have changed them.
-    if ((await hasOffsets()) || getCopy(store, sink) !== copy) return true;
-    try {
-      (await groups.alterOffsets(sink.group, offsets, signal && { signal })).orThrow();
-    } catch (error) {
-      if (error instanceof KafkaError && !error.retriable && (await hasOffsets())) return true;
-      throw error;
+    const isSuperseded = async (): Promise<boolean> => {
+      await store.shared?.refresh();
+      // Another task can have restored the offsets, or another worker can have changed them.
+      return (await this.#committed(sink, signal)).length > 0 || getCopy(store, sink) !== copy;
+    };
+    if (await hasMembers(kafka, group, signal)) {
+      if (await isSuperseded()) return true;
+      // Such a member either restores the offsets itself or leaves.
+      throw new Error(`The offsets of group ${group} cannot be restored while the group has members.`);
     }
-    this.#logRestored(sink);
+    await runAsMember(kafka, { group, offsets, signal }, async (member) => {
+      if (await isSuperseded()) return;
+      const commits = offsets.map((offset) => ({ ...offset, leaderEpoch: -1 }));
+      await createOffsetStore(kafka.cluster, group, member).commit(commits, signal);
+      this.#logRestored(sink);
+    });
     return true;
   }
 

@@ -100,13 +100,14 @@ const MEMBERSHIP_ERRORS: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Creates an offset store for a non-member. Its commits use generation -1, and fail with UNKNOWN_MEMBER_ID
- * while the group has members.
+ * Creates an offset store that commits for any partition.
+ *
+ * @param member The commits fail once this member or its generation is gone. Without it, they use generation
+ *   -1, and fail with UNKNOWN_MEMBER_ID while the group has members.
  */
-export function createOffsetStore(cluster: Cluster, groupId: string): OffsetStore {
-  const nonMember = { groupId, generationId: -1, memberId: '', groupInstanceId: null };
+export function createOffsetStore(cluster: Cluster, groupId: string, member?: GroupMetadata): OffsetStore {
   return new GroupOffsets(cluster, groupId, {
-    metadata: nonMember,
+    metadata: member ?? { groupId, generationId: -1, memberId: '', groupInstanceId: null },
     validatesOffsetFetch: false,
     async onRejected(errorCode) {
       throw groupError(errorCode, groupId);
