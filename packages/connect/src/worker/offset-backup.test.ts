@@ -1,7 +1,6 @@
 // Tier: ci, because it is slow.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { offsetCommitRequest } from '@moldau/protocol/messages/offset-commit';
 import { memorySink } from '../../test-support/memory-sink.ts';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import type { TopicEntry } from '../compacted-topic.ts';
@@ -201,7 +200,7 @@ test('a restore whose commit is delayed does not undo a reset', (t) =>
     const request = cluster.request.bind(cluster);
     const commit = Promise.withResolvers<Parameters<typeof request>>();
     t.mock.method(cluster, 'request', async (...args: Parameters<typeof request>) => {
-      if (args[1].request !== offsetCommitRequest) return request(...args);
+      if (args[1].request.name !== 'OffsetCommitRequest') return request(...args);
       commit.resolve(args);
       throw new Error('The request is delayed.');
     });
