@@ -13,7 +13,6 @@ import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
 import { checkDataDir, coresInUse, machine, UnsuitableDisk } from './machine.ts';
 import { type Failure, type Group, GROUPS, type Measurement, type Sample, summarize } from './measurement.ts';
 import { applyDefaults, comparisonFlags, type ComparisonOptions, readOptions } from './options.ts';
-import { overheadBench } from './paired/overhead-bench.ts';
 import { pairedBench } from './paired/paired-bench.ts';
 import { postgresBench } from './processes/postgres-bench.ts';
 import { processesBench } from './processes/processes-bench.ts';
@@ -200,7 +199,6 @@ const SUBCOMMANDS = new Map<string, Benchmark>([
   ['compressed', compressedBench],
   ['connect', connectorBench],
   ['console', consoleBench],
-  ['overhead', overheadBench],
   ['paired', pairedBench],
   ['postgres', postgresBench],
   ['processes', processesBench],
