@@ -5,7 +5,8 @@
 // Each log takes its batches from that frame when it is opened, as if they had just been committed.
 //
 // Invariants:
-// - The frame is durable before the checkpoint that points to it.
+// - The frame is durable before the checkpoint that points to it. That checkpoint records this, so that
+//   recovery does not take a corrupt frame for a torn write.
 // - Checkpoints keep the frame until every log has taken its batches.
 import { type Disk, makeDurableDirectory } from '@moldau/runtime';
 import type { AppendedBatch, LogObserver } from '../partition-log.ts';

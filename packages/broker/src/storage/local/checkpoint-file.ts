@@ -95,6 +95,11 @@ export interface Checkpoint {
    * with an older epoch count as empty.
    */
   readonly walEpoch: number;
+  /**
+   * The sequence number of a carry-over frame that is still needed. The frame was durable before this
+   * checkpoint. Recovery needs this proof, because no frame follows it until the next commit.
+   */
+  readonly carryOverSequence?: number | undefined;
   readonly partitions: readonly PartitionCheckpoint[];
   readonly removed: readonly RemovedPartition[];
 }

@@ -63,6 +63,8 @@ export interface CheckpointerDeps {
   readonly memory: TailMemory<CheckpointMember>;
   readonly commit: GroupCommit;
   readonly wal: WalFiles;
+  /** The sequence number of the carry-over frame, if this startup has written one. */
+  readonly carryOverSequence: number | undefined;
   /** Returns the latest checkpoint entry of every partition. */
   partitions(): readonly PartitionCheckpoint[];
   writeFailed(error: unknown): LogError;
@@ -255,6 +257,7 @@ export class Checkpointer {
         await writeCheckpoint(disk, directory, {
           walSequence,
           walEpoch: wal.epochFloor(walSequence),
+          carryOverSequence: walSequence === this.#deps.carryOverSequence ? walSequence : undefined,
           partitions,
           removed: this.#removed,
         });

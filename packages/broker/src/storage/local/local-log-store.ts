@@ -140,6 +140,7 @@ export class LocalLogStore implements LogStore {
       memory: this.#memory,
       commit: this.#commit,
       wal: this.#wal,
+      carryOverSequence: recovered.carried?.dirtyFrom,
       partitions: () => this.#checkpoints(),
       writeFailed,
       failure: () => (this.#diskState.failed ? this.#diskState.writeError : undefined),

@@ -193,6 +193,27 @@ describe('recovery', () => {
     }
   });
 
+  for (const durability of ['fsync', 'os'] as const)
+    it(`reports a corrupt carry-over frame that no frame follows, with durability ${durability}`, async () => {
+      // Byte 10 is in the header of the frame, and byte 600 is in its body.
+      for (const [checkpointsAgain, position] of [
+        [false, 10],
+        [false, 600],
+        [true, 600],
+      ] as const) {
+        const fixture = await LocalLogFixture.start({ maxFlushedAtStartup: 0, durability });
+        for (const partition of [0, 1]) appendMany(await fixture.open(partition), 5);
+        await fixture.runFor(20);
+        await fixture.kill();
+        // The removal writes a checkpoint, which still points to the frame.
+        if (checkpointsAgain)
+          await fixture.run(fixture.store.remove({ topic: 'topic', topicId: TOPIC_ID, partition: 1 }));
+        await fixture.runFor(20);
+        await fixture.overwrite(`wal/${(await fixture.names('wal')).at(-1)}`, position, Uint8Array.of(7, 7));
+        await assert.rejects(fixture.kill(), { code: 'CORRUPT', message: /according to the checkpoint/ });
+      }
+    });
+
   it('does not replay a carry-over frame that has outlived the frame before it', async () => {
     const config = { maxFlushedAtStartup: 0, walFileBytes: 64 * KB, directMinBytes: Infinity };
     const fixture = await LocalLogFixture.start(config);

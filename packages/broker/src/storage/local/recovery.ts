@@ -65,7 +65,7 @@ export async function recoverStore(
   ]);
   const recovery = new WalReplay(options, checkpoint?.partitions ?? [], removed);
   const from = { fromSequence: checkpoint?.walSequence ?? 1, fromEpoch: checkpoint?.walEpoch ?? 1 };
-  const scanned = await recovery.replay(from);
+  const scanned = await recovery.replay({ ...from, durableSequence: checkpoint?.carryOverSequence });
   const carried = await recovery.finish(options.config.maxFlushedAtStartup);
   const live = scanned.files.filter(({ epoch }) => epoch >= from.fromEpoch);
   await recovery.deferInaccessible(from, live);
@@ -88,6 +88,7 @@ export async function recoverStore(
     await writeCheckpoint(checkpointDisk, directory, {
       walSequence,
       walEpoch,
+      carryOverSequence: sealed[0]?.lastSequence,
       partitions: [...partitions.values()],
       removed: [],
     });

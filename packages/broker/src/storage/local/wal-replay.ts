@@ -139,7 +139,7 @@ export class WalReplay {
 
   /** Scans the WAL and replays its frames up to `toSequence`. */
   replay(
-    from: Pick<WalScanOptions, 'fromSequence' | 'fromEpoch' | 'only'>,
+    from: Pick<WalScanOptions, 'fromSequence' | 'fromEpoch' | 'durableSequence' | 'only'>,
     toSequence = Infinity,
   ): Promise<WalScanResult> {
     const { disk, directory } = this.#options;

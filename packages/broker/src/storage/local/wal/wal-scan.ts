@@ -3,7 +3,7 @@
 //
 // Each frame records which earlier frames were durable when it was written. An invalid frame that no later
 // frame confirms as durable is a torn write and is ignored. An invalid frame that is confirmed as durable
-// means corruption, and recovery fails.
+// means corruption, and recovery fails. The checkpoint can confirm a frame too.
 //
 // Invariants:
 // - A frame is passed on only after all of its bytes are verified.
@@ -112,6 +112,8 @@ export interface WalScanOptions {
   readonly walDirectory: string;
   /** The sequence number of the first frame that is still needed. */
   readonly fromSequence: number;
+  /** A frame that the checkpoint confirms as durable. */
+  readonly durableSequence?: number | undefined;
   /** The last frame to scan. The store can be writing the later ones. Default: the end of the WAL. */
   readonly toSequence?: number;
   /**
@@ -331,26 +333,27 @@ class WalScan {
   }
 
   /**
-   * Throws `CORRUPT` if a later frame confirms that the next expected frame, which is missing or invalid, was
-   * durable.
+   * Throws `CORRUPT` if a later frame or the checkpoint confirms that the next expected frame, which is
+   * missing or invalid, was durable.
    */
   async #throwIfConfirmedDurable(
     lastScannedFile: ScannedFile | undefined,
     stopPosition: number,
   ): Promise<void> {
     const proof = await this.#findLaterFrame(lastScannedFile, stopPosition);
-    if (proof === undefined) return;
-    const at = this.#failure ?? {
-      path: (lastScannedFile ?? proof.file).path,
-      position: lastScannedFile === undefined ? 0 : stopPosition,
-      reason: 'invalid frame header',
-    };
-    const quarantineNote = await quarantine(this.#options.disk, this.#options.storeDirectory, at.path);
+    if (proof === undefined && this.expectedSequence !== this.#options.durableSequence) return;
+    const { disk, storeDirectory, walDirectory } = this.#options;
+    const corrupt = `The write-ahead log is corrupt: frame ${this.expectedSequence}`;
+    const source = proof && `frame ${proof.sequence} in ${proof.file.path} at byte ${proof.position}`;
+    const evidence = `It was acknowledged, according to ${source ?? 'the checkpoint'}. Nothing was changed.`;
+    const path = this.#failure?.path ?? (lastScannedFile ?? proof?.file)?.path;
+    if (path === undefined)
+      throw new LogError('CORRUPT', `${corrupt} is in no file of ${walDirectory}. ${evidence}`);
+    const { position, reason } = this.#failure ?? { position: stopPosition, reason: 'invalid frame header' };
+    const quarantineNote = await quarantine(disk, storeDirectory, path);
     throw new LogError(
       'CORRUPT',
-      `The write-ahead log is corrupt: frame ${this.expectedSequence} in ${at.path} at byte ` +
-        `${at.position}: ${at.reason}. It was acknowledged, according to frame ${proof.sequence} in ` +
-        `${proof.file.path} at byte ${proof.position}. Nothing was changed. ${quarantineNote}`,
+      `${corrupt} in ${path} at byte ${position}: ${reason}. ${evidence} ${quarantineNote}`,
     );
   }
 
