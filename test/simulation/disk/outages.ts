@@ -40,7 +40,8 @@ export async function fillDisk(rig: StoreRig): Promise<void> {
     await rig.scheduler.runFor(200);
     for (const { log } of rig.models) assert.equal(log!.offlineError, undefined);
     assert(!rig.store!.isDiskFull, 'appends did not resume after all data was deleted');
-    await rig.checkProgress(rig.models, 10 * KB);
+    // An active segment without records is deleted only while the disk is full, so one commit can fail.
+    await rig.checkProgress(rig.models, 10 * KB, 2);
   }
   rig.disk.setCapacity(2 ** 40);
   await rig.scheduler.runFor(20);

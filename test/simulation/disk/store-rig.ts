@@ -125,11 +125,13 @@ export class StoreRig {
     }
   }
 
-  async checkProgress(models: readonly ModelPartition[], bytes: number): Promise<void> {
+  async checkProgress(models: readonly ModelPartition[], bytes: number, attempts = 1): Promise<void> {
     const acknowledged = (): number => models.reduce((sum, model) => sum + model.acknowledgedEnd, 0);
     const before = acknowledged();
-    await this.scheduler.run(this.write(models, bytes));
-    await this.scheduler.runFor(200);
+    for (let attempt = 0; attempt < attempts && acknowledged() === before; attempt++) {
+      await this.scheduler.run(this.write(models, bytes));
+      await this.scheduler.runFor(200);
+    }
     assert(acknowledged() > before, 'no append was acknowledged');
     for (const { log } of models) assert.equal(log!.durableEndOffset, log!.endOffset, 'a commit hangs');
   }
