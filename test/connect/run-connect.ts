@@ -25,6 +25,8 @@ const BATCH_SIZE = 50;
  * FileStreamSource keeps the remaining lines buffered until more input arrives.
  */
 const FILLER_LINE = 'more\n';
+/** The Java producer has sent EndTxn before the batches of its transaction. See README.md. */
+const CLIENT_RACE = /Aborting producer batches due to fatal error\n\S+InvalidTxnStateException/;
 
 export interface ConnectOptions {
   readonly broker: BrokerUnderTest;
@@ -65,6 +67,7 @@ class ConnectRun {
   readonly #random: SeededRandom;
   #worker: ProgramProcess | undefined;
   #written = 0;
+  #hasRestartedSource = false;
 
   constructor(options: ConnectOptions, name: string, directory: string, port: number) {
     this.#options = options;
@@ -188,6 +191,14 @@ class ConnectRun {
       const seen = this.#distinctSinkLines().size;
       if (seen >= count) return { value: seen };
       if (seen === before) appendFileSync(this.#source, FILLER_LINE);
+      if (
+        !this.#hasRestartedSource &&
+        CLIENT_RACE.test(readFileSync(join(this.#directory, 'worker.log'), 'utf8'))
+      ) {
+        await this.#rest.call('POST', '/connectors/source/tasks/0/restart');
+        this.#hasRestartedSource = true;
+        this.#options.print('  restarted the source after the Java producer had sent EndTxn too early');
+      }
       before = seen;
       throw new Error(`found ${seen}; worker log: ${this.#worker?.log.slice(-1000)}`);
     });

@@ -118,7 +118,9 @@ export function choosePlan(seed: number): Plan {
     protocol: pick(random, ['consumer', 'classic']),
     hasSinkBug: random.chance(0.5),
   };
-  return { ...plan, checksHeap: plan.checksLeaks && plan.checksHeap };
+  const checksHeap = plan.checksLeaks && plan.checksHeap;
+  // The bug gets a process killed, and the abort listeners of that process would stay on the heap.
+  return { ...plan, checksHeap, hasSinkBug: plan.hasSinkBug && !checksHeap };
 }
 
 /** Returns a plan that repeats one event, in a system on which that event has an effect. */
