@@ -169,6 +169,8 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ['ci', 150, '--short --rate 20'],
       ['nightly', 1500, ''],
     ],
+    // It limits the pauses that clients see.
+    runsAlone: true,
   },
   operations: {
     program: 'cluster/operations/main.ts',

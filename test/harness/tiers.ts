@@ -22,7 +22,7 @@ export interface SuiteEntry {
   readonly short: string;
   /** The runs of the suite: the lowest tier, the approximate duration on two cores in seconds, the flags. */
   readonly runs: readonly (readonly [tier: Tier, seconds: number, flags: string])[];
-  /** True if the suite must not share the CPU with another one. */
+  /** True if the suite's nightly runs must not share the CPU with another suite. */
   readonly runsAlone?: boolean;
 }
 
@@ -41,11 +41,11 @@ export function selectSteps(suites: Readonly<Record<string, SuiteEntry>>, tier: 
     .flatMap(([name, suite]) =>
       suite.runs
         .filter(([lowest]) => TIERS.indexOf(lowest) <= TIERS.indexOf(tier))
-        .map(([, seconds, flags]) => ({
+        .map(([lowest, seconds, flags]) => ({
           suite: name,
           args: npmArguments(name, suite, flags),
           seconds,
-          runsAlone: suite.runsAlone ?? false,
+          runsAlone: suite.runsAlone === true && lowest === 'nightly',
         })),
     )
     .sort((a, b) => b.seconds - a.seconds);
