@@ -114,6 +114,7 @@ export const SIMULATIONS = {
       3_095_591_021,
       3_483_076_337,
       3_894_538_306,
+      1_011_143_247,
       // These seeds include every role, and are cheap.
       ...Array.from({ length: 20 }, (_, i) => 1_067_275_491 + i),
     ],

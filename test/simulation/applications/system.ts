@@ -218,6 +218,8 @@ export class System {
     if (ms < MINUTE) return await world.sleep(ms);
     if (this.isFaulty) await world.sleep(MINUTE);
     else await this.settle();
+    // A sink copies its offsets after its pause. A skip during those requests would make them fail.
+    if (this.readers.some(({ isPaused }) => isPaused)) await world.sleep(SECOND);
     // A delegation token must be renewed within a day.
     const stepMs = plan.security === 'delegation-token' ? 22 * HOUR : 3 * DAY;
     const steps = Math.max(2, Math.ceil(ms / stepMs));
