@@ -40,7 +40,10 @@ const logs = {
     return { durableEndOffset: 0, recordAborted: () => {} } as unknown as PartitionLog;
   },
   release: async ({ partition }: { partition: number }) => void calls.push(`release ${partition}`),
-  remove: async ({ partition }: { partition: number }) => void calls.push(`remove ${partition}`),
+  remove: async ({ partition }: { partition: number }) => {
+    calls.push(`remove ${partition}`);
+    if (failures.length > 0) throw failures.shift();
+  },
 } as unknown as SharedLogStore;
 
 beforeEach(async () => {
@@ -52,7 +55,7 @@ beforeEach(async () => {
   await start();
 });
 
-function start(): Promise<void> {
+function start(engine: 'cluster' | 'local' = 'cluster'): Promise<void> {
   listeners = [];
   const { config } = parseBrokerConfig('', []);
   partitions = new PartitionManager({
@@ -63,7 +66,7 @@ function start(): Promise<void> {
       subscribe: (listener: MetadataListener) => void listeners.push(listener),
     } as unknown as MetadataStore,
     logs,
-    shared: { logs, brokerIds: new Set([LOCAL]) },
+    shared: engine === 'local' ? undefined : { logs, brokerIds: new Set([LOCAL]) },
     config,
     clock,
     createPreparer: () => new BatchPreparer(new CooperativeScheduler(clock)),
@@ -201,6 +204,19 @@ test('removes and reopens a topic that is recreated with the same name', async (
     { ...created(LOCAL), id: `${ID.slice(1)}B` } as MetadataChange,
   ]);
   assert.deepEqual(calls, ['open 0 in epoch 0', 'remove 0', 'open 0 in epoch 0']);
+});
+
+test('the local engine repeats a removal that has failed', async () => {
+  await start('local');
+  await change([created(LOCAL, LOCAL)]);
+  calls = [];
+  failures = [new LogError('NO_SPACE', 'the disk is full')];
+  await change([{ kind: 'topic-deleted', name: TOPIC, id: ID }]);
+  for (let i = 0; i < 2; i++) {
+    clock.advance(1000);
+    await partitions.whenIdle();
+  }
+  assert.deepEqual(calls, ['remove 0', 'remove 0', 'remove 1']);
 });
 
 test('closes a follower partition after ten idle seconds, and reopens it for the next fetch', async () => {

@@ -87,6 +87,8 @@ export class PartitionManager {
   readonly #options: PartitionManagerOptions;
   readonly #byId = new Map<string, Topic>();
   readonly #byName = new Map<string, Topic>();
+  /** The deleted topics whose logs are not all removed yet, by name. */
+  readonly #deleted = new Map<string, Topic>();
   /** Serializes the work on each topic, by topic name. */
   readonly #topicMutex = new KeyedMutex<string>();
   readonly #followers: FollowerPartitions | undefined;
@@ -263,7 +265,9 @@ export class PartitionManager {
       { event: 'partition.reconcile_failed', topic: name, err: error },
       'failed to apply a topic change to the partition logs',
     );
-    if (shared === undefined || this.#retryTimers.has(name)) return;
+    // A local log that is not removed would keep the write-ahead log from being reused.
+    const isRetried = shared !== undefined || this.#deleted.has(name);
+    if (!isRetried || this.#closed || this.#retryTimers.has(name)) return;
     const retry = (): void => {
       this.#retryTimers.delete(name);
       this.#scheduleReconcile(name);
@@ -275,7 +279,7 @@ export class PartitionManager {
   async #reconcile(name: string): Promise<void> {
     const image = this.#options.metadata.image;
     const topic = image.topics.get(name);
-    const before = this.#byName.get(name);
+    const before = this.#deleted.get(name) ?? this.#byName.get(name);
     if (before !== undefined && before.id !== topic?.id) await this.#remove(before);
     if (topic === undefined) return;
     const local = this.#byName.get(name) ?? { id: topic.id, name, opened: [], traffic: new TopicTraffic() };
@@ -332,11 +336,14 @@ export class PartitionManager {
   async #remove(topic: Topic): Promise<void> {
     this.#byId.delete(topic.id);
     this.#byName.delete(topic.name);
+    this.#deleted.set(topic.name, topic);
     for (const [index, entry] of topic.opened.entries()) {
       entry?.partition.close();
       await this.#options.logs.remove({ topic: topic.name, topicId: topic.id, partition: index });
       if (entry !== undefined) releaseProducers(entry.partition);
+      topic.opened[index] = undefined;
     }
+    this.#deleted.delete(topic.name);
   }
 
   #configure(image: MetadataImage, name: string, getConfig: (topic: string) => TopicConfig): void {

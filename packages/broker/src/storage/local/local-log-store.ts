@@ -323,13 +323,13 @@ export class LocalLogStore implements LogStore {
       log.release();
       await removePartitionDirectory(this.#reserve.controlDisk, this.#options.directory, id);
     } catch (error) {
+      // The directory can still exist. Checkpoints must keep its entry, so that the next startup removes it.
       throw this.#diskState.writeFailed(error);
-    } finally {
-      this.#open.delete(key);
-      this.#stored.delete(key);
-      this.#carried?.drop(key);
-      this.#names.unregister(id);
     }
+    this.#open.delete(key);
+    this.#stored.delete(key);
+    this.#carried?.drop(key);
+    this.#names.unregister(id);
     this.#checkpointer.recordRemoval(log, key);
     // The WAL may still have batches of this partition. Until a checkpoint records the removal, an empty
     // marker directory makes recovery ignore them. If deleting the marker fails, the next startup deletes it.

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
+  DIRECTORY,
   LocalLogFixture,
   OTHER_TOPIC_ID,
   TEST_CONFIG,
@@ -64,6 +65,29 @@ test('a shutdown writes no indexes for a partition that is being removed', async
   const removed = fixture.store.remove(REMOVED);
   await fixture.runFor(20);
   await fixture.run(Promise.all([removed, fixture.store.close()]));
+});
+
+test('a partition whose removal has failed stays listed, so that the removal can be repeated', async () => {
+  for (const restarts of [false, true]) {
+    const fixture = await LocalLogFixture.start({ reserveBytes: 0 });
+    appendMany(await fixture.open(), 2);
+    await fixture.runFor(20);
+    await fixture.reopen();
+    appendMany(await fixture.open(), 2);
+    await fixture.runFor(20);
+    const fault = { operation: 'metadata', path: '/topic-0', code: 'NO_SPACE' } as const;
+    fixture.disk.faults.at(/rename .*topic-0/, 0, () => (fixture.disk.faults.fail(fault), 0));
+    await assert.rejects(fixture.run(fixture.store.remove(REMOVED)), { code: 'NO_SPACE' });
+    if (restarts) {
+      await fixture.reopen();
+      assert.deepEqual(await readAll(fixture, await fixture.open()), range(0, 4));
+    }
+    assert.deepEqual(await fixture.run(fixture.store.listPartitions()), [REMOVED]);
+    await fixture.run(fixture.store.remove(REMOVED));
+    await fixture.powerCut();
+    assert.deepEqual(await fixture.run(fixture.store.listPartitions()), []);
+    assert.equal(await fixture.run(fixture.disk.exists(`${DIRECTORY}/topic-0`)), false);
+  }
 });
 
 test('a slow scan of a removed partition does not delete the segments of its successor', async () => {
