@@ -69,7 +69,9 @@ export async function runDiskSimulation(swarm: Swarm, wrapDisk = (disk: Disk) =>
   }
   await rig.start();
   const mayBeCorrupt = CORRUPTIONS.some((name) => name === termination);
-  if (!mayBeCorrupt && swarm.enables('lost-snapshot')) await loseSnapshot(rig);
+  if (mayBeCorrupt) return;
+  if (swarm.enables('flip-after-recovery', 0.15)) await rig.terminate('flip').then(() => rig.start());
+  else if (swarm.enables('lost-snapshot')) await loseSnapshot(rig);
 }
 
 /** Appends faster than the disk writes, without regard to backpressure. */
