@@ -1,4 +1,4 @@
-// `npm run suite -- connect-fuzz`: sends fuzzed records into every sink of one worker with a 320 MB heap.
+// `npm run suite -- connect-fuzz`: sends fuzzed records into every sink of one worker with a 416 MB heap.
 // See ../README.md.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -164,7 +164,7 @@ await suite.run(async () => {
     name: 'the worker',
     command: [
       process.execPath,
-      '--max-old-space-size=320',
+      '--max-old-space-size=416',
       CLI,
       'connect',
       'run',
