@@ -158,3 +158,12 @@ it('evicts a file that was reopened while an earlier open was failing', async ()
   await run(Promise.all([failed, closing, reopened.size()]));
   await run(other.size());
 });
+
+it('does not open a file twice if it is used while its close waits for an eviction', async () => {
+  const { files, run } = await setUp(2, 1);
+  const [closed, other] = files as [PooledFile, PooledFile];
+  await run(closed.write([bytes(1)], 0));
+  // The close takes the descriptor that the write waits for, and the sync then needs another.
+  await run(Promise.allSettled([other.size(), closed.close(), closed.sync(), closed.write([bytes(1)], 1)]));
+  await run(other.size());
+});

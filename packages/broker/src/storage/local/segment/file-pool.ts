@@ -4,6 +4,8 @@
 // Invariants:
 // - At most `max` files are open. A waiter gets a slot as soon as any file is idle.
 // - The pool tracks a file only while it has a descriptor. Evicting any other file would free no slot.
+// - A file holds or awaits at most one slot. A user that awaited a second would keep the file from being
+//   idle, so the first would never be freed.
 // - A dirty file is synced before it is evicted, because the OS reports write-back errors only to open
 //   descriptors. If that sync fails, the file stays dirty and the next `sync` throws the error.
 // - After a failed sync, every read and sync of the file throws that error.
@@ -107,7 +109,7 @@ export class PooledFile {
   #users = 0;
   /** The number of writes so far. An eviction uses it to detect writes that its sync does not cover. */
   #writes = 0;
-  /** The eviction in progress, if any. */
+  /** The eviction or close in progress, if any. Opening waits for it. */
   #evicting: Promise<void> | undefined;
   /** The error of a failed sync. Written data may be lost. */
   #syncError: unknown;
@@ -190,7 +192,14 @@ export class PooledFile {
   /** Closes the file once its users are done. The next use reopens it. */
   async close(): Promise<void> {
     this.#pool.untrack(this);
-    await this.#evicting;
+    do await this.#evicting;
+    while (this.#evicting !== undefined);
+    const closing = this.#closeNow();
+    this.#setEvicting(closing.catch(() => {}));
+    await closing;
+  }
+
+  async #closeNow(): Promise<void> {
     const file = await this.#takeHandle();
     if (file === undefined) return;
     try {
@@ -205,7 +214,11 @@ export class PooledFile {
    * fails, the next `sync` throws the error.
    */
   evict(): void {
-    const evicting = this.#syncAndClose().finally(() => {
+    this.#setEvicting(this.#syncAndClose());
+  }
+
+  #setEvicting(work: Promise<void>): void {
+    const evicting = work.finally(() => {
       if (this.#evicting === evicting) this.#evicting = undefined;
     });
     this.#evicting = evicting;
