@@ -11,7 +11,7 @@ const steps = fc.array(
   fc.record({
     file: fc.nat(FILES - 1),
     operation: fc.constantFrom('write', 'sync', 'size', 'close', 'failed-open'),
-    waitMs: fc.constantFrom(0, 0, 0.05, 1),
+    waitMs: fc.constantFrom(0, 0, 0, 0, 0.05, 1),
   }),
   { minLength: 10, maxLength: 30 },
 );
@@ -41,7 +41,7 @@ test('every operation ends, and a synced write survives a power failure', () =>
         await disk.syncDirectory('/');
         const running = [];
         for (const [position, { file, operation, waitMs }] of chosen.entries()) {
-          running.push(perform(files[file]!, operation, position).catch(() => {}));
+          running.push(perform(files[file % (max + 1)]!, operation, position).catch(() => {}));
           if (waitMs > 0) await sleep(scheduler.clock, waitMs);
         }
         await Promise.all(running);
