@@ -30,7 +30,7 @@ export const SIMULATIONS = {
   stalls: {
     description: 'The local log store, with work that queues behind a stalled disk call',
     weight: 2,
-    regressions: [2_573_251_678, 4_265_060_107, 1_685_565_559],
+    regressions: [2_573_251_678, 4_265_060_107, 1_685_565_559, 2_956_650_908],
     run: async (swarm) => {
       await (await import('./disk/stall-simulation.ts')).runStallSimulation(swarm);
       return [];

@@ -171,7 +171,7 @@ export class LogState {
     this.endOffset = end;
     this.epochs.truncateFromEnd(end);
     this.segments.truncate(end);
-    for (const offset of this.newSegments) if (offset >= end) this.newSegments.delete(offset);
+    for (const offset of this.newSegments) if (offset > end) this.newSegments.delete(offset);
     this.snapshots.truncate(end);
     this.aborted.truncate(end);
     this.segments.replan(this.tail, this.config.indexIntervalBytes);

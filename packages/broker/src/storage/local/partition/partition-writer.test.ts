@@ -7,7 +7,7 @@ import {
   readAll,
   TEST_CONFIG,
 } from '../../../../test-support/storage/local-log-fixture.ts';
-import type { PartitionLog } from '../../partition-log.ts';
+import { LogError, type PartitionLog } from '../../partition-log.ts';
 import type { LocalPartitionLog } from './local-partition-log.ts';
 
 test('keeps the snapshot of the last checkpoint until a newer one is durable', async () => {
@@ -131,3 +131,57 @@ test('truncates uncommitted bytes before a checkpoint drops their segment', asyn
   await fixture.run(expire(log));
   assert(!(await fixture.names('topic-0')).includes('00000000000000000000.log'));
 });
+
+test('stores no batch twice if the start offset passes unflushed batches during a checkpoint', async () => {
+  const fixture = await LocalLogFixture.start();
+  appendMany(await fixture.open(), 2);
+  await fixture.runFor(20);
+  await fixture.reopen();
+  const name = 'topic-0/00000000000000000000.log';
+  await fixture.overwrite(name, (await fixture.content(name)).length, new Uint8Array(100).fill(1));
+  const log = (await fixture.open(0, { ...TEST_CONFIG, retentionMs: 0 })) as LocalPartitionLog;
+  // The checkpoint truncates these bytes between its flush and the creation of its entry.
+  fixture.disk.faults.at(/truncate .*\.log$/, 0, () => 100);
+  const checkpointed = log.state.context.awaitCheckpoint(log);
+  await fixture.runFor(20);
+  appendMany(log, 2);
+  await fixture.runFor(20);
+  fixture.disk.faults.fail({ operation: 'open', path: '/checkpoint.tmp', after: 1 });
+  const expired = assert.rejects(log.applyRetention(Number.MAX_SAFE_INTEGER), { code: 'FAILED' });
+  await fixture.run(Promise.all([checkpointed, expired]));
+  await fixture.kill();
+  assert.deepEqual(await storedOffsets(fixture), [0, 1, 2, 3]);
+});
+
+test('stores no batch twice if the first batch after a deleted segment is discarded', async () => {
+  const fixture = await LocalLogFixture.start();
+  const log = (await fixture.open(0, { ...TEST_CONFIG, retentionMs: 0 })) as LocalPartitionLog;
+  appendMany(log, 2);
+  await fixture.runFor(20);
+  // Retention rolls the segment, and waits for a checkpoint that no longer names it.
+  fixture.disk.faults.at(/^open .*checkpoint\.tmp$/, 0, () => 100);
+  const expired = log.applyRetention(Number.MAX_SAFE_INTEGER);
+  await fixture.runFor(50);
+  appendMany(log, 1);
+  log.discard(new LogError('NO_SPACE', 'The disk is full.'));
+  await fixture.run(expired);
+  appendMany(log, 1);
+  await fixture.runFor(20);
+  await fixture.run(log.flush());
+  await fixture.kill();
+  const offsets = await storedOffsets(fixture);
+  assert.deepEqual(offsets, [...new Set(offsets)]);
+  assert.deepEqual(await readAll(fixture, await fixture.open(), 2), [2]);
+});
+
+/** Returns the base offsets of the batches in all segment files. */
+async function storedOffsets(fixture: LocalLogFixture): Promise<number[]> {
+  const offsets: number[] = [];
+  for (const name of await fixture.names('topic-0')) {
+    if (!name.endsWith('.log')) continue;
+    const bytes = await fixture.content(`topic-0/${name}`);
+    for (let at = 0; at < bytes.length; at += 12 + bytes.readInt32BE(at + 8))
+      offsets.push(Number(bytes.readBigInt64BE(at)));
+  }
+  return offsets;
+}

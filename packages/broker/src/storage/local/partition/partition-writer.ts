@@ -195,8 +195,9 @@ export class PartitionWriter {
 }
 
 /**
- * Builds a checkpoint entry for the part of the log that is in segments. The entry never refers to a segment
- * that lies entirely below the start offset, because such a segment is about to be deleted.
+ * Builds a checkpoint entry for the part of the log that is in segments. The entry does not refer to a
+ * segment that lies entirely below the start offset, because such a segment is about to be deleted. The
+ * exception is a segment with unflushed batches. Recovery would write those to a second segment.
  */
 function buildCheckpointEntry(log: LogState): Omit<PartitionCheckpoint, 'snapshot' | 'aborted'> {
   const { id, startOffset, writtenEndOffset: endOffset, segments } = log;
@@ -204,7 +205,7 @@ function buildCheckpointEntry(log: LogState): Omit<PartitionCheckpoint, 'snapsho
   let unwritten = 0;
   for (const [i, segment] of segments.known.entries()) {
     const next = segments.known[i + 1]?.baseOffset ?? Infinity;
-    if (segment.created && next > startOffset)
+    if (segment.created && next > Math.min(startOffset, endOffset))
       active = { baseOffset: segment.baseOffset, progress: segment.written.state() };
     unwritten += segment.planned.size - segment.written.size;
   }

@@ -3,6 +3,7 @@
 //
 // Invariants:
 // - Base offsets increase. The last segment is the active one.
+// - A segment that this list has rolled gets no further batches, even if the next batch is discarded.
 // - A segment file that a crash has left behind is removed before a later segment is created.
 // - No scan runs after `detach`.
 import { forEachConcurrent } from '@moldau/primitives';
@@ -112,10 +113,13 @@ export class SegmentList {
     this.#segments = [...this.#segments.slice(0, at), segment, ...this.#segments.slice(at + replaced.length)];
   }
 
-  /** Drops the unwritten segments that start at or after `offset`. */
+  /**
+   * Drops the unwritten segments that start after `offset`. One that starts at `offset` stays, because a
+   * checkpoint may already have omitted the segment before it.
+   */
   truncate(offset: number): void {
     this.#segments = this.#segments.filter(
-      (segment) => segment.baseOffset < offset || segment.written.size > 0,
+      (segment) => segment.baseOffset <= offset || segment.written.size > 0,
     );
   }
 
