@@ -20,6 +20,7 @@ const STALLED_CALLS = {
   'direct-write': /^sync write .*\.log$/,
   flush: /^write .*\.log$/,
   'segment-sync': /^sync sync .*\.log$/,
+  truncation: /truncate .*\.log$/,
   'segment-open': /^open .*\.log$/,
   'segment-close': /^metadata close .*\.log/,
   'directory-sync': /^metadata sync/,

@@ -1,3 +1,4 @@
+// Tier: ci, because the rarest known fault needs about 1,400 cases.
 // Runs random operations on a few files concurrently, in a pool that is too small for them.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -57,5 +58,5 @@ test('every operation ends, and a synced write survives a power failure', () =>
       };
       await scheduler.run(run());
     }),
-    { numRuns: 500 },
+    { numRuns: 5000 },
   ));
