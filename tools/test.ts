@@ -77,7 +77,8 @@ const startedAt = performance.now();
 await runTestFiles({
   files,
   timeoutMs: FILE_TIMEOUT_MS,
-  graceMs: 10_000,
+  // A test that hangs also leaks its resources, and test-process.ts waits up to 17 s for those to close.
+  graceMs: 30_000,
   onReport(file, { ms, passed, skipped, failures: found }) {
     total.passed += passed;
     total.skipped += skipped;
