@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ShareConsumer, ShareConsumerOptions } from '@moldau/client';
+import { SerdeNotReadyError, type ShareConsumer, type ShareConsumerOptions, topic } from '@moldau/client';
 import { DAY, MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 interface Worker {
@@ -138,6 +138,31 @@ test('restarts of a slow worker do not use up the deliveries of jobs that it has
     await world.sleep(20 * SECOND);
     assert.deepEqual([...new Set(allStarted(...workers))], range(0, 20));
   }));
+
+for (const pauseMs of [0, MINUTE]) {
+  test(`a serde's outage does not use up the deliveries of a worker that pauses for ${pauseMs} ms`, () =>
+    simulate({}, async (world) => {
+      const send = await createQueue(world);
+      await send(0, 3, 'one batch');
+      const process = world.spawn('worker');
+      let isLoaded = false;
+      const load = () => process.sleep(10 * MINUTE).then(() => (isLoaded = true));
+      const deserialize = (): void => assert.ok(isLoaded, new SerdeNotReadyError('the schema', load));
+      const topics = [topic('jobs', { value: { name: 'slow', serialize: () => null, deserialize } })];
+      const consumer = process.connect().shareConsumer({ group: 'workers', topics });
+      const counts: number[] = [];
+      void (async () => {
+        for await (const job of consumer) counts.push(job.deliveryCount);
+      })();
+      await world.sleep(MINUTE);
+      process.pause();
+      await world.sleep(pauseMs);
+      process.resume();
+      await world.sleep(10 * MINUTE);
+      // The worker has acquired only the first job. Its lock expires during a pause.
+      assert.deepEqual(counts, [pauseMs === 0 ? 1 : 2, 1, 1]);
+    }));
+}
 
 test('three workers get equal numbers of the keyless jobs that are sent one by one', () =>
   simulate({}, async (world) => {

@@ -1,6 +1,5 @@
 // Tests how producers and consumers wait for a registry, with a real broker and the registry's real API.
 import assert from 'node:assert/strict';
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, it, type TestContext } from 'node:test';
 import { connect, deadLetter, type KafkaError, string, topic } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
@@ -14,10 +13,6 @@ const CONFIG = {
   'group.initial.rebalance.delay.ms': 0,
   'offsets.topic.num.partitions': 1,
   'transaction.state.log.num.partitions': 1,
-  'group.share.min.record.lock.duration.ms': 1000,
-  'group.share.record.lock.duration.ms': 1000,
-  'group.share.min.heartbeat.interval.ms': 50,
-  'group.share.heartbeat.interval.ms': 50,
 };
 
 async function setUp(t: TestContext) {
@@ -224,31 +219,5 @@ describe('a registry serde', { concurrency: true }, () => {
     await assert.rejects(prepare({ auth: sasl }), { code: 'UNAVAILABLE', message: /certificate/ });
     await assert.rejects(prepare({ tls }), { code: 'ACCESS_DENIED' });
     assert.equal(await prepare({ tls, auth: sasl }), 1);
-  });
-
-  it("keeps a share consumer's locks during an outage that is longer than they last", async (t) => {
-    const { kafka, outage, typed, writeInput } = await setUp(t);
-    await kafka.admin.configs.alter({
-      type: 'group',
-      name: 'g',
-      set: { 'share.auto.offset.reset': 'earliest' },
-    });
-    await writeInput();
-    outage.status = 503;
-    let renewals = 0;
-    const onRequest = (request: unknown): void => {
-      if ((request as { api: string }).api === 'ShareAcknowledge' && ++renewals === 3)
-        outage.status = undefined;
-    };
-    subscribe('tracing:moldau.request:start', onRequest);
-    t.after(() => unsubscribe('tracing:moldau.request:start', onRequest));
-    const consumer = kafka.shareConsumer({ group: 'g', topics: [typed('in')], maxWait: 20 });
-    const seen: unknown[] = [];
-    for await (const { value, deliveryCount } of consumer)
-      if (seen.push([value?.id, deliveryCount]) === 4) break;
-    assert.deepEqual(
-      seen,
-      [0, 1, 2, 3].map((id) => [id, 1]),
-    );
   });
 });
