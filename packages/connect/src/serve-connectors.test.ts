@@ -61,7 +61,8 @@ async function startWorker(
   return serveConnectors({
     kafka: kafka ?? { brokers: broker.brokers },
     listen: { host: '127.0.0.1', port: 0 },
-    sessionTimeout: 2000,
+    // A test cuts off a worker that has its own client. The others must outlast a pause of this process.
+    ...(kafka === undefined ? {} : { sessionTimeout: 2000 }),
     converters: { 'value.converter': 'string' },
     plugins,
   });
