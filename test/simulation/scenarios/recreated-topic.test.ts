@@ -3,9 +3,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Kafka, logLevel } from '@moldau/kafkajs';
-import { SECOND, simulate } from '../world.ts';
+import { SECOND, simulate, type World } from '../world.ts';
 
 const ORDERS = { topic: 'orders', partitions: 1 };
+
+async function startKafkaJs(world: World, eachMessage: () => Promise<void>) {
+  const { connectOptions, runtime } = world.spawn();
+  const config = { brokers: [...connectOptions.brokers], runtime, logLevel: logLevel.NOTHING };
+  const consumer = new Kafka(config).consumer({ groupId: 'g' });
+  await consumer.subscribe({ topics: ['orders'], fromBeginning: true });
+  await consumer.run({ eachMessage });
+  return consumer;
+}
 
 test('a commit that waits for a deleted topic fails when the topic is recreated', () =>
   simulate({}, async (world) => {
@@ -36,11 +45,7 @@ for (const handlerSeconds of [3, 8]) {
       const kafka = world.connect();
       await kafka.admin.topics.create(ORDERS);
       await kafka.producer().send('orders', { value: 'old' });
-      const { connectOptions, runtime } = world.spawn();
-      const config = { brokers: [...connectOptions.brokers], runtime, logLevel: logLevel.NOTHING };
-      const consumer = new Kafka(config).consumer({ groupId: 'g' });
-      await consumer.subscribe({ topics: ['orders'], fromBeginning: true });
-      await consumer.run({ eachMessage: () => world.sleep(handlerSeconds * SECOND) });
+      const consumer = await startKafkaJs(world, () => world.sleep(handlerSeconds * SECOND));
       await world.sleep(SECOND);
 
       await kafka.admin.topics.delete('orders');
@@ -49,10 +54,7 @@ for (const handlerSeconds of [3, 8]) {
       await world.sleep(20 * SECOND);
       await consumer.disconnect();
 
-      assert.deepEqual(
-        (await kafka.admin.groups.committed('g')).filter(({ offset }) => offset > 0),
-        [],
-      );
+      for (const { offset } of await kafka.admin.groups.committed('g')) assert.equal(offset, 0);
     }));
 }
 
@@ -63,16 +65,9 @@ test('KafkaJS does not commit an old record whose batch was interrupted by a reb
     const producer = kafka.producer();
     await Promise.all(['a', 'b'].map((value) => producer.send('orders', { value })));
     const handled = Promise.withResolvers<void>();
-    const startMember = async (): Promise<void> => {
-      const { connectOptions, runtime } = world.spawn();
-      const config = { brokers: [...connectOptions.brokers], runtime, logLevel: logLevel.NOTHING };
-      const consumer = new Kafka(config).consumer({ groupId: 'g' });
-      await consumer.subscribe({ topics: ['orders'], fromBeginning: true });
-      await consumer.run({ eachMessage: () => handled.promise });
-    };
-    await startMember();
+    await startKafkaJs(world, () => handled.promise);
     await world.sleep(SECOND);
-    const joined = startMember();
+    const joined = startKafkaJs(world, () => handled.promise);
     await world.sleep(5 * SECOND);
 
     await kafka.admin.topics.delete('orders');
@@ -83,10 +78,7 @@ test('KafkaJS does not commit an old record whose batch was interrupted by a reb
     await joined;
     await world.sleep(10 * SECOND);
 
-    assert.deepEqual(
-      (await kafka.admin.groups.committed('g')).filter(({ offset }) => offset > 0),
-      [],
-    );
+    for (const { offset } of await kafka.admin.groups.committed('g')) assert.equal(offset, 0);
   }));
 
 test('exactlyOnce() does not commit the offset of a deleted topic for its successor', () =>
@@ -115,9 +107,6 @@ test('exactlyOnce() does not commit the offset of a deleted topic for its succes
 
     for (let second = 0; second < 10; second++) {
       await world.sleep(SECOND);
-      assert.deepEqual(
-        (await kafka.admin.groups.committed('g')).filter(({ offset }) => offset > 0),
-        [],
-      );
+      for (const { offset } of await kafka.admin.groups.committed('g')) assert.equal(offset, 0);
     }
   }));
