@@ -96,11 +96,11 @@ async function live(rig: StoreRig): Promise<void> {
 function stall(rig: StoreRig): Promise<void> {
   const { swarm, random } = rig;
   const { faults } = rig.disk;
-  const [, pattern] = swarm.pick(random, Object.entries(STALLED_CALLS), ([name]) => `at-${name}`) ?? [
-    '',
-    /./,
-  ];
-  const outcome = swarm.pick(random, OUTCOMES) ?? 'success';
+  // A failed flush stops the store while direct writes and checkpoints still wait for its partition.
+  const failsFlush = swarm.enables('failed-flushes', 0.15);
+  const call = swarm.pick(random, Object.entries(STALLED_CALLS), ([name]) => `at-${name}`);
+  const pattern = failsFlush ? STALLED_CALLS.flush : (call?.[1] ?? /./);
+  const outcome = failsFlush ? 'device-error' : (swarm.pick(random, OUTCOMES) ?? 'success');
   return new Promise((resolve) => {
     faults.at(pattern, random.integer(rig.chance(2) ? 2 : 5), ({ operation, path, description }) => {
       rig.note(`"${description}" stalls, and ends with ${outcome}`);
@@ -110,7 +110,7 @@ function stall(rig: StoreRig): Promise<void> {
       else if (outcome !== 'success')
         faults.fail({ operation, path, code: outcome === 'denied' ? 'DENIED' : 'IO' });
       resolve();
-      return STALL_MS;
+      return failsFlush ? 4 * STALL_MS : STALL_MS;
     });
   });
 }
