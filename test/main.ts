@@ -304,7 +304,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: 'The simulations and tests find the bugs of a catalog of patches',
     needs: `Linux, git, ${SERVICES}`,
     short: '--only rule-03-fencing-ignored',
-    runs: [['nightly', 3600, '--skip-missed']],
+    runs: [['nightly', 6000, '--skip-missed --seconds 1800']],
   },
   fuzz: {
     program: 'fuzz/main.ts',
