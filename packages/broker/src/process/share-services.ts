@@ -28,6 +28,7 @@ import type { OffsetRange } from '../share/delivery.ts';
 import type { ShareGroupServices } from '../share/share-group-services.ts';
 import { SharePartitionManager } from '../share/share-partition-manager.ts';
 import { type ShareSession, ShareSessionCache } from '../share/share-session-cache.ts';
+import { createPacer } from '../share/state-call-pacer.ts';
 import { RemoteShareStateStore } from '../share/share-state-store.ts';
 
 const PRODUCE = { request: produceRequest, response: produceResponse };
@@ -65,11 +66,7 @@ export function createShareServices(
     },
   });
   const { partitions, deadLetters } = createSharePartitions(base, getBroker, getGroupConfig, store);
-  // Yield to the event loop between calls, because one admin request can cover thousands of partitions.
-  const afterYield = async <Result>(call: () => Promise<Result>): Promise<Result> => {
-    await scheduler.yieldIfNeeded(store);
-    return call();
-  };
+  const pace = createPacer(scheduler);
   const sessions: ShareSessionCache = new ShareSessionCache(
     { maxSessions: config.share.maxSessions, maxPartitions: memoryBudget.fetches / 4 / TARGET_BYTES },
     (session) => void (session.released = release(session)),
@@ -90,9 +87,10 @@ export function createShareServices(
     sessions,
     deadLetters,
     persister: {
-      initializeState: (initialState) => afterYield(() => store.initializeState(initialState)),
-      deleteState: (id) => afterYield(() => store.deleteState(id)),
-      readSummary: (id) => afterYield(() => store.readSummary(id)),
+      initializeState: (initialState) =>
+        pace(initialState.groupId, () => store.initializeState(initialState)),
+      deleteState: (id) => pace(id.groupId, () => store.deleteState(id)),
+      readSummary: (id) => pace(id.groupId, () => store.readSummary(id)),
       getEndOffset: (topicId, partition) => fetchEndOffset(base, topicId, partition),
     },
     coordinator: new ShareCoordinator({
