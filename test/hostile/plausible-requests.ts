@@ -1,5 +1,6 @@
 // Builds requests whose values get past the broker's first validation checks. Rules are selected by field
 // name, or by API and path where a name has several meanings.
+import { MAX_NAME_LENGTH, REQUEST_STRING_LIMITS } from '@moldau/protocol';
 import { buildBatch } from '@moldau/protocol/records';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import type { FieldSchema, Value } from '@moldau/protocol/test-support';
@@ -10,10 +11,12 @@ import { apiName, buildMessage, type FieldPath, type ValueProvider } from './req
 
 /**
  * What an array's elements refer to: different existing resources (as far as there are enough), the same
- * resource, or resources that do not exist.
+ * resource, resources that do not exist, or resources whose names are as long as the broker allows.
  */
-export type FillMode = 'distinct' | 'repeated' | 'unknown';
-export const FILL_MODES: readonly FillMode[] = ['distinct', 'repeated', 'unknown'];
+export const FILL_MODES = ['distinct', 'repeated', 'unknown', 'long'] as const;
+export type FillMode = (typeof FILL_MODES)[number];
+/** Less than the limit, because an element can have several strings. */
+const LONG_BYTES = Math.min(REQUEST_STRING_LIMITS.maxLongBytes / 2, 80e6);
 
 interface ValueContext {
   readonly api: string;
@@ -315,9 +318,11 @@ export function plausibleRequest(harness: AttackHarness, shape: RequestShape): U
     requestId,
     resourceType,
   });
+  const length = fillMode === 'long' ? Math.max(249, Math.min(MAX_NAME_LENGTH, LONG_BYTES / count)) : 0;
   const message = buildMessage(api.request.message, version, array, count, (path, field, index) => {
     const override = overrides?.(path, field, index);
-    return override === undefined ? defaults(path, field, index) : override;
+    const value = override === undefined ? defaults(path, field, index) : override;
+    return typeof value === 'string' && value.endsWith(`-${index}`) ? value.padStart(length, 'x') : value;
   });
   return encodeRequestFrame(api.request.codec, message, version, requestId, 'hostile');
 }

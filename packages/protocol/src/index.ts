@@ -31,6 +31,7 @@ export { requestHeaderVersion, responseHeaderVersion } from './header-version.ts
 export { MAX_INT32 } from './int32.ts';
 export { DecodeError, EncodeError, TooManyElements, withMessageName } from './protocol-error.ts';
 export { Reader } from './reader.ts';
+export { MAX_NAME_LENGTH, REQUEST_STRING_LIMITS } from './string-limits.ts';
 export {
   isTopicRecreated,
   isZeroUuid,

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { DecodeError } from './protocol-error.ts';
-import { MAX_STRING_LENGTH, Reader } from './reader.ts';
+import { Reader } from './reader.ts';
+import { MAX_STRING_LENGTH } from './string-limits.ts';
 import { Writer } from './writer.ts';
 
 function reader(...bytes: number[]): Reader {

@@ -8,6 +8,7 @@
 //   expand into gigabytes of objects.
 // - Bytes, records and UUIDs are views of the input. They share its lifetime and must not be modified.
 import { DecodeError, TooManyElements } from './protocol-error.ts';
+import { MAX_SHORT_LENGTH, type StringLimits, WIRE_STRING_LIMITS } from './string-limits.ts';
 import { decodeUtf8, utf8Length } from './text.ts';
 import { UUID_LENGTH } from './uuid.ts';
 
@@ -30,9 +31,6 @@ const DEFAULT_MAX_ELEMENTS = 1_000_000;
  */
 const ELEMENTS_PER_TAG = 16;
 
-/** The maximum length of a protocol string, in UTF-8 bytes. */
-export const MAX_STRING_LENGTH = 0x7fff;
-
 /** The number of elements that an incremental codec processes between yields. */
 export const ELEMENTS_PER_STEP = 250;
 
@@ -44,14 +42,17 @@ export class Reader {
   position: number;
   /** The index after the last readable byte. */
   readonly end: number;
+  readonly #stringLimits: StringLimits;
   #elementsLeft: number;
   #elementsSinceYield = 0;
+  #longStringBytes = 0;
 
   constructor(
     bytes: Uint8Array,
     start = 0,
     end: number = bytes.length,
     maxElements: number = DEFAULT_MAX_ELEMENTS,
+    stringLimits: StringLimits = WIRE_STRING_LIMITS,
   ) {
     if (!(start >= 0 && start <= end && end <= bytes.length)) {
       throw new RangeError(`range ${start} to ${end} is outside the ${bytes.length} input bytes`);
@@ -60,6 +61,7 @@ export class Reader {
     this.position = start;
     this.end = end;
     this.#elementsLeft = maxElements;
+    this.#stringLimits = stringLimits;
   }
 
   /** Counts one element and returns whether an incremental codec should yield now. */
@@ -397,26 +399,35 @@ export class Reader {
 
   #text(length: number, field: string): string {
     const at = this.position;
-    if (length > MAX_STRING_LENGTH) {
-      throw new DecodeError(
-        field,
-        `a string of ${length} bytes is too long (more than ${MAX_STRING_LENGTH})`,
-        at,
-      );
+    const limit = this.#stringLimits.maxLength(field);
+    if (length > limit) {
+      throw new DecodeError(field, `a string of ${length} bytes is too long (more than ${limit})`, at);
     }
     if (at + length > this.end) throw this.#truncatedError(field, length);
+    if (length > MAX_SHORT_LENGTH) this.#chargeLongString(length, field);
     this.position = at + length;
     const text = decodeUtf8(this.bytes, at, at + length);
     // Every decoded string must be encodable again, for example into a record or a response. Decoding can
     // make a string too long for that, because each invalid UTF-8 byte becomes a three-byte replacement
     // character.
-    if (length * 3 > MAX_STRING_LENGTH && utf8Length(text) > MAX_STRING_LENGTH)
+    if (length * 3 > limit && utf8Length(text) > limit)
       throw new DecodeError(
         field,
-        `the string contains invalid UTF-8 and expands to more than ${MAX_STRING_LENGTH} bytes when decoded`,
+        `the string contains invalid UTF-8 and expands to more than ${limit} bytes when decoded`,
         at,
       );
     return text;
+  }
+
+  #chargeLongString(length: number, field: string): void {
+    const { maxLongBytes } = this.#stringLimits;
+    this.#longStringBytes += length;
+    if (this.#longStringBytes > maxLongBytes)
+      throw new DecodeError(
+        field,
+        `the strings of more than ${MAX_SHORT_LENGTH} bytes exceed ${maxLongBytes} bytes in total`,
+        this.position,
+      );
   }
 
   #view(length: number, field: string): Uint8Array {

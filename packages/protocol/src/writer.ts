@@ -6,7 +6,8 @@
 // Byte fields of at least ZERO_COPY_MIN_BYTES are not copied, so they must not change until the output has
 // been sent. A value that does not fit its type throws an EncodeError that names the field.
 import { EncodeError, TooManyElements } from './protocol-error.ts';
-import { ELEMENTS_PER_STEP, MAX_STRING_LENGTH, type UnknownTaggedField } from './reader.ts';
+import { ELEMENTS_PER_STEP, type UnknownTaggedField } from './reader.ts';
+import { type StringLimits, WIRE_STRING_LIMITS } from './string-limits.ts';
 import { allocate, encodeUtf8, utf8Length } from './text.ts';
 import { UUID_LENGTH } from './uuid.ts';
 
@@ -43,13 +44,15 @@ export class Writer {
    * must stay in one buffer, so that `endTag` can insert its size.
    */
   #openTags = 0;
+  readonly #stringLimits: StringLimits;
   #elementsLeft: number;
   #elementsSinceYield = 0;
 
   /** @param maxElements the maximum total number of array elements. Writing more throws TooManyElements. */
-  constructor(initialSize = 512, maxElements = Infinity) {
+  constructor(initialSize = 512, maxElements = Infinity, stringLimits: StringLimits = WIRE_STRING_LIMITS) {
     this.#bytes = allocate(initialSize);
     this.#elementsLeft = maxElements;
+    this.#stringLimits = stringLimits;
   }
 
   /** Counts one element and returns whether an incremental codec should yield now. */
@@ -422,11 +425,9 @@ export class Writer {
 
   #checkedUtf8Length(value: string, field: string): number {
     const length = utf8Length(value);
-    if (length > MAX_STRING_LENGTH) {
-      throw new EncodeError(
-        field,
-        `a string of ${length} bytes is too long (more than ${MAX_STRING_LENGTH})`,
-      );
+    const limit = this.#stringLimits.maxLength(field);
+    if (length > limit) {
+      throw new EncodeError(field, `a string of ${length} bytes is too long (more than ${limit})`);
     }
     return length;
   }

@@ -1,6 +1,6 @@
 // Looks for superlinear cost in every array of every API version. Sends n elements, then 4n, and so on, until
-// the cost is measurable or a limit is reached. The elements are distinct, repeated or unknown. 4n elements
-// must not cost much more than four times as much as n.
+// the cost is measurable or a limit is reached. The elements are distinct, repeated, unknown or long. 4n
+// elements must not cost much more than four times as much as n.
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
 import { RawConnection } from '../../harness/raw-connection.ts';
 import { type Cost, exchange } from '../exchange.ts';
@@ -12,9 +12,7 @@ const INITIAL_ELEMENTS = 4000;
 const FACTOR = 4;
 /** A larger cost ratio between 4n and n is superlinear. A ratio of 16 is quadratic. */
 const MAX_GROWTH = 8;
-/**
- * Minimum CPU time of the larger request for a valid comparison, above the noise of GC and JIT compilation.
- */
+/** Minimum CPU time of the larger request for a valid comparison, above the noise of GC and compilation. */
 const MIN_MEASURABLE_MS = 80;
 /**
  * All cases run up to the first size, then up to the second. The first already reveals quadratic cost cheaply
@@ -23,10 +21,7 @@ const MIN_MEASURABLE_MS = 80;
 const MAX_ELEMENTS = [16_000, 490_000] as const;
 const MAX_BYTES = 95 * 2 ** 20;
 const TIMEOUT_MS = 20_000;
-/**
- * A response to repeated elements is reported if it exceeds both this size and AMPLIFICATION times the
- * request size.
- */
+/** A response to repeated elements is reported above both this size and AMPLIFICATION times the request. */
 const LARGE_RESPONSE_BYTES = 8 * 2 ** 20;
 const AMPLIFICATION = 200;
 

@@ -1,5 +1,6 @@
 // Sends extreme values in every non-array field of every API version: minimum and maximum numbers, and
 // strings and bytes of boundary lengths. Each request must get a response, which may be an error.
+import { REQUEST_STRING_LIMITS } from '@moldau/protocol';
 import type { FieldSchema, PrimitiveName, Value } from '@moldau/protocol/test-support';
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
 import { RawConnection } from '../../harness/raw-connection.ts';
@@ -16,8 +17,7 @@ const PLACEHOLDER = 0x1234_5678_9abc;
 const PLACEHOLDER_BYTES = Buffer.from('0000123456789abc', 'hex');
 const INT64 = ['8000000000000000', 'ffffffffffffffff', '0020000000000000', '7fffffffffffffff'];
 
-/** Kafka limits a string's length to 16 bits, even in versions that encode the length as a varint. */
-const STRING_LENGTHS = [0, 1, 249, 250, 32_767];
+const STRING_LENGTHS = [0, 1, 249, 250];
 const BYTE_LENGTHS = [0, 1, 17, 1_000_000];
 const TIMEOUT_MS = 5000;
 /** Fields that can legitimately delay the response. */
@@ -90,9 +90,12 @@ function frameWith(
   return frame;
 }
 
-function extremeValues({ type, nullable }: FieldSchema, version: number): readonly Extreme[] {
+function extremeValues({ name, type, nullable }: FieldSchema, version: number): readonly Extreme[] {
   if (type.kind !== 'primitive') return [];
-  const values = EXTREMES[type.name] ?? [];
+  const strings = lengths([...STRING_LENGTHS, REQUEST_STRING_LIMITS.maxLength(name)], (length) =>
+    's'.repeat(length),
+  );
+  const values = type.name === 'string' ? strings : (EXTREMES[type.name] ?? []);
   const mayBeNull = version >= nullable.from && version <= nullable.to;
   return mayBeNull ? [...values, { value: null, description: 'null' }] : values;
 }
@@ -116,7 +119,6 @@ const EXTREMES: Readonly<Partial<Record<PrimitiveName, readonly Extreme[]>>> = {
     description: String(value),
   })),
   uuid: [0, 0xff].map((byte) => ({ value: Buffer.alloc(16, byte), description: `bytes ${byte}` })),
-  string: lengths(STRING_LENGTHS, (length) => 's'.repeat(length)),
   bytes: lengths(BYTE_LENGTHS, (length) => Buffer.alloc(length, 1)),
   records: lengths(BYTE_LENGTHS, (length) => Buffer.alloc(length, 1)),
 };

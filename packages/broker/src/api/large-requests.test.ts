@@ -5,6 +5,7 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/messages/create-topics';
 import { describeConfigsRequest, describeConfigsResponse } from '@moldau/protocol/messages/describe-configs';
+import { describeGroupsRequest, describeGroupsResponse } from '@moldau/protocol/messages/describe-groups';
 import {
   describeTopicPartitionsRequest,
   describeTopicPartitionsResponse,
@@ -152,4 +153,28 @@ test('DescribeTopicPartitions counts unknown topics towards the page size and co
       found,
       topics.map(({ name }) => name),
     );
+  }));
+
+for (const others of [0, MANY])
+  test(`an ID of more than 4,096 bytes closes the connection, in a request with ${others} other IDs`, () =>
+    simulate({}, async (cluster) => {
+      const client = await cluster.connect();
+      const describe = (length: number) =>
+        sendRequest(client, describeGroupsRequest, describeGroupsResponse, {
+          groups: [...range(others).map(String), 'g'.repeat(length)],
+        });
+      assert.equal((await describe(4096)).groups.length, others + 1);
+      await assert.rejects(describe(4097), /closed/);
+    }));
+
+test('more than 4 MiB of long strings close the connection, and short strings do not count', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    const describe = (count: number, length: number) =>
+      sendRequest(client, describeGroupsRequest, describeGroupsResponse, {
+        groups: range(count).map((index) => String(index).padStart(length, 'g')),
+      });
+    assert.equal((await describe(17_000, 255)).groups.length, 17_000);
+    assert.equal((await describe(1024, 4096)).groups.length, 1024);
+    await assert.rejects(describe(1025, 4096), /closed/);
   }));

@@ -25,6 +25,7 @@ import {
   ErrorCode,
   Reader,
   requestHeaderVersion,
+  REQUEST_STRING_LIMITS,
   responseHeaderVersion,
   TooManyElements,
   withMessageName,
@@ -202,7 +203,7 @@ export class Dispatcher {
     // Client quotas do not apply to brokers.
     const startedMs = quotas.active && channel.principal !== BROKER_PRINCIPAL ? receivedMs : undefined;
     const { maxArrayLength } = this.#broker.config;
-    const reader = new Reader(frame, 0, frame.length, Math.min(maxArrayLength, MAX_SYNC_ELEMENTS));
+    const reader = createRequestReader(frame, Math.min(maxArrayLength, MAX_SYNC_ELEMENTS));
     try {
       const { clientId } = requestHeader.decode(reader, requestHeaderVersion(key, version));
       const request = api.request.decode(reader, version);
@@ -235,7 +236,7 @@ export class Dispatcher {
     const unsubscribe = channel.onClosed(() => (closed = true));
     const decode = async (maxElements: number) => {
       if (closed) throw new InvalidRequestError('connection closed before the request was decoded');
-      const reader = new Reader(frame, 0, frame.length, maxElements);
+      const reader = createRequestReader(frame, maxElements);
       const { clientId } = requestHeader.decode(reader, requestHeaderVersion(api.request.apiKey, version));
       const message = await decodeIncrementally(
         api.request,
@@ -327,6 +328,9 @@ export class Dispatcher {
     };
   }
 }
+
+const createRequestReader = (frame: Buffer, maxElements: number): Reader =>
+  new Reader(frame, 0, frame.length, maxElements, REQUEST_STRING_LIMITS);
 
 interface TimedResult<Result> {
   readonly result: Result;

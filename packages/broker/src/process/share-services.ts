@@ -87,10 +87,9 @@ export function createShareServices(
     sessions,
     deadLetters,
     persister: {
-      initializeState: (initialState) =>
-        pace(initialState.groupId, () => store.initializeState(initialState)),
-      deleteState: (id) => pace(id.groupId, () => store.deleteState(id)),
-      readSummary: (id) => pace(id.groupId, () => store.readSummary(id)),
+      initializeState: (initialState) => pace(() => store.initializeState(initialState)),
+      deleteState: (id) => pace(() => store.deleteState(id)),
+      readSummary: (id) => pace(() => store.readSummary(id)),
       getEndOffset: (topicId, partition) => fetchEndOffset(base, topicId, partition),
     },
     coordinator: new ShareCoordinator({

@@ -7,7 +7,7 @@ import type { CooperativeScheduler } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
-import { shareMapKey, type SharePartitionId } from '../coordinator/share/share-records.ts';
+import { shareKey, type SharePartitionId } from '../coordinator/share/share-records.ts';
 import { EARLIEST_TIMESTAMP, findOffset, LATEST_TIMESTAMP } from '../partition/find-offset.ts';
 import type { Partition } from '../partition/partition.ts';
 import type { Decompressor } from '../resources/decompressor.ts';
@@ -50,13 +50,13 @@ export class SharePartitionManager {
 
   /** Returns the share partition if it is open. */
   find(id: SharePartitionId): SharePartition | undefined {
-    const found = this.#open.get(shareMapKey(id));
+    const found = this.#open.get(shareKey(id));
     return found?.closed === true ? undefined : found;
   }
 
   /** Returns the share partition, loading it if necessary. Resolves with an error code if loading fails. */
   get(id: SharePartitionId, leader: LeaderPartition): SharePartition | Promise<SharePartition | ErrorCode> {
-    const key = shareMapKey(id);
+    const key = shareKey(id);
     const open = this.#open.get(key);
     if (open !== undefined) {
       if (!open.closed && open.partition === leader.partition && open.leaderEpoch === leader.leaderEpoch)
@@ -101,7 +101,7 @@ export class SharePartitionManager {
   ): Promise<SharePartition | ErrorCode> {
     const { clock, store, getConfig, deadLetters, onExhausted } = this.#options;
     // If this share partition was open before, wait until its remaining writes have completed.
-    const previous = this.#closing.get(shareMapKey(id));
+    const previous = this.#closing.get(shareKey(id));
     previous?.stopDeadLetters();
     await previous?.flushed();
     const state = await store.read(id, leaderEpoch);
@@ -123,7 +123,7 @@ export class SharePartitionManager {
         return toMemberError(error);
       }
     }
-    const key = shareMapKey(id);
+    const key = shareKey(id);
     this.#open.set(key, opened);
     const keys = this.#groups.get(id.groupId) ?? new Set();
     this.#groups.set(id.groupId, keys.add(key));

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
+import { heartbeatRequest, newHeartbeatRequest } from '@moldau/protocol/messages/heartbeat';
 import fc from 'fast-check';
 
 import { KafkaError } from '../errors/kafka-error.ts';
-import { FrameReader } from './framing.ts';
+import { encodeRequestFrame, FrameReader } from './framing.ts';
 
 const LIMIT = 5_000;
 
@@ -78,4 +79,18 @@ describe('frames', () => {
       assert.throws(() => reader.push(bytes), { name: 'KafkaError', code: 'PROTOCOL_ERROR', message });
     });
   }
+});
+
+describe('a request', () => {
+  const longest = 'x'.repeat(4096);
+  const encode = (groupId: string, memberId = '') =>
+    encodeRequestFrame(heartbeatRequest, newHeartbeatRequest({ groupId, memberId }), 4, 1, longest);
+
+  it('is not encoded if it has an ID for which the broker would close the connection', () => {
+    assert.throws(() => encode(`${longest}x`), /groupId: .* 4097 bytes is too long \(more than 4096\)/);
+  });
+
+  it('can have the member ID that the broker derives from the longest client ID', () => {
+    assert.ok(encode(longest, `${longest}-${crypto.randomUUID()}`).bytes > 3 * longest.length);
+  });
 });

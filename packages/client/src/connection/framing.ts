@@ -11,7 +11,7 @@
 // - Reading takes time linear in the number of bytes.
 // - An invalid length is rejected before the frame is allocated.
 
-import { type Codec, requestHeaderVersion, Writer } from '@moldau/protocol';
+import { type Codec, requestHeaderVersion, REQUEST_STRING_LIMITS, Writer } from '@moldau/protocol';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 
 const LENGTH_SIZE = 4;
@@ -143,7 +143,7 @@ export function encodeRequestFrame(
   correlationId: number,
   clientId: string,
 ): RequestFrame {
-  const writer = new Writer();
+  const writer = new Writer(undefined, undefined, REQUEST_STRING_LIMITS);
   writer.int32(0, 'length');
   writer.int16(codec.apiKey, 'requestApiKey');
   writer.int16(version, 'requestApiVersion');

@@ -24,7 +24,7 @@ import {
 import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
 import {
   readShareRecord,
-  shareMapKey,
+  shareKey,
   type SharePartitionId,
   type ShareSnapshot,
   shareTombstone,
@@ -126,7 +126,7 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
   }
 
   get(id: SharePartitionId): ShareEntry | undefined {
-    return this.#entries.get(shareMapKey(id));
+    return this.#entries.get(shareKey(id));
   }
 
   hasPartition({ topicId, partition }: SharePartitionId): boolean {
@@ -143,7 +143,7 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
     const read = readShareRecord(record);
     if (read === undefined) return;
     const { groupId, topicId, partition } = read;
-    const key = shareMapKey(read);
+    const key = shareKey(read);
     if (read.kind === 'snapshot') {
       if (read.snapshot === undefined) this.#entries.delete(key);
       else

@@ -34,14 +34,6 @@ export interface SharePartitionId {
 export const shareKey = ({ groupId, topicId, partition }: SharePartitionId): string =>
   `${groupId}:${topicId}:${partition}`;
 
-/**
- * Returns the share partition's key in a Map. V8 hashes only the length of a string with more than 16,383
- * characters, so the keys of a group with a long ID collide. The ID comes last, so that comparing two such
- * keys ends early.
- */
-export const shareMapKey = ({ groupId, topicId, partition }: SharePartitionId): string =>
-  `${partition}:${topicId}:${groupId}`;
-
 export interface ShareUpdate {
   readonly snapshotEpoch: number;
   readonly leaderEpoch: number;

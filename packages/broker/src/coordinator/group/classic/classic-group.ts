@@ -34,6 +34,7 @@
 // - A member ID is either pending or joined, never both. An instance ID belongs to one member.
 // - Members await a join only in PreparingRebalance, and await a sync only in CompletingRebalance.
 // - Each completed join phase increments the generation by one.
+import { MAX_NAME_LENGTH } from '@moldau/protocol';
 import type { ReplyId } from '../../runtime/coordinator-runtime.ts';
 import { memberBytes } from '../member-memory.ts';
 import { PackedNames } from './packed-names.ts';
@@ -429,7 +430,7 @@ export function parseSubscribedTopics(metadata: Uint8Array): string[] | undefine
     if (position + 2 > metadata.byteLength) return undefined;
     const length = view.getInt16(position);
     position += 2;
-    if (length < 0 || position + length > metadata.byteLength) return undefined;
+    if (length < 0 || length > MAX_NAME_LENGTH || position + length > metadata.byteLength) return undefined;
     try {
       topics.push(utf8.decode(metadata.subarray(position, position + length)));
     } catch {

@@ -41,6 +41,7 @@ void test('returns undefined for malformed metadata and never throws', () => {
     undefined,
     'invalid UTF-8',
   );
-  assert.equal(parseSubscribedTopics(Uint8Array.of(0, 0, 0, 0, 0, 1, 0, 1, 0xff)), undefined, 'not UTF-8');
+  const longName = Buffer.concat([Uint8Array.of(0, 0, 0, 0, 0, 1, 0x10, 0x01), Buffer.alloc(0x1001, 't')]);
+  assert.equal(parseSubscribedTopics(longName), undefined, 'a name of 4,097 bytes');
   fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => void parseSubscribedTopics(bytes)));
 });

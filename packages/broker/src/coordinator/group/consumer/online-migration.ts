@@ -17,7 +17,7 @@
 // Invariants:
 // - After a downgrade, the classic group skips the rebalance only if every member already owns its target
 //   assignment.
-import { type Codec, DecodeError, type ErrorName, Reader } from '@moldau/protocol';
+import { type Codec, DecodeError, type ErrorName, Reader, REQUEST_STRING_LIMITS } from '@moldau/protocol';
 import {
   consumerProtocolAssignment,
   type ConsumerProtocolAssignment,
@@ -399,7 +399,7 @@ const toClassicMember = (
 
 function decodeEmbedded<Message>(codec: Codec<Message>, bytes: Uint8Array): Message | undefined {
   try {
-    const reader = new Reader(bytes);
+    const reader = new Reader(bytes, 0, bytes.length, undefined, REQUEST_STRING_LIMITS);
     const version = reader.int16('version');
     return version < 0 ? undefined : codec.decode(reader, Math.min(version, codec.highestVersion));
   } catch (error) {
