@@ -459,7 +459,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
       isMuted ||
       storageBackedUp ||
       this.#pipeline.depth > MAX_QUEUED_REQUESTS ||
-      this.#requests.reserveOrWait(this.#frames.partialFrameSize);
+      this.#requests.reserveOrWait(this.#frames.bytesToReserve);
     if (shouldPause === (this.#pausedAtMs !== undefined)) return;
     const nowMs = this.#context.broker.clock.monotonic();
     if (shouldPause) {

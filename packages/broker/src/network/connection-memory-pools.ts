@@ -6,7 +6,7 @@
 // - Responses: records read for a fetch, and responses that the client has not read yet.
 //
 // Invariants:
-// - Each request frame is counted exactly once, from its first byte until it is finished, even if the
+// - Each request frame is counted exactly once, from its first kilobyte until it is finished, even if the
 //   connection closes first.
 import type { Clock } from '@moldau/runtime';
 import type { MemoryBudget } from '../resources/memory-budget.ts';
@@ -51,8 +51,8 @@ export function perConnectionLimit(pool: MemoryPool): number {
  * Accounts for one connection's complete and partial requests in the shared request memory pools.
  *
  * - A frame (one request) that arrives in a single socket read is counted on arrival.
- * - A frame that spans several reads reserves its full size when it begins. Reading pauses until the
- *   reservation is granted.
+ * - A frame that spans several reads reserves its full size after its first kilobyte. Reading pauses until
+ *   the reservation is granted.
  * - The memory is released when the request completes or is dropped.
  */
 export class RequestMemory {

@@ -247,3 +247,16 @@ test('a client that reads no responses is closed as idle', () =>
     await cluster.sleep(70_000);
     assert.equal((await versions(await cluster.connect())).errorCode, ErrorCode.NONE);
   }));
+
+test('connections that only announce a large request do not delay one that sends it', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 'topic');
+    const announcement = Buffer.alloc(14);
+    announcement.writeInt32BE(100_000_000);
+    for (let i = 0; i < 20; i++) (await cluster.connect()).sendBytes(announcement);
+    await cluster.sleep(10);
+    const response = produce(client, 'topic', testBatch(['x'.repeat(3_000_000)]));
+    const result = await Promise.race([response, cluster.sleep(1000)]);
+    assert.equal(result?.errorCode, ErrorCode.MESSAGE_TOO_LARGE);
+  }));

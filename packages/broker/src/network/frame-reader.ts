@@ -28,6 +28,13 @@ const MIN_DIRECT_READ_BYTES = 32 * 1024;
  */
 const MAX_EAGER_ALLOCATION_BYTES = 2 * 1024 * 1024;
 
+/**
+ * A partial frame needs a memory reservation once this much of it has arrived. Reading pauses while the
+ * reservation waits, and a paused connection does not notice that the client has closed it. A client that
+ * only announces a size must therefore not wait, nor keep the memory from other clients.
+ */
+const MIN_RESERVED_BYTES = 1024;
+
 export interface FrameLimits {
   readonly maxFrameBytes: number;
   /** The config that sets the limit, for error messages. */
@@ -67,14 +74,20 @@ export class FrameReader {
     return this.#frame === undefined ? 0 : this.#frameSize;
   }
 
+  /** The memory to reserve for the partly received frame: its full size, or 0 if it has only just begun. */
+  get bytesToReserve(): number {
+    return this.#filled < MIN_RESERVED_BYTES ? 0 : this.#frameSize;
+  }
+
   /**
-   * The unfilled part of a large frame's buffer, or undefined if too little of the buffer remains. The caller
-   * may read from the socket into it, and must then push() a view of the bytes that it has read.
+   * The unfilled part of a large frame's buffer, or undefined if too little of the buffer remains or the
+   * frame needs no reservation yet. The caller may read from the socket into it, and must then push() a view
+   * of the bytes that it has read.
    */
   get receiveBuffer(): Uint8Array | undefined {
     const frame = this.#frame;
     if (frame === undefined || frame.length - this.#filled < MIN_DIRECT_READ_BYTES) return undefined;
-    return frame.subarray(this.#filled);
+    return this.bytesToReserve === 0 ? undefined : frame.subarray(this.#filled);
   }
 
   /**
