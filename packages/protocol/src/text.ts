@@ -19,6 +19,8 @@ const encoder = new TextEncoder();
 
 /** Up to this many bytes, decoding in JavaScript is faster than a native call. */
 const SHORT_STRING_BYTES = 12;
+/** Up to this many characters, encoding in JavaScript is faster than a native call. */
+const SHORT_TEXT_LENGTH = 64;
 
 export function decodeUtf8(bytes: Uint8Array, start: number, end: number): string {
   const length = end - start;
@@ -69,6 +71,7 @@ export function utf8Length(text: string): number {
  */
 export function encodeUtf8(text: string, bytes: Uint8Array, at: number): number {
   const length = text.length;
+  if (length > SHORT_TEXT_LENGTH) return encoder.encodeInto(text, bytes.subarray(at)).written;
   for (let i = 0; i < length; i++) {
     const code = text.charCodeAt(i);
     if (code >= 0x80) return encoder.encodeInto(text, bytes.subarray(at)).written;

@@ -53,20 +53,24 @@ export function createShareServices(
     metadata.image.topics.get(SHARE_STATE_TOPIC)?.partitions.length ?? config.share.topicNumPartitions;
   const configs = new GroupConfigs(() => metadata.image, config, brokerId, SHARE_GROUP_CONFIGS);
   const getGroupConfig: ShareGroupServices['getConfig'] = (groupId) => configs.get(groupId);
+  const pace = createPacer(scheduler);
+  const findLeader = async (key: string): Promise<number | undefined> => {
+    const { topics, brokers } = metadata.image;
+    const index = coordinatorPartition(key, statePartitionCount());
+    const leader = topics.get(SHARE_STATE_TOPIC)?.partitions[index]?.leader;
+    return leader === undefined || !brokers.has(leader) ? undefined : leader;
+  };
   const store = new RemoteShareStateStore({
     clock,
     random,
     peers,
     findCoordinator: async (key) => {
       if ((await ensureInternalTopic(getBroker(), SHARE_STATE_TOPIC)) !== ErrorCode.NONE) return undefined;
-      const { topics, brokers } = metadata.image;
-      const index = coordinatorPartition(key, statePartitionCount());
-      const leader = topics.get(SHARE_STATE_TOPIC)?.partitions[index]?.leader;
-      return leader === undefined || !brokers.has(leader) ? undefined : leader;
+      // All calls that waited for the creation of the topic continue at once.
+      return pace(() => findLeader(key));
     },
   });
   const { partitions, deadLetters } = createSharePartitions(base, getBroker, getGroupConfig, store);
-  const pace = createPacer(scheduler);
   const sessions: ShareSessionCache = new ShareSessionCache(
     { maxSessions: config.share.maxSessions, maxPartitions: memoryBudget.fetches / 4 / TARGET_BYTES },
     (session) => void (session.released = release(session)),
