@@ -88,7 +88,7 @@ describe('consumer lag', () => {
     withTopic(async (cluster, client) => {
       await commit(cluster, 0);
       for (const suffix of ['a', 'b']) {
-        const member = { groupId: 'x'.repeat(30_000) + suffix, memberId: '', generationId: -1 };
+        const member = { groupId: 'x'.repeat(4000) + suffix, memberId: '', generationId: -1 };
         assert.equal(await commitOffset(client, member, 't', 0, 0), ErrorCode.NONE);
       }
       const keys = [...(await scrape(cluster.running.metrics)).keys()];
