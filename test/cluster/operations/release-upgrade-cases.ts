@@ -243,9 +243,9 @@ async function removeUser({ address }: UpgradableBroker): Promise<void> {
 /** Writes more than `moldau.metadata.snapshot.after.bytes`. */
 async function growMetadata({ address }: UpgradableBroker): Promise<void> {
   await using kafka = connect({ brokers: [address] });
-  for (let rate = 1; rate <= 40; rate++)
+  for (let rate = 1; rate <= 300; rate++)
     await kafka.admin.quotas.alter({
-      entity: { user: 'u'.repeat(30_000) },
+      entity: { user: 'u'.repeat(4000) },
       set: { producer_byte_rate: rate },
     });
 }

@@ -106,7 +106,9 @@ export function alterCredentials(
     if (duplicates.has(name)) continue;
     const key = scramKey(name, mechanism);
     const [exists, isOverridden] = [image.scramCredentials.has(key), image.staticOverrides.has(name)];
-    const keepsCredential = findCredentials(image, name).some((other) => other.mechanism !== mechanism);
+    const keepsCredential =
+      (exists || overridesStatic) &&
+      findCredentials(image, name).some((other) => other.mechanism !== mechanism);
     const removesStatic = overridesStatic && !keepsCredential && !isOverridden && isStaticUser(name);
     const error =
       validateUser(name, mechanism) ??

@@ -25,6 +25,7 @@ import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import type { ScramCredential } from '../../metadata-image/credentials.ts';
 import {
   alterCredentials,
+  type CredentialDeletion,
   type CredentialUpsertion,
   describeCredentials,
   MAX_ALTERATIONS,
@@ -60,10 +61,10 @@ export const alterUserScramCredentials = defineApi<
   ),
   audit: ({ upsertions }, { results }) => {
     const users = results.filter(succeeded).map(({ user }) => user);
-    const isUpserted = (user: string): boolean => upsertions.some(({ name }) => name === user);
+    const upserted = new Set(upsertions.map(({ name }) => name));
     return [
-      { action: 'user.set', resources: users.filter(isUpserted) },
-      { action: 'user.remove', resources: users.filter((user) => !isUpserted(user)) },
+      { action: 'user.set', resources: users.filter((user) => upserted.has(user)) },
+      { action: 'user.remove', resources: users.filter((user) => !upserted.has(user)) },
     ];
   },
   async handle(broker, { connection }, { deletions, upsertions }) {
@@ -85,10 +86,12 @@ export const alterUserScramCredentials = defineApi<
       await scheduler.yieldIfNeeded(connection);
       hashed.set(readOverride(upsertion), toScramCredential(upsertion));
     }
+    const deleted: CredentialDeletion[] = [];
+    await scheduler.forEach(connection, deletions, (deletion) => deleted.push(readOverride(deletion)));
     const { result, failure } = await propose(broker, (image) =>
       alterCredentials(
         image,
-        deletions.map(readOverride),
+        deleted,
         [...hashed.keys()],
         (upsertion) => hashed.get(upsertion) as ScramCredential,
         (user) => findStaticPasswords(broker.config, user).size > 0,
