@@ -11,23 +11,36 @@ import { propose } from './propose.ts';
 import type { BrokerContext } from './context.ts';
 
 /**
- * Creates the topic with the broker's defaults if `mayCreate` is true. Returns NONE if the topic was created
- * or already existed. If `mayCreate` is false, returns UNKNOWN_TOPIC_OR_PARTITION for any valid name.
- * @param quota the client's controller mutation quota, if any. While the quota is exceeded, the topic is not
- *   created and the result is the retriable UNKNOWN_TOPIC_OR_PARTITION.
+ * Creates topics with the broker's defaults, in as few commits as possible. Returns an error code for each
+ * name, which is NONE if the topic was created or already existed.
+ * @param mayCreate returns false if the topic must not be created. The result for a valid name is then
+ *   UNKNOWN_TOPIC_OR_PARTITION.
+ * @param quota the client's controller mutation quota, if any. While the quota is exceeded, a topic is not
+ *   created and its result is the retriable UNKNOWN_TOPIC_OR_PARTITION.
  */
-export async function autoCreateTopic(
+export async function autoCreateTopics(
   broker: BrokerContext,
-  name: string,
-  mayCreate: boolean,
-  quota?: MutationQuota,
-): Promise<ErrorCode> {
-  if (validateTopicName(name) !== undefined) return ErrorCode.INVALID_TOPIC_EXCEPTION;
-  if (!mayCreate) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
-  if (INTERNAL_TOPICS.has(name)) return ensureInternalTopic(broker, name);
-  const topic = { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] };
-  const error = await create(broker, topic, quota);
-  return error === ErrorCode.THROTTLING_QUOTA_EXCEEDED ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : error;
+  names: Iterable<string>,
+  mayCreate: (name: string) => boolean,
+  quota: MutationQuota | undefined,
+): Promise<ReadonlyMap<string, ErrorCode>> {
+  const errors = new Map<string, ErrorCode>();
+  const topics: TopicToCreate[] = [];
+  for (const name of names) {
+    if (validateTopicName(name) !== undefined) errors.set(name, ErrorCode.INVALID_TOPIC_EXCEPTION);
+    else if (!mayCreate(name)) errors.set(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+    else if (INTERNAL_TOPICS.has(name)) errors.set(name, await ensureInternalTopic(broker, name));
+    else topics.push({ name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] });
+  }
+  const { maxPartitionsPerRequest, numPartitions } = broker.config;
+  const topicsPerCommit = Math.max(1, Math.floor(maxPartitionsPerRequest / numPartitions));
+  while (topics.length > 0) {
+    for (const [name, error] of await createAll(broker, topics.splice(0, topicsPerCommit), quota)) {
+      const isThrottled = error === ErrorCode.THROTTLING_QUOTA_EXCEEDED;
+      errors.set(name, isThrottled ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : error);
+    }
+  }
+  return errors;
 }
 
 /** Creates an internal topic if it does not exist. */
@@ -105,15 +118,24 @@ function segmentSizeConfig(bytes: number): { name: string; value: string } {
   };
 }
 
-async function create(
+async function create(broker: BrokerContext, topic: TopicToCreate): Promise<ErrorCode> {
+  return (await createAll(broker, [topic])).get(topic.name) as ErrorCode;
+}
+
+/** Creates the topics in one commit, and returns the error code of each. */
+async function createAll(
   broker: BrokerContext,
-  topic: TopicToCreate,
+  topics: readonly TopicToCreate[],
   quota?: MutationQuota,
-): Promise<ErrorCode> {
+): Promise<ReadonlyMap<string, ErrorCode>> {
   const { config, random } = broker;
   const { result, failure } = await propose(broker, (image) =>
-    createTopics(image, [topic], { config, random, validateOnly: false, quota }),
+    createTopics(image, topics, { config, random, validateOnly: false, quota }),
   );
-  const error = failure?.errorCode ?? result?.[0]?.errorCode ?? ErrorCode.NONE;
-  return error === ErrorCode.TOPIC_ALREADY_EXISTS ? ErrorCode.NONE : error;
+  return new Map(
+    topics.map(({ name }, index) => {
+      const error = failure?.errorCode ?? result?.[index]?.errorCode ?? ErrorCode.NONE;
+      return [name, error === ErrorCode.TOPIC_ALREADY_EXISTS ? ErrorCode.NONE : error];
+    }),
+  );
 }

@@ -18,7 +18,7 @@ import {
 } from '@moldau/protocol/messages/metadata';
 import { AclOperation } from '@moldau/protocol/acls';
 import { listBrokerNodes, type MetadataImage, type TopicImage } from '../metadata-image/image.ts';
-import { autoCreateTopic } from './auto-create-topic.ts';
+import { autoCreateTopics } from './auto-create-topic.ts';
 import { defineApi } from './define-api.ts';
 import {
   authorizedClusterOperations,
@@ -147,19 +147,30 @@ async function describeRequestedTopics(
       newMetadataResponseTopic({ errorCode: ErrorCode.INVALID_REQUEST, name: name ?? '' }),
     );
   }
-  const topics: MetadataResponseTopic[] = [];
-  for (const requested of requestedTopics)
-    topics.push(await describeRequestedTopic(broker, context, requested, request, mayCreate));
-  return topics;
+  const { topics } = broker.metadata.image;
+  const missing = requestedTopics
+    .flatMap((topic) => requestedName(topic) ?? [])
+    .filter((name) => !topics.has(name));
+  if (missing.length === 0)
+    return requestedTopics.map((topic) => describeRequestedTopic(broker, topic, request));
+  const errors = await autoCreateTopics(
+    broker,
+    new Set(missing),
+    // Check the CREATE permission again. `metadataGuard` skips that check for an existing topic, and the
+    // topic may have been deleted since the guard ran.
+    (name) => mayCreate && broker.access.canCreateTopic(context, name),
+    broker.mutationQuotas.forRequest(context, true),
+  );
+  return requestedTopics.map((topic) => describeRequestedTopic(broker, topic, request, errors));
 }
 
-async function describeRequestedTopic(
+/** @param errors the results of auto-creation, by topic name */
+function describeRequestedTopic(
   broker: BrokerContext,
-  context: RequestContext,
   requested: MetadataRequestTopic,
   request: MetadataRequest,
-  mayCreate: boolean,
-): Promise<MetadataResponseTopic> {
+  errors?: ReadonlyMap<string, ErrorCode>,
+): MetadataResponseTopic {
   const topicName = requestedName(requested);
   if (topicName === null) {
     const name = broker.metadata.image.topicNamesById.get(uuidToString(requested.topicId));
@@ -173,15 +184,9 @@ async function describeRequestedTopic(
   }
   const topic = broker.metadata.image.topics.get(topicName);
   if (topic !== undefined) return describeTopic(broker, topic, request);
-  // Check the CREATE permission again. `metadataGuard` skips that check for an existing topic, and the topic
-  // may have been deleted since the guard ran.
-  const isAuthorized = broker.access.canCreateTopic(context, topicName);
-  const quota = broker.mutationQuotas.forRequest(context, true);
-  const error = await autoCreateTopic(broker, topicName, mayCreate && isAuthorized, quota);
-  const created = broker.metadata.image.topics.get(topicName);
-  return created === undefined
-    ? newMetadataResponseTopic({ errorCode: error, name: topicName })
-    : describeTopic(broker, created, request);
+  // A topic can be deleted while others are being created, or immediately after its own creation.
+  const errorCode = errors?.get(topicName) || ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  return newMetadataResponseTopic({ errorCode, name: topicName });
 }
 
 function describeTopic(
