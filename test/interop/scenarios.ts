@@ -159,11 +159,13 @@ const readAgain: Scenario = {
       { topic, group: uniqueName('again-group'), commits: false },
       rows.length,
     );
-    verifyDeliveryOrder(again);
-    for (const [partition, records] of Map.groupBy(again, (record) => record.partition)) {
+    for (const records of [once, again]) verifyDeliveryOrder(records);
+    for (const [partition, records] of Map.groupBy(again, (record) => record.partition))
       assert.equal(records[0]?.offset, 0, `first offset of partition ${partition}`);
-    }
-    assert.deepEqual(byPosition(again), byPosition(once), 'both groups read the same records');
+    assert.equal(again.length, once.length, 'number of records in both groups');
+    // Compare record by record, because the diff of two such arrays needs more than 20 GB.
+    const expected = byPosition(once);
+    for (const [index, record] of byPosition(again).entries()) assert.deepEqual(record, expected[index]);
     verifyRecords(client, again, rows);
   },
 };

@@ -139,13 +139,8 @@ async function send(harness: AttackHarness, testCase: Case, count: number): Prom
   return cost;
 }
 
-function toLabel({
-  api,
-  version,
-  array,
-  fillMode,
-  resourceType,
-}: Case): CaseLabel & { readonly version: number } {
+function toLabel(testCase: Case): CaseLabel & { readonly version: number } {
+  const { api, version, array, fillMode, resourceType } = testCase;
   const type = apiName(api).endsWith('Configs') ? ` (type ${resourceType})` : '';
   return { api: apiName(api), version, where: `${array} ${fillMode}${type}` };
 }

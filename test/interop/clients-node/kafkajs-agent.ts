@@ -132,7 +132,7 @@ const operations: AgentOperations = {
     await joined.subscribe({ topics: [topic], fromBeginning: true });
     await joined.run({
       autoCommit: false,
-      async eachBatch({ batch, resolveOffset, isRunning, isStale }) {
+      async eachBatch({ batch, resolveOffset, heartbeat, isRunning, isStale }) {
         for (const message of batch.messages) {
           if (!isRunning() || isStale()) break;
           const headers = Object.entries(message.headers ?? {}).map(([name, value]) => [name, String(value)]);
@@ -145,6 +145,7 @@ const operations: AgentOperations = {
             headers: Object.fromEntries(headers) as Record<string, string>,
           });
           resolveOffset(message.offset);
+          await heartbeat();
         }
       },
     });

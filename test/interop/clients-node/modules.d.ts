@@ -54,6 +54,7 @@ declare module 'kafkajs' {
       eachBatch(payload: {
         batch: { topic: string; partition: number; messages: KafkaMessage[] };
         resolveOffset: (offset: string) => void;
+        heartbeat: () => Promise<void>;
         isRunning: () => boolean;
         isStale: () => boolean;
       }): Promise<void>;
