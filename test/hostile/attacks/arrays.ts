@@ -80,8 +80,7 @@ async function scaleUp(harness: AttackHarness, testCase: Case, maxElements: numb
   let count = INITIAL_ELEMENTS;
   for (; count <= maxElements; count *= FACTOR) {
     const cost = await send(harness, testCase, count);
-    // With nested arrays, the second size can exceed moldau.max.array.length.
-    if (cost === undefined || (cost.result === 'closed' && count > MAX_ELEMENTS[1] / FACTOR)) break;
+    if (cost === undefined) break;
     if (cost.result !== 'frame') {
       const label = { ...toLabel(testCase), amount: `${count} elements` };
       const detail = cost.result === 'closed' ? 'closed' : `none after ${TIMEOUT_MS / 1000} s of CPU time`;
