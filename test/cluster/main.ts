@@ -2,8 +2,9 @@
 // under injected faults. See README.md.
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { flag } from '../harness/flags.ts';
+import { shuffled } from '../harness/shuffle.ts';
 import { print, Suite } from '../harness/suite.ts';
-import { FAULTS, type Fault } from './faults.ts';
+import { FAULTS } from './faults.ts';
 import { CLIENTS, installClients } from './load/load.ts';
 import { ENGINES, startCluster } from '../harness/broker-under-test.ts';
 import { StorageMonitor } from './storage-monitor.ts';
@@ -75,17 +76,12 @@ async function injectFaults(trial: FaultRun, random: SeededRandom): Promise<void
   const others = faults.filter((fault) => !fault.last);
   const end = Date.now() + options.minutes * 60_000;
   do {
-    for (const fault of shuffled(others, random)) {
+    for (const fault of shuffled(others, (bound) => random.integer(bound))) {
       await trial.inject(fault);
       if (!short && Date.now() > end) break;
     }
   } while (!options.short && others.length > 0 && Date.now() < end);
   for (const fault of last) await trial.inject(fault);
-}
-
-function shuffled(all: readonly Fault[], random: SeededRandom): Fault[] {
-  const remaining = [...all];
-  return all.map(() => remaining.splice(random.integer(remaining.length), 1)[0] as Fault);
 }
 
 function formatTable(outcomes: readonly FaultImpact[]): string {

@@ -110,7 +110,7 @@ process.on('message', () => {
     longestApi: longest.api,
     maxCpuMs: loopCpu.loopCpuMs,
     maxCpuApi: loopCpu.api,
-    medianCpuMs: median(all.map(({ loopCpuMs }) => loopCpuMs)),
+    medianCpuMs: all.toSorted((a, b) => a.loopCpuMs - b.loopCpuMs)[all.length >> 1]?.loopCpuMs ?? 0,
     firstError,
   };
   firstError = undefined;
@@ -119,10 +119,6 @@ process.on('message', () => {
 process.on('disconnect', () => process.exit(0));
 
 const NONE = { ms: 0, loopCpuMs: 0, api: 'nothing' };
-
-function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
-}
 
 main().catch((error: unknown) => {
   firstError ??= error instanceof Error ? error.message : String(error);

@@ -1,6 +1,7 @@
 // The harness in which attacks run. It owns the broker, its fixture and the normal clients, and checks how
 // each attack affected them.
 import { randomBelow, type RandomBelow } from '@moldau/protocol/test-support';
+import { megabytes } from '../fuzz/memory-monitor.ts';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 import type { BrokerUnderAttack } from './broker-under-attack.ts';
 import type { LatencyReport } from './control-client-process.ts';
@@ -254,10 +255,6 @@ async function setUpClients(broker: BrokerUnderAttack): Promise<BrokerClients> {
   await controlClient.query('latencies');
   resetPeak(broker.pid);
   return { fixture, controlClient, load };
-}
-
-function megabytes(bytes: number): string {
-  return `${(bytes / 2 ** 20).toFixed(0)} MB`;
 }
 
 /** Returns the last error line of the log, or its last line if there is none. */

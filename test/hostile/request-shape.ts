@@ -6,7 +6,6 @@ import {
   getStruct,
   interpretDefault,
   type MessageSchema,
-  type RandomBelow,
   type StructSchema,
   type StructValue,
   type Value,
@@ -100,13 +99,4 @@ export function interleaveByApi<T extends { readonly api: ApiCodecs }>(cases: re
     return { item, rank };
   });
   return ranked.toSorted((a, b) => a.rank - b.rank).map(({ item }) => item);
-}
-
-export function shuffled<T>(items: readonly T[], random: RandomBelow): T[] {
-  const all = [...items];
-  for (let at = all.length - 1; at > 0; at--) {
-    const other = random(at + 1);
-    [all[at], all[other]] = [all[other] as T, all[at] as T];
-  }
-  return all;
 }

@@ -1,12 +1,15 @@
 // Looks for superlinear cost in every array of every API version. Sends n elements, then 4n, and so on, until
 // the cost is measurable or a limit is reached. The elements are distinct, repeated, unknown or long. 4n
 // elements must not cost much more than four times as much as n.
+import { Reader, requestHeaderVersion, TooManyElements } from '@moldau/protocol';
+import { requestHeader } from '@moldau/protocol/messages/request-header';
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
 import { RawConnection } from '../../harness/raw-connection.ts';
+import { shuffled } from '../../harness/shuffle.ts';
 import { type Cost, exchange } from '../exchange.ts';
 import type { Attack, AttackHarness, CaseLabel } from '../harness.ts';
 import { FILL_MODES, type FillMode, plausibleRequest, RESOURCE_TYPES } from '../plausible-requests.ts';
-import { apiName, type FieldPath, interleaveByApi, listArrays, shuffled } from '../request-shape.ts';
+import { apiName, type FieldPath, interleaveByApi, listArrays } from '../request-shape.ts';
 
 const INITIAL_ELEMENTS = 4000;
 const FACTOR = 4;
@@ -16,9 +19,9 @@ const MAX_GROWTH = 8;
 const MIN_MEASURABLE_MS = 80;
 /**
  * All cases run up to the first size, then up to the second. The first already reveals quadratic cost cheaply
- * (16,000 squared is 256 million). The second is within moldau.max.array.length and socket.request.max.bytes.
+ * (16,000 squared is 256 million). The second is the default of moldau.max.array.length.
  */
-const MAX_ELEMENTS = [16_000, 490_000] as const;
+const MAX_ELEMENTS = [16_000, 500_000] as const;
 const MAX_BYTES = 95 * 2 ** 20;
 const TIMEOUT_MS = 20_000;
 /** A response to repeated elements is reported above both this size and AMPLIFICATION times the request. */
@@ -122,6 +125,7 @@ async function send(harness: AttackHarness, testCase: Case, count: number): Prom
   if (frame.length > MAX_BYTES) return undefined;
   using connection = await RawConnection.open(harness.broker.port);
   const cost = await exchange(harness, connection, api, toLabel(testCase), frame, TIMEOUT_MS);
+  if (cost.result === 'closed' && hasTooManyElements(testCase, frame)) return undefined;
   if (
     fillMode === 'repeated' &&
     cost.responseBytes > LARGE_RESPONSE_BYTES &&
@@ -136,6 +140,18 @@ async function send(harness: AttackHarness, testCase: Case, count: number): Prom
     });
   }
   return cost;
+}
+
+/** The elements of nested arrays also count towards moldau.max.array.length. */
+function hasTooManyElements({ api: { request }, version }: Case, frame: Uint8Array): boolean {
+  const reader = new Reader(Buffer.from(frame), 4, frame.length, MAX_ELEMENTS[1]);
+  try {
+    requestHeader.decode(reader, requestHeaderVersion(request.codec.apiKey, version));
+    request.codec.decode(reader, version);
+  } catch (error) {
+    return error instanceof TooManyElements;
+  }
+  return false;
 }
 
 function toLabel(testCase: Case): CaseLabel & { readonly version: number } {

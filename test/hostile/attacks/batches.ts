@@ -11,8 +11,8 @@ import {
 } from '@moldau/protocol/records';
 import { WireClient } from '../../harness/wire-client.ts';
 import { createTopics, fetchPartition, produceBatch } from '../../harness/requests.ts';
+import { shuffled } from '../../harness/shuffle.ts';
 import type { Attack, AttackHarness, CaseLabel } from '../harness.ts';
-import { shuffled } from '../request-shape.ts';
 
 const CODECS: readonly CodecName[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
 /** Each topic config sends batches down a different code path. */

@@ -1,10 +1,11 @@
 // Sends very large requests on many connections concurrently. Whatever the broker retains for each (a fetch
 // session, a member, a response) adds up.
 import { RawConnection } from '../../harness/raw-connection.ts';
+import { shuffled } from '../../harness/shuffle.ts';
 import { readResponse } from '../exchange.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { plausibleRequest, type RequestShape } from '../plausible-requests.ts';
-import { apiName, interleaveByApi, listArrays, shuffled } from '../request-shape.ts';
+import { apiName, interleaveByApi, listArrays } from '../request-shape.ts';
 
 const CONNECTIONS = 12;
 /** All arrays are tried with the first size, then with the second. */

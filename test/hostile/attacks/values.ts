@@ -4,10 +4,11 @@ import { REQUEST_STRING_LIMITS } from '@moldau/protocol';
 import type { FieldSchema, PrimitiveName, Value } from '@moldau/protocol/test-support';
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
 import { RawConnection } from '../../harness/raw-connection.ts';
+import { shuffled } from '../../harness/shuffle.ts';
 import { exchange } from '../exchange.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { plausibleRequest } from '../plausible-requests.ts';
-import { apiName, type FieldPath, interleaveByApi, listFields, shuffled } from '../request-shape.ts';
+import { apiName, type FieldPath, interleaveByApi, listFields } from '../request-shape.ts';
 
 /**
  * The codecs accept only safe integers. This placeholder is encoded and then overwritten with the intended
