@@ -38,8 +38,8 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     short: '',
     runs: [
       ['quick', 280, ''],
-      ['ci', 300, '--tier ci'],
-      ['nightly', 150, '--tier nightly'],
+      ['ci', 280, '--tier ci'],
+      ['nightly', 210, '--tier nightly'],
     ],
   },
   check: {
@@ -274,7 +274,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `Chromium; for --on cluster and --on kafka: ${JAVA}, ${SERVICES}`,
     short: '--on local',
     runs: [
-      ['ci', 70, '--only overview --only topics --only groups'],
+      ['ci', 35, '--only overview'],
       ['nightly', 900, '--on local --on cluster --on kafka'],
     ],
   },
