@@ -16,12 +16,15 @@ import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/messages
 import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
 import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/messages/update-features';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
+import { ConfigResourceType } from '../config/config-resource.ts';
 import type { Broker } from '../process/broker.ts';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { createTopic } from '../../test-support/requests/topics.ts';
 import { commitOffset, findCoordinator, joinAsOnlyMember } from '../../test-support/requests/groups.ts';
 import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
+import { incrementalAlterConfigs } from './admin/configs.ts';
 import { allApis } from './all-apis.ts';
+import type { RequestContext } from './context.ts';
 
 const CONFIG = [
   'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
@@ -144,3 +147,45 @@ test('every API that changes state is audited or explicitly exempt', () => {
     assert.equal(isAudited, ![READ_ONLY, ...UNAUDITED].some((pattern) => pattern.test(name)), name);
   }
 });
+
+test('can yield before it formats each resource of a large request', (t) =>
+  simulate({ config: CONFIG }, async (cluster) => {
+    const client = await cluster.connect();
+    const yieldIfNeeded = t.mock.method(cluster.running.brokers[0]!.context.scheduler, 'yieldIfNeeded');
+    const creations = Array.from({ length: 1000 }, () => ({
+      resourceType: ResourceType.TOPIC,
+      resourceName: 'a',
+      resourcePatternType: PatternType.LITERAL,
+      principal: 'User:al',
+      host: '*',
+      operation: AclOperation.READ,
+      permissionType: PermissionType.ALLOW,
+    }));
+    await sendRequest(client, createAclsRequest, createAclsResponse, { creations });
+    assert(yieldIfNeeded.mock.callCount() >= creations.length);
+  }));
+
+test('finds the configs of many resources in linear time, also between failed resources', () =>
+  simulate({ config: CONFIG }, async (cluster) => {
+    const [broker] = cluster.running.brokers;
+    const entries = captureAudit(broker!);
+    const names = ['consumer.session.timeout.ms', 'unknown', 'share.session.timeout.ms'];
+    const ids = Array.from({ length: 600 }, (_, index) => index);
+    let reads = 0;
+    const resources = [...ids, 0].map((id) => ({
+      resourceType: ConfigResourceType.GROUP,
+      get resourceName() {
+        reads++;
+        return `g${id}`;
+      },
+      configs: [{ name: names[id % 3]!, configOperation: 0, value: '50000' }],
+    }));
+    const context = { principal: 'al', clientHost: '/127.0.0.1', connection: {} } as RequestContext;
+    await incrementalAlterConfigs.handle(broker!.context, context, { resources, validateOnly: false });
+    const altered = ids.filter((id) => id > 0 && id % 3 !== 1);
+    assert.deepEqual(
+      entries,
+      altered.map((id) => `config.alter group g${id}: ${names[id % 3]}`),
+    );
+    assert(reads < 100 * ids.length, `${reads} reads`);
+  }));

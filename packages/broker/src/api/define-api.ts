@@ -16,7 +16,8 @@ import { type Guard, withGuard } from './guard.ts';
 
 interface AuditEntry {
   readonly action: string;
-  readonly resources: readonly string[];
+  /** An iterator if the request can name many, so that the broker can yield while it formats them. */
+  readonly resources: IteratorObject<string> | readonly [] | readonly [string];
   /**
    * True to rate-limit this entry in the audit log. Use it for actions that clients may perform very often.
    */
@@ -100,10 +101,14 @@ function withAudit(api: AnyApi, getEntries: AuditExtractor<unknown, unknown>): A
     isAudited: true,
     async handle(broker, context, request) {
       const response = await api.handle(broker, context, request);
-      const { access, audit } = broker;
-      if (access.enabled && context.principal !== BROKER_PRINCIPAL && response !== undefined)
-        for (const { action, resources, rateLimited } of getEntries(request, response))
-          audit[rateLimited === true ? 'recordRateLimited' : 'record'](context, action, resources);
+      const { access, audit, scheduler } = broker;
+      if (!access.enabled || context.principal === BROKER_PRINCIPAL || response === undefined)
+        return response;
+      for (const { action, resources, rateLimited } of getEntries(request, response)) {
+        const names: string[] = [];
+        await scheduler.forEach(context.connection, resources, (name) => names.push(name));
+        audit[rateLimited === true ? 'recordRateLimited' : 'record'](context, action, names);
+      }
       return response;
     },
   };

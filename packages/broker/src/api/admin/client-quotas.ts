@@ -38,9 +38,12 @@ export const alterClientQuotas = defineApi<AlterClientQuotasRequest, AlterClient
   audit: ({ validateOnly }, { entries }) => [
     {
       action: 'quota.alter',
-      resources: (validateOnly ? [] : entries.filter(succeeded)).map(({ entity }) =>
-        entity.map(({ entityType, entityName }) => `${entityType} ${entityName ?? '(default)'}`).join(', '),
-      ),
+      resources: (validateOnly ? [] : entries)
+        .values()
+        .filter(succeeded)
+        .map(({ entity }) =>
+          entity.map(({ entityType, entityName }) => `${entityType} ${entityName ?? '(default)'}`).join(', '),
+        ),
     },
   ],
   chunking: {

@@ -200,7 +200,7 @@ export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesRes
       action: 'feature.update',
       resources:
         succeeded(response) && !validateOnly
-          ? featureUpdates.map(({ feature, maxVersionLevel }) => `${feature}=${maxVersionLevel}`)
+          ? featureUpdates.values().map(({ feature, maxVersionLevel }) => `${feature}=${maxVersionLevel}`)
           : [],
     },
   ],

@@ -172,19 +172,17 @@ const auditConfigChanges: AuditExtractor<AlterConfigsRequest, AlterConfigsRespon
   { validateOnly, resources },
   { responses },
 ) => {
-  const altered = validateOnly ? [] : responses.filter(succeeded);
-  return [
-    {
-      action: 'config.alter',
-      resources: altered.map(({ resourceType, resourceName }) => {
-        const requested = resources.find(
-          (candidate) => candidate.resourceType === resourceType && candidate.resourceName === resourceName,
-        );
-        const names = (requested?.configs ?? []).map(({ name }) => name).join(', ');
-        return `${enumName(ConfigResourceType, resourceType)} ${resourceName}: ${names}`;
-      }),
-    },
-  ];
+  // The altered resources have the order of the request, so each search continues after the previous match.
+  const remaining = resources.values();
+  const format = ({ resourceType, resourceName }: ConfigResourceRef): string => {
+    const requested = remaining.find(
+      (candidate) => candidate.resourceType === resourceType && candidate.resourceName === resourceName,
+    );
+    const names = (requested?.configs ?? []).map(({ name }) => name).join(', ');
+    return `${enumName(ConfigResourceType, resourceType)} ${resourceName}: ${names}`;
+  };
+  const altered = responses.values().filter(succeeded);
+  return [{ action: 'config.alter', resources: validateOnly ? [] : altered.map(format) }];
 };
 
 /** Replaces all configs of a resource. Deprecated in favour of IncrementalAlterConfigs, but still in use. */

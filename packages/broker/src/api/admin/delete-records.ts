@@ -47,8 +47,11 @@ export const deleteRecords = defineApi<DeleteRecordsRequest, DeleteRecordsRespon
   audit: (_, { topics }) => [
     {
       action: 'topic.delete-records',
-      resources: topics.flatMap(({ name, partitions }) =>
-        partitions.filter(succeeded).map(({ partitionIndex }) => `${name}-${partitionIndex}`),
+      resources: topics.values().flatMap(({ name, partitions }) =>
+        partitions
+          .values()
+          .filter(succeeded)
+          .map(({ partitionIndex }) => `${name}-${partitionIndex}`),
       ),
     },
   ],

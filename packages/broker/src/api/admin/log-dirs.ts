@@ -46,8 +46,11 @@ export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterRe
   audit: (_, { results }) => [
     {
       action: 'topic.alter-log-dir',
-      resources: results.flatMap(({ topicName, partitions }) =>
-        partitions.filter(succeeded).map(({ partitionIndex }) => `${topicName}-${partitionIndex}`),
+      resources: results.values().flatMap(({ topicName, partitions }) =>
+        partitions
+          .values()
+          .filter(succeeded)
+          .map(({ partitionIndex }) => `${topicName}-${partitionIndex}`),
       ),
     },
   ],

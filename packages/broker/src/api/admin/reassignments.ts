@@ -57,8 +57,11 @@ export const alterPartitionReassignments = defineApi<
   audit: (_, { responses }) => [
     {
       action: 'topic.reassign',
-      resources: responses.flatMap(({ name, partitions }) =>
-        partitions.filter(succeeded).map(({ partitionIndex }) => `${name}-${partitionIndex}`),
+      resources: responses.values().flatMap(({ name, partitions }) =>
+        partitions
+          .values()
+          .filter(succeeded)
+          .map(({ partitionIndex }) => `${name}-${partitionIndex}`),
       ),
     },
   ],
@@ -132,8 +135,11 @@ export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>
   audit: ({ electionType }, { replicaElectionResults }) => [
     {
       action: electionType === ElectionType.UNCLEAN ? 'topic.elect-unclean' : 'topic.elect-preferred',
-      resources: replicaElectionResults.flatMap(({ topic, partitionResult }) =>
-        partitionResult.filter(succeeded).map(({ partitionId }) => `${topic}-${partitionId}`),
+      resources: replicaElectionResults.values().flatMap(({ topic, partitionResult }) =>
+        partitionResult
+          .values()
+          .filter(succeeded)
+          .map(({ partitionId }) => `${topic}-${partitionId}`),
       ),
     },
   ],

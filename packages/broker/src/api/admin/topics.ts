@@ -82,7 +82,12 @@ export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>
   audit: ({ validateOnly }, { topics }) => [
     {
       action: 'topic.create',
-      resources: validateOnly ? [] : topics.filter(succeeded).map(({ name }) => name),
+      resources: validateOnly
+        ? []
+        : topics
+            .values()
+            .filter(succeeded)
+            .map(({ name }) => name),
     },
   ],
   chunking: {
@@ -158,7 +163,12 @@ export const createPartitions = defineApi<CreatePartitionsRequest, CreatePartiti
   audit: ({ validateOnly }, { results }) => [
     {
       action: 'topic.add-partitions',
-      resources: validateOnly ? [] : results.filter(succeeded).map(({ name }) => name),
+      resources: validateOnly
+        ? []
+        : results
+            .values()
+            .filter(succeeded)
+            .map(({ name }) => name),
     },
   ],
   chunking: {
@@ -249,7 +259,10 @@ export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>
   audit: (_, { responses }) => [
     {
       action: 'topic.delete',
-      resources: responses.filter(succeeded).map(({ name, topicId }) => name ?? uuidToString(topicId)),
+      resources: responses
+        .values()
+        .filter(succeeded)
+        .map(({ name, topicId }) => name ?? uuidToString(topicId)),
     },
   ],
   chunking: [

@@ -200,7 +200,13 @@ export const deleteGroups = defineApi<DeleteGroupsRequest, DeleteGroupsResponse>
     };
   },
   audit: (_, { results }) => [
-    { action: 'group.delete', resources: results.filter(succeeded).map(({ groupId }) => groupId) },
+    {
+      action: 'group.delete',
+      resources: results
+        .values()
+        .filter(succeeded)
+        .map(({ groupId }) => groupId),
+    },
   ],
   chunking: {
     levels: [{ requestField: 'groupsNames', responseField: 'results', keyFields: [] }],

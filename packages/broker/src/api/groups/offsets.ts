@@ -176,6 +176,7 @@ export const offsetCommit = defineApi<OffsetCommitRequest, OffsetCommitResponse>
       resources:
         memberId === ''
           ? topics
+              .values()
               .filter(({ partitions }) => partitions.some(succeeded))
               .map(({ name, topicId }) => `${groupId}: ${name === '' ? uuidToString(topicId) : name}`)
           : [],
@@ -319,6 +320,7 @@ export const offsetDelete = defineApi<OffsetDeleteRequest, OffsetDeleteResponse>
       resources:
         errorCode === ErrorCode.NONE
           ? topics
+              .values()
               .filter(({ partitions }) => partitions.some(succeeded))
               .map(({ name }) => `${groupId}: ${name}`)
           : [],

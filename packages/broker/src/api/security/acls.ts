@@ -57,6 +57,7 @@ export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
     {
       action: 'acl.add',
       resources: creations
+        .values()
         .filter((_, index) => results[index]?.errorCode === ErrorCode.NONE)
         .map(({ resourcePatternType, ...acl }) => formatAcl({ ...acl, patternType: resourcePatternType })),
     },
@@ -89,7 +90,9 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
   audit: (_, { filterResults }) => [
     {
       action: 'acl.remove',
-      resources: filterResults.flatMap(({ matchingAcls }) => matchingAcls.filter(succeeded).map(formatAcl)),
+      resources: filterResults
+        .values()
+        .flatMap(({ matchingAcls }) => matchingAcls.values().filter(succeeded).map(formatAcl)),
     },
   ],
   chunking: {

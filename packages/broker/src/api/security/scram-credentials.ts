@@ -63,8 +63,8 @@ export const alterUserScramCredentials = defineApi<
     const users = results.filter(succeeded).map(({ user }) => user);
     const upserted = new Set(upsertions.map(({ name }) => name));
     return [
-      { action: 'user.set', resources: users.filter((user) => upserted.has(user)) },
-      { action: 'user.remove', resources: users.filter((user) => !upserted.has(user)) },
+      { action: 'user.set', resources: users.values().filter((user) => upserted.has(user)) },
+      { action: 'user.remove', resources: users.values().filter((user) => !upserted.has(user)) },
     ];
   },
   async handle(broker, { connection }, { deletions, upsertions }) {

@@ -139,6 +139,7 @@ export const alterShareGroupOffsets = defineApi<
     {
       action: 'group.set-offsets',
       resources: responses
+        .values()
         .filter(({ partitions }) => partitions.some(succeeded))
         .map(({ topicName }) => `${groupId}: ${topicName}`),
     },
@@ -182,7 +183,10 @@ export const deleteShareGroupOffsets = defineApi<
   audit: ({ groupId }, { responses }) => [
     {
       action: 'group.delete-offsets',
-      resources: responses.filter(succeeded).map(({ topicName }) => `${groupId}: ${topicName}`),
+      resources: responses
+        .values()
+        .filter(succeeded)
+        .map(({ topicName }) => `${groupId}: ${topicName}`),
     },
   ],
   chunking: { levels: [{ ...TOPIC_LEVEL, responseField: 'responses' }], size: CHUNK_SIZE },
