@@ -38,10 +38,14 @@ export type GuardResult<Request, Response> =
   | { readonly denied: Response }
   | { readonly allowed: Request; readonly finish?: (response: Response) => void };
 
+/**
+ * A guard must yield if the API neither splits its requests into chunks nor limits their arrays. A later
+ * request of the connection can then reach its handler first.
+ */
 export type Guard<Request, Response> = (
   acl: RequestAuthorizer,
   request: Request,
-) => GuardResult<Request, Response>;
+) => GuardResult<Request, Response> | Promise<GuardResult<Request, Response>>;
 
 /** Wraps an API's handler with its guard. */
 export function withGuard<Request, Response>(
@@ -54,24 +58,27 @@ export function withGuard<Request, Response>(
     handle(broker, context, request) {
       if (!broker.access.enabled) return api.handle(broker, context, request);
       const denials = new DenialRecorder();
-      const checked = guard(new RequestAuthorizer(broker, context, denials), request);
-      // Checks made by `finish` only filter the response, so they are not audited.
-      denials.close();
-      if ('denied' in checked) {
-        denials.writeToAudit(broker.audit, context, checked.denied);
-        return checked.denied;
-      }
-      const response = api.handle(broker, context, checked.allowed);
-      const { finish } = checked;
-      if (finish === undefined) return response;
-      const complete = (result: Response | undefined): Response | undefined => {
-        if (result !== undefined) {
-          finish(result);
-          denials.writeToAudit(broker.audit, context, result);
+      const proceed = (checked: GuardResult<Request, Response>) => {
+        // Checks made by `finish` only filter the response, so they are not audited.
+        denials.close();
+        if ('denied' in checked) {
+          denials.writeToAudit(broker.audit, context, checked.denied);
+          return checked.denied;
         }
-        return result;
+        const response = api.handle(broker, context, checked.allowed);
+        const { finish } = checked;
+        if (finish === undefined) return response;
+        const complete = (result: Response | undefined): Response | undefined => {
+          if (result !== undefined) {
+            finish(result);
+            denials.writeToAudit(broker.audit, context, result);
+          }
+          return result;
+        };
+        return response instanceof Promise ? response.then(complete) : complete(response);
       };
-      return response instanceof Promise ? response.then(complete) : complete(response);
+      const checked = guard(new RequestAuthorizer(broker, context, denials), request);
+      return checked instanceof Promise ? checked.then(proceed) : proceed(checked);
     },
   };
 }
@@ -155,6 +162,11 @@ export class RequestAuthorizer {
 
   allowsCluster(operation: number): boolean {
     return this.#check(operation, ResourceType.CLUSTER, CLUSTER_NAME);
+  }
+
+  /** Calls `check` for each item, and yields to the event loop in between. */
+  forEach<Item>(items: Iterable<Item>, check: (item: Item) => void): Promise<void> {
+    return this.broker.scheduler.forEach(this.context.connection, items, check);
   }
 
   /** Returns true if the client has WRITE on any topic (KIP-679). */

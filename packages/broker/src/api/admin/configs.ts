@@ -70,14 +70,16 @@ const FIXED_CONFIG_SIZE = 10;
 export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigsResponse>({
   request: describeConfigsRequest,
   response: describeConfigsResponse,
-  guard(acl, request) {
-    const { allowed, denied } = splitByAccess(request.resources, (resource) =>
-      isResourceAuthorized(acl, AclOperation.DESCRIBE_CONFIGS, resource),
-    );
+  async guard(acl, request) {
+    const allowed: DescribeConfigsRequest['resources'] = [];
+    const denials: DescribeConfigsResult[] = [];
+    await acl.forEach(request.resources, (resource) => {
+      if (isResourceAuthorized(acl, AclOperation.DESCRIBE_CONFIGS, resource)) allowed.push(resource);
+      else denials.push(newDescribeConfigsResult(toResourceDenial(resource)));
+    });
     return {
       allowed: { ...request, resources: allowed },
-      finish: ({ results }) =>
-        void results.push(...denied.map((resource) => newDescribeConfigsResult(toResourceDenial(resource)))),
+      finish: (response) => void (response.results = response.results.concat(denials)),
     };
   },
   async handle(broker, { connection }, request) {

@@ -14,7 +14,7 @@ import { AclOperation } from '@moldau/protocol/acls';
 import type { TopicImage } from '../../metadata-image/image.ts';
 import { validateTopicName } from '../../metadata-image/topic-name.ts';
 import { defineApi } from '../define-api.ts';
-import { authorizedTopicOperations, splitByAccess, TOPIC_DENIAL, TOPIC_OPERATIONS } from '../guard.ts';
+import { authorizedTopicOperations, TOPIC_DENIAL, TOPIC_OPERATIONS } from '../guard.ts';
 import { offlineReplicas } from '../metadata.ts';
 import type { BrokerContext } from '../context.ts';
 
@@ -24,24 +24,26 @@ export const describeTopicPartitions = defineApi<
 >({
   request: describeTopicPartitionsRequest,
   response: describeTopicPartitionsResponse,
-  guard(acl, request) {
-    const canDescribe = (name: string): boolean => acl.allowsTopic(AclOperation.DESCRIBE, name);
+  async guard(acl, request) {
+    const allowed: DescribeTopicPartitionsRequest['topics'] = [];
+    const denials: DescribeTopicPartitionsResponse['topics'] = [];
     // An empty list means all topics, so replace it with the topics that the client may describe.
-    const requested =
-      request.topics.length > 0
-        ? request.topics
-        : [...acl.broker.metadata.image.topics.keys()].filter(canDescribe).map((name) => ({ name }));
-    const { allowed, denied } = splitByAccess(requested, ({ name }) => canDescribe(name));
-    const denials = denied.map(({ name }) =>
-      newDescribeTopicPartitionsResponseTopic({ name, errorCode: TOPIC_DENIAL.errorCode }),
-    );
+    const isAll = request.topics.length === 0;
+    const names = isAll
+      ? acl.broker.metadata.image.topics.keys()
+      : request.topics.values().map(({ name }) => name);
+    await acl.forEach(names, (name) => {
+      if (acl.allowsTopic(AclOperation.DESCRIBE, name)) allowed.push({ name });
+      else if (!isAll)
+        denials.push(newDescribeTopicPartitionsResponseTopic({ name, errorCode: TOPIC_DENIAL.errorCode }));
+    });
     if (allowed.length === 0) return { denied: newDescribeTopicPartitionsResponse({ topics: denials }) };
     return {
       allowed: { ...request, topics: allowed },
-      finish({ topics }) {
-        for (const topic of topics)
+      finish(response) {
+        for (const topic of response.topics)
           topic.topicAuthorizedOperations = authorizedTopicOperations(acl, topic.name ?? '');
-        topics.push(...denials);
+        response.topics = response.topics.concat(denials);
       },
     };
   },

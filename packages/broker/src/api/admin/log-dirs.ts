@@ -22,27 +22,17 @@ import {
 import { ErrorCode } from '@moldau/protocol';
 import { DiskError } from '@moldau/runtime';
 import { AclOperation } from '@moldau/protocol/acls';
-import type { BrokerContext } from '../context.ts';
+import type { BrokerContext, RequestContext } from '../context.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 
 export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>({
   request: alterReplicaLogDirsRequest,
   response: alterReplicaLogDirsResponse,
-  guard: requireClusterOperation(AclOperation.ALTER, ({ dirs }) =>
-    newAlterReplicaLogDirsResponse({
-      results: dirs.flatMap(({ topics }) =>
-        topics.map(({ name, partitions }) =>
-          newAlterReplicaLogDirTopicResult({
-            topicName: name,
-            partitions: partitions.map((partitionIndex) =>
-              newAlterReplicaLogDirPartitionResult({ partitionIndex, errorCode: CLUSTER_DENIAL.errorCode }),
-            ),
-          }),
-        ),
-      ),
-    }),
-  ),
+  guard: async (acl, request) =>
+    acl.allowsCluster(AclOperation.ALTER)
+      ? { allowed: request }
+      : { denied: await respond(acl.broker, acl.context, request, () => CLUSTER_DENIAL.errorCode) },
   audit: (_, { results }) => [
     {
       action: 'topic.alter-log-dir',
@@ -54,23 +44,33 @@ export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterRe
       ),
     },
   ],
-  async handle(broker, { connection }, { dirs }) {
-    const work = buildAlterLogDirsResponse(broker, dirs);
-    for (;;) {
-      const { done, value } = work.next();
-      if (done === true) return value;
-      await broker.scheduler.yieldIfNeeded(connection);
-    }
-  },
+  handle: (broker, context, request) =>
+    respond(broker, context, request, (...move) => checkReplicaMove(broker, ...move)),
 });
+
+type CheckMove = (path: string, topic: string, partition: number) => ErrorCode;
+
+async function respond(
+  { scheduler }: BrokerContext,
+  { connection }: RequestContext,
+  { dirs }: AlterReplicaLogDirsRequest,
+  check: CheckMove,
+): Promise<AlterReplicaLogDirsResponse> {
+  const work = buildAlterLogDirsResponse(dirs, check);
+  for (;;) {
+    const { done, value } = work.next();
+    if (done === true) return value;
+    await scheduler.yieldIfNeeded(connection);
+  }
+}
 
 /** The number of topics and partitions processed between yields. */
 const ELEMENTS_PER_STEP = 500;
 
 /** Builds the response incrementally. */
 function* buildAlterLogDirsResponse(
-  broker: BrokerContext,
   dirs: AlterReplicaLogDirsRequest['dirs'],
+  check: CheckMove,
 ): Generator<undefined, AlterReplicaLogDirsResponse> {
   // The error codes by topic and partition. If a partition is listed under two directories, the last one
   // wins, as in Kafka.
@@ -83,7 +83,7 @@ function* buildAlterLogDirsResponse(
       outcomes.set(name, byPartition);
       for (const partition of partitions) {
         if (++processed % ELEMENTS_PER_STEP === 0) yield;
-        byPartition.set(partition, checkReplicaMove(broker, path, name, partition));
+        byPartition.set(partition, check(path, name, partition));
       }
     }
   }

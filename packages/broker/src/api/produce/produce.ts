@@ -2,9 +2,9 @@
 // behaves like acks=all: nothing is acknowledged until it would survive a power failure. acks=0 gets no
 // response.
 //
-//   produceGuard        checks the ACLs
-//     v
 //   runInOrder          waits until the connection's earlier requests have passed on their batches
+//     v
+//   #authorize          for each topic: checks the ACLs
 //     v
 //   #appendBatch        for each partition: checks that this broker is the leader and accepts the batch
 //     v
@@ -32,16 +32,10 @@ import {
   type TopicProduceData,
 } from '@moldau/protocol/messages/produce';
 import { batchRecordCount, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
-import { AclOperation } from '@moldau/protocol/acls';
+import { AclOperation, ResourceType } from '@moldau/protocol/acls';
 import { appendError, type AppendResult, type InvalidRecord } from '../../partition/append-result.ts';
 import { defineApi } from '../define-api.ts';
-import {
-  type RequestAuthorizer,
-  type GuardResult,
-  splitByAccess,
-  TOPIC_DENIED_MESSAGE,
-  TRANSACTIONAL_ID_DENIED_MESSAGE,
-} from '../guard.ts';
+import { TOPIC_DENIED_MESSAGE, TRANSACTIONAL_ID_DENIED_MESSAGE } from '../guard.ts';
 import { addCurrentLeader, findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { readBatchIdentity, RejectedBatchTracker } from './rejected-batch-tracker.ts';
@@ -64,7 +58,6 @@ const RESEND_MESSAGE = 'An earlier batch was rejected. Resend all batches in ord
 export const produce = defineApi<ProduceRequest, ProduceResponse>({
   request: produceRequest,
   response: produceResponse,
-  guard: produceGuard,
   handle(broker, context, request) {
     // Record the quota usage before appending, so that a throttle also delays the requests queued after this
     // one.
@@ -93,8 +86,6 @@ class ProduceOperation {
   readonly #context: RequestContext;
   readonly #request: ProduceRequest;
   readonly #respond: (response: ProduceResponse | undefined) => void;
-  /** From the same metadata image as the ACL check. A topic ID of a later image has not been authorized. */
-  readonly #topicNamesById: ReadonlyMap<string, string>;
   readonly #response = newProduceResponse();
   /** The number of batches without a result, plus one until `appendBatches` has finished. */
   #pending = 1;
@@ -109,11 +100,11 @@ class ProduceOperation {
     this.#context = context;
     this.#request = request;
     this.#respond = respond;
-    this.#topicNamesById = broker.metadata.image.topicNamesById;
   }
 
   /** Passes each batch to its partition. Yields after every PARTITIONS_PER_STEP topics and partitions. */
   *appendBatches(): Generator<void, void> {
+    const denial = authorizeTransaction(this.#broker, this.#context, this.#request);
     const requestError = validateRequest(this.#request);
     let processed = 0;
     for (const topic of this.#request.topicData) {
@@ -121,13 +112,14 @@ class ProduceOperation {
       const topicResponse = newTopicProduceResponse({ name: topic.name, topicId: topic.topicId });
       this.#response.responses.push(topicResponse);
       const resolved = this.#resolveTopic(topic);
+      const error = denial ?? this.#authorize(resolved) ?? requestError;
       for (const data of topic.partitionData) {
         if (++processed % PARTITIONS_PER_STEP === 0) yield;
         const result = newPartitionProduceResponse({ index: data.index });
         topicResponse.partitionResponses.push(result);
         this.#pending += 1;
-        if (requestError === undefined) this.#appendBatch(resolved, data, result);
-        else this.#complete(result, requestError);
+        if (error === undefined) this.#appendBatch(resolved, data, result);
+        else this.#complete(result, error);
       }
     }
     this.#countDown();
@@ -136,7 +128,17 @@ class ProduceOperation {
   #resolveTopic({ name, topicId }: TopicProduceData): ResolvedTopic {
     if (this.#context.apiVersion < TOPIC_IDS_VERSION) return { nameOrId: name, name };
     const id = uuidToString(topicId);
-    return { nameOrId: id, name: isZeroUuid(topicId) ? undefined : this.#topicNamesById.get(id) };
+    const { topicNamesById } = this.#broker.metadata.image;
+    return { nameOrId: id, name: isZeroUuid(topicId) ? undefined : topicNamesById.get(id) };
+  }
+
+  /** Returns the error if the client lacks WRITE on the topic. `#appendBatch` reports an unknown ID. */
+  #authorize({ name }: ResolvedTopic): AppendResult | undefined {
+    const { access, audit } = this.#broker;
+    if (name === undefined || access.isAllowed(this.#context, AclOperation.WRITE, ResourceType.TOPIC, name))
+      return undefined;
+    audit.denied(this.#context, 'write', `topic ${name}`);
+    return appendError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, TOPIC_DENIED_MESSAGE);
   }
 
   #appendBatch(
@@ -287,46 +289,21 @@ function toRecordError({ index, message }: InvalidRecord): BatchIndexAndErrorMes
   return newBatchIndexAndErrorMessage({ batchIndex: index, batchIndexErrorMessage: message });
 }
 
-/** Each topic needs WRITE. Transactional batches also need WRITE on the transactional ID. */
-function produceGuard(
-  acl: RequestAuthorizer,
-  request: ProduceRequest,
-): GuardResult<ProduceRequest, ProduceResponse> {
-  const { transactionalId } = request;
-  const { topicNamesById } = acl.broker.metadata.image;
-  // As in Kafka, the transactional ID is checked only if the request has transactional batches. A
+/** Returns the error if the request has transactional batches, and the client lacks WRITE on their ID. */
+function authorizeTransaction(
+  { access, audit }: BrokerContext,
+  context: RequestContext,
+  { transactionalId, topicData }: ProduceRequest,
+): AppendResult | undefined {
+  if (transactionalId === null) return undefined;
+  if (access.isAllowed(context, AclOperation.WRITE, ResourceType.TRANSACTIONAL_ID, transactionalId))
+    return undefined;
+  // As in Kafka, the transactional ID matters only if the request has transactional batches. A
   // non-transactional client may send an empty ID instead of null.
-  const usesTransactionalId =
-    transactionalId !== null &&
-    request.topicData.some(({ partitionData }) =>
-      partitionData.some(({ records }) => records !== null && isTransactional(records)),
-    );
-  const isTransactionAllowed =
-    !usesTransactionalId || acl.allowsTransactionalId(AclOperation.WRITE, transactionalId);
-  const { allowed, denied } = splitByAccess(request.topicData, ({ name, topicId }) => {
-    if (!isTransactionAllowed) return false;
-    const topicName =
-      acl.context.apiVersion < TOPIC_IDS_VERSION ? name : topicNamesById.get(uuidToString(topicId));
-    // The handler reports unknown topic IDs.
-    return topicName === undefined || acl.allowsTopic(AclOperation.WRITE, topicName);
-  });
-  const error = isTransactionAllowed
-    ? { errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, errorMessage: TOPIC_DENIED_MESSAGE }
-    : {
-        errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-        errorMessage: TRANSACTIONAL_ID_DENIED_MESSAGE,
-      };
-  const denials = denied.map(({ name, topicId, partitionData }: TopicProduceData) =>
-    newTopicProduceResponse({
-      name,
-      topicId,
-      partitionResponses: partitionData.map(({ index }) =>
-        newPartitionProduceResponse({ ...error, index, baseOffset: -1 }),
-      ),
-    }),
+  const usesTransactionalId = topicData.some(({ partitionData }) =>
+    partitionData.some(({ records }) => records !== null && isTransactional(records)),
   );
-  return {
-    allowed: { ...request, topicData: allowed },
-    finish: ({ responses }) => void responses.push(...denials),
-  };
+  if (!usesTransactionalId) return undefined;
+  audit.denied(context, 'write', `transactional-id ${transactionalId}`);
+  return appendError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, TRANSACTIONAL_ID_DENIED_MESSAGE);
 }

@@ -32,6 +32,7 @@ import {
   saltedPassword,
   toScramCredential,
 } from '../../security/scram-credentials.ts';
+import type { BrokerContext, RequestContext } from '../context.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 import { propose } from '../propose.ts';
@@ -52,13 +53,10 @@ export const alterUserScramCredentials = defineApi<
 >({
   request: alterUserScramCredentialsRequest,
   response: alterUserScramCredentialsResponse,
-  guard: requireClusterOperation(AclOperation.ALTER, ({ deletions, upsertions }) =>
-    newAlterUserScramCredentialsResponse({
-      results: [...new Set([...deletions, ...upsertions].map(({ name }) => name))].map((user) =>
-        newAlterUserScramCredentialsResult({ ...CLUSTER_DENIAL, user }),
-      ),
-    }),
-  ),
+  guard: async (acl, request) =>
+    acl.allowsCluster(AclOperation.ALTER)
+      ? { allowed: request }
+      : { denied: await rejectAll(acl.broker, acl.context, request, CLUSTER_DENIAL) },
   audit: ({ upsertions }, { results }) => {
     const users = results.filter(succeeded).map(({ user }) => user);
     const upserted = new Set(upsertions.map(({ name }) => name));
@@ -67,19 +65,12 @@ export const alterUserScramCredentials = defineApi<
       { action: 'user.remove', resources: users.values().filter((user) => !upserted.has(user)) },
     ];
   },
-  async handle(broker, { connection }, { deletions, upsertions }) {
+  async handle(broker, context, request) {
     const { scheduler } = broker;
-    const respondToAllWith = async (outcome: Outcome) => {
-      const users = new Set<string>();
-      for (const altered of [deletions, upsertions])
-        await scheduler.forEach(connection, altered, ({ name }) => users.add(name));
-      const results: AlterUserScramCredentialsResult[] = [];
-      await scheduler.forEach(connection, users, (user) =>
-        results.push(newAlterUserScramCredentialsResult({ user, ...outcome })),
-      );
-      return newAlterUserScramCredentialsResponse({ results });
-    };
-    if (deletions.length + upsertions.length > MAX_ALTERATIONS) return respondToAllWith(TOO_MANY_ALTERATIONS);
+    const { connection } = context;
+    const { deletions, upsertions } = request;
+    if (deletions.length + upsertions.length > MAX_ALTERATIONS)
+      return rejectAll(broker, context, request, TOO_MANY_ALTERATIONS);
     // Hash the passwords before proposing the change, so that hashing does not block the metadata store.
     const hashed = new Map<CredentialUpsertion, ScramCredential>();
     for (const upsertion of upsertions) {
@@ -97,7 +88,7 @@ export const alterUserScramCredentials = defineApi<
         (user) => findStaticPasswords(broker.config, user).size > 0,
       ),
     );
-    if (result === undefined) return respondToAllWith(failure);
+    if (result === undefined) return rejectAll(broker, context, request, failure);
     const { staticOverrides } = broker.metadata.image;
     const results = result.map((each) => ({
       ...newAlterUserScramCredentialsResult(each),
@@ -116,6 +107,22 @@ export const alterUserScramCredentials = defineApi<
     return newAlterUserScramCredentialsResponse({ results });
   },
 });
+
+async function rejectAll(
+  { scheduler }: BrokerContext,
+  { connection }: RequestContext,
+  { deletions, upsertions }: AlterUserScramCredentialsRequest,
+  outcome: Outcome,
+): Promise<AlterUserScramCredentialsResponse> {
+  const users = new Set<string>();
+  for (const altered of [deletions, upsertions])
+    await scheduler.forEach(connection, altered, ({ name }) => users.add(name));
+  const results: AlterUserScramCredentialsResult[] = [];
+  await scheduler.forEach(connection, users, (user) =>
+    results.push(newAlterUserScramCredentialsResult({ user, ...outcome })),
+  );
+  return newAlterUserScramCredentialsResponse({ results });
+}
 
 function findStaticPasswords({ listeners }: BrokerConfig, user: string): ReadonlySet<string> {
   return new Set(listeners.flatMap(({ sasl }) => sasl?.plainUsers?.get(user) ?? []));
