@@ -123,7 +123,8 @@ export class BrokerUnderAttack {
       `--set listeners=PLAINTEXT://127.0.0.1:{port},LOGIN://127.0.0.1:${port + SASL_PORT_OFFSET},TLS://127.0.0.1:${port + TLS_PORT_OFFSET}`,
       '--set listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT,TLS:SSL',
       `--set ssl.keystore.type=PEM --set ssl.keystore.location=${join(data, CERTIFICATE)}`,
-      '--set sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256 --set super.users=User:ANONYMOUS',
+      '--set sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256',
+      '--set "super.users=User:ANONYMOUS;User:alice;User:mallory"',
       '--set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       `--http 127.0.0.1:${port + HTTP_PORT_OFFSET} --http-tls off --set moldau.console.niceness=0`,
     ].join(' ');

@@ -1,4 +1,4 @@
-// Tests that a denied request has no side effects.
+// Tests that a denied request has no side effects, and does not block the event loop.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
@@ -11,6 +11,12 @@ import { createTopic, deleteTopic } from '../../test-support/requests/topics.ts'
 import { authenticate, handshake } from '../../test-support/requests/sasl.ts';
 import type { SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
 import { simulate, type SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
+import { describeConfigs } from './admin/configs.ts';
+import { describeTopicPartitions } from './admin/describe-topic-partitions.ts';
+import { alterReplicaLogDirs } from './admin/log-dirs.ts';
+import type { AnyApi, RequestContext } from './context.ts';
+import { produce } from './produce/produce.ts';
+import { alterUserScramCredentials } from './security/scram-credentials.ts';
 
 const config = [
   'listeners=PLAINTEXT://broker:9092,IN://broker:9093',
@@ -62,3 +68,57 @@ test('a client with only DESCRIBE cannot delete a topic that is being created co
       await deleteTopic(admin, 'orders');
     }
   }));
+
+/** More than fit into the arguments of a call. */
+const NAMES = Array.from({ length: 150_000 }, (_, index) => `name-${index}`);
+const PARTITION_DATA = [{ index: 0, records: null }];
+
+/** The APIs that neither split a request nor limit its arrays, each with its response's array. */
+const LARGE_REQUESTS: Record<string, readonly [AnyApi, string, () => object]> = {
+  Produce: [
+    produce,
+    'responses',
+    () => ({
+      acks: -1,
+      transactionalId: null,
+      topicData: NAMES.map((name) => ({ name, partitionData: PARTITION_DATA })),
+    }),
+  ],
+  DescribeConfigs: [
+    describeConfigs,
+    'results',
+    () => ({ resources: NAMES.map((resourceName) => ({ resourceType: 2, resourceName })) }),
+  ],
+  DescribeTopicPartitions: [
+    describeTopicPartitions,
+    'topics',
+    () => ({ topics: NAMES.map((name) => ({ name })) }),
+  ],
+  AlterReplicaLogDirs: [
+    alterReplicaLogDirs,
+    'results',
+    () => ({ dirs: [{ path: '/', topics: NAMES.map((name) => ({ name, partitions: [0] })) }] }),
+  ],
+  AlterUserScramCredentials: [
+    alterUserScramCredentials,
+    'results',
+    () => ({ upsertions: [], deletions: NAMES.map((name) => ({ name, mechanism: 1 })) }),
+  ],
+};
+
+for (const [name, [api, field, createRequest]] of Object.entries(LARGE_REQUESTS)) {
+  test(`a large ${name} request yields, and gets a denial for each element`, () =>
+    simulate({ config }, async (cluster) => {
+      const broker = cluster.running.brokers[0]!.context;
+      let yields = 0;
+      // A mock would record each of the calls.
+      broker.scheduler.yieldIfNeeded = () => void yields++;
+      const context = { principal: 'alice', clientHost: '/127.0.0.1', apiVersion: 0, connection: {} };
+      const response = await api.handle(broker, context as RequestContext, createRequest());
+      const results = (response as Record<string, unknown[]>)[field]!;
+      assert.equal(results.length, NAMES.length);
+      // TOPIC_AUTHORIZATION_FAILED or CLUSTER_AUTHORIZATION_FAILED.
+      assert.match(JSON.stringify(results.at(-1)), /"errorCode":(29|31)/);
+      assert(yields >= NAMES.length / 500, `${yields} yields`);
+    }));
+}
