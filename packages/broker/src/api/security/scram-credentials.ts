@@ -59,6 +59,8 @@ export const alterUserScramCredentials = defineApi<
       : { denied: await rejectAll(acl.broker, acl.context, request, CLUSTER_DENIAL) },
   audit: ({ upsertions }, { results }) => {
     const users = results.filter(succeeded).map(({ user }) => user);
+    // Only a request that was not rejected is known to be small.
+    if (users.length === 0) return [];
     const upserted = new Set(upsertions.map(({ name }) => name));
     return [
       { action: 'user.set', resources: users.values().filter((user) => upserted.has(user)) },
