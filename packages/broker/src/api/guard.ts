@@ -128,7 +128,9 @@ function findAuthorizationErrors(response: unknown): ReadonlySet<unknown> {
   for (let searched = 0; stack.length > 0 && searched < MAX_SEARCHED_OBJECTS; searched += 1) {
     const value = stack.pop();
     if (typeof value !== 'object' || value === null || value instanceof Uint8Array) continue;
-    for (const [field, item] of Object.entries(value)) {
+    // The search starts at the end of an array, where the denials are, and cannot reach further back.
+    const fields = Object.entries(Array.isArray(value) ? value.slice(-MAX_SEARCHED_OBJECTS) : value);
+    for (const [field, item] of fields) {
       if (typeof item === 'object') stack.push(item);
       else if (/[eE]rrorCode$/.test(field) && AUTHORIZATION_ERRORS.has(item)) found.add(item);
     }
