@@ -34,7 +34,7 @@ const AUTHORIZATION_ERROR_BY_RESOURCE: Readonly<Record<number, ErrorCode>> = {
 };
 const AUTHORIZATION_ERRORS: ReadonlySet<unknown> = new Set(Object.values(AUTHORIZATION_ERROR_BY_RESOURCE));
 
-export type GuardResult<Request, Response> =
+type GuardResult<Request, Response> =
   | { readonly denied: Response }
   | { readonly allowed: Request; readonly finish?: (response: Response) => void };
 
