@@ -124,6 +124,7 @@ export class BrokerUnderAttack {
       '--set listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT,TLS:SSL',
       `--set ssl.keystore.type=PEM --set ssl.keystore.location=${join(data, CERTIFICATE)}`,
       '--set sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256',
+      `--set 'listener.name.login.plain.sasl.jaas.config=PlainLoginModule required user_guest="guest";'`,
       '--set "super.users=User:ANONYMOUS;User:alice;User:mallory"',
       '--set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       `--http 127.0.0.1:${port + HTTP_PORT_OFFSET} --http-tls off --set moldau.console.niceness=0`,

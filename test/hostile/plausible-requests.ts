@@ -11,9 +11,10 @@ import { apiName, buildMessage, type FieldPath, type ValueProvider } from './req
 
 /**
  * What an array's elements refer to: different existing resources (as far as there are enough), the same
- * resource, resources that do not exist, or resources whose names are as long as the broker allows.
+ * resource, resources that do not exist, or resources whose names are as long as the broker allows. `denied`
+ * is `distinct` from a user without any permission.
  */
-export const FILL_MODES = ['distinct', 'repeated', 'unknown', 'long'] as const;
+export const FILL_MODES = ['distinct', 'repeated', 'unknown', 'long', 'denied'] as const;
 export type FillMode = (typeof FILL_MODES)[number];
 /** Less than the limit, because an element can have several strings. */
 const LONG_BYTES = Math.min(REQUEST_STRING_LIMITS.maxLongBytes / 2, 80e6);

@@ -6,13 +6,17 @@ import { requestHeader } from '@moldau/protocol/messages/request-header';
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
 import { RawConnection } from '../../harness/raw-connection.ts';
 import { shuffled } from '../../harness/shuffle.ts';
-import { type Cost, exchange } from '../exchange.ts';
+import { type Cost, exchange, readResponse } from '../exchange.ts';
 import type { Attack, AttackHarness, CaseLabel } from '../harness.ts';
 import { FILL_MODES, type FillMode, plausibleRequest, RESOURCE_TYPES } from '../plausible-requests.ts';
 import { apiName, type FieldPath, interleaveByApi, listArrays } from '../request-shape.ts';
+import { authenticateFrame, handshakeFrame } from '../sasl-frames.ts';
 
 const INITIAL_ELEMENTS = 4000;
 const FACTOR = 4;
+/** A denial is cheap, so only a larger request shows a stall. */
+const DENIED_ELEMENTS = 64_000;
+const GUEST_LOGIN = [handshakeFrame('PLAIN'), authenticateFrame('\0guest\0guest')];
 /** A larger cost ratio between 4n and n is superlinear. A ratio of 16 is quadratic. */
 const MAX_GROWTH = 8;
 /** Minimum CPU time of the larger request for a valid comparison, above the noise of GC and compilation. */
@@ -80,8 +84,9 @@ function createCases(harness: AttackHarness): Case[] {
 
 async function scaleUp(harness: AttackHarness, testCase: Case, maxElements: number): Promise<void> {
   let before: Cost | undefined;
-  let count = INITIAL_ELEMENTS;
-  for (; count <= maxElements; count *= FACTOR) {
+  let count = testCase.fillMode === 'denied' ? DENIED_ELEMENTS : INITIAL_ELEMENTS;
+  const limit = Math.max(maxElements, count);
+  for (; count <= limit; count *= FACTOR) {
     const cost = await send(harness, testCase, count);
     if (cost === undefined) break;
     if (cost.result !== 'frame') {
@@ -98,7 +103,7 @@ async function scaleUp(harness: AttackHarness, testCase: Case, maxElements: numb
   }
   await harness.checkHealth({
     ...toLabel(testCase),
-    amount: `up to ${Math.min(count, maxElements)} elements`,
+    amount: `up to ${Math.min(count, limit)} elements`,
   });
 }
 
@@ -123,7 +128,12 @@ async function send(harness: AttackHarness, testCase: Case, count: number): Prom
   const { api, version, array, fillMode, resourceType } = testCase;
   const frame = plausibleRequest(harness, { api, version, array, count, fillMode, resourceType });
   if (frame.length > MAX_BYTES) return undefined;
-  using connection = await RawConnection.open(harness.broker.port);
+  const isDenied = fillMode === 'denied';
+  using connection = await RawConnection.open(isDenied ? harness.broker.saslPort : harness.broker.port);
+  for (const login of isDenied ? GUEST_LOGIN : []) {
+    await connection.send(login);
+    await readResponse(harness, connection, TIMEOUT_MS);
+  }
   const cost = await exchange(harness, connection, api, toLabel(testCase), frame, TIMEOUT_MS);
   if (cost.result === 'closed' && hasTooManyElements(testCase, frame)) return undefined;
   if (
