@@ -12,13 +12,13 @@ const RECORDS = 1_000;
 const testCluster = await clusterForFile();
 const kafka = testCluster.use(connect({ brokers: testCluster.brokers, clientId: 'run-again-test' }));
 
+async function createConsumer() {
+  const topics = [await createFilledTopic(testCluster, numberedValues(RECORDS))];
+  return kafka.consumer({ topics, group: testCluster.uniqueName('run-again-group'), from: 'earliest' });
+}
+
 test('the next run receives records that were prefetched but not processed', async () => {
-  const topic = await createFilledTopic(testCluster, numberedValues(RECORDS));
-  await using consumer = kafka.consumer({
-    topics: [topic],
-    group: testCluster.uniqueName('run-again-group'),
-    from: 'earliest',
-  });
+  await using consumer = await createConsumer();
   const seen: number[] = [];
   for (const last of [9, 19, RECORDS - 1]) {
     const stop = new AbortController();
@@ -38,12 +38,7 @@ test('the next run receives records that were prefetched but not processed', asy
 });
 
 test('after a handler error, the next run or loop starts with the failed record', async () => {
-  const topic = await createFilledTopic(testCluster, numberedValues(RECORDS));
-  await using consumer = kafka.consumer({
-    topics: [topic],
-    group: testCluster.uniqueName('run-again-group'),
-    from: 'earliest',
-  });
+  await using consumer = await createConsumer();
   for (let round = 0; round < 2; round++) {
     const seen: number[] = [];
     await assert.rejects(

@@ -11,7 +11,7 @@
 //
 // `AgentOperations` lists the operations. The agent responds to each when it completes, and exits when stdin
 // closes. It writes nothing else to stdout. Its stderr is shown on failure.
-import type { Codec } from '../client.ts';
+import type { Codec, ReceivedRecord } from '../client.ts';
 
 export interface AgentOperations {
   createTopic(args: { topic: string; partitions: number }): Promise<null>;
@@ -37,15 +37,7 @@ export type AgentEvent =
   | { readonly event: 'ready'; readonly version: string }
   | { readonly event: 'assigned'; readonly partitions: readonly number[] }
   | { readonly event: 'failed'; readonly error: string }
-  | {
-      readonly event: 'record';
-      readonly partition: number;
-      readonly offset: number;
-      readonly timestamp: number;
-      readonly key: string;
-      readonly value: string;
-      readonly headers: Readonly<Record<string, string>>;
-    };
+  | ({ readonly event: 'record' } & ReceivedRecord);
 
 export interface AgentResponse {
   readonly id: number;
