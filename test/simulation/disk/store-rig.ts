@@ -276,13 +276,14 @@ export class StoreRig {
     else this.disk.processCrash();
     this.disk = this.disk.restart();
     this.faulty = false;
-    if (termination === 'flip') this.#flip(DIRECTORY);
+    const isAimed = termination === 'flip' && this.swarm.enables('flip-in-first-frame', 0.5);
+    if (termination === 'flip') this.#flip(isAimed ? { path: '.wal', to: 256 } : { path: DIRECTORY });
     if (victim === undefined) return;
     const { topic, partition } = victim.id;
     const directory = `${DIRECTORY}/${topic}-${partition}`;
     if (!(await this.scheduler.run(this.disk.exists(directory)))) return;
     for (const { name } of await this.scheduler.run(this.disk.list(directory)))
-      if (!this.chance(4)) this.#flip(`${directory}/${name}`);
+      if (!this.chance(4)) this.#flip({ path: `${directory}/${name}` });
   }
 
   /** Waits until the store has marked its last commit. A commit can wait for a checkpoint first. */
@@ -295,8 +296,8 @@ export class StoreRig {
     }
   }
 
-  #flip(path: string): void {
-    const flipped = this.disk.flipBit({ path });
+  #flip(where: { readonly path: string; readonly to?: number }): void {
+    const flipped = this.disk.flipBit(where);
     if (flipped === undefined) return;
     this.note(`flip a bit of byte ${flipped.position} in ${flipped.path}`);
     this.#flipped = true;
