@@ -148,13 +148,13 @@ test('every API that changes state is audited or explicitly exempt', () => {
   }
 });
 
-test('can yield before it formats each resource of a large request', (t) =>
+test('can yield after each resource of a large request, whether it has succeeded or failed', (t) =>
   simulate({ config: CONFIG }, async (cluster) => {
     const client = await cluster.connect();
     const yieldIfNeeded = t.mock.method(cluster.running.brokers[0]!.context.scheduler, 'yieldIfNeeded');
-    const creations = Array.from({ length: 1000 }, () => ({
+    const creations = Array.from({ length: 1000 }, (_, index) => ({
       resourceType: ResourceType.TOPIC,
-      resourceName: 'a',
+      resourceName: index < 500 ? 'a' : '',
       resourcePatternType: PatternType.LITERAL,
       principal: 'User:al',
       host: '*',

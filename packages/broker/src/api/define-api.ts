@@ -16,8 +16,8 @@ import { type Guard, withGuard } from './guard.ts';
 
 interface AuditEntry {
   readonly action: string;
-  /** An iterator if the request can name many, so that the broker can yield while it formats them. */
-  readonly resources: IteratorObject<string> | readonly [] | readonly [string];
+  /** Use `listNames` if the request can name several. */
+  readonly resources: Names | readonly [] | readonly [string];
   /**
    * True to rate-limit this entry in the audit log. Use it for actions that clients may perform very often.
    */
@@ -32,6 +32,24 @@ export type AuditExtractor<Request, Response> = (
   request: Request,
   response: Response,
 ) => readonly AuditEntry[];
+
+/** Has one value for each element of a request, which is false if the element is not audited. */
+type Names = Generator<string | false, void>;
+
+/**
+ * Lists the audited names lazily, so that the broker can yield after any element of a large request.
+ * @param getName returns the item's name, the names of its nested items, or false to skip the item
+ */
+export function* listNames<Item>(
+  items: Iterable<Item>,
+  getName: (item: Item) => string | false | Names,
+): Names {
+  for (const item of items) {
+    const name = getName(item);
+    yield typeof name === 'string' && name;
+    if (typeof name === 'object') yield* name;
+  }
+}
 
 /** Returns true if a response, or one of its elements, has no error. */
 export const succeeded = ({ errorCode }: { readonly errorCode: number }): boolean =>
@@ -106,7 +124,7 @@ function withAudit(api: AnyApi, getEntries: AuditExtractor<unknown, unknown>): A
         return response;
       for (const { action, resources, rateLimited } of getEntries(request, response)) {
         const names: string[] = [];
-        await scheduler.forEach(context.connection, resources, (name) => names.push(name));
+        await scheduler.forEach(context.connection, resources, (name) => name !== false && names.push(name));
         audit[rateLimited === true ? 'recordRateLimited' : 'record'](context, action, names);
       }
       return response;

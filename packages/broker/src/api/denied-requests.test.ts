@@ -4,6 +4,7 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
 import { createAclsRequest, createAclsResponse } from '@moldau/protocol/messages/create-acls';
+import { newSubtopology } from '@moldau/protocol/messages/streams-group-heartbeat';
 import { AclOperation } from '@moldau/protocol/acls';
 import { testAcl } from '@moldau/protocol/test-support';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
@@ -15,8 +16,11 @@ import { describeConfigs } from './admin/configs.ts';
 import { describeTopicPartitions } from './admin/describe-topic-partitions.ts';
 import { alterReplicaLogDirs } from './admin/log-dirs.ts';
 import type { AnyApi, RequestContext } from './context.ts';
+import { MAX_RECORDED_DENIALS } from './guard.ts';
+import { streamsGroupHeartbeat } from './groups/streams-groups.ts';
 import { produce } from './produce/produce.ts';
 import { alterUserScramCredentials } from './security/scram-credentials.ts';
+import { addPartitionsToTxn } from './transactions/transactions.ts';
 
 const config = [
   'listeners=PLAINTEXT://broker:9092,IN://broker:9093',
@@ -99,6 +103,14 @@ const LARGE_REQUESTS: Record<string, readonly [AnyApi, string, () => object]> = 
     'results',
     () => ({ dirs: [{ path: '/', topics: NAMES.map((name) => ({ name, partitions: [0] })) }] }),
   ],
+  AddPartitionsToTxn: [
+    addPartitionsToTxn,
+    'resultsByTopicV3AndBelow',
+    () => ({
+      v3AndBelowTransactionalId: 'id',
+      v3AndBelowTopics: NAMES.map((name) => ({ name, partitions: [0] })),
+    }),
+  ],
   AlterUserScramCredentials: [
     alterUserScramCredentials,
     'results',
@@ -117,8 +129,20 @@ for (const [name, [api, field, createRequest]] of Object.entries(LARGE_REQUESTS)
       const response = await api.handle(broker, context as RequestContext, createRequest());
       const results = (response as Record<string, unknown[]>)[field]!;
       assert.equal(results.length, NAMES.length);
-      // TOPIC_AUTHORIZATION_FAILED or CLUSTER_AUTHORIZATION_FAILED.
-      assert.match(JSON.stringify(results.at(-1)), /"errorCode":(29|31)/);
+      // The authorization of a topic, the cluster or a transactional ID has failed.
+      assert.match(JSON.stringify(results.at(-1)), /rrorCode":(29|31|53)/);
       assert(yields >= NAMES.length / 500, `${yields} yields`);
+      assert(broker.audit.recent.length <= MAX_RECORDED_DENIALS);
     }));
 }
+
+test('rejects a topology that is too large before it checks the ACLs of its topics', (t) =>
+  simulate({ config }, async (cluster) => {
+    const broker = cluster.running.brokers[0]!.context;
+    const isAllowed = t.mock.method(broker.access, 'isAllowed');
+    const subtopologies = [newSubtopology({ sourceTopics: NAMES.slice(0, 10_000) })];
+    const context = { principal: 'ANONYMOUS', clientHost: '/127.0.0.1' } as RequestContext;
+    const response = await streamsGroupHeartbeat.handle(broker, context, { topology: { subtopologies } });
+    assert.match(JSON.stringify(response), /exceeds the limit of 10000/);
+    assert.equal(isAllowed.mock.callCount(), 1);
+  }));

@@ -22,7 +22,7 @@ import type { ApiHandler, RequestContext, BrokerContext } from './context.ts';
  * The maximum number of failed ACL checks that are recorded for the audit log each time a guard runs. Further
  * denials appear only in the response.
  */
-const MAX_RECORDED_DENIALS = 20;
+export const MAX_RECORDED_DENIALS = 20;
 /** The maximum number of nested objects that `findAuthorizationErrors` visits in one response. */
 const MAX_SEARCHED_OBJECTS = 2000;
 
@@ -38,10 +38,7 @@ type GuardResult<Request, Response> =
   | { readonly denied: Response }
   | { readonly allowed: Request; readonly finish?: (response: Response) => void };
 
-/**
- * A guard must yield if the API neither splits its requests into chunks nor limits their arrays. A later
- * request of the connection can then reach its handler first.
- */
+/** A guard must yield while it reads an array that is neither split into chunks nor limited in length. */
 export type Guard<Request, Response> = (
   acl: RequestAuthorizer,
   request: Request,

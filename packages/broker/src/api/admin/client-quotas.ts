@@ -21,7 +21,7 @@ import {
 import { AclOperation } from '@moldau/protocol/acls';
 import { alterClientQuotas as decideAlterClientQuotas } from '../../security/quotas/alter-client-quotas.ts';
 import { describeClientQuotas as findClientQuotas } from '../../security/quotas/describe-client-quotas.ts';
-import { defineApi, succeeded } from '../define-api.ts';
+import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 import { propose } from '../propose.ts';
 
@@ -38,12 +38,14 @@ export const alterClientQuotas = defineApi<AlterClientQuotasRequest, AlterClient
   audit: ({ validateOnly }, { entries }) => [
     {
       action: 'quota.alter',
-      resources: (validateOnly ? [] : entries)
-        .values()
-        .filter(succeeded)
-        .map(({ entity }) =>
-          entity.map(({ entityType, entityName }) => `${entityType} ${entityName ?? '(default)'}`).join(', '),
-        ),
+      resources: listNames(
+        validateOnly ? [] : entries,
+        (entry) =>
+          succeeded(entry) &&
+          entry.entity
+            .map(({ entityType, entityName }) => `${entityType} ${entityName ?? '(default)'}`)
+            .join(', '),
+      ),
     },
   ],
   chunking: {

@@ -53,7 +53,7 @@ import {
   UpgradeType,
 } from '../../metadata/controller/update-features.ts';
 import { listEndpoints, listBrokerNodes, type MetadataImage } from '../../metadata-image/image.ts';
-import { defineApi, succeeded } from '../define-api.ts';
+import { defineApi, listNames, succeeded } from '../define-api.ts';
 import {
   authorizedClusterOperations,
   CLUSTER_DENIAL,
@@ -200,7 +200,7 @@ export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesRes
       action: 'feature.update',
       resources:
         succeeded(response) && !validateOnly
-          ? featureUpdates.values().map(({ feature, maxVersionLevel }) => `${feature}=${maxVersionLevel}`)
+          ? listNames(featureUpdates, ({ feature, maxVersionLevel }) => `${feature}=${maxVersionLevel}`)
           : [],
     },
   ],

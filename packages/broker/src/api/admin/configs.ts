@@ -51,7 +51,7 @@ import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
 import { listEndpoints, type MetadataImage } from '../../metadata-image/image.ts';
 import { enumName } from '../../instrumentation/audit-log.ts';
 import { encodeGrantor, findMissingDeadLetterPermission } from '../../security/acls/dead-letter-access.ts';
-import { type AuditExtractor, checkArrayLengths, defineApi, succeeded } from '../define-api.ts';
+import { type AuditExtractor, checkArrayLengths, defineApi, listNames, succeeded } from '../define-api.ts';
 import {
   CLUSTER_DENIAL,
   CLUSTER_DENIED_MESSAGE,
@@ -183,8 +183,8 @@ const auditConfigChanges: AuditExtractor<AlterConfigsRequest, AlterConfigsRespon
     const names = (requested?.configs ?? []).map(({ name }) => name).join(', ');
     return `${enumName(ConfigResourceType, resourceType)} ${resourceName}: ${names}`;
   };
-  const altered = responses.values().filter(succeeded);
-  return [{ action: 'config.alter', resources: validateOnly ? [] : altered.map(format) }];
+  const altered = listNames(responses, (response) => succeeded(response) && format(response));
+  return [{ action: 'config.alter', resources: validateOnly ? [] : altered }];
 };
 
 /** Replaces all configs of a resource. Deprecated in favour of IncrementalAlterConfigs, but still in use. */

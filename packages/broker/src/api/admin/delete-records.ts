@@ -12,7 +12,7 @@ import {
 } from '@moldau/protocol/messages/delete-records';
 import { AclOperation } from '@moldau/protocol/acls';
 import { LogError } from '../../storage/partition-log.ts';
-import { defineApi, succeeded } from '../define-api.ts';
+import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { splitByAccess, TOPIC_DENIAL } from '../guard.ts';
 import { findLeaderPartition } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';
@@ -47,11 +47,8 @@ export const deleteRecords = defineApi<DeleteRecordsRequest, DeleteRecordsRespon
   audit: (_, { topics }) => [
     {
       action: 'topic.delete-records',
-      resources: topics.values().flatMap(({ name, partitions }) =>
-        partitions
-          .values()
-          .filter(succeeded)
-          .map(({ partitionIndex }) => `${name}-${partitionIndex}`),
+      resources: listNames(topics, ({ name, partitions }) =>
+        listNames(partitions, (each) => succeeded(each) && `${name}-${each.partitionIndex}`),
       ),
     },
   ],

@@ -23,7 +23,7 @@ import { ErrorCode } from '@moldau/protocol';
 import { DiskError } from '@moldau/runtime';
 import { AclOperation } from '@moldau/protocol/acls';
 import type { BrokerContext, RequestContext } from '../context.ts';
-import { defineApi, succeeded } from '../define-api.ts';
+import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 
 export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>({
@@ -36,11 +36,8 @@ export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterRe
   audit: (_, { results }) => [
     {
       action: 'topic.alter-log-dir',
-      resources: results.values().flatMap(({ topicName, partitions }) =>
-        partitions
-          .values()
-          .filter(succeeded)
-          .map(({ partitionIndex }) => `${topicName}-${partitionIndex}`),
+      resources: listNames(results, ({ topicName, partitions }) =>
+        listNames(partitions, (each) => succeeded(each) && `${topicName}-${each.partitionIndex}`),
       ),
     },
   ],

@@ -33,7 +33,7 @@ import {
   electLeaders as decideElectLeaders,
   reassignPartitions,
 } from '../../metadata/controller/partitions.ts';
-import { defineApi, succeeded } from '../define-api.ts';
+import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 import { propose } from '../propose.ts';
 
@@ -57,11 +57,8 @@ export const alterPartitionReassignments = defineApi<
   audit: (_, { responses }) => [
     {
       action: 'topic.reassign',
-      resources: responses.values().flatMap(({ name, partitions }) =>
-        partitions
-          .values()
-          .filter(succeeded)
-          .map(({ partitionIndex }) => `${name}-${partitionIndex}`),
+      resources: listNames(responses, ({ name, partitions }) =>
+        listNames(partitions, (each) => succeeded(each) && `${name}-${each.partitionIndex}`),
       ),
     },
   ],
@@ -135,11 +132,8 @@ export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>
   audit: ({ electionType }, { replicaElectionResults }) => [
     {
       action: electionType === ElectionType.UNCLEAN ? 'topic.elect-unclean' : 'topic.elect-preferred',
-      resources: replicaElectionResults.values().flatMap(({ topic, partitionResult }) =>
-        partitionResult
-          .values()
-          .filter(succeeded)
-          .map(({ partitionId }) => `${topic}-${partitionId}`),
+      resources: listNames(replicaElectionResults, ({ topic, partitionResult }) =>
+        listNames(partitionResult, (each) => succeeded(each) && `${topic}-${each.partitionId}`),
       ),
     },
   ],

@@ -42,7 +42,7 @@ import {
   deleteTopics as decideDeleteTopics,
   type TopicToDelete,
 } from '../../metadata/controller/topics.ts';
-import { defineApi, succeeded } from '../define-api.ts';
+import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { type Guard, splitByAccess, TOPIC_DENIAL } from '../guard.ts';
 import { propose } from '../propose.ts';
 
@@ -82,12 +82,7 @@ export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>
   audit: ({ validateOnly }, { topics }) => [
     {
       action: 'topic.create',
-      resources: validateOnly
-        ? []
-        : topics
-            .values()
-            .filter(succeeded)
-            .map(({ name }) => name),
+      resources: validateOnly ? [] : listNames(topics, (topic) => succeeded(topic) && topic.name),
     },
   ],
   chunking: {
@@ -163,12 +158,7 @@ export const createPartitions = defineApi<CreatePartitionsRequest, CreatePartiti
   audit: ({ validateOnly }, { results }) => [
     {
       action: 'topic.add-partitions',
-      resources: validateOnly
-        ? []
-        : results
-            .values()
-            .filter(succeeded)
-            .map(({ name }) => name),
+      resources: validateOnly ? [] : listNames(results, (topic) => succeeded(topic) && topic.name),
     },
   ],
   chunking: {
@@ -259,10 +249,10 @@ export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>
   audit: (_, { responses }) => [
     {
       action: 'topic.delete',
-      resources: responses
-        .values()
-        .filter(succeeded)
-        .map(({ name, topicId }) => name ?? uuidToString(topicId)),
+      resources: listNames(
+        responses,
+        (topic) => succeeded(topic) && (topic.name ?? uuidToString(topic.topicId)),
+      ),
     },
   ],
   chunking: [

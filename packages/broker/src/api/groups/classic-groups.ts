@@ -53,7 +53,7 @@ import {
   syncGroupResponse,
 } from '@moldau/protocol/messages/sync-group';
 import { AclOperation, ResourceType } from '@moldau/protocol/acls';
-import { defineApi, succeeded } from '../define-api.ts';
+import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { GROUP_STATE_ERRORS, isStillCoordinator } from './coordinator-check.ts';
 import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, type Guard, splitByAccess } from '../guard.ts';
 import type { RequestContext } from '../context.ts';
@@ -202,10 +202,7 @@ export const deleteGroups = defineApi<DeleteGroupsRequest, DeleteGroupsResponse>
   audit: (_, { results }) => [
     {
       action: 'group.delete',
-      resources: results
-        .values()
-        .filter(succeeded)
-        .map(({ groupId }) => groupId),
+      resources: listNames(results, (group) => succeeded(group) && group.groupId),
     },
   ],
   chunking: {

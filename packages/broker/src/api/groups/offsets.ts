@@ -38,7 +38,7 @@ import {
   txnOffsetCommitResponse,
 } from '@moldau/protocol/messages/txn-offset-commit';
 import { AclOperation } from '@moldau/protocol/acls';
-import { defineApi, succeeded } from '../define-api.ts';
+import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
 import { GROUP_STATE_ERRORS, isStillCoordinator } from './coordinator-check.ts';
 
@@ -175,10 +175,11 @@ export const offsetCommit = defineApi<OffsetCommitRequest, OffsetCommitResponse>
       rateLimited: true,
       resources:
         memberId === ''
-          ? topics
-              .values()
-              .filter(({ partitions }) => partitions.some(succeeded))
-              .map(({ name, topicId }) => `${groupId}: ${name === '' ? uuidToString(topicId) : name}`)
+          ? listNames(
+              topics,
+              ({ name, topicId, partitions }) =>
+                partitions.some(succeeded) && `${groupId}: ${name === '' ? uuidToString(topicId) : name}`,
+            )
           : [],
     },
   ],
@@ -319,10 +320,7 @@ export const offsetDelete = defineApi<OffsetDeleteRequest, OffsetDeleteResponse>
       action: 'group.delete-offsets',
       resources:
         errorCode === ErrorCode.NONE
-          ? topics
-              .values()
-              .filter(({ partitions }) => partitions.some(succeeded))
-              .map(({ name }) => `${groupId}: ${name}`)
+          ? listNames(topics, ({ name, partitions }) => partitions.some(succeeded) && `${groupId}: ${name}`)
           : [],
     },
   ],

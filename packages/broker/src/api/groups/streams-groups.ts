@@ -29,7 +29,7 @@ import {
 import { AclOperation } from '@moldau/protocol/acls';
 import type { InternalTopic } from '../../coordinator/group/streams/configured-topology.ts';
 import { isMissingInternalTopics } from '../../coordinator/group/streams/streams-group.ts';
-import { topologyTopicNames } from '../../coordinator/group/streams/streams-requests.ts';
+import { checkTopologySize, topologyTopicNames } from '../../coordinator/group/streams/streams-requests.ts';
 import { describedTopics } from '../../coordinator/group/streams/topology-description.ts';
 import { checkPartitionsPerRequest } from '../../metadata/controller/partition-limits.ts';
 import {
@@ -93,10 +93,15 @@ export const streamsGroupHeartbeat = defineApi<StreamsGroupHeartbeatRequest, Str
   response: streamsGroupHeartbeatResponse,
   onArrayTooLong: newStreamsGroupHeartbeatResponse,
   guard(acl, request) {
-    const deny = (errorCode: number) => ({ denied: newStreamsGroupHeartbeatResponse({ errorCode }) });
+    const deny = (errorCode: number, errorMessage: string | null = null) => ({
+      denied: newStreamsGroupHeartbeatResponse({ errorCode, errorMessage }),
+    });
     if (!acl.allowsGroup(AclOperation.READ, request.groupId))
       return deny(ErrorCode.GROUP_AUTHORIZATION_FAILED);
-    const topics = request.topology === null ? [] : [...topologyTopicNames(request.topology)];
+    if (request.topology === null) return { allowed: request };
+    const sizeError = checkTopologySize(request.topology);
+    if (sizeError !== undefined) return deny(ErrorCode[sizeError.error], sizeError.message);
+    const topics = [...topologyTopicNames(request.topology)];
     return topics.every((topic) => acl.allowsTopic(AclOperation.DESCRIBE, topic))
       ? { allowed: request }
       : deny(ErrorCode.TOPIC_AUTHORIZATION_FAILED);

@@ -35,7 +35,7 @@ import { batchRecordCount, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/record
 import { AclOperation, ResourceType } from '@moldau/protocol/acls';
 import { appendError, type AppendResult, type InvalidRecord } from '../../partition/append-result.ts';
 import { defineApi } from '../define-api.ts';
-import { TOPIC_DENIED_MESSAGE, TRANSACTIONAL_ID_DENIED_MESSAGE } from '../guard.ts';
+import { MAX_RECORDED_DENIALS, TOPIC_DENIED_MESSAGE, TRANSACTIONAL_ID_DENIED_MESSAGE } from '../guard.ts';
 import { addCurrentLeader, findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { readBatchIdentity, RejectedBatchTracker } from './rejected-batch-tracker.ts';
@@ -89,6 +89,7 @@ class ProduceOperation {
   readonly #response = newProduceResponse();
   /** The number of batches without a result, plus one until `appendBatches` has finished. */
   #pending = 1;
+  #deniedTopics = 0;
 
   constructor(
     broker: BrokerContext,
@@ -137,7 +138,7 @@ class ProduceOperation {
     const { access, audit } = this.#broker;
     if (name === undefined || access.isAllowed(this.#context, AclOperation.WRITE, ResourceType.TOPIC, name))
       return undefined;
-    audit.denied(this.#context, 'write', `topic ${name}`);
+    if (++this.#deniedTopics <= MAX_RECORDED_DENIALS) audit.denied(this.#context, 'write', `topic ${name}`);
     return appendError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, TOPIC_DENIED_MESSAGE);
   }
 

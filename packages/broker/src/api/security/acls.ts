@@ -45,7 +45,7 @@ import {
   deleteAcls as decideDeleteAcls,
   type DeletedAcls,
 } from '../../security/acls/alter-acls.ts';
-import { defineApi, succeeded } from '../define-api.ts';
+import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIED_MESSAGE } from '../guard.ts';
 import { propose } from '../propose.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
@@ -56,10 +56,11 @@ export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
   audit: ({ creations }, { results }) => [
     {
       action: 'acl.add',
-      resources: creations
-        .values()
-        .filter((_, index) => results[index]?.errorCode === ErrorCode.NONE)
-        .map(({ resourcePatternType, ...acl }) => formatAcl({ ...acl, patternType: resourcePatternType })),
+      resources: listNames(
+        creations.entries(),
+        ([index, { resourcePatternType: patternType, ...acl }]) =>
+          results[index]?.errorCode === ErrorCode.NONE && formatAcl({ ...acl, patternType }),
+      ),
     },
   ],
   chunking: {
@@ -90,9 +91,9 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
   audit: (_, { filterResults }) => [
     {
       action: 'acl.remove',
-      resources: filterResults
-        .values()
-        .flatMap(({ matchingAcls }) => matchingAcls.values().filter(succeeded).map(formatAcl)),
+      resources: listNames(filterResults, ({ matchingAcls }) =>
+        listNames(matchingAcls, (acl) => succeeded(acl) && formatAcl(acl)),
+      ),
     },
   ],
   chunking: {

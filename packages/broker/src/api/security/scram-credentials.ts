@@ -33,7 +33,7 @@ import {
   toScramCredential,
 } from '../../security/scram-credentials.ts';
 import type { BrokerContext, RequestContext } from '../context.ts';
-import { defineApi, succeeded } from '../define-api.ts';
+import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 import { propose } from '../propose.ts';
 
@@ -63,8 +63,8 @@ export const alterUserScramCredentials = defineApi<
     if (users.length === 0) return [];
     const upserted = new Set(upsertions.map(({ name }) => name));
     return [
-      { action: 'user.set', resources: users.values().filter((user) => upserted.has(user)) },
-      { action: 'user.remove', resources: users.values().filter((user) => !upserted.has(user)) },
+      { action: 'user.set', resources: listNames(users, (user) => upserted.has(user) && user) },
+      { action: 'user.remove', resources: listNames(users, (user) => !upserted.has(user) && user) },
     ];
   },
   async handle(broker, context, request) {

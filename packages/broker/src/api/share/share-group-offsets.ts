@@ -29,7 +29,7 @@ import {
 import { ErrorCode, ZERO_UUID } from '@moldau/protocol';
 import { AclOperation } from '@moldau/protocol/acls';
 import type { ChunkLevel } from '../chunking.ts';
-import { defineApi, succeeded } from '../define-api.ts';
+import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import { GROUP_DENIED_MESSAGE, type Guard, splitByAccess, TOPIC_DENIED_MESSAGE } from '../guard.ts';
 
@@ -138,10 +138,10 @@ export const alterShareGroupOffsets = defineApi<
   audit: ({ groupId }, { responses }) => [
     {
       action: 'group.set-offsets',
-      resources: responses
-        .values()
-        .filter(({ partitions }) => partitions.some(succeeded))
-        .map(({ topicName }) => `${groupId}: ${topicName}`),
+      resources: listNames(
+        responses,
+        ({ topicName, partitions }) => partitions.some(succeeded) && `${groupId}: ${topicName}`,
+      ),
     },
   ],
   chunking: {
@@ -183,10 +183,7 @@ export const deleteShareGroupOffsets = defineApi<
   audit: ({ groupId }, { responses }) => [
     {
       action: 'group.delete-offsets',
-      resources: responses
-        .values()
-        .filter(succeeded)
-        .map(({ topicName }) => `${groupId}: ${topicName}`),
+      resources: listNames(responses, (topic) => succeeded(topic) && `${groupId}: ${topic.topicName}`),
     },
   ],
   chunking: { levels: [{ ...TOPIC_LEVEL, responseField: 'responses' }], size: CHUNK_SIZE },

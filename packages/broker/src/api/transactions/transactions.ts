@@ -87,31 +87,34 @@ const brokerAddPartitionsGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsTo
       };
 
 /** The ACL check for the versions that clients send. If any topic is denied, no partition is added. */
-const clientAddPartitionsGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (
+const clientAddPartitionsGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = async (
   acl,
   request,
 ) => {
   const { v3AndBelowTransactionalId: id, v3AndBelowTopics: topics } = request;
-  const buildResponse = (errorForTopic: (name: string) => ErrorCode) =>
-    newAddPartitionsToTxnResponse({
-      resultsByTopicV3AndBelow: topics.map(({ name, partitions }) =>
-        newAddPartitionsToTxnTopicResult({
-          name,
-          resultsByPartition: partitions.map((partitionIndex) =>
-            newAddPartitionsToTxnPartitionResult({ partitionIndex, partitionErrorCode: errorForTopic(name) }),
-          ),
-        }),
-      ),
-    });
-  if (!acl.allowsTransactionalId(AclOperation.WRITE, id))
-    return { denied: buildResponse(() => ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED) };
-  const canWrite = (name: string): boolean => acl.allowsTopic(AclOperation.WRITE, name);
-  if (topics.every(({ name }) => canWrite(name))) return { allowed: request };
-  return {
-    denied: buildResponse((name) =>
-      canWrite(name) ? ErrorCode.OPERATION_NOT_ATTEMPTED : ErrorCode.TOPIC_AUTHORIZATION_FAILED,
-    ),
+  const deny = async (errorForTopic: (name: string) => ErrorCode) => {
+    const response = newAddPartitionsToTxnResponse();
+    for (const { name, partitions } of topics) {
+      await acl.broker.scheduler.yieldIfNeeded(acl.context.connection);
+      const result = newAddPartitionsToTxnTopicResult({ name });
+      response.resultsByTopicV3AndBelow.push(result);
+      const partitionErrorCode = errorForTopic(name);
+      await acl.forEach(partitions, (partitionIndex) =>
+        result.resultsByPartition.push(
+          newAddPartitionsToTxnPartitionResult({ partitionIndex, partitionErrorCode }),
+        ),
+      );
+    }
+    return { denied: response };
   };
+  if (!acl.allowsTransactionalId(AclOperation.WRITE, id))
+    return deny(() => ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+  const denied = new Set<string>();
+  await acl.forEach(topics, ({ name }) => acl.allowsTopic(AclOperation.WRITE, name) || denied.add(name));
+  if (denied.size === 0) return { allowed: request };
+  return deny((name) =>
+    denied.has(name) ? ErrorCode.TOPIC_AUTHORIZATION_FAILED : ErrorCode.OPERATION_NOT_ATTEMPTED,
+  );
 };
 
 /** From v4, only brokers send AddPartitionsToTxn, and one request can cover many transactions. */

@@ -169,13 +169,19 @@ function validateJoin(message: StreamsGroupHeartbeatRequest): GroupError | undef
       );
 }
 
-function validateTopicNames(topology: Topology): GroupError | undefined {
+/** Returns the error if the topology is too large to be read in one step. */
+export function checkTopologySize(topology: Topology): GroupError | undefined {
   const count = topology.subtopologies.reduce((sum, subtopology) => sum + 1 + countTopics(subtopology), 0);
-  if (count > MAX_TOPOLOGY_ELEMENTS)
-    return groupError(
-      'STREAMS_INVALID_TOPOLOGY',
-      `The topology has ${count} subtopologies and topics, which exceeds the limit of ${MAX_TOPOLOGY_ELEMENTS}.`,
-    );
+  if (count <= MAX_TOPOLOGY_ELEMENTS) return undefined;
+  return groupError(
+    'STREAMS_INVALID_TOPOLOGY',
+    `The topology has ${count} subtopologies and topics, which exceeds the limit of ${MAX_TOPOLOGY_ELEMENTS}.`,
+  );
+}
+
+function validateTopicNames(topology: Topology): GroupError | undefined {
+  const sizeError = checkTopologySize(topology);
+  if (sizeError !== undefined) return sizeError;
   const names = [...topologyTopicNames(topology)];
   const internal = names.filter((name) => INTERNAL_TOPICS.has(name));
   const illegal = names.filter((name) => validateTopicName(name) !== undefined);
