@@ -205,6 +205,8 @@ class AdoptSuite implements AdoptSuiteResult {
 
   /** Checks that DumpLogSegments finds every record that the client read, and reports no errors. */
   async #dump(tools: ToolRunner, label: string, data: string, seen: readonly string[]): Promise<void> {
+    // A slow shutdown leaves batches in the WAL, and the next startup writes them to the segments.
+    await (await startMoldau(['--data', data, '--set', 'log.cleaner.enable=false'])).stop();
     const view = await dumpWithKafka(tools, join(data, 'logs'));
     this.files += view.files;
     if (view.errors.length > 0)
@@ -252,11 +254,7 @@ interface DumpResult {
   readonly records: ReadonlySet<string>;
 }
 
-/**
- * Runs DumpLogSegments on every supported file in the partition directories under `logs`.
- *
- * Returns its errors and the records that it read.
- */
+/** Runs DumpLogSegments on every supported file in the partition directories under `logs`. */
 async function dumpWithKafka(tools: ToolRunner, logs: string): Promise<DumpResult> {
   const files = readdirSync(logs, { withFileTypes: true })
     .filter((entry) => entry.isDirectory() && /-\d+$/.test(entry.name))
