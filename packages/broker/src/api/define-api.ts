@@ -36,21 +36,6 @@ export type AuditExtractor<Request, Response> = (
 /** Has one value for each element of a request, which is false if the element is not audited. */
 type Names = Generator<string | false, void>;
 
-/**
- * Lists the audited names lazily, so that the broker can yield after any element of a large request.
- * @param getName returns the item's name, the names of its nested items, or false to skip the item
- */
-export function* listNames<Item>(
-  items: Iterable<Item>,
-  getName: (item: Item) => string | false | Names,
-): Names {
-  for (const item of items) {
-    const name = getName(item);
-    yield typeof name === 'string' && name;
-    if (typeof name === 'object') yield* name;
-  }
-}
-
 /** Returns true if a response, or one of its elements, has no error. */
 export const succeeded = ({ errorCode }: { readonly errorCode: number }): boolean =>
   errorCode === ErrorCode.NONE;
@@ -89,6 +74,21 @@ export function defineApi<Request, Response>(api: Api<Request, Response>): AnyAp
   if (chunking !== undefined) wrapped = withChunking(wrapped, [chunking].flat());
   else if (onArrayTooLong !== undefined) wrapped = withLengthCheck(wrapped, onArrayTooLong);
   return audit === undefined ? wrapped : withAudit(wrapped, audit as AuditExtractor<unknown, unknown>);
+}
+
+/**
+ * Lists the audited names lazily, so that the broker can yield after any element of a large request.
+ * @param getName returns the item's name, the names of its nested items, or false to skip the item
+ */
+export function* listNames<Item>(
+  items: Iterable<Item>,
+  getName: (item: Item) => string | false | Names,
+): Names {
+  for (const item of items) {
+    const name = getName(item);
+    yield typeof name === 'string' && name;
+    if (typeof name === 'object') yield* name;
+  }
 }
 
 /** Returns an error if a top-level array of the request is too long, else undefined. */
