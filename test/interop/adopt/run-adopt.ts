@@ -76,6 +76,8 @@ class AdoptSuite implements AdoptSuiteResult {
   files = 0;
   readonly #kafka: KafkaInstallation;
   readonly #directory: string;
+  /** The log of the broker that has stopped last. */
+  #lastLog = '';
 
   constructor(kafka: KafkaInstallation, directory: string) {
     this.#kafka = kafka;
@@ -140,6 +142,7 @@ class AdoptSuite implements AdoptSuiteResult {
     } finally {
       await moldau.stop();
     }
+    this.#lastLog = moldau.log();
     await this.#dump(tools, 'a directory written by Moldau', data, seen);
   }
 
@@ -199,14 +202,16 @@ class AdoptSuite implements AdoptSuiteResult {
       await afterwards(moldau.bootstrap);
     } finally {
       const exit = await moldau.stop();
-      if (exit !== CLEAN_EXIT) this.failures.push(`${label}: moldau ${exit}: ${moldau.log()}`);
+      this.#lastLog = moldau.log();
+      if (exit !== CLEAN_EXIT) this.failures.push(`${label}: moldau ${exit}: ${this.#lastLog}`);
     }
   }
 
   /** Checks that DumpLogSegments finds every record that the client read, and reports no errors. */
   async #dump(tools: ToolRunner, label: string, data: string, seen: readonly string[]): Promise<void> {
     // A slow shutdown leaves batches in the WAL, and the next startup writes them to the segments.
-    await (await startMoldau(['--data', data, '--set', 'log.cleaner.enable=false'])).stop();
+    if (this.#lastLog.includes('storage.flush_timed_out'))
+      await (await startMoldau(['--data', data, '--set', 'log.cleaner.enable=false'])).stop();
     const view = await dumpWithKafka(tools, join(data, 'logs'));
     this.files += view.files;
     if (view.errors.length > 0)

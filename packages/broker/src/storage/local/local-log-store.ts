@@ -377,6 +377,11 @@ export class LocalLogStore implements LogStore {
       const deadline = this.#options.clock.monotonic() + this.#config.closeTimeoutMs;
       const hasTimeLeft = (): boolean => this.#options.clock.monotonic() < deadline;
       await this.#checkpointer.finish(hasTimeLeft);
+      if (!hasTimeLeft())
+        this.#options.logger?.warn(
+          { event: 'storage.flush_timed_out', timeoutMs: this.#config.closeTimeoutMs },
+          'shutdown ran out of time to write the segments, the WAL keeps the remaining batches',
+        );
       // Indexes can safely be left unwritten when time runs out, because missing index entries are rebuilt
       // from the segment later.
       for (const log of this.#open.values())

@@ -306,6 +306,7 @@ describe('recovery', () => {
     for (let i = 0; i < 20; i++) appendMany(await fixture.open(i), 5);
     await fixture.runFor(20);
     await fixture.reopen();
+    assert.match(fixture.warnings.join(), /shutdown ran out of time/);
     for (let i = 0; i < 20; i++) assert.deepEqual(await readAll(fixture, await fixture.open(i)), range(0, 5));
   });
 
