@@ -226,9 +226,13 @@ export const CLUSTER_DENIAL = {
 /** Creates a guard that requires `operation` on the cluster. */
 export function requireClusterOperation<Request, Response>(
   operation: number,
-  deny: (request: Request) => Response,
+  deny: (request: Request, acl: RequestAuthorizer) => Response | Promise<Response>,
 ): Guard<Request, Response> {
-  return (acl, request) => (acl.allowsCluster(operation) ? { allowed: request } : { denied: deny(request) });
+  return (acl, request) => {
+    if (acl.allowsCluster(operation)) return { allowed: request };
+    const response = deny(request, acl);
+    return response instanceof Promise ? response.then((denied) => ({ denied })) : { denied: response };
+  };
 }
 
 /**

@@ -29,10 +29,9 @@ import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>({
   request: alterReplicaLogDirsRequest,
   response: alterReplicaLogDirsResponse,
-  guard: async (acl, request) =>
-    acl.allowsCluster(AclOperation.ALTER)
-      ? { allowed: request }
-      : { denied: await respond(acl.broker, acl.context, request, () => CLUSTER_DENIAL.errorCode) },
+  guard: requireClusterOperation(AclOperation.ALTER, (request, { broker, context }) =>
+    respond(broker, context, request, () => CLUSTER_DENIAL.errorCode),
+  ),
   audit: (_, { results }) => [
     {
       action: 'topic.alter-log-dir',

@@ -53,10 +53,9 @@ export const alterUserScramCredentials = defineApi<
 >({
   request: alterUserScramCredentialsRequest,
   response: alterUserScramCredentialsResponse,
-  guard: async (acl, request) =>
-    acl.allowsCluster(AclOperation.ALTER)
-      ? { allowed: request }
-      : { denied: await rejectAll(acl.broker, acl.context, request, CLUSTER_DENIAL) },
+  guard: requireClusterOperation(AclOperation.ALTER, (request, { broker, context }) =>
+    rejectAll(broker, context, request, CLUSTER_DENIAL),
+  ),
   audit: ({ upsertions }, { results }) => {
     const users = results.filter(succeeded).map(({ user }) => user);
     // Only a request that was not rejected is known to be small.
