@@ -33,6 +33,9 @@ export async function runRestartSimulation(swarm: Swarm): Promise<void> {
   const rig = new StoreRig(swarm, (disk) => disk);
   const root = rig.random;
   rig.maxTimestampErrorMs = swarm.limit('maxTimestampErrorMs', 1000, 100);
+  // The reserve would let a commit succeed on a full disk.
+  const failsCommits = swarm.enables('failed-commit', 0.2);
+  if (failsCommits) rig.config = { ...rig.config, reserveBytes: 0 };
   // As in Kafka, a log without any snapshot forgets the producers of deleted batches. So store one first.
   rig.logConfig = { ...rig.logConfig, segmentBytes: 24 * KB };
   await rig.start();
@@ -51,7 +54,9 @@ export async function runRestartSimulation(swarm: Swarm): Promise<void> {
     if (swarm.enables('failed-repair', 0.2) && rig.chance(4)) await startWithFailedRepair(rig);
     else await rig.start();
     if (!rig.skipsReads) for (const model of rig.models) await rig.scheduler.run(check(model));
-    await live(rig);
+    if (failsCommits && rig.chance(3)) await rig.scheduler.run(failCommit(rig));
+    else if (swarm.enables('expiry', 0.3) && rig.chance(3)) await expire(rig);
+    else await live(rig);
     wasKilled = rig.chance(swarm.limit('killsOneIn', 2, 1));
     await rig.terminate(wasKilled ? 'kill' : 'power-cut');
     rig.heal();
@@ -126,6 +131,40 @@ async function live(rig: StoreRig): Promise<void> {
   // Few lives truncate a segment, so this moment does not replace the other one.
   if (swarm.enables('at-truncation')) crashes.push(crashAt(rig, /^resize truncate .*\.log$/));
   await scheduler.run(Promise.race([...crashes, crashes.length > 0 && rig.chance(3) ? work() : shutDown()]));
+}
+
+/** Unlike DeleteRecords, retention reads and rolls segments. It is killed once, and must then succeed. */
+async function expire(rig: StoreRig): Promise<void> {
+  const model = rig.models[0]!;
+  const deleteAll = (): Promise<unknown> => {
+    rig.note('expire all records');
+    model.possibleStart = model.log!.endOffset;
+    model.log!.configure({ ...rig.logConfig, retentionMs: 0 });
+    return model.log!.applyRetention(Number.MAX_SAFE_INTEGER);
+  };
+  await rig.scheduler.run(Promise.race([crashAt(rig, /^metadata rename .*\.deleted/), deleteAll()]));
+  await rig.terminate('kill');
+  await rig.start();
+  await rig.scheduler.run(commit(rig, false).then(deleteAll));
+}
+
+/** A commit fails on a full disk, but can leave a valid frame. The life ends with the next large commit. */
+async function failCommit(rig: StoreRig): Promise<void> {
+  await commit(rig, false);
+  rig.note('fail a commit');
+  rig.disk.faults.fail({ operation: 'write', path: '.wal', code: 'NO_SPACE' });
+  await commit(rig, false);
+  // The next checkpoint would make the failed frame obsolete.
+  rig.disk.faults.at(/^write .*checkpoint/, 0, () => 100);
+  await rig.sleep(rig.random.integer(20));
+  await commit(rig, true);
+}
+
+/** Appends to the first partition, and returns as soon as the commit has ended. */
+async function commit(rig: StoreRig, isBulk: boolean): Promise<void> {
+  const model = rig.models[0]!;
+  await rig.append(model, isBulk, 200);
+  for (let i = 0; i < 500 && model.acknowledgedEnd < model.log!.endOffset; i++) await rig.sleep(0.1);
 }
 
 /**
