@@ -1,9 +1,8 @@
 // Renders the client benchmark's report: one table per load, with rows by size and broker and one column per
 // library. Each value is the median of the rounds, with the minimum and maximum. Rows in which Moldau's
 // client is slower or uses more resources are listed again with the bottleneck.
-import type { Machine } from '../machine.ts';
 import { median } from '../measurement.ts';
-import { type Cells, number, page, table } from '../report.ts';
+import { type Cells, number, page, type RunResult, table } from '../report.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
 
 /** A core with at least this utilization is saturated. */
@@ -24,12 +23,7 @@ export interface ClientSample {
   readonly result: CellResult;
 }
 
-export interface ClientRun {
-  readonly date: string;
-  readonly name: string;
-  readonly rounds: number;
-  readonly scale: number;
-  readonly machine: Machine;
+export interface ClientRun extends Pick<RunResult, 'date' | 'name' | 'rounds' | 'scale' | 'machine'> {
   readonly samples: readonly ClientSample[];
   readonly failures: readonly string[];
 }

@@ -7,16 +7,9 @@ import {
   addPartitionsToTxnResponse,
   newAddPartitionsToTxnRequest,
 } from '@moldau/protocol/messages/add-partitions-to-txn';
-import {
-  newPartitionProduceData,
-  newProduceRequest,
-  newTopicProduceData,
-  produceRequest,
-  produceResponse,
-} from '@moldau/protocol/messages/produce';
-import { buildBatch } from '@moldau/protocol/records';
 import { eventually } from '@moldau/runtime/test-support';
 import { adminUnderTest } from './admin-under-test.ts';
+import { RawProducer } from '../consumer/raw-producer.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { initProducerId } from './init-producer-id.ts';
 
@@ -55,7 +48,9 @@ async function openTransaction(): Promise<{ topic: string; transactionalId: stri
   const transactionalId = testCluster.uniqueName('admin-open-tx-id');
   const group = testCluster.uniqueName('admin-open-tx-group');
   await admin.topics.create({ topic, partitions: 1 });
-  await produce(topic, transactionalId, await begin(topic, transactionalId));
+  await using producer = new RawProducer(testCluster.brokers, transactionalId);
+  const options = { ...(await begin(topic, transactionalId)), baseSequence: 0, transactional: true };
+  await producer.sendNumbers(topic, 0, 0, 2, options);
   (await admin.groups.alterOffsets(group, [{ topic, partition: 0, offset: 0 }])).orThrow();
   return { topic, transactionalId, group };
 }
@@ -81,29 +76,4 @@ async function begin(topic: string, transactionalId: string): Promise<Producer> 
     assert.equal(response.resultsByTopicV3AndBelow[0]?.resultsByPartition[0]?.partitionErrorCode, 0);
   });
   return producer;
-}
-
-/**
- * Produces two records in the transaction. Retries, because Kafka may advertise a leader before it is ready.
- */
-async function produce(topic: string, transactionalId: string, producer: Producer): Promise<void> {
-  const records = buildBatch({
-    ...producer,
-    baseSequence: 0,
-    transactional: true,
-    records: [{ value: Buffer.from('a') }, { value: Buffer.from('b') }],
-  });
-  const partitionData = [newPartitionProduceData({ index: 0, records })];
-  const message = newProduceRequest({
-    transactionalId,
-    acks: -1,
-    timeoutMs: 5_000,
-    topicData: [newTopicProduceData({ name: topic, partitionData })],
-  });
-  const api = { request: produceRequest, response: produceResponse };
-  await eventually(async () => {
-    const leader = (await cluster.topics([topic])).get(topic)!.partitions[0]!.leader;
-    const response = await cluster.request(leader, api, message, { maxVersion: 11 });
-    assert.equal(response.message.responses[0]?.partitionResponses[0]?.errorCode, 0);
-  });
 }

@@ -17,8 +17,10 @@ const utf8 = new TextEncoder();
 
 export class RawProducer implements AsyncDisposable {
   readonly cluster: OpenCluster;
+  readonly #transactionalId: string | null;
 
-  constructor(brokers: string[]) {
+  constructor(brokers: string[], transactionalId: string | null = null) {
+    this.#transactionalId = transactionalId;
     this.cluster = openCluster({ brokers });
   }
 
@@ -41,11 +43,12 @@ export class RawProducer implements AsyncDisposable {
         info.partitions[partition]!.leader,
         { request: produceRequest, response: produceResponse },
         newProduceRequest({
+          transactionalId: this.#transactionalId,
           acks: -1,
           timeoutMs: 10_000,
           topicData: [newTopicProduceData({ name: topic, partitionData })],
         }),
-        { maxVersion: 12 },
+        { maxVersion: 11 },
       );
       const response = message.responses[0]?.partitionResponses[0];
       if (response?.errorCode === 0) return response.baseOffset;

@@ -109,48 +109,30 @@ function consuming(
   };
 }
 
-export function consumer({
-  plan: { from },
-  process,
-  credentials,
-  group,
-  topic,
-  handle,
-}: RoleContext): Application {
+export function consumer(context: RoleContext): Application {
+  const { plan, process, credentials, group, topic, handle } = context;
   const kafka = process.connect(credentials);
-  const reader = kafka.consumer({ group, topics: [topic(TOPIC)], from });
+  const reader = kafka.consumer({ group, topics: [topic(TOPIC)], from: plan.from });
   return consuming(kafka, reader, reader.run({ handler: (record) => handle(toTypedDelivery(record)) }));
 }
 
 /** Uses the classic protocol, and a loop instead of run(). */
-export function classic({
-  plan: { from },
-  process,
-  credentials,
-  group,
-  topic,
-  handle,
-}: RoleContext): Application {
+export function classic(context: RoleContext): Application {
+  const { plan, process, credentials, group, topic, handle } = context;
   const kafka = process.connect(credentials);
-  const reader = kafka.consumer({ group, topics: [topic(TOPIC)], from, protocol: 'classic' });
+  const reader = kafka.consumer({ group, topics: [topic(TOPIC)], from: plan.from, protocol: 'classic' });
   const loop = async (): Promise<void> => {
     for await (const record of reader) await handle(toTypedDelivery(record));
   };
   return consuming(kafka, reader, loop());
 }
 
-export async function assigned({
-  plan: { from },
-  process,
-  credentials,
-  group,
-  topic,
-  handle,
-}: RoleContext): Promise<Application> {
+export async function assigned(context: RoleContext): Promise<Application> {
+  const { plan, process, credentials, group, topic, handle } = context;
   const kafka = process.connect(credentials);
   const { partitions } = await kafka.admin.topics.describe(TOPIC);
   const assign = partitions.map(({ partition }) => ({ topic: topic(TOPIC), partition }));
-  const reader = kafka.consumer({ group, assign, from });
+  const reader = kafka.consumer({ group, assign, from: plan.from });
   return consuming(kafka, reader, reader.run({ handler: (record) => handle(toTypedDelivery(record)) }));
 }
 
