@@ -108,6 +108,22 @@ test('isAllowedOnAnyResource does not compare every DENY with every ALLOW', () =
   assert.ok(reads < 20 * names.length, `${reads} reads`);
 });
 
+test("isAllowedOnAnyResource does not examine other principals' ACLs for each request", () => {
+  let reads = 0;
+  const forBob = new Proxy(testAcl({ principal: 'User:bob' }), {
+    get(acl, field) {
+      reads += 1;
+      return Reflect.get(acl, field) as unknown;
+    },
+  });
+  const built = authorizer([forBob, testAcl({ principal: 'User:*', operation: WRITE })]);
+  assert.equal(built.isAllowedOnAnyResource(ALICE, READ, TOPIC), false);
+  reads = 0;
+  assert.equal(built.isAllowedOnAnyResource(ALICE, WRITE, TOPIC), true);
+  assert.equal(built.isAllowedOnAnyResource(ALICE, WRITE, ResourceType.GROUP), false);
+  assert.equal(reads, 0);
+});
+
 test('the host of an ALLOW or a DENY matches a CIDR range and any spelling of an IPv6 address', () => {
   for (const [host, inside, outside] of [
     ['10.1.0.0/16', '10.1.255.255', '10.2.0.0'],

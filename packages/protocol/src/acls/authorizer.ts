@@ -11,7 +11,9 @@
 // implies DESCRIBE. Allowing ALTER_CONFIGS implies DESCRIBE_CONFIGS. A DENY implies nothing.
 // The host of an ACL is an IP address, a CIDR range (KIP-1276) or the wildcard.
 //
-// Invariants: a decision examines only the ACLs that match the resource.
+// Invariants:
+// - A decision for one resource examines only the ACLs that match the resource.
+// - A decision for any resource examines only the ACLs that match the principal.
 import { addressBits, rangeBits } from './ip-address.ts';
 import {
   AclOperation,
@@ -66,6 +68,8 @@ const NOT_ALLOWED: AuthorizationDecision = { allowed: false, reason: 'no-allow-a
 export class Authorizer {
   readonly #config: AuthorizerConfig;
   readonly #byType = new Map<number, AclIndex>();
+  /** Built on first use, because only `isAllowedOnAnyResource` needs it. */
+  #byPrincipal: ReadonlyMap<string, readonly AclBinding[]> | undefined;
   /** The address prefix of each ACL host that can match an address with a different spelling. */
   readonly #hostBits = new Map<string, string>();
   /** The last client address that was converted. A request needs many decisions for the same address. */
@@ -118,8 +122,13 @@ export class Authorizer {
     // Keep one DENY per resource pattern.
     const denied = new Map<string, AclBinding>();
     const allowed: AclBinding[] = [];
-    for (const acl of this.#byType.get(resourceType)?.all() ?? []) {
-      if (!this.#appliesTo(acl, subject)) continue;
+    const byPrincipal = (this.#byPrincipal ??= Map.groupBy(
+      this.#config.acls.values(),
+      (acl) => acl.principal,
+    ));
+    const own = byPrincipal.get(subject.principal) ?? [];
+    for (const acl of own.concat(byPrincipal.get(WILDCARD_PRINCIPAL) ?? [])) {
+      if (acl.resourceType !== resourceType || !this.#appliesTo(acl, subject)) continue;
       if (acl.permissionType === PermissionType.DENY) {
         if (acl.operation === operation || acl.operation === AclOperation.ALL)
           denied.set(`${acl.patternType} ${acl.resourceName}`, acl);
@@ -166,11 +175,6 @@ class AclIndex {
     for (const length of this.prefixLengths) {
       if (length <= name.length) yield* this.prefixed.get(name.slice(0, length)) ?? [];
     }
-  }
-
-  *all(): Iterable<AclBinding> {
-    for (const bindings of this.literal.values()) yield* bindings;
-    for (const bindings of this.prefixed.values()) yield* bindings;
   }
 }
 
