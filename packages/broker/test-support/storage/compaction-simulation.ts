@@ -3,7 +3,8 @@
 //
 //   round:  write -> maintenance and reads under faults -> crash or shutdown -> (damage) -> start -> (verify)
 //   then:   write -> shutdown -> (damage) -> start -> a whole compaction during stalled operations -> verify
-//   last:   abort transactions -> shutdown or crash -> (damage) -> start -> (a failed repair) -> (verify)
+//   last:   abort transactions -> shutdown or crash -> (damage) -> start -> (idle processes)
+//           -> (a failed repair) -> (verify)
 //
 // A run fails if:
 // - A read skips the latest record of a key, or returns a record that was never written.
@@ -113,13 +114,11 @@ export async function runCompactionSimulation(swarm: Swarm): Promise<void> {
       writer.end(20, 'abort');
     }
     await write(random, 1);
-    const crashed = Promise.withResolvers<void>();
-    fixture.disk.faults.at(/checkpoint|txn/, random.integer(40), () => {
-      crashed.resolve();
-      return 0;
-    });
-    await fixture.run(Promise.race([fixture.store.close(), crashed.promise]));
-    await restart(run, random.chance(0.5) ? 'kill' : 'power-cut', random);
+    if (swarm.enables('idle-processes') && random.chance(0.5)) await runIdleProcesses(run, random);
+    else {
+      await runUntilCrash(run, /checkpoint|txn/, random, () => fixture.store.close());
+      await restart(run, random.chance(0.5) ? 'kill' : 'power-cut', random);
+    }
     if (swarm.enables('damaged-indexes') && swarm.enables('failed-repair', 0.7)) {
       note(run, 'schedule a failed write of a transaction index');
       fixture.disk.faults.fail({ operation: 'write', path: '.txn', after: random.integer(3) });
@@ -148,6 +147,29 @@ async function restart(run: Run, ending: 'kill' | 'power-cut', random: SeededRan
   assert(log.startOffset >= writer.log.startOffset && log.startOffset <= run.possibleStart);
   writer.reopened(log, fixture.observers[0]!);
   return true;
+}
+
+/** Runs processes that only write a checkpoint. They have no new segment, which would sync the directory. */
+async function runIdleProcesses(run: Run, random: SeededRandom): Promise<void> {
+  const checkpoint = (): Promise<void> => {
+    const log = run.writer.log as LocalPartitionLog;
+    return log.state.context.awaitCheckpoint(log);
+  };
+  await restart(run, 'kill', random);
+  await runUntilCrash(run, /txn/, random, checkpoint);
+  await restart(run, 'kill', random);
+  await run.fixture.run(checkpoint());
+  await restart(run, 'power-cut', random);
+}
+
+/** Returns when `task` ends, or at one of its first disk calls that match `pattern`. */
+function runUntilCrash({ fixture }: Run, pattern: RegExp, random: SeededRandom, task: () => Promise<void>) {
+  const crashed = Promise.withResolvers<void>();
+  fixture.disk.faults.at(pattern, random.integer(40), () => {
+    crashed.resolve();
+    return 0;
+  });
+  return fixture.run(Promise.race([task(), crashed.promise]));
 }
 
 /** Starts operations, and stalls one disk call of each for longer than a compaction takes. */

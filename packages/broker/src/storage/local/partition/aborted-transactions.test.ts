@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { PartitionLog } from '../../partition-log.ts';
 import {
+  createCompactedLog,
   DIRECTORY,
   KB,
   LocalLogFixture,
@@ -173,3 +174,61 @@ test('decodes arbitrary bytes to a valid entry or to undefined', () => {
   for (const at of [1, 2, 10, 18, 26])
     assert.equal(decodeAborted(bytes.with(at, 0xff), 0, 0), undefined, `corrupt at byte ${at}`);
 });
+
+test('makes the name of an index durable that a killed process has created', async () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const fixture = await LocalLogFixture.start({}, seed);
+    const config = { ...TEST_CONFIG, segmentBytes: 500 };
+    const first = await fixture.open(0, config);
+    const all = [abort(first, 1), abort(first, 2), abort(first, 3)];
+    await fixture.runFor(20);
+    const replayAfterKill = async (): Promise<LocalPartitionLog> => {
+      await fixture.kill();
+      const log = await fixture.open(0, config);
+      for (const aborted of all) log.recordAborted(aborted);
+      return log as LocalPartitionLog;
+    };
+    const second = await replayAfterKill();
+    await fixture.run(Promise.race([crashAt(fixture, /^metadata sync .*topic-0$/), second.sync(true)]));
+    await checkpoint(fixture, await replayAfterKill());
+    await fixture.powerCut();
+    assert.deepEqual(await find(fixture, await fixture.open(0, config), 0, 6), all, `seed ${seed}`);
+  }
+});
+
+test('syncs an index that a killed process has rebuilt, before a newer index exists', async () => {
+  for (let seed = 1; seed <= 20; seed++) {
+    const config = { ...TEST_CONFIG, segmentBytes: 1 };
+    const { fixture, writer } = await createCompactedLog(config, seed);
+    const abortOne = async (): Promise<void> => {
+      writer.write({ records: [['key', 'aborted']], producerId: 1, transactional: true });
+      writer.end(1, 'abort');
+      await fixture.runFor(20);
+      await checkpoint(fixture, writer.log);
+    };
+    const open = async () => writer.reopened(await fixture.open(0, config), fixture.observers[0]!);
+    await abortOne();
+    await fixture.reopen();
+    const index = (await fixture.names('topic-0')).find((name) => name.endsWith('.txnindex'))!;
+    await fixture.run(fixture.disk.remove(`${DIRECTORY}/topic-0/${index}`));
+    await open();
+    const killed = crashAt(fixture, /^sync sync .*\.txnindex$/);
+    await fixture.run(Promise.race([writer.log.abortedTransactions(0, 2), killed]));
+    await fixture.kill();
+    await open();
+    await abortOne();
+    await fixture.powerCut();
+    await open();
+    assert.equal((await find(fixture, writer.log, 0, 4)).length, 2, `seed ${seed}`);
+  }
+});
+
+/** Resolves when a disk call matches `pattern`, and stalls that call. */
+function crashAt({ disk }: LocalLogFixture, pattern: RegExp): Promise<void> {
+  return new Promise((resolve) => {
+    disk.faults.at(pattern, 0, () => {
+      resolve();
+      return 1000;
+    });
+  });
+}

@@ -45,6 +45,8 @@ export class AbortedTransactions {
   #stored = 0;
   /** The newest segment that has a transaction index, with the entry count of that index. */
   #newest: AbortedMark | undefined;
+  /** The last segment for whose index this log has synced the directory. */
+  #directorySyncedFor: Segment | undefined;
   /** The value of `#newest` in the checkpoint from which the log was opened. */
   readonly #expected: AbortedMark | undefined;
   /**
@@ -130,12 +132,8 @@ export class AbortedTransactions {
     return this.#findInFiles(fromOffset, upToOffset, recent.found);
   }
 
-  /**
-   * Durably stores the entries with markers below `writtenEnd`. Returns true if a file was created. The
-   * caller must hold the I/O mutex.
-   */
-  async store(writtenEnd: number): Promise<boolean> {
-    let created = false;
+  /** Durably stores the entries with markers below `writtenEnd`. The caller must hold the I/O mutex. */
+  async store(writtenEnd: number): Promise<void> {
     for (
       let first = this.#recent[this.#stored];
       first !== undefined && first.lastOffset < writtenEnd;
@@ -146,17 +144,18 @@ export class AbortedTransactions {
       const end = Math.min(writtenEnd, this.#segments.after(segment)?.baseOffset ?? Infinity);
       let next = this.#stored;
       while (next < this.#recent.length && this.#recent[next]!.lastOffset < end) next += 1;
-      created ||= segment.hasTxnIndex !== true;
       await this.#extend(segment, this.#recent.slice(this.#stored, next));
       this.#stored = next;
     }
     this.#trimRecent();
-    return created;
   }
 
   async #extend(segment: Segment, entries: readonly AbortedTransaction[]): Promise<void> {
     const before = this.#newest?.segment === segment.baseOffset ? this.#newest.entries : 0;
     await writeAborted(segment, before, entries);
+    // Even an index that exists can lack a durable name, if a killed process or a failed call created it.
+    if (this.#directorySyncedFor !== segment) await this.#segments.syncDirectory();
+    this.#directorySyncedFor = segment;
     this.#newest = { segment: segment.baseOffset, entries: before + entries.length };
   }
 
@@ -267,6 +266,8 @@ export class AbortedTransactions {
     const lost = count < expected && !(segment.compacted && (valid || !exists));
     if (lost || (exists && !valid && !this.#mayBeTorn(segment, from))) return this.#rebuild(segment, from);
     if (replayedCount > 0 || (exists && !valid)) await writeAborted(segment, count - replayedCount, []);
+    // A killed process can have rebuilt the index. Its loss is noticed only while it is the newest.
+    else if (exists) await segment.txnIndex.sync();
     return count - replayedCount;
   }
 

@@ -279,7 +279,7 @@ async function syncFiles(log: LogState): Promise<void> {
   }
   // Store aborted transactions before the snapshot, because replay rebuilds only the entries after the
   // snapshot.
-  if (await log.aborted.store(log.writtenEndOffset)) await disk.syncDirectory(log.directory);
+  await log.aborted.store(log.writtenEndOffset);
   const hasNewSnapshot = await log.snapshots.store(log.writtenEndOffset);
   if (hasNewSnapshot) log.directoryChanged = true;
   const dirty = log.segments.known.filter((segment) => segment.dirty);

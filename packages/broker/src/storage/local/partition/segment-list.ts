@@ -167,6 +167,11 @@ export class SegmentList {
     }
   }
 
+  /** Makes the names of the segments' files durable. */
+  syncDirectory(): Promise<void> {
+    return this.#files.disk.syncDirectory(this.directory);
+  }
+
   /**
    * Waits for a running scan, and makes `load` fail. Another log can get the same directory, so neither a
    * scan nor the repair of a transaction index may change it afterwards.
