@@ -1,5 +1,5 @@
-// Atomically writes a small file, such as a password, key or profile. By default, only the file's owner can
-// read it.
+// Atomically and durably writes a small file, such as a password, key or profile. By default, only the file's
+// owner can read it.
 
 import {
   closeSync,
@@ -11,8 +11,11 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
+import { dirname } from 'node:path';
 
 const OWNER_ONLY_MODE = 0o600;
+/** The directory is not readable, or its file system or the platform cannot sync a directory. */
+const CANNOT_SYNC_CODES: ReadonlySet<unknown> = new Set(['EACCES', 'EPERM', 'EISDIR', 'EINVAL', 'EROFS']);
 
 export function writePrivateFile(
   path: string,
@@ -34,4 +37,18 @@ export function writePrivateFile(
     closeSync(fd);
   }
   renameSync(tempPath, path);
+  syncDirectory(dirname(path));
+}
+
+/** Makes the names in a directory durable, where that is possible. */
+export function syncDirectory(path: string): void {
+  let fd;
+  try {
+    fd = openSync(path, 'r');
+    fsyncSync(fd);
+  } catch (error) {
+    if (!CANNOT_SYNC_CODES.has((error as NodeJS.ErrnoException).code)) throw error;
+  } finally {
+    if (fd !== undefined) closeSync(fd);
+  }
 }

@@ -1,5 +1,14 @@
 import assert from 'node:assert/strict';
-import { chownSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import fs, {
+  chownSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -199,4 +208,17 @@ test('the connection instructions name the password file, not the password', (t)
   assert.ok(
     formatConnectInstructions(directory, 'localhost:9092').includes(directory.file('admin.password')),
   );
+});
+
+test('syncs the directory after its last new file, and syncs its parent', (t) => {
+  const synced: number[] = [];
+  t.mock.method(fs, 'fsyncSync', (fd: number) => void synced.push(fs.fstatSync(fd).ino));
+  syncBuiltinESMExports();
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+  });
+  const { path } = prepareDirectory(t);
+  assert.equal(synced.at(-1), statSync(path).ino);
+  assert(synced.includes(statSync(dirname(path)).ino));
 });

@@ -12,20 +12,20 @@
 //
 // Invariants:
 // - The directory and every secret file are accessible only to the owner, from the moment they are created.
-// - Files are written atomically.
+// - Files are written atomically and durably.
 // - Only a rotation replaces a CA, so clients that trust it keep working. Each of its steps can be repeated.
 import { createHmac, createPrivateKey, randomBytes, X509Certificate } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import {
   createCa,
   issueCertificate,
   splitCertificates,
   type CertificateWithKey,
 } from '@moldau/broker/certificates';
-import { writePrivateFile } from '../command/private-file.ts';
+import { syncDirectory, writePrivateFile } from '../command/private-file.ts';
 
 export const ADMIN = 'admin';
 /** The files that all brokers of a cluster have in common, and that a new machine needs. */
@@ -123,6 +123,7 @@ export class SecurityDirectory {
   activateNextCa(nowMs: number): void {
     this.saveTokenKey();
     if (this.nextCa !== undefined) renameSync(this.file('next-ca.key'), this.file('ca.key'));
+    syncDirectory(this.path);
     this.renew([], nowMs);
   }
 
@@ -145,6 +146,11 @@ export class SecurityDirectory {
   prepare(hosts: readonly string[], nowMs: number): boolean {
     mkdirSync(this.path, { recursive: true, mode: PRIVATE_DIRECTORY_MODE });
     chmodSync(this.path, PRIVATE_DIRECTORY_MODE);
+    // A killed process can have created these directories and their files without syncing them.
+    for (let path = resolve(this.path); ; path = dirname(path)) {
+      syncDirectory(path);
+      if (path === dirname(path)) break;
+    }
     // A key without any certificate is left from a startup that was interrupted here.
     const needsCa = !this.hasCa && !['ca.key', 'broker.pem'].every((name) => existsSync(this.file(name)));
     if (needsCa) {
