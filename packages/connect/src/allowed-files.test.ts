@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { openSink, sinkRecord, writeAndFlush } from '../test-support/open-sink.ts';
 import { createArchiveDisk, readAllowedFile } from './allowed-files.ts';
 import type { RawConfig } from './config/parse-config.ts';
@@ -78,6 +79,25 @@ test('the lines sink fails if its file becomes a link after the config was valid
   };
   await assert.rejects(write(config, access, replace), OUTSIDE);
   assertUntouched();
+});
+
+for (const [sink, key] of [
+  ['files', 'directory'],
+  ['lines', 'file'],
+] as const)
+  test(`the ${sink} sink makes its name durable, even if only that name is allowed`, async (t) => {
+    const { allowed } = setUp(t);
+    const { mock } = t.mock.method(NodeDisk.prototype, 'syncDirectory');
+    const path = `${allowed}/new`;
+    await write({ 'connector.class': sink, [key]: path }, workerAccess({}, { paths: [path] }, []));
+    assert(mock.calls.some((call) => call.arguments[0] === allowed));
+  });
+
+test('the files sink writes to a directory that a link in another directory leads to', async (t) => {
+  const { allowed, outside, access } = setUp(t);
+  fs.symlinkSync(allowed, `${outside}/link`);
+  await write({ 'connector.class': 'files', directory: `${outside}/link` }, access);
+  assert.equal(fs.globSync('clicks/**/*.jsonl', { cwd: allowed }).length, 1);
 });
 
 test('keystores, staged files and log directories are not read through a link that leads outside', async (t) => {

@@ -182,7 +182,10 @@ class ConfinedDisk implements ArchiveDisk {
   }
 
   async syncDirectory(path: string): Promise<void> {
-    return this.#disk.syncDirectory(this.#target(path));
+    // The name of an allowed path is in a directory above it. A sync neither reads nor changes that directory.
+    const real = canonicalPath(path);
+    const isAncestor = this.#roots.some((root) => root.startsWith(join(real, sep)));
+    return this.#disk.syncDirectory(isAncestor ? real : check(path, real, this.#roots));
   }
 
   async space(path: string): ReturnType<Disk['space']> {

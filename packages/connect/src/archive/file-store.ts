@@ -8,7 +8,7 @@
 //   an earlier, failed attempt had already made the change.
 
 import { randomUUID } from 'node:crypto';
-import { type Disk, DiskError, ObjectStoreError } from '@moldau/runtime';
+import { type Disk, DiskError, makeDurableDirectory, ObjectStoreError } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 
 export interface FileStore {
@@ -154,10 +154,7 @@ export class DirectoryStore implements FileStore {
     await this.#disk.syncDirectory(directory);
   }
 
-  /**
-   * Creates the parent directory of `file`, and syncs that directory's ancestors up to the archive's root.
-   * Returns the parent directory.
-   */
+  /** Creates the parent directory of `file`, and syncs its ancestors. Returns the parent directory. */
   async #makeParent(file: string): Promise<string> {
     const directory = parentDirectory(file);
     // A retention job may have removed the directory since it was cached.
@@ -166,6 +163,10 @@ export class DirectoryStore implements FileStore {
     await this.#disk.makeDirectory(directory);
     for (let current = directory; current.length > this.#root.length; current = parentDirectory(current))
       await this.#disk.syncDirectory(parentDirectory(current));
+    // An ancestor that is not allowed holds a symbolic link to the archive. The sink has not changed it.
+    await makeDurableDirectory(this.#disk, this.#root).catch((error: unknown) => {
+      if (!(error instanceof ConnectorFailure)) throw error;
+    });
     if (this.#durableDirectories.size >= MAX_CACHED_DIRECTORIES) this.#durableDirectories.clear();
     this.#durableDirectories.add(directory);
     return directory;

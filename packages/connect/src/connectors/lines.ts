@@ -2,10 +2,14 @@
 //
 // Invariants: lines are synced before their offsets are committed. A failed append leaves no partial line.
 
-import { constants } from 'node:fs';
+import { constants, type Stats } from 'node:fs';
+import { dirname } from 'node:path';
 import { Mutex } from '@moldau/primitives';
+import { canonicalPath } from '@moldau/primitives/config';
+import { DiskError } from '@moldau/runtime';
 import { DataError } from '@moldau/schemas/data/data-error';
-import { type AllowedPaths, openAllowedFile } from '../allowed-files.ts';
+import { type AllowedPaths, createArchiveDisk, openAllowedFile } from '../allowed-files.ts';
+import { classify } from '../archive/file-store.ts';
 import { textLine } from '../archive/line-format.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
 import { nonEmptyString, writablePath } from '../config/config-def.ts';
@@ -17,6 +21,7 @@ export const lines = defineSink({
   configDef: { file: writablePath(nonEmptyString('the file, which is created if it is missing')) },
   open({ config, allowedPaths }) {
     const appends = new Mutex();
+    let isNameDurable = false;
     return {
       async write(records, { reject }) {
         let text = '';
@@ -29,7 +34,13 @@ export const lines = defineSink({
           }
         // Serialize the appends. Partitions write concurrently, and the cleanup after a failed append must
         // not truncate another partition's lines.
-        await appends.run(() => appendLines(config.file, Buffer.from(text), allowedPaths));
+        await appends.run(async () => {
+          const before = await appendLines(config.file, Buffer.from(text), allowedPaths);
+          // An empty file is new, for example after a log rotation. A killed worker can have created any file.
+          if (before.isFile() && before.size === 0) isNameDurable = false;
+          if (before.isFile() && !isNameDurable) await syncName(config.file, allowedPaths);
+          isNameDurable = true;
+        });
       },
     };
   },
@@ -48,7 +59,8 @@ const TEMPORARY_ERROR_CODES: ReadonlySet<unknown> = new Set([
   'EROFS',
 ]);
 
-async function appendLines(path: string, bytes: Uint8Array, allowedPaths: AllowedPaths): Promise<void> {
+/** Returns the status of the file before the append. */
+async function appendLines(path: string, bytes: Uint8Array, allowedPaths: AllowedPaths): Promise<Stats> {
   try {
     await using file = await openAllowedFile(path, APPEND, allowedPaths);
     const before = await file.stat();
@@ -60,10 +72,22 @@ async function appendLines(path: string, bytes: Uint8Array, allowedPaths: Allowe
       if (before.isFile()) await file.truncate(before.size);
       throw error;
     }
+    return before;
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     if (code === undefined) throw cause;
     const Failure = TEMPORARY_ERROR_CODES.has(code) ? RetriableError : ConnectorFailure;
     throw new Failure(`Cannot append to ${path} ("file"): ${message}`, { cause });
+  }
+}
+
+/** Syncs the file's directory, unless the worker may not read it. */
+async function syncName(path: string, allowedPaths: AllowedPaths): Promise<void> {
+  // The worker does not create a device, or the file to which /dev/stdout is redirected.
+  if (path.startsWith('/dev/')) return;
+  try {
+    await createArchiveDisk(allowedPaths).syncDirectory(dirname(canonicalPath(path)));
+  } catch (error) {
+    if (!(error instanceof DiskError && error.code === 'DENIED')) throw classify(error);
   }
 }
