@@ -63,11 +63,13 @@ export async function runCompactionSimulation(swarm: Swarm): Promise<void> {
     maxOpenFiles: swarm.limit('maxOpenFiles', 100, 1, 3),
     readCacheBytes: swarm.limit('readCacheBytes', 1000, 100_000),
     readAheadBytes: 512,
+    maxFlushedAtStartup: swarm.limit('maxFlushedAtStartup', 100, 0),
   });
   const dedupeBufferBytes = swarm.limit('dedupeBufferBytes', 10_000, 24 * 8);
   const cleaner = { backoffMs: 10, enabled: false, dedupeBufferBytes };
   fixture.cleaner = cleaner;
   const run: Run = { swarm, config, fixture, writer, possibleStart: 0, mayBeRemoved: false };
+  addProducerState(run);
   const root = fixture.scheduler.random.fork();
   const write = async (random: SeededRandom, steps: number): Promise<void> => {
     writeRandomly(writer, random, steps);
@@ -146,7 +148,13 @@ async function restart(run: Run, ending: 'kill' | 'power-cut', random: SeededRan
   assert.equal(log.endOffset, writer.log.endOffset);
   assert(log.startOffset >= writer.log.startOffset && log.startOffset <= run.possibleStart);
   writer.reopened(log, fixture.observers[0]!);
+  addProducerState(run);
   return true;
+}
+
+/** Without producer state, the log writes no snapshot files. */
+function addProducerState({ swarm, writer }: Run): void {
+  if (swarm.enables('snapshots')) writer.observer.snapshot = Buffer.from('producers');
 }
 
 /** Runs processes that only write a checkpoint. They have no new segment, which would sync the directory. */

@@ -91,6 +91,16 @@ export class LocalLogFixture {
     return this.scheduler.runFor(ms);
   }
 
+  /** Resolves when the next disk call matches `pattern`, and stalls that call for a second. */
+  stallAt(pattern: RegExp): Promise<void> {
+    return new Promise((resolve) => {
+      this.disk.faults.at(pattern, 0, () => {
+        resolve();
+        return 1000;
+      });
+    });
+  }
+
   /** Simulates a power failure and reopens the store on the surviving data. */
   async powerCut(): Promise<void> {
     this.disk.powerCut();

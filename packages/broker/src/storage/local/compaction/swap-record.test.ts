@@ -4,6 +4,8 @@ import { describe, it } from 'node:test';
 import { SimulatedDisk } from '@moldau/runtime/simulated';
 import { writeFileUnsynced } from '@moldau/runtime';
 
+import { COMPACTED, readContent } from '../../../../test-support/storage/compaction-fixture.ts';
+import { createCompactedLog } from '../../../../test-support/storage/local-log-fixture.ts';
 import { offsetName } from '../partition/partition-files.ts';
 import { encodeSwapRecord, finishSwaps, type SwapRecord } from './swap-record.ts';
 
@@ -82,4 +84,25 @@ describe('finishSwaps', () => {
       assert.deepEqual(await listShortNames(disk), [...names, '0.swap'].sort());
     }
   });
+});
+
+it('a swap file that a killed process has removed does not return during the next compaction', async () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const { fixture, writer } = await createCompactedLog(COMPACTED, seed);
+    for (let i = 0; i < 60; i++) writer.write({ records: [[`k${i % 3}`, 'v'.repeat(50)]] });
+    await fixture.runFor(20);
+    const removed = new Promise<void>((resolve) => {
+      fixture.disk.faults.at(/remove.*\.swap$/, 0, () => {
+        resolve(fixture.stallAt(/^metadata sync .*topic-0$/));
+        return 0;
+      });
+    });
+    await fixture.run(Promise.race([removed, writer.log.compact(0)]));
+    await fixture.kill();
+    const log = await fixture.open(0, COMPACTED);
+    await fixture.run(Promise.race([fixture.stallAt(/write.*\.log\.cleaned$/), log.compact(0)]));
+    await fixture.powerCut();
+    const { committed } = await readContent(fixture, await fixture.open(0, COMPACTED));
+    assert.equal(committed.at(-1)?.offset, 59, `seed ${seed}`);
+  }
 });

@@ -34,8 +34,10 @@ function find(
   return fixture.run(Promise.resolve(log.abortedTransactions(from, upTo)));
 }
 
+const startCheckpoint = (log: PartitionLog): Promise<void> =>
+  (log as LocalPartitionLog).state.context.awaitCheckpoint(log as LocalPartitionLog);
 const checkpoint = (fixture: LocalLogFixture, log: PartitionLog): Promise<void> =>
-  fixture.run((log as LocalPartitionLog).state.context.awaitCheckpoint(log as LocalPartitionLog));
+  fixture.run(startCheckpoint(log));
 
 test("encodes entries in Kafka's 34-byte format", () => {
   const entry = { producerId: 4000, firstOffset: 5, lastOffset: 300, lastStableOffset: 299 };
@@ -189,7 +191,7 @@ test('makes the name of an index durable that a killed process has created', asy
       return log as LocalPartitionLog;
     };
     const second = await replayAfterKill();
-    await fixture.run(Promise.race([crashAt(fixture, /^metadata sync .*topic-0$/), second.sync(true)]));
+    await fixture.run(Promise.race([fixture.stallAt(/^metadata sync .*topic-0$/), second.sync(true)]));
     await checkpoint(fixture, await replayAfterKill());
     await fixture.powerCut();
     assert.deepEqual(await find(fixture, await fixture.open(0, config), 0, 6), all, `seed ${seed}`);
@@ -212,7 +214,7 @@ test('syncs an index that a killed process has rebuilt, before a newer index exi
     const index = (await fixture.names('topic-0')).find((name) => name.endsWith('.txnindex'))!;
     await fixture.run(fixture.disk.remove(`${DIRECTORY}/topic-0/${index}`));
     await open();
-    const killed = crashAt(fixture, /^sync sync .*\.txnindex$/);
+    const killed = fixture.stallAt(/^sync sync .*\.txnindex$/);
     await fixture.run(Promise.race([writer.log.abortedTransactions(0, 2), killed]));
     await fixture.kill();
     await open();
@@ -223,12 +225,24 @@ test('syncs an index that a killed process has rebuilt, before a newer index exi
   }
 });
 
-/** Resolves when a disk call matches `pattern`, and stalls that call. */
-function crashAt({ disk }: LocalLogFixture, pattern: RegExp): Promise<void> {
-  return new Promise((resolve) => {
-    disk.faults.at(pattern, 0, () => {
-      resolve();
-      return 1000;
-    });
-  });
-}
+test('does not restore a snapshot whose index entries a killed process has truncated', async () => {
+  const { fixture, writer } = await createCompactedLog(TEST_CONFIG, 1, { maxFlushedAtStartup: 0 });
+  fixture.observers[0]!.snapshot = Buffer.from('producers');
+  for (const isLast of [false, true]) {
+    writer.write({ records: [['key', 'aborted']], producerId: 1, transactional: true });
+    writer.end(1, 'abort');
+    await fixture.runFor(20);
+    const killed = isLast ? [fixture.stallAt(/checkpoint\.tmp/)] : [];
+    await fixture.run(Promise.race([...killed, startCheckpoint(writer.log)]));
+  }
+  // The recovery carries the batches over, so the second snapshot is beyond the end of the segments.
+  await fixture.kill();
+  writer.reopened(await fixture.open(), fixture.observers[0]!);
+  assert.equal((await find(fixture, writer.log, 0, 4)).length, 2);
+  // A new start offset makes the next recovery flush the batches.
+  void fixture.stallAt(/checkpoint\.tmp/);
+  await fixture.run(writer.log.deleteBefore(1));
+  await fixture.kill();
+  writer.reopened(await fixture.open(), fixture.observers[0]!);
+  assert.equal((await find(fixture, writer.log, 2, 4)).length, 1);
+});

@@ -5,9 +5,9 @@
 //                            recentFrom                   stored
 //
 // The entries below a producer snapshot's offset are made durable before the snapshot is written. Opening a
-// log replays the batches after the latest snapshot, which recreates all later entries in memory. On first
-// use, the files are reconciled with the replay: the entries that the replay has recreated are truncated from
-// the files.
+// log replays the batches after the checkpoint's snapshot, which recreates all later entries in memory. On
+// first use, the files are reconciled with the replay: the entries that the replay has recreated are
+// truncated from the files.
 //
 // Invariants:
 // - Every abort marker that is visible to consumers has an entry.
@@ -51,8 +51,7 @@ export class AbortedTransactions {
   readonly #expected: AbortedMark | undefined;
   /**
    * The offset of the producer snapshot in the checkpoint from which the log was opened. Index entries below
-   * this offset are durable. If a newer snapshot exists, the entries below the offset of that snapshot are
-   * durable too.
+   * this offset are durable.
    */
   readonly #checkpointedOffset: number;
   #replayedFrom = 0;

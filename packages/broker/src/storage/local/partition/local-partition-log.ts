@@ -399,11 +399,13 @@ async function restore(log: LogState, observer: LogObserver): Promise<number> {
   if (newest !== undefined && !newest.stored) {
     if (observer.restore(undefined, newest.offset)) return newest.offset;
   }
-  if (log.endOffset > 0) {
+  if (newest !== undefined && log.endOffset > 0) {
     for (const offset of await log.snapshots.list()) {
-      if (offset > log.endOffset) continue;
+      // A killed process can have left a newer snapshot. Its successor can have truncated the transaction
+      // indexes to the checkpoint's snapshot, and only a replay from there recreates those entries.
+      if (offset > Math.min(newest.offset, log.endOffset)) continue;
       // A transaction would stay open if its marker was among the batches that cannot be replayed.
-      if (await mayLackBatchesFrom(log, offset)) break;
+      if (await mayLackBatchesFrom(log, offset, newest.offset)) break;
       const content = await log.snapshots.read(offset);
       if (content !== undefined && observer.restore(content, offset)) return offset;
     }
@@ -418,10 +420,10 @@ async function restore(log: LogState, observer: LogObserver): Promise<number> {
  * Returns true if a segment with batches at or after `offset` may have been deleted. An earlier segment does
  * not prove the opposite, because a power failure can undo its deletion and keep that of a later one.
  */
-async function mayLackBatchesFrom(log: LogState, offset: number): Promise<boolean> {
+async function mayLackBatchesFrom(log: LogState, offset: number, checkpointed: number): Promise<boolean> {
   if (offset >= log.startOffset) return false;
   // Only the snapshot that a checkpoint names keeps later segments from being deleted.
-  if (offset < (log.snapshots.newest?.offset ?? Infinity)) return true;
+  if (offset < checkpointed) return true;
   return offset < ((await log.segments.load())[0]?.baseOffset ?? Infinity);
 }
 

@@ -206,6 +206,9 @@ export class SegmentList {
       return;
     }
     await finishSwaps(disk, this.directory);
+    // A killed process can have removed a swap file without a sync. If a power failure restored that file
+    // after the segments have changed again, recovery would report corruption.
+    if (this.#gapsBelow > 0) await this.syncDirectory();
     await forEachConcurrent(await disk.list(this.directory), SCAN_CONCURRENCY, async (entry) => {
       const parsed = parseOffsetName(entry.name);
       if (parsed === undefined) return;
