@@ -138,7 +138,7 @@ class Scenario {
   }
 
   #store(disk: Disk, bucket: ObjectStore | undefined): FileStore {
-    return bucket === undefined ? new DirectoryStore(disk, '') : new BucketStore(disk, bucket);
+    return bucket === undefined ? new DirectoryStore(disk, '/data/archive') : new BucketStore(disk, bucket);
   }
 
   #createPipeline(startOffset: number): PartitionPipeline {
