@@ -2,7 +2,8 @@
 // fail, the process crashes, and index files are damaged.
 //
 //   round:  write -> maintenance and reads under faults -> crash or shutdown -> (damage) -> start -> (verify)
-//   then:   write -> shutdown -> (damage) -> start -> a whole compaction during stalled operations -> verify
+//   then:   write -> (interrupted compactions) -> shutdown -> (damage) -> start
+//           -> a whole compaction during stalled operations -> verify
 //   last:   abort transactions -> shutdown or crash -> (damage) -> start -> (idle processes)
 //           -> (a failed repair) -> (verify)
 //
@@ -31,6 +32,7 @@ import { createCompactedLog, DIRECTORY, type LocalLogFixture } from './local-log
 const OPERATIONS = ['fetch', 'fetch', 'find-timestamp', 'find-max', 'delete-records', 'retention'] as const;
 const CALLS = ['read', 'read', 'open', 'write', 'sync', 'metadata'] as const;
 const INDEXES = ['.index', '.timeindex', '.txnindex', '.txncrc'];
+const DIRECTORY_SYNC = /^metadata sync .*topic-0$/;
 
 interface Run {
   readonly swarm: Swarm;
@@ -97,6 +99,7 @@ export async function runCompactionSimulation(swarm: Swarm): Promise<void> {
     const random = root.fork();
     if (!swarm.runs(`${round}`)) continue;
     await write(random, 5 + random.integer(20));
+    if (swarm.enables('interrupted-compactions')) await interruptCompactions(run, random);
     await fixture.run(fixture.store.close());
     await restart(run, 'kill', random);
     // With a higher limit, the compaction also merges segments that are already clean.
@@ -108,7 +111,7 @@ export async function runCompactionSimulation(swarm: Swarm): Promise<void> {
     await verify(run);
   }
   // Compaction would remove the aborted records, and with them the effect of a wrong transaction index.
-  for (let round = 11; round <= 16 && swarm.enables('many-aborts', 0.3); round++) {
+  for (let round = 11; round <= 16 && swarm.enables('many-aborts'); round++) {
     const random = root.fork();
     if (!swarm.runs(`${round}`)) continue;
     for (let aborts = random.integer(12); aborts > 0; aborts--) {
@@ -116,9 +119,9 @@ export async function runCompactionSimulation(swarm: Swarm): Promise<void> {
       writer.end(20, 'abort');
     }
     await write(random, 1);
-    if (swarm.enables('idle-processes') && random.chance(0.5)) await runIdleProcesses(run, random);
+    if (swarm.enables('idle-processes') && random.chance(0.7)) await runIdleProcesses(run, random);
     else {
-      await runUntilCrash(run, /checkpoint|txn/, random, () => fixture.store.close());
+      await runUntilCrash(run, /checkpoint|txn/, random.integer(40), () => fixture.store.close());
       await restart(run, random.chance(0.5) ? 'kill' : 'power-cut', random);
     }
     if (swarm.enables('damaged-indexes') && swarm.enables('failed-repair', 0.7)) {
@@ -157,6 +160,19 @@ function addProducerState({ swarm, writer }: Run): void {
   if (swarm.enables('snapshots')) writer.observer.snapshot = Buffer.from('producers');
 }
 
+/** Kills a compaction at a sync of the directory. The power then fails during the next compaction. */
+async function interruptCompactions(run: Run, random: SeededRandom): Promise<void> {
+  const { fixture, writer } = run;
+  const { cleaner } = fixture;
+  const compact = () => writer.log.compact(fixture.scheduler.clock.now());
+  fixture.cleaner = { ...cleaner, enabled: true, backoffMs: 1e12 };
+  await runUntilCrash(run, DIRECTORY_SYNC, random.integer(6), compact);
+  await restart(run, 'kill', random);
+  await runUntilCrash(run, /cleaned$/, random.integer(8), compact);
+  fixture.cleaner = cleaner;
+  await restart(run, 'power-cut', random);
+}
+
 /** Runs processes that only write a checkpoint. They have no new segment, which would sync the directory. */
 async function runIdleProcesses(run: Run, random: SeededRandom): Promise<void> {
   const checkpoint = (): Promise<void> => {
@@ -164,16 +180,17 @@ async function runIdleProcesses(run: Run, random: SeededRandom): Promise<void> {
     return log.state.context.awaitCheckpoint(log);
   };
   await restart(run, 'kill', random);
-  await runUntilCrash(run, /txn/, random, checkpoint);
+  if (random.chance(0.5)) await runUntilCrash(run, /txn/, random.integer(25), checkpoint);
+  else await runUntilCrash(run, DIRECTORY_SYNC, random.integer(2), checkpoint);
   await restart(run, 'kill', random);
   await run.fixture.run(checkpoint());
   await restart(run, 'power-cut', random);
 }
 
-/** Returns when `task` ends, or at one of its first disk calls that match `pattern`. */
-function runUntilCrash({ fixture }: Run, pattern: RegExp, random: SeededRandom, task: () => Promise<void>) {
+/** Returns when `task` ends, or at a disk call that matches `pattern` and follows `after` such calls. */
+function runUntilCrash({ fixture }: Run, pattern: RegExp, after: number, task: () => Promise<unknown>) {
   const crashed = Promise.withResolvers<void>();
-  fixture.disk.faults.at(pattern, random.integer(40), () => {
+  fixture.disk.faults.at(pattern, after, () => {
     crashed.resolve();
     return 0;
   });
