@@ -182,7 +182,7 @@ class ConfinedDisk implements ArchiveDisk {
   }
 
   async syncDirectory(path: string): Promise<void> {
-    // The name of an allowed path is in a directory above it. A sync neither reads nor changes that directory.
+    // The name of an allowed path is in a directory above it. A sync does not read or change it.
     const real = canonicalPath(path);
     const isAncestor = this.#roots.some((root) => root.startsWith(join(real, sep)));
     return this.#disk.syncDirectory(isAncestor ? real : check(path, real, this.#roots));

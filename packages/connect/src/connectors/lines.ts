@@ -36,7 +36,7 @@ export const lines = defineSink({
         // not truncate another partition's lines.
         await appends.run(async () => {
           const before = await appendLines(config.file, Buffer.from(text), allowedPaths);
-          // An empty file is new, for example after a log rotation. A killed worker can have created any file.
+          // An empty file can be new, as after a log rotation. A killed worker can have created any file.
           if (before.isFile() && before.size === 0) isNameDurable = false;
           if (before.isFile() && !isNameDurable) await syncName(config.file, allowedPaths);
           isNameDurable = true;
