@@ -25,6 +25,7 @@ const STALLED_CALLS = {
   'segment-close': /^metadata close .*\.log/,
   'directory-sync': /^metadata sync/,
   removal: /^metadata (remove|rename) .*\/topic/,
+  'partition-removal': /^metadata rename .*\/topic\d+-\d+$/,
   scan: /^metadata list .*\/topic/,
   index: /(snapshot|index)$/,
   read: /^read .*\.log/,
@@ -106,6 +107,8 @@ function stall(rig: StoreRig): Promise<void> {
       rig.note(`"${description}" stalls, and ends with ${outcome}`);
       if (outcome !== 'success') rig.faulty = rig.hasAimedError = true;
       if (outcome === 'other-error') faults.fail({ operation: 'sync', after: random.integer(4) });
+      else if (outcome === 'no-space' && /rename/.test(description))
+        faults.fail({ operation, path, code: 'NO_SPACE' });
       else if (outcome === 'no-space') faults.fail({ operation: 'write', code: 'NO_SPACE', times: 3 });
       else if (outcome !== 'success')
         faults.fail({ operation, path, code: outcome === 'denied' ? 'DENIED' : 'IO' });

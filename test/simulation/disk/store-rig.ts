@@ -172,6 +172,8 @@ export class StoreRig {
   async verify(model: ModelPartition): Promise<void> {
     if (!model.mayBeRemoved || model.log!.endOffset > 0) return model.verify(this.skipsReads);
     // The deletion was not acknowledged, but it was durable.
+    const directory = `${DIRECTORY}/${model.id.topic}-${model.id.partition}`;
+    assert(model.acknowledgedEnd === 0 || !(await this.disk.exists(directory)), `${directory} was forgotten`);
     const next = this.newPartition(model.id.partition);
     this.models = this.models.map((other) => (other === model ? next : other));
     next.log = await this.store!.open(next.id, this.logConfig, next);
