@@ -246,7 +246,9 @@ export class StoreRig {
       );
     } catch (error) {
       if (!(error instanceof LogError) || !this.faulty) throw error;
-      this.fatal = true;
+      // The broker repeats a removal that has failed on a full disk.
+      if (error.code !== 'NO_SPACE' || !model.alive) this.fatal = true;
+      else await this.sleep(20).then(() => this.recreate(model));
     }
   }
 

@@ -84,6 +84,8 @@ export class LocalLogStore implements LogStore {
   readonly #stored: Map<string, PartitionCheckpoint>;
   readonly #open = new Map<string, LocalPartitionLog>();
   readonly #removing = new WeakSet<LocalPartitionLog>();
+  /** The errors by partition key. Such a partition holds its WAL files until its removal is repeated. */
+  readonly #failedRemovals = new Map<string, LogError>();
   readonly #carried: CarriedOverBatches | undefined;
   readonly #names: TopicNameIndex;
   readonly #pressureListeners = new Set<(pressure: boolean) => void>();
@@ -324,8 +326,12 @@ export class LocalLogStore implements LogStore {
       await removePartitionDirectory(this.#reserve.controlDisk, this.#options.directory, id);
     } catch (error) {
       // The directory can still exist. Checkpoints must keep its entry, so that the next startup removes it.
-      throw this.#diskState.writeFailed(error);
+      const reason = this.#diskState.writeFailed(error);
+      this.#failedRemovals.set(key, reason);
+      if (this.#closing !== undefined) this.#wal.fail(reason);
+      throw reason;
     }
+    this.#failedRemovals.delete(key);
     this.#open.delete(key);
     this.#stored.delete(key);
     this.#carried?.drop(key);
@@ -361,6 +367,8 @@ export class LocalLogStore implements LogStore {
   async #close(): Promise<void> {
     this.#retentionTimer?.cancel();
     this.#fileCheckTimer?.cancel();
+    // No removal is repeated from now on, so a commit that waits for a free WAL file would wait forever.
+    for (const reason of this.#failedRemovals.values()) this.#wal.fail(reason);
     await this.#recovery.stop();
     while (!this.#commit.idle && !this.#diskState.failed) await this.#commit.next();
     // Record in the WAL that the last commit is durable, in case there is no time to flush that commit to

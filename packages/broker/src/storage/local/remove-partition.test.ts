@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
   DIRECTORY,
+  KB,
   LocalLogFixture,
   OTHER_TOPIC_ID,
   TEST_CONFIG,
@@ -108,4 +109,23 @@ test('a slow scan of a removed partition does not delete the segments of its suc
   await fixture.run(scan);
   await fixture.reopen();
   assert.deepEqual(await readAll(fixture, await fixture.open(0, config, OTHER_TOPIC_ID)), range(0, 4));
+});
+
+test('the shutdown ends although a partition whose removal has failed keeps the WAL full', async () => {
+  const limits = { walFileBytes: 16 * KB, walMaxBytes: 32 * KB, directMinBytes: Infinity };
+  const fixture = await LocalLogFixture.start({ ...limits, reserveBytes: 0, diskFullProbeMs: 10 });
+  const [removed, other] = [await fixture.open(), await fixture.open(1)];
+  appendMany(removed, 2);
+  await fixture.runFor(20);
+  fixture.disk.faults.fail({ operation: 'metadata', path: '-delete', code: 'NO_SPACE' });
+  await assert.rejects(fixture.run(fixture.store.remove(REMOVED)), { code: 'NO_SPACE' });
+  await fixture.runFor(50);
+  while (other.durableEndOffset === other.endOffset) {
+    appendMany(other, 1, { size: 8 * KB });
+    await fixture.runFor(50);
+  }
+  const acknowledged = range(0, other.durableEndOffset);
+  await fixture.reopen();
+  assert.deepEqual(await readAll(fixture, await fixture.open(1)), acknowledged);
+  assert.deepEqual(fixture.fatal, []);
 });
