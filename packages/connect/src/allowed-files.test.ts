@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { NodeDisk } from '@moldau/runtime/node/files';
+import { diskError, NodeDisk } from '@moldau/runtime/node/files';
 import { openSink, sinkRecord, writeAndFlush } from '../test-support/open-sink.ts';
 import { createArchiveDisk, readAllowedFile } from './allowed-files.ts';
 import type { RawConfig } from './config/parse-config.ts';
@@ -81,16 +81,32 @@ test('the lines sink fails if its file becomes a link after the config was valid
   assertUntouched();
 });
 
-for (const [sink, key] of [
+const SINKS = [
   ['files', 'directory'],
   ['lines', 'file'],
-] as const)
+] as const;
+
+for (const [sink, key] of SINKS)
   test(`the ${sink} sink makes its name durable, even if only that name is allowed`, async (t) => {
     const { allowed } = setUp(t);
     const { mock } = t.mock.method(NodeDisk.prototype, 'syncDirectory');
     const path = `${allowed}/new`;
     await write({ 'connector.class': sink, [key]: path }, workerAccess({}, { paths: [path] }, []));
     assert(mock.calls.some((call) => call.arguments[0] === allowed));
+  });
+
+for (const [sink, key] of SINKS)
+  test(`the ${sink} sink works although a directory above it cannot be synced`, async (t) => {
+    const { allowed, access } = setUp(t);
+    const disk = new NodeDisk();
+    const sync = disk.syncDirectory.bind(disk);
+    t.mock.method(NodeDisk.prototype, 'syncDirectory', (path: string) =>
+      path === allowed
+        ? Promise.reject(diskError(path, 'sync', Object.assign(new Error('failed'), { code: 'EINVAL' })))
+        : sync(path),
+    );
+    await write({ 'connector.class': sink, [key]: `${allowed}/new` }, access);
+    assert(fs.statSync(`${allowed}/new`).size > 0);
   });
 
 test('the files sink writes to a directory that a link in another directory leads to', async (t) => {

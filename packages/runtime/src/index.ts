@@ -33,5 +33,6 @@ export {
   makeDurableDirectory,
   readFileIfExists,
   replaceFileAtomically,
+  syncDirectoryIfPossible,
   writeFileUnsynced,
 } from './small-files.ts';

@@ -1,6 +1,9 @@
 // Helpers for small files that are read or written in one call.
 import { DiskError, type Disk } from './disk.ts';
 
+/** The errors of fsync on file systems such as autofs, procfs and squashfs. */
+const UNSUPPORTED_CODES: ReadonlySet<unknown> = new Set(['EINVAL', 'ENOTSUP', 'EROFS']);
+
 /** Returns the content of the file, or undefined if it does not exist. */
 export async function readFileIfExists(disk: Disk, path: string): Promise<Uint8Array | undefined> {
   if (!(await disk.exists(path))) return undefined;
@@ -45,18 +48,25 @@ export async function writeFileUnsynced(disk: Disk, path: string, content: Uint8
 
 /**
  * Creates the directory and syncs all of its ancestors, because an earlier process might have created them
- * and exited before syncing them. An ancestor that this process has no permission to open is skipped, because
- * the broker cannot have created it.
+ * and exited before syncing them. An ancestor that cannot be synced is skipped, because the broker cannot have
+ * created it.
  */
 export async function makeDurableDirectory(disk: Disk, path: string): Promise<void> {
   await disk.makeDirectory(path);
   for (let parent = parentPath(path); ; parent = parentPath(parent)) {
-    try {
-      await disk.syncDirectory(parent);
-    } catch (error) {
-      if (!(error instanceof DiskError) || error.code !== 'DENIED') throw error;
-    }
+    await syncDirectoryIfPossible(disk, parent);
     if (parent === '.' || parent === '/') return;
+  }
+}
+
+/** Syncs a directory, unless this process may not open it or its file system has no such operation. */
+export async function syncDirectoryIfPossible(disk: Disk, path: string): Promise<void> {
+  try {
+    await disk.syncDirectory(path);
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    const systemCode = (error.cause as { code?: unknown } | undefined)?.code;
+    if (error.code !== 'DENIED' && !UNSUPPORTED_CODES.has(systemCode)) throw error;
   }
 }
 

@@ -15,7 +15,14 @@ import { dirname } from 'node:path';
 
 const OWNER_ONLY_MODE = 0o600;
 /** The directory is not readable, or its file system or the platform cannot sync a directory. */
-const CANNOT_SYNC_CODES: ReadonlySet<unknown> = new Set(['EACCES', 'EPERM', 'EISDIR', 'EINVAL', 'EROFS']);
+const CANNOT_SYNC_CODES: ReadonlySet<unknown> = new Set([
+  'EACCES',
+  'EPERM',
+  'EISDIR',
+  'EINVAL',
+  'ENOTSUP',
+  'EROFS',
+]);
 
 export function writePrivateFile(
   path: string,

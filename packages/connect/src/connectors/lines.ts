@@ -2,14 +2,14 @@
 //
 // Invariants: lines are synced before their offsets are committed. A failed append leaves no partial line.
 
-import { constants, type Stats } from 'node:fs';
+import { constants } from 'node:fs';
 import { dirname } from 'node:path';
 import { Mutex } from '@moldau/primitives';
 import { canonicalPath } from '@moldau/primitives/config';
-import { DiskError } from '@moldau/runtime';
+import { syncDirectoryIfPossible } from '@moldau/runtime';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { type AllowedPaths, createArchiveDisk, openAllowedFile } from '../allowed-files.ts';
-import { classify } from '../archive/file-store.ts';
+import { rethrowClassified } from '../archive/file-store.ts';
 import { textLine } from '../archive/line-format.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
 import { nonEmptyString, writablePath } from '../config/config-def.ts';
@@ -22,6 +22,13 @@ export const lines = defineSink({
   open({ config, allowedPaths }) {
     const appends = new Mutex();
     let isNameDurable = false;
+    // A killed worker can have created the file. An empty file can be new, as after a log rotation.
+    const syncName = async (isEmpty: boolean): Promise<void> => {
+      // The worker does not create the file to which /dev/stdout is redirected.
+      if ((isNameDurable && !isEmpty) || config.file.startsWith('/dev/')) return;
+      await syncDirectoryIfPossible(createArchiveDisk(allowedPaths), dirname(canonicalPath(config.file)));
+      isNameDurable = true;
+    };
     return {
       async write(records, { reject }) {
         let text = '';
@@ -34,13 +41,7 @@ export const lines = defineSink({
           }
         // Serialize the appends. Partitions write concurrently, and the cleanup after a failed append must
         // not truncate another partition's lines.
-        await appends.run(async () => {
-          const before = await appendLines(config.file, Buffer.from(text), allowedPaths);
-          // An empty file can be new, as after a log rotation. A killed worker can have created any file.
-          if (before.isFile() && before.size === 0) isNameDurable = false;
-          if (before.isFile() && !isNameDurable) await syncName(config.file, allowedPaths);
-          isNameDurable = true;
-        });
+        await appends.run(() => appendLines(config.file, Buffer.from(text), allowedPaths, syncName));
       },
     };
   },
@@ -59,11 +60,16 @@ const TEMPORARY_ERROR_CODES: ReadonlySet<unknown> = new Set([
   'EROFS',
 ]);
 
-/** Returns the status of the file before the append. */
-async function appendLines(path: string, bytes: Uint8Array, allowedPaths: AllowedPaths): Promise<Stats> {
+async function appendLines(
+  path: string,
+  bytes: Uint8Array,
+  allowedPaths: AllowedPaths,
+  syncName: (isEmpty: boolean) => Promise<void>,
+): Promise<void> {
   try {
     await using file = await openAllowedFile(path, APPEND, allowedPaths);
     const before = await file.stat();
+    if (before.isFile()) await syncName(before.size === 0).catch(rethrowClassified);
     try {
       await file.appendFile(bytes);
       // A device such as /dev/stdout cannot be synced or truncated.
@@ -72,22 +78,10 @@ async function appendLines(path: string, bytes: Uint8Array, allowedPaths: Allowe
       if (before.isFile()) await file.truncate(before.size);
       throw error;
     }
-    return before;
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     if (code === undefined) throw cause;
     const Failure = TEMPORARY_ERROR_CODES.has(code) ? RetriableError : ConnectorFailure;
     throw new Failure(`Cannot append to ${path} ("file"): ${message}`, { cause });
-  }
-}
-
-/** Syncs the file's directory, unless the worker may not read it. */
-async function syncName(path: string, allowedPaths: AllowedPaths): Promise<void> {
-  // The worker does not create a device, or the file to which /dev/stdout is redirected.
-  if (path.startsWith('/dev/')) return;
-  try {
-    await createArchiveDisk(allowedPaths).syncDirectory(dirname(canonicalPath(path)));
-  } catch (error) {
-    if (!(error instanceof DiskError && error.code === 'DENIED')) throw classify(error);
   }
 }
