@@ -25,11 +25,16 @@ const STALLED_CALLS = {
   'segment-close': /^metadata close .*\.log/,
   'directory-sync': /^metadata sync/,
   removal: /^metadata (remove|rename) .*\/topic/,
-  'partition-removal': /^metadata rename .*\/topic\d+-\d+$/,
   scan: /^metadata list .*\/topic/,
   index: /(snapshot|index)$/,
   read: /^read .*\.log/,
 };
+/** Faults that matter, but that the independent choice of a call and an outcome rarely combines. */
+const AIMED_FAULTS = [
+  // A failed flush stops the store while direct writes and checkpoints still wait for its partition.
+  ['failed-flushes', STALLED_CALLS.flush, 'device-error'],
+  ['failed-removals', /^metadata rename .*-delete /, 'no-space'],
+] as const;
 const OUTCOMES = ['success', 'denied', 'device-error', 'no-space', 'other-error'] as const;
 
 /** @throws if a guarantee was violated */
@@ -70,7 +75,8 @@ async function live(rig: StoreRig): Promise<void> {
       await rig.sleep(rig.random.integer(30) / 10);
     }
   };
-  const recreates = rig.swarm.enables('frequent-recreation', 0.2);
+  const recreates =
+    rig.swarm.enables('frequent-recreation', 0.2) || rig.swarm.enables('failed-removals', 0.15);
   // A recreation replaces the model of its partition.
   const clients = rig.models.flatMap((_, i) => [
     repeat(() => runOperation(rig, rig.models[i]!, recreates && rig.chance(4) ? 'recreate' : undefined)),
@@ -97,11 +103,10 @@ async function live(rig: StoreRig): Promise<void> {
 function stall(rig: StoreRig): Promise<void> {
   const { swarm, random } = rig;
   const { faults } = rig.disk;
-  // A failed flush stops the store while direct writes and checkpoints still wait for its partition.
-  const failsFlush = swarm.enables('failed-flushes', 0.15);
+  const aimed = AIMED_FAULTS.find(([name]) => swarm.enables(name, 0.15));
   const call = swarm.pick(random, Object.entries(STALLED_CALLS), ([name]) => `at-${name}`);
-  const pattern = failsFlush ? STALLED_CALLS.flush : (call?.[1] ?? /./);
-  const outcome = failsFlush ? 'device-error' : (swarm.pick(random, OUTCOMES) ?? 'success');
+  const pattern = aimed?.[1] ?? call?.[1] ?? /./;
+  const outcome = aimed?.[2] ?? swarm.pick(random, OUTCOMES) ?? 'success';
   return new Promise((resolve) => {
     faults.at(pattern, random.integer(rig.chance(2) ? 2 : 5), ({ operation, path, description }) => {
       rig.note(`"${description}" stalls, and ends with ${outcome}`);
@@ -113,7 +118,7 @@ function stall(rig: StoreRig): Promise<void> {
       else if (outcome !== 'success')
         faults.fail({ operation, path, code: outcome === 'denied' ? 'DENIED' : 'IO' });
       resolve();
-      return failsFlush ? 4 * STALL_MS : STALL_MS;
+      return aimed?.[0] === 'failed-flushes' ? 4 * STALL_MS : STALL_MS;
     });
   });
 }

@@ -2,15 +2,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedCluster } from '@moldau/broker/test-support';
-import { MINUTE, SECOND, simulate } from '../world.ts';
+import { MINUTE, SECOND, simulate, type World } from '../world.ts';
+
+async function createOrders(world: World) {
+  const [{ cluster }, kafka] = [world.brokers, world.connect()];
+  assert(cluster instanceof SimulatedCluster);
+  await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+  return { cluster, kafka };
+}
 
 test('a topic and a group coordinator resume after the permissions of their files are repaired', () =>
   simulate({}, async (world) => {
-    const { cluster } = world.brokers;
-    assert(cluster instanceof SimulatedCluster);
-    const kafka = world.connect();
+    const { cluster, kafka } = await createOrders(world);
     const producer = kafka.producer();
-    await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
     for (const value of ['consumed', 'in the WAL']) await producer.send('orders', { value });
     (await kafka.admin.groups.alterOffsets('g', [{ topic: 'orders', partition: 0, offset: 1 }])).orThrow();
     cluster.processCrash();
@@ -34,10 +38,7 @@ test('a topic and a group coordinator resume after the permissions of their file
 
 test('a group does not reset its offsets while the partition that holds them is inaccessible', () =>
   simulate({}, async (world) => {
-    const { cluster } = world.brokers;
-    assert(cluster instanceof SimulatedCluster);
-    const kafka = world.connect();
-    await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+    const { cluster, kafka } = await createOrders(world);
     for (const value of ['consumed', 'unread']) await kafka.producer().send('orders', { value });
     (await kafka.admin.groups.alterOffsets('g', [{ topic: 'orders', partition: 0, offset: 1 }])).orThrow();
     cluster.processCrash();
@@ -55,10 +56,7 @@ test('a group does not reset its offsets while the partition that holds them is 
 
 test('a group coordinator loads its state again after a read has failed', () =>
   simulate({}, async (world) => {
-    const { cluster } = world.brokers;
-    assert(cluster instanceof SimulatedCluster);
-    const kafka = world.connect();
-    await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+    const { cluster, kafka } = await createOrders(world);
     (await kafka.admin.groups.alterOffsets('g', [{ topic: 'orders', partition: 0, offset: 0 }])).orThrow();
     await cluster.stop();
     cluster.disk.faults.fail({ operation: 'read', path: '/__consumer_offsets-', times: 3 });
