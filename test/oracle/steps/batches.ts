@@ -14,7 +14,13 @@ import {
 } from '@moldau/protocol/records';
 import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression';
 import type { RunState, Step } from '../step.ts';
-import { create as createTopic, deleteTopics, FETCH_BY_NAME, NOW, produce as produceTo } from './requests.ts';
+import {
+  create as createTopic,
+  deleteTopics,
+  fetch as fetchFrom,
+  NOW,
+  produce as produceTo,
+} from './requests.ts';
 
 const DAY_MS = 86_400_000;
 /** `max.message.bytes` of the topic with a small limit. */
@@ -203,28 +209,10 @@ function fetch(
   limits: Limits = {},
   partitions: readonly number[] = [0],
 ): Step {
-  return {
-    name: `batches: fetch ${purpose}: ${name}`,
-    api: 'Fetch',
-    version: FETCH_BY_NAME,
-    fields: (m) => ({
-      maxWaitMs: 100,
-      minBytes: 1,
-      maxBytes: limits.maxBytes ?? 1_000_000,
-      sessionEpoch: -1,
-      topics: [
-        {
-          topic: topicName(purpose)(m),
-          partitions: partitions.map((partition) => ({
-            partition,
-            fetchOffset: 0,
-            partitionMaxBytes: limits.partitionMaxBytes ?? 1_000_000,
-            currentLeaderEpoch: -1,
-          })),
-        },
-      ],
-    }),
-  };
+  const { maxBytes = 1_000_000, partitionMaxBytes = 1_000_000 } = limits;
+  const targets = partitions.map((partition) => ({ partition, fetchOffset: 0, partitionMaxBytes }));
+  const step = fetchFrom(name, targets, { maxBytes }, topicName(purpose));
+  return { ...step, name: `batches: fetch ${purpose}: ${name}` };
 }
 
 /** Builds a batch of three records with keys, headers and one null value. */

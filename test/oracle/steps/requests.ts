@@ -93,9 +93,11 @@ export function produce(
   };
 }
 
+const FETCHED_PARTITION = { partition: 0, partitionMaxBytes: 1_000_000, currentLeaderEpoch: -1 };
+
 export function fetch(
   name: string,
-  partition: Record<string, unknown>,
+  partitions: Record<string, unknown> | Record<string, unknown>[],
   request: Record<string, unknown> = {},
   getTopic: (m: RunState) => string = topic,
 ): Step {
@@ -111,7 +113,7 @@ export function fetch(
       topics: [
         {
           topic: getTopic(m),
-          partitions: [{ partition: 0, partitionMaxBytes: 1_000_000, currentLeaderEpoch: -1, ...partition }],
+          partitions: [partitions].flat().map((each) => ({ ...FETCHED_PARTITION, ...each })),
         },
       ],
       ...request,
