@@ -48,8 +48,8 @@ export async function writeFileUnsynced(disk: Disk, path: string, content: Uint8
 
 /**
  * Creates the directory and syncs all of its ancestors, because an earlier process might have created them
- * and exited before syncing them. An ancestor that cannot be synced is skipped, because the broker cannot have
- * created it.
+ * and exited before syncing them. An ancestor that cannot be synced is skipped, because the broker cannot
+ * have created it.
  */
 export async function makeDurableDirectory(disk: Disk, path: string): Promise<void> {
   await disk.makeDirectory(path);
