@@ -48,7 +48,7 @@ export class RawProducer implements AsyncDisposable {
           timeoutMs: 10_000,
           topicData: [newTopicProduceData({ name: topic, partitionData })],
         }),
-        { maxVersion: 11 },
+        { maxVersion: this.#transactionalId === null ? 12 : 11 },
       );
       const response = message.responses[0]?.partitionResponses[0];
       if (response?.errorCode === 0) return response.baseOffset;
