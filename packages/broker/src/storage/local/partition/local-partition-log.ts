@@ -30,7 +30,7 @@ import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/index-files.ts';
 import { scanSegment } from '../segment/segment-scan.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { DirectTarget, DirectWrite } from '../wal/group-commit.ts';
-import { runUnlessOffline } from './corruption.ts';
+import { isCorruption, runUnlessOffline } from './corruption.ts';
 import { LogState } from './log-state.ts';
 import { findByTimestamp, findMaxTimestamp, readLog, readError } from './partition-reader.ts';
 import { PartitionWriter, syncPartition } from './partition-writer.ts';
@@ -410,10 +410,37 @@ async function restore(log: LogState, observer: LogObserver): Promise<number> {
       if (content !== undefined && observer.restore(content, offset)) return offset;
     }
   }
-  if (!observer.restore(undefined, log.startOffset)) {
+  const from = await findOldestReplayableOffset(log);
+  if (!observer.restore(undefined, from)) {
     throw new LogError('FAILED', `${log.directory}: cannot initialize an empty producer state`);
   }
-  return log.startOffset;
+  return from;
+}
+
+/**
+ * Returns the lowest offset from which the segments reach the log start offset without a gap or corruption.
+ * Without a snapshot, only the deleted batches in these segments describe their producers.
+ */
+async function findOldestReplayableOffset(log: LogState): Promise<number> {
+  let oldest = log.startOffset;
+  // Compaction can have removed the marker of a transaction whose batches are deleted.
+  if (oldest === 0 || log.compaction.mark !== undefined) return oldest;
+  for (const segment of (await log.segments.load()).toReversed()) {
+    if (segment.baseOffset >= oldest) continue;
+    let endOffset = segment.baseOffset;
+    try {
+      await scanSegment(segment, {
+        from: { position: 0, lastOffset: undefined, baseOffset: segment.baseOffset },
+        verify: true,
+        onBatch: (bytes, at) => (endOffset = batchLastOffset(bytes, at) + 1) < oldest,
+      });
+    } catch (error) {
+      if (!isCorruption(error)) throw error;
+    }
+    if (endOffset < oldest) break;
+    oldest = segment.baseOffset;
+  }
+  return oldest;
 }
 
 /**

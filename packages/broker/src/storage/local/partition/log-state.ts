@@ -387,11 +387,17 @@ export class SnapshotFiles {
   readonly #directory: string;
   #pending: { readonly offset: number; readonly content: Uint8Array | undefined }[] = [];
   #newest: SnapshotMark | undefined;
+  /**
+   * The offsets of the latest files that this process has stored, or that a checkpoint has named. Any other
+   * file can describe batches that a power failure has lost, if `durability` is `os`.
+   */
+  #latest: number[];
 
   constructor(disk: Disk, directory: string, newest: SnapshotMark | undefined) {
     this.#disk = disk;
     this.#directory = directory;
     this.#newest = newest;
+    this.#latest = newest?.stored ? [newest.offset] : [];
     this.checkpointed = newest;
   }
 
@@ -415,6 +421,7 @@ export class SnapshotFiles {
       const { offset, content } = this.#pending[0]!;
       if (content !== undefined) {
         await replaceFileAtomically(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`, content);
+        this.#latest = [...this.#latest, offset].slice(-KEPT_SNAPSHOTS);
         changed = true;
       }
       this.#pending.shift();
@@ -438,16 +445,10 @@ export class SnapshotFiles {
     return readFileIfExists(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`);
   }
 
-  /**
-   * Deletes all snapshots above `endOffset`. Of the remaining snapshots, keeps only the newest
-   * `KEPT_SNAPSHOTS`, and the checkpoint's. A recovery that carries batches over cannot use a later one.
-   */
-  async prune(endOffset: number): Promise<void> {
-    let kept = 0;
-    for (const offset of await this.list()) {
-      if (offset <= endOffset && kept < KEPT_SNAPSHOTS) kept += 1;
-      else if (offset !== this.checkpointed?.offset)
+  /** Deletes all snapshots except the checkpoint's and the latest `KEPT_SNAPSHOTS`. */
+  async prune(): Promise<void> {
+    for (const offset of await this.list())
+      if (!this.#latest.includes(offset) && offset !== this.checkpointed?.offset)
         await this.#disk.remove(`${this.#directory}/${offsetName(offset)}.snapshot`);
-    }
   }
 }

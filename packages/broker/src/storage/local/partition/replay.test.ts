@@ -102,3 +102,57 @@ describe('opening a log whose newest snapshot is lost', () => {
     assert.deepEqual(await openAfterRetention(true, false), ['restore nothing at 3']);
   });
 });
+
+describe('opening a log whose first records were deleted before its first checkpoint', () => {
+  const config = { ...TEST_CONFIG, segmentBytes: 1 };
+  const ALL = ['restore nothing at 0', 'replay 0', 'replay 1', 'replay 2'];
+
+  async function killAt(diskCall: RegExp): Promise<LocalLogFixture> {
+    const fixture = await LocalLogFixture.start();
+    const log = await fixture.open(0, config);
+    fixture.observers[0]!.snapshot = Buffer.from('producers');
+    appendMany(log, 3);
+    await fixture.runFor(20);
+    await fixture.run(Promise.all([log.deleteBefore(2), fixture.stallAt(diskCall)]));
+    await fixture.kill();
+    return fixture;
+  }
+
+  it('replays the deleted batches', async () => {
+    for (const diskCall of [/\.snapshot/, /checkpoint\.tmp/]) {
+      const fixture = await killAt(diskCall);
+      await fixture.open(0, config);
+      assert.deepEqual(fixture.observers[0]!.events, ALL);
+    }
+  });
+
+  it('does not replay a corrupt deleted batch, and stays online', async () => {
+    const fixture = await killAt(/\.snapshot/);
+    const name = 'topic-0/00000000000000000000.log';
+    const content = await fixture.content(name);
+    content[content.length - 1]! ^= 1;
+    await fixture.run(replaceFileAtomically(fixture.disk, `${DIRECTORY}/${name}`, content));
+    assert.equal((await fixture.open(0, config)).offlineError, undefined);
+    assert.deepEqual(fixture.observers[0]!.events, ['restore nothing at 1', 'replay 1', 'replay 2']);
+  });
+});
+
+it('does not keep a snapshot that a killed process has left as the fallback of a newer one', async () => {
+  const fixture = await LocalLogFixture.start();
+  const log = await fixture.open();
+  fixture.observers[0]!.snapshot = Buffer.from('producers');
+  appendMany(log, 1);
+  await fixture.runFor(20);
+  await fixture.reopen();
+  const path = `${DIRECTORY}/topic-0/00000000000000000002.snapshot`;
+  await fixture.run(replaceFileAtomically(fixture.disk, path, Buffer.from('lost batches')));
+  appendMany(await fixture.open(), 2);
+  fixture.observers[0]!.snapshot = Buffer.from('producers');
+  await fixture.runFor(20);
+  await fixture.reopen();
+  const snapshots = (await fixture.names('topic-0')).filter((name) => name.endsWith('.snapshot'));
+  assert.deepEqual(
+    snapshots.map((name) => parseInt(name)),
+    [1, 3],
+  );
+});
