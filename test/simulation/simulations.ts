@@ -40,7 +40,7 @@ export const SIMULATIONS = {
     description: 'Reads of a local log during compaction and retention, with failed calls and crashes',
     weight: 2,
     regressions: [
-      1_000_008, 1_000_056, 1_000_066, 1_000_170, 1_000_452, 1_000_489, 2_857_782_128, 2_183_110_258,
+      1_000_008, 1_000_056, 1_000_066, 1_000_170, 1_000_452, 1_000_489, 2_857_782_128, 713_507_712,
     ],
     run: async (swarm) => {
       await (await loadStorage()).runCompactionSimulation(swarm);
