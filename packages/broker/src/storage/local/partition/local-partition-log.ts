@@ -8,6 +8,7 @@
 // - Only `committed` advances `durableEndOffset`.
 // - A flush writes only batches that are already durable in the write-ahead log (WAL).
 import { batchLastOffset } from '@moldau/protocol/records';
+import { DiskError } from '@moldau/runtime';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { CompactableLog, Dirtiness } from '../../compaction/compactor.ts';
 import {
@@ -30,7 +31,7 @@ import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/index-files.ts';
 import { scanSegment } from '../segment/segment-scan.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { DirectTarget, DirectWrite } from '../wal/group-commit.ts';
-import { isCorruption, runUnlessOffline } from './corruption.ts';
+import { runUnlessOffline } from './corruption.ts';
 import { LogState } from './log-state.ts';
 import { findByTimestamp, findMaxTimestamp, readLog, readError } from './partition-reader.ts';
 import { PartitionWriter, syncPartition } from './partition-writer.ts';
@@ -418,7 +419,7 @@ async function restore(log: LogState, observer: LogObserver): Promise<number> {
 }
 
 /**
- * Returns the lowest offset from which the segments reach the log start offset without a gap or corruption.
+ * Returns the lowest offset from which the segments reach the log start offset without a gap or an error.
  * Without a snapshot, only the deleted batches in these segments describe their producers.
  */
 async function findOldestReplayableOffset(log: LogState): Promise<number> {
@@ -432,10 +433,12 @@ async function findOldestReplayableOffset(log: LogState): Promise<number> {
       await scanSegment(segment, {
         from: { position: 0, lastOffset: undefined, baseOffset: segment.baseOffset },
         verify: true,
-        onBatch: (bytes, at) => (endOffset = batchLastOffset(bytes, at) + 1) < oldest,
+        onBatch: (bytes, at) => void (endOffset = batchLastOffset(bytes, at) + 1),
       });
     } catch (error) {
-      if (!isCorruption(error)) throw error;
+      // Deleted batches must not take the partition offline. The replay reports an error in the others.
+      if (error instanceof LogError || error instanceof DiskError) break;
+      throw error;
     }
     if (endOffset < oldest) break;
     oldest = segment.baseOffset;

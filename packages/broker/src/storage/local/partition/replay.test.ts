@@ -126,15 +126,16 @@ describe('opening a log whose first records were deleted before its first checkp
     }
   });
 
-  it('does not replay a corrupt deleted batch, and stays online', async () => {
-    const fixture = await killAt(/\.snapshot/);
-    const name = 'topic-0/00000000000000000000.log';
-    const content = await fixture.content(name);
-    content[content.length - 1]! ^= 1;
-    await fixture.run(replaceFileAtomically(fixture.disk, `${DIRECTORY}/${name}`, content));
-    assert.equal((await fixture.open(0, config)).offlineError, undefined);
-    assert.deepEqual(fixture.observers[0]!.events, ['restore nothing at 1', 'replay 1', 'replay 2']);
-  });
+  for (const damage of ['corrupt', 'unreadable'])
+    it(`skips a deleted segment that is ${damage}, and stays online`, async () => {
+      const fixture = await killAt(/\.snapshot/);
+      const name = 'topic-0/00000000000000000000.log';
+      const content = Buffer.concat([await fixture.content(name), Buffer.alloc(100)]);
+      if (damage === 'unreadable') fixture.disk.faults.fail({ operation: 'read', path: name, times: 10 });
+      else await fixture.run(replaceFileAtomically(fixture.disk, `${DIRECTORY}/${name}`, content));
+      assert.equal((await fixture.open(0, config)).offlineError, undefined);
+      assert.deepEqual(fixture.observers[0]!.events, ['restore nothing at 1', 'replay 1', 'replay 2']);
+    });
 });
 
 it('does not keep a snapshot that a killed process has left as the fallback of a newer one', async () => {
