@@ -16,7 +16,6 @@ export function isQuotaEntityType(type: string): type is QuotaEntityType {
 
 /** Returns a string that uniquely identifies the entity. */
 export function quotaEntityKey(entity: QuotaEntity): string {
-  return JSON.stringify(
-    QUOTA_ENTITY_TYPES.flatMap((type) => (entity[type] === undefined ? [] : [[type, entity[type]]])),
-  );
+  // A name is a string or null, so 0 can stand for an absent type.
+  return JSON.stringify(QUOTA_ENTITY_TYPES.map((type) => (entity[type] === undefined ? 0 : entity[type])));
 }

@@ -18,6 +18,10 @@ import { validateQuotaValue } from './quota-limits.ts';
  */
 export const MAX_QUOTA_ENTITIES = 10_000;
 const MAX_ENTITY_NAME_LENGTH = 32_767;
+const TOO_MANY_ENTITIES = invalid(
+  `The cluster has reached its limit of ${MAX_QUOTA_ENTITIES} quota entities. Remove some, or ` +
+    'use default quotas.',
+);
 
 /** One entry of an AlterClientQuotas request. */
 export interface QuotaAlteration {
@@ -48,28 +52,24 @@ export function alterClientQuotas(
   let entityCount = image.clientQuotas.size;
   for (const { entity, ops } of alterations) {
     const names = namesByType(entity);
-    const components = [...names].map(([entityType, entityName]) => ({ entityType, entityName }));
-    const id = JSON.stringify([...names].sort(([a], [b]) => (a < b ? -1 : 1)));
-    const duplicate = results.has(id) || new Set(ops.map(({ key }) => key)).size < ops.length;
+    const pairs = [...names];
+    const components = pairs.map(([entityType, entityName]) => ({ entityType, entityName }));
+    const id = JSON.stringify(pairs.sort(([a], [b]) => (a < b ? -1 : 1)));
+    const duplicate =
+      results.has(id) || (ops.length > 1 && new Set(ops.map(({ key }) => key)).size < ops.length);
     const change = duplicate ? duplicateEntityError(names) : computeQuotaChange(image, names, ops);
     if (isOutcome(change)) {
       results.set(id, { entity: components, ...change });
       continue;
     }
     const isNew = !image.clientQuotas.has(quotaEntityKey(change.entity));
-    if (isNew && Object.keys(change.values).length > 0) entityCount += 1;
+    const hasChanges = Object.keys(change.values).length > 0;
+    if (isNew && hasChanges) entityCount += 1;
     if (isNew && entityCount > MAX_QUOTA_ENTITIES) {
-      results.set(id, {
-        entity: components,
-        ...errorOutcome(
-          ErrorCode.INVALID_REQUEST,
-          `The cluster has reached its limit of ${MAX_QUOTA_ENTITIES} quota entities. Remove some, or ` +
-            'use default quotas.',
-        ),
-      });
+      results.set(id, { entity: components, ...TOO_MANY_ENTITIES });
       continue;
     }
-    if (Object.keys(change.values).length > 0) changes.push(change);
+    if (hasChanges) changes.push(change);
     results.set(id, { entity: components, ...SUCCESS });
   }
   return { changes: validateOnly ? [] : changes, response: [...results.values()] };

@@ -69,7 +69,7 @@ export interface ResolvedLimit {
 }
 
 export class QuotaLimits {
-  readonly #keys: Readonly<Record<ClientQuotaKey, KeyLimits | undefined>>;
+  readonly #keys: Partial<Record<string, KeyLimits>> = {};
   /**
    * The connection rate limits, in connections per second, by address. The key null stands for the default
    * entity.
@@ -77,24 +77,12 @@ export class QuotaLimits {
   readonly #addresses = new Map<string | null, number>();
 
   constructor(quotas: MetadataImage['clientQuotas']) {
-    const buildKeyLimits = (key: ClientQuotaKey): KeyLimits | undefined => {
-      let limits: KeyLimits | undefined;
-      for (const { entity, values } of quotas.values()) {
-        const limit = values.get(key);
-        if (limit !== undefined) (limits ??= new KeyLimits()).set(entity, limit);
-      }
-      return limits;
-    };
-    this.#keys = {
-      [PRODUCER_BYTE_RATE]: buildKeyLimits(PRODUCER_BYTE_RATE),
-      [CONSUMER_BYTE_RATE]: buildKeyLimits(CONSUMER_BYTE_RATE),
-      [REQUEST_PERCENTAGE]: buildKeyLimits(REQUEST_PERCENTAGE),
-      [CONTROLLER_MUTATION_RATE]: buildKeyLimits(CONTROLLER_MUTATION_RATE),
-    };
     for (const { entity, values } of quotas.values()) {
-      const limit = values.get(CONNECTION_CREATION_RATE);
-      if (entity.ip !== undefined && limit !== undefined)
-        this.#addresses.set(entity.ip === null ? null : normalizeAddress(entity.ip), limit);
+      for (const [key, limit] of values) {
+        if (entity.ip === undefined) (this.#keys[key] ??= new KeyLimits()).set(entity, limit);
+        else if (key === CONNECTION_CREATION_RATE)
+          this.#addresses.set(entity.ip === null ? null : normalizeAddress(entity.ip), limit);
+      }
     }
   }
 
