@@ -11,9 +11,10 @@ test("each image's map reflects its own changes and is not affected by later one
     fc.property(
       fc.array(
         fc.array(fc.record({ key: fc.integer({ min: 1190, max: 1900 }), deleted: fc.boolean() }), {
-          maxLength: 400,
+          maxLength: 600,
+          size: 'max',
         }),
-        { maxLength: 6 },
+        { maxLength: 8 },
       ),
       (images) => {
         let map: ReadonlyMap<number, string> = INITIAL;
@@ -21,6 +22,7 @@ test("each image's map reflects its own changes and is not affected by later one
         const published: [ReadonlyMap<number, string>, [number, string][]][] = [];
         for (const [image, changes] of images.entries()) {
           const next = forkMap(map);
+          assert.deepEqual([...next], [...map]);
           for (const { key, deleted } of changes) {
             if (deleted) {
               next.delete(key);
@@ -35,13 +37,17 @@ test("each image's map reflects its own changes and is not affected by later one
         }
         for (const [image, entries] of published) {
           assert.deepEqual(sorted(image), entries);
+          assert.deepEqual(
+            [...image.values()],
+            [...image].map(([, value]) => value),
+          );
           assert.equal(image.size, entries.length);
           assert.ok(entries.every(([key, value]) => image.get(key) === value && image.has(key)));
           assert.equal(image.get(-1), undefined);
         }
       },
     ),
-    { numRuns: 30 },
+    { numRuns: 30, endOnFailure: true },
   ));
 
 function sorted(map: Iterable<[number, string]>): [number, string][] {

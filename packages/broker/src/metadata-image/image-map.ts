@@ -5,18 +5,13 @@
 //   #base    a snapshot as of some earlier image; shared and never modified
 //   #delta   entries set or deleted (undefined) since then; copied for each image
 //
-// A delta that has grown too large is merged into a new base. Small maps stay plain Maps, which are cheaper
-// to copy and read.
+// The delta is merged into a new base once its copies have cost as much as a merge does. Small maps stay
+// plain Maps, which are cheaper to copy and read.
 //
 // Invariant: a map does not change once it is part of an image.
 
 /** The number of entries from which sharing a map is cheaper than copying it. */
 const SHARING_THRESHOLD = 1000;
-/**
- * The delta size at which the delta is merged into a new base. It is about the square root of the largest
- * expected map size, which balances the costs of copying and merging.
- */
-const MAX_DELTA_SIZE = 500;
 
 /** Returns a writable copy of `map`. Do not modify the copy after its image has been published. */
 export function forkMap<Key, Value>(map: ReadonlyMap<Key, Value>): Map<Key, Value> | ImageMap<Key, Value> {
@@ -32,17 +27,26 @@ class ImageMap<Key, Value> implements ReadonlyMap<Key, Value> {
   readonly #base: ReadonlyMap<Key, Value>;
   readonly #delta: Map<Key, Value | undefined>;
   #size: number;
+  /** The number of delta entries that were copied since the base was built. */
+  readonly #copied: number;
 
-  constructor(base: ReadonlyMap<Key, Value>, delta: Map<Key, Value | undefined>, size: number) {
+  constructor(base: ReadonlyMap<Key, Value>, delta: Map<Key, Value | undefined>, size: number, copied = 0) {
+    this.#copied = copied;
     this.#base = base;
     this.#delta = delta;
     this.#size = size;
   }
 
   fork(): ImageMap<Key, Value> {
-    return this.#delta.size < MAX_DELTA_SIZE
-      ? new ImageMap(this.#base, new Map(this.#delta), this.#size)
-      : new ImageMap(new Map(this), new Map(), this.#size);
+    const copied = this.#copied + this.#delta.size;
+    if (copied < this.#base.size) return new ImageMap(this.#base, new Map(this.#delta), this.#size, copied);
+    // Copying a plain Map is faster than iterating over this one. The order is that of `entries`.
+    const merged = new Map(this.#base);
+    for (const [key, value] of this.#delta) {
+      merged.delete(key);
+      if (value !== undefined) merged.set(key, value);
+    }
+    return new ImageMap(merged, new Map(), this.#size);
   }
 
   get size(): number {
@@ -79,7 +83,11 @@ class ImageMap<Key, Value> implements ReadonlyMap<Key, Value> {
   }
 
   *values(): MapIterator<Value> {
-    for (const [, value] of this.entries()) yield value;
+    // A lookup for each key of the base costs more than the rest of the iteration.
+    if (this.#delta.keys().some((key) => this.#base.has(key))) {
+      for (const [key, value] of this.#base) if (!this.#delta.has(key)) yield value;
+    } else yield* this.#base.values();
+    for (const value of this.#delta.values()) if (value !== undefined) yield value;
   }
 
   [Symbol.iterator](): MapIterator<[Key, Value]> {

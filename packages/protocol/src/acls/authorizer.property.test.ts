@@ -23,7 +23,7 @@ function hasAddress(host: string, address: string): boolean {
   return list.check(address);
 }
 
-test('decides like a linear scan that matches hosts with net.BlockList', () => {
+test('after any updates, decides like a linear scan that matches hosts with net.BlockList', () => {
   const name = fc.constantFrom('a', 'ab', 'abc', 'b', '*');
   const address = fc.nat(7).map((last) => `10.0.0.${last}`);
   const range = fc.tuple(address, fc.integer({ min: 28, max: 32 })).map((parts) => parts.join('/'));
@@ -38,11 +38,22 @@ test('decides like a linear scan that matches hosts with net.BlockList', () => {
   });
   fc.assert(
     fc.property(
-      fc.array(acl, { maxLength: 6 }),
+      fc.array(
+        fc.record({ added: fc.array(acl, { maxLength: 6 }), removed: fc.array(fc.nat(8), { maxLength: 3 }) }),
+        { minLength: 1, maxLength: 4 },
+      ),
       name,
       fc.constantFrom(READ, WRITE, DESCRIBE),
       fc.record({ open: fc.boolean(), client: address }),
-      (acls, topic, operation, { open, client }) => {
+      (changes, topic, operation, { open, client }) => {
+        const config = { superUsers: new Set<string>(), allowEveryoneIfNoAclFound: open };
+        const built = new Authorizer({ ...config, acls: new Map() });
+        let acls: AclBinding[] = [];
+        const byKey = () => new Map(acls.map((acl) => [aclKey(acl), acl]));
+        for (const { added, removed } of changes) {
+          acls = [...acls.filter((_, index) => !removed.includes(index)), ...added];
+          built.update(byKey());
+        }
         const matching = acls.filter(
           ({ resourceType, resourceName, patternType }) =>
             resourceType === TOPIC &&
@@ -61,14 +72,11 @@ test('decides like a linear scan that matches hosts with net.BlockList', () => {
             (applies(acl) || (operation === DESCRIBE && acl.operation !== ALL)),
         );
         const expected = denied ? false : allowed || (matching.length === 0 && open);
-        const built = new Authorizer({
-          acls: new Map(acls.map((acl) => [aclKey(acl), acl])),
-          superUsers: new Set(),
-          allowEveryoneIfNoAclFound: open,
-        });
+        const subject = { principal: 'User:alice', host: client };
+        assert.equal(built.isAllowed(subject, operation, TOPIC, topic), expected);
         assert.equal(
-          built.isAllowed({ principal: 'User:alice', host: client }, operation, TOPIC, topic),
-          expected,
+          built.isAllowedOnAnyResource(subject, operation, TOPIC),
+          new Authorizer({ ...config, acls: byKey() }).isAllowedOnAnyResource(subject, operation, TOPIC),
         );
       },
     ),

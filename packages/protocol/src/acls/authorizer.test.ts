@@ -124,6 +124,20 @@ test("isAllowedOnAnyResource does not examine other principals' ACLs for each re
   assert.equal(reads, 0);
 });
 
+test('an update does not index the unchanged ACLs again', () => {
+  let reads = 0;
+  const unchanged = new Proxy(testAcl({ resourceName: 'other' }), {
+    get: (target, key) => ((reads += 1), Reflect.get(target, key)),
+  });
+  const built = authorizer([unchanged, testAcl({ operation: WRITE })]);
+  const acls = new Map([unchanged, testAcl()].map((acl) => [aclKey(acl), acl]));
+  reads = 0;
+  built.update(acls);
+  assert.equal(built.isAllowed(ALICE, READ, TOPIC, 'orders'), true);
+  assert.equal(built.isAllowed(ALICE, WRITE, TOPIC, 'orders'), false);
+  assert.equal(reads, 0);
+});
+
 test('the host of an ALLOW or a DENY matches a CIDR range and any spelling of an IPv6 address', () => {
   for (const [host, inside, outside] of [
     ['10.1.0.0/16', '10.1.255.255', '10.2.0.0'],

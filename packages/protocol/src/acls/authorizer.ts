@@ -33,10 +33,7 @@ export interface Subject {
 }
 
 export interface AuthorizerConfig {
-  /**
-   * All ACLs, keyed by `aclKey`. The map comes from a metadata image. AccessControl creates a new Authorizer
-   * whenever the image holds a different map object.
-   */
+  /** All ACLs, keyed by `aclKey`. The map must not change. `update` replaces it. */
   readonly acls: ReadonlyMap<string, AclBinding>;
   /** The principals that bypass ACLs (`super.users`), each in the form `User:name`. */
   readonly superUsers: ReadonlySet<string>;
@@ -66,29 +63,60 @@ const SUPER_USER: AuthorizationDecision = { allowed: true, reason: 'super-user' 
 const NOT_ALLOWED: AuthorizationDecision = { allowed: false, reason: 'no-allow-acl' };
 
 export class Authorizer {
-  readonly #config: AuthorizerConfig;
+  readonly #config: Omit<AuthorizerConfig, 'acls'>;
+  #acls: AuthorizerConfig['acls'] | undefined;
+  /** The indexed ACLs, in the order of their map. */
+  #indexed: readonly AclBinding[] = [];
+  /** The number of ACLs that were removed since the indexes were empty. */
+  #removedCount = 0;
   readonly #byType = new Map<number, AclIndex>();
-  /** Built on first use, because only `isAllowedOnAnyResource` needs it. */
-  #byPrincipal: ReadonlyMap<string, readonly AclBinding[]> | undefined;
+  readonly #byPrincipal = new AclGroups('principal');
   /** The address prefix of each ACL host that can match an address with a different spelling. */
   readonly #hostBits = new Map<string, string>();
   /** The last client address that was converted. A request needs many decisions for the same address. */
   #client: { readonly host: string; readonly bits: string | undefined } | undefined;
 
-  constructor(config: AuthorizerConfig) {
+  constructor({ acls, ...config }: AuthorizerConfig) {
     this.#config = config;
-    for (const acl of config.acls.values()) {
-      let index = this.#byType.get(acl.resourceType);
-      if (index === undefined) this.#byType.set(acl.resourceType, (index = new AclIndex()));
-      index.add(acl);
-      if (this.#hostBits.has(acl.host) || !/[/:]/.test(acl.host)) continue;
-      const bits = rangeBits(acl.host) ?? addressBits(acl.host);
-      if (bits !== undefined) this.#hostBits.set(acl.host, bits);
-    }
+    this.update(acls);
   }
 
-  get config(): AuthorizerConfig {
-    return this.#config;
+  /**
+   * Replaces the ACLs. Only the changes are indexed if the map keeps the objects and the order of the other
+   * ACLs, as the map of a metadata image does.
+   */
+  update(acls: AuthorizerConfig['acls']): void {
+    if (acls === this.#acls) return;
+    const current = [...acls.values()];
+    const removed: AclBinding[] = [];
+    let kept = 0;
+    for (const acl of this.#indexed) {
+      if (acl === current[kept]) kept += 1;
+      else removed.push(acl);
+    }
+    this.#removedCount += removed.length;
+    // The hosts and prefix lengths of removed ACLs remain, until they could outnumber the others.
+    if (this.#removedCount > kept) {
+      for (const index of [this.#byType, this.#byPrincipal, this.#hostBits]) index.clear();
+      this.#removedCount = kept = 0;
+    } else {
+      this.#byPrincipal.remove(removed);
+      for (const [type, ofType] of Map.groupBy(removed, (acl) => acl.resourceType))
+        this.#byType.get(type)!.remove(ofType);
+    }
+    for (const acl of current.slice(kept)) this.#add(acl);
+    this.#acls = acls;
+    this.#indexed = current;
+  }
+
+  #add(acl: AclBinding): void {
+    let index = this.#byType.get(acl.resourceType);
+    if (index === undefined) this.#byType.set(acl.resourceType, (index = new AclIndex()));
+    index.add(acl);
+    this.#byPrincipal.add(acl);
+    if (this.#hostBits.has(acl.host) || !/[/:]/.test(acl.host)) return;
+    const bits = rangeBits(acl.host) ?? addressBits(acl.host);
+    if (bits !== undefined) this.#hostBits.set(acl.host, bits);
   }
 
   /** Returns true if the subject may perform `operation` on the resource. */
@@ -122,12 +150,8 @@ export class Authorizer {
     // Keep one DENY per resource pattern.
     const denied = new Map<string, AclBinding>();
     const allowed: AclBinding[] = [];
-    const byPrincipal = (this.#byPrincipal ??= Map.groupBy(
-      this.#config.acls.values(),
-      (acl) => acl.principal,
-    ));
-    const own = byPrincipal.get(subject.principal) ?? [];
-    for (const acl of own.concat(byPrincipal.get(WILDCARD_PRINCIPAL) ?? [])) {
+    const own = this.#byPrincipal.get(subject.principal);
+    for (const acl of own.concat(this.#byPrincipal.get(WILDCARD_PRINCIPAL))) {
       if (acl.resourceType !== resourceType || !this.#appliesTo(acl, subject)) continue;
       if (acl.permissionType === PermissionType.DENY) {
         if (acl.operation === operation || acl.operation === AclOperation.ALL)
@@ -155,26 +179,63 @@ export class Authorizer {
 
 /** The ACLs of one resource type, indexed by name. */
 class AclIndex {
-  readonly literal = new Map<string, AclBinding[]>();
-  readonly prefixed = new Map<string, AclBinding[]>();
+  readonly #literal = new AclGroups('resourceName');
+  readonly #prefixed = new AclGroups('resourceName');
   /** The distinct lengths of the prefixes. */
-  readonly prefixLengths = new Set<number>();
+  readonly #prefixLengths = new Set<number>();
 
   add(acl: AclBinding): void {
-    const byName = acl.patternType === PatternType.PREFIXED ? this.prefixed : this.literal;
-    if (acl.patternType === PatternType.PREFIXED) this.prefixLengths.add(acl.resourceName.length);
-    const bindings = byName.get(acl.resourceName);
-    if (bindings === undefined) byName.set(acl.resourceName, [acl]);
-    else bindings.push(acl);
+    if (acl.patternType !== PatternType.PREFIXED) return this.#literal.add(acl);
+    this.#prefixed.add(acl);
+    this.#prefixLengths.add(acl.resourceName.length);
+  }
+
+  remove(acls: readonly AclBinding[]): void {
+    this.#literal.remove(acls);
+    this.#prefixed.remove(acls);
   }
 
   /** Yields every ACL whose pattern matches the resource name. */
   *matching(name: string): Iterable<AclBinding> {
-    yield* this.literal.get(name) ?? [];
-    if (name !== WILDCARD) yield* this.literal.get(WILDCARD) ?? [];
-    for (const length of this.prefixLengths) {
-      if (length <= name.length) yield* this.prefixed.get(name.slice(0, length)) ?? [];
+    yield* this.#literal.get(name);
+    if (name !== WILDCARD) yield* this.#literal.get(WILDCARD);
+    for (const length of this.#prefixLengths) {
+      if (length <= name.length) yield* this.#prefixed.get(name.slice(0, length));
     }
+  }
+}
+
+/** ACLs, grouped by the value of one field. */
+class AclGroups {
+  readonly #field: 'principal' | 'resourceName';
+  readonly #groups = new Map<string, AclBinding[]>();
+
+  constructor(field: 'principal' | 'resourceName') {
+    this.#field = field;
+  }
+
+  get(value: string): readonly AclBinding[] {
+    return this.#groups.get(value) ?? [];
+  }
+
+  add(acl: AclBinding): void {
+    const group = this.#groups.get(acl[this.#field]);
+    if (group === undefined) this.#groups.set(acl[this.#field], [acl]);
+    else group.push(acl);
+  }
+
+  /** Scans each affected group once. ACLs that are in no group are ignored. */
+  remove(acls: readonly AclBinding[]): void {
+    const removed = new Set(acls);
+    for (const value of new Set(acls.map((acl) => acl[this.#field]))) {
+      const remaining = this.get(value).filter((acl) => !removed.has(acl));
+      if (remaining.length > 0) this.#groups.set(value, remaining);
+      else this.#groups.delete(value);
+    }
+  }
+
+  clear(): void {
+    this.#groups.clear();
   }
 }
 

@@ -57,7 +57,7 @@ const CLUSTER_OPERATIONS: Readonly<Record<Operation, number | null>> = {
 
 export function createAclAuthorizer(source: AclSource): Authorizer {
   const { superUsers, allowEveryoneIfNoAclFound } = source;
-  let latest: AclAuthorizer | undefined;
+  let latest: { readonly acls: Acls; readonly authorizer: AclAuthorizer } | undefined;
   return async ({ user = ANONYMOUS, clientAddress }): Promise<Permissions> => {
     let acls: Acls;
     try {
@@ -65,9 +65,9 @@ export function createAclAuthorizer(source: AclSource): Authorizer {
     } catch (cause) {
       throw new LogUnavailableError(`The ACLs could not be read: ${(cause as Error).message}`, { cause });
     }
-    if (latest?.config.acls !== acls)
-      latest = new AclAuthorizer({ acls, superUsers, allowEveryoneIfNoAclFound });
-    const [authorizer, client] = [latest, { principal: `User:${user}`, host: clientAddress }];
+    if (latest?.acls !== acls)
+      latest = { acls, authorizer: new AclAuthorizer({ acls, superUsers, allowEveryoneIfNoAclFound }) };
+    const [authorizer, client] = [latest.authorizer, { principal: `User:${user}`, host: clientAddress }];
     return (operation, subject) => {
       if (subject === undefined) {
         const required = CLUSTER_OPERATIONS[operation];

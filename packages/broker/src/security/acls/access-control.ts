@@ -68,10 +68,9 @@ export class AccessControl {
 
   get #current(): Authorizer {
     const acls = this.#acls();
-    if (this.#authorizer?.config.acls !== acls) {
-      const { superUsers, allowEveryoneIfNoAclFound } = this.#config;
-      this.#authorizer = new Authorizer({ acls, superUsers, allowEveryoneIfNoAclFound });
-    }
+    const { superUsers, allowEveryoneIfNoAclFound } = this.#config;
+    this.#authorizer ??= new Authorizer({ acls, superUsers, allowEveryoneIfNoAclFound });
+    this.#authorizer.update(acls);
     return this.#authorizer;
   }
 }

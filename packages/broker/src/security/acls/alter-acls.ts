@@ -64,15 +64,15 @@ export function createAcls(image: MetadataImage, bindings: readonly AclBinding[]
 export function deleteAcls(image: MetadataImage, filters: readonly AclFilter[]): AclProposal<DeletedAcls> {
   const removed = new Map<string, AclBinding>();
   // Most filters name a resource, so index by name to avoid full scans.
-  const byName =
-    filters.length > 1 ? Map.groupBy(image.acls.values(), ({ resourceName }) => resourceName) : undefined;
+  const byName = new Map(filters.map(({ resourceName }) => [resourceName, [] as AclBinding[]]));
   const all = [...image.acls.values()];
+  for (const acl of all) byName.get(acl.resourceName)?.push(acl);
   let comparisons = 0;
   const response = filters.map((filter): DeletedAcls => {
     const error = validateAclFilter(filter);
     if (error !== undefined) return { ...errorOutcome(ErrorCode.INVALID_REQUEST, error), deleted: [] };
     const exactName = filter.patternType === PatternType.MATCH ? null : filter.resourceName;
-    const candidates = exactName === null || byName === undefined ? all : (byName.get(exactName) ?? []);
+    const candidates = exactName === null ? all : byName.get(exactName)!;
     comparisons += candidates.length;
     if (comparisons > MAX_COMPARISONS) return { ...TOO_MANY_FILTERS, deleted: [] };
     const deleted = candidates.filter((acl) => matchesFilter(filter, acl));
