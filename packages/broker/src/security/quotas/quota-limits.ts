@@ -69,7 +69,7 @@ export interface ResolvedLimit {
 }
 
 export class QuotaLimits {
-  readonly #keys: Partial<Record<string, KeyLimits>> = {};
+  readonly #keys = new Map<string, KeyLimits>();
   /**
    * The connection rate limits, in connections per second, by address. The key null stands for the default
    * entity.
@@ -79,8 +79,10 @@ export class QuotaLimits {
   constructor(quotas: MetadataImage['clientQuotas']) {
     for (const { entity, values } of quotas.values()) {
       for (const [key, limit] of values) {
-        if (entity.ip === undefined) (this.#keys[key] ??= new KeyLimits()).set(entity, limit);
-        else if (key === CONNECTION_CREATION_RATE)
+        if (entity.ip === undefined) {
+          if (!this.#keys.has(key)) this.#keys.set(key, new KeyLimits());
+          this.#keys.get(key)!.set(entity, limit);
+        } else if (key === CONNECTION_CREATION_RATE)
           this.#addresses.set(entity.ip === null ? null : normalizeAddress(entity.ip), limit);
       }
     }
@@ -88,7 +90,7 @@ export class QuotaLimits {
 
   /** Returns the limit that applies to the client, or undefined if there is none. */
   find(key: ClientQuotaKey, client: QuotaClient): ResolvedLimit | undefined {
-    return this.#keys[key]?.find(client);
+    return this.#keys.get(key)?.find(client);
   }
 
   /** Returns the address's limit in connections per second, or undefined if there is none. */
