@@ -119,6 +119,11 @@ export class Authorizer {
     if (bits !== undefined) this.#hostBits.set(acl.host, bits);
   }
 
+  /** Returns the ACLs of all resource types and pattern types whose resource name is exactly `name`. */
+  named(name: string): AclBinding[] {
+    return [...this.#byType.values()].flatMap((index) => index.named(name));
+  }
+
   /** Returns true if the subject may perform `operation` on the resource. */
   isAllowed(subject: Subject, operation: number, resourceType: number, name: string): boolean {
     return this.decide(subject, operation, resourceType, name).allowed;
@@ -193,6 +198,10 @@ class AclIndex {
   remove(acls: readonly AclBinding[]): void {
     this.#literal.remove(acls);
     this.#prefixed.remove(acls);
+  }
+
+  named(name: string): AclBinding[] {
+    return this.#literal.get(name).concat(this.#prefixed.get(name));
   }
 
   /** Yields every ACL whose pattern matches the resource name. */

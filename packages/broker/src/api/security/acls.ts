@@ -98,7 +98,7 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
   ],
   chunking: {
     levels: [{ requestField: 'filters', responseField: 'filterResults', keyFields: undefined }],
-    size: 5000,
+    size: 500,
   },
   async handle(broker, context, request) {
     const filters = request.filters.map(toAclFilter);
@@ -114,7 +114,9 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
       });
     const denied = checkAlterAcls(broker, context);
     if (denied !== undefined) return toResponse(filters.map(() => ({ ...denied, deleted: [] })));
-    const { result, failure } = await propose(broker, (image) => decideDeleteAcls(image, filters));
+    const { result, failure } = await propose(broker, (image) =>
+      decideDeleteAcls(image, filters, broker.access.indexOf(image.acls)),
+    );
     return toResponse(result ?? filters.map(() => ({ ...failure, deleted: [] })));
   },
 });

@@ -66,6 +66,11 @@ export class AccessControl {
     return this.#current.isAllowedOnAnyResource(toSubject(client), operation, resourceType);
   }
 
+  /** Returns an index of `acls`, or undefined if they are not the current ACLs. */
+  indexOf(acls: ReadonlyMap<string, AclBinding>): Pick<Authorizer, 'named'> | undefined {
+    return acls === this.#acls() ? this.#current : undefined;
+  }
+
   get #current(): Authorizer {
     const acls = this.#acls();
     const { superUsers, allowEveryoneIfNoAclFound } = this.#config;

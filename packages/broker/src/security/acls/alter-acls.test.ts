@@ -11,6 +11,7 @@ import {
 import { testAcl } from '@moldau/protocol/test-support';
 import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../metadata-image/snapshot.ts';
+import { AccessControl } from './access-control.ts';
 import { createAcls, deleteAcls } from './alter-acls.ts';
 
 const ACL = testAcl();
@@ -57,4 +58,25 @@ test('an invalid ACL gets the Kafka error message and does not affect the others
   }
   assert.equal(response.at(-1)?.errorCode, ErrorCode.NONE);
   assert.deepEqual(changes, [{ kind: 'acls-changed', added: [ACL], removed: [] }]);
+});
+
+test("deletes the same ACLs with the authorizer's index as with a scan", () => {
+  const acls = [ResourceType.TOPIC, ResourceType.GROUP].flatMap((resourceType) =>
+    [PatternType.LITERAL, PatternType.PREFIXED].flatMap((patternType) =>
+      ['orders', 'order', '*'].map((resourceName) => ({ ...ACL, resourceType, patternType, resourceName })),
+    ),
+  );
+  const image = applyChanges(emptyImage(), createAcls(emptyImage(), acls).changes);
+  const config = { authorizerEnabled: true, superUsers: new Set<string>(), allowEveryoneIfNoAclFound: false };
+  const access = new AccessControl(config, () => image.acls);
+  assert.equal(access.indexOf(emptyImage().acls), undefined);
+  const filter = {
+    ...ACL,
+    resourceType: ResourceType.ANY,
+    patternType: PatternType.ANY,
+    resourceName: 'orders',
+  };
+  const expected = new Set(acls.filter(({ resourceName }) => resourceName === 'orders'));
+  for (const index of [undefined, access.indexOf(image.acls)!])
+    assert.deepEqual(new Set(deleteAcls(image, [filter], index).response[0]!.deleted), expected);
 });

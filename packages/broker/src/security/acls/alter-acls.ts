@@ -10,6 +10,7 @@ import {
   rangeBits,
   ResourceType,
   type AclBinding,
+  type Authorizer,
 } from '@moldau/protocol/acls';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
@@ -19,8 +20,8 @@ import { validateAclFilter, isKnownCode, matchesFilter, type AclFilter } from '.
 /** The maximum number of ACLs per cluster. Every ACL is held in memory and in metadata snapshots. */
 const MAX_ACLS = 100_000;
 /**
- * The maximum number of filter-to-ACL comparisons per request. This is enough for five filters that each scan
- * `MAX_ACLS` ACLs.
+ * The maximum number of filter-to-ACL comparisons per chunk of a request. This is enough for five filters
+ * that each scan `MAX_ACLS` ACLs.
  */
 const MAX_COMPARISONS = 5 * MAX_ACLS;
 /** The maximum length of a resource name, principal or host. */
@@ -60,19 +61,21 @@ export function createAcls(image: MetadataImage, bindings: readonly AclBinding[]
 /**
  * Computes the changes that delete the matching ACLs, to be passed to `MetadataStore.propose`. The response
  * has one result per filter. An ACL that matches several filters appears in each of their results.
+ * @param index finds the image's ACLs by resource name. By default, all ACLs are scanned once.
  */
-export function deleteAcls(image: MetadataImage, filters: readonly AclFilter[]): AclProposal<DeletedAcls> {
+export function deleteAcls(
+  image: MetadataImage,
+  filters: readonly AclFilter[],
+  index = indexNames(image, filters),
+): AclProposal<DeletedAcls> {
   const removed = new Map<string, AclBinding>();
-  // Most filters name a resource, so index by name to avoid full scans.
-  const byName = new Map(filters.map(({ resourceName }) => [resourceName, [] as AclBinding[]]));
-  const all = [...image.acls.values()];
-  for (const acl of all) byName.get(acl.resourceName)?.push(acl);
+  let all: readonly AclBinding[] | undefined;
   let comparisons = 0;
   const response = filters.map((filter): DeletedAcls => {
     const error = validateAclFilter(filter);
     if (error !== undefined) return { ...errorOutcome(ErrorCode.INVALID_REQUEST, error), deleted: [] };
     const exactName = filter.patternType === PatternType.MATCH ? null : filter.resourceName;
-    const candidates = exactName === null ? all : byName.get(exactName)!;
+    const candidates = exactName === null ? (all ??= [...image.acls.values()]) : index.named(exactName);
     comparisons += candidates.length;
     if (comparisons > MAX_COMPARISONS) return { ...TOO_MANY_FILTERS, deleted: [] };
     const deleted = candidates.filter((acl) => matchesFilter(filter, acl));
@@ -80,6 +83,13 @@ export function deleteAcls(image: MetadataImage, filters: readonly AclFilter[]):
     return { ...SUCCESS, deleted };
   });
   return { changes: toAclChanges([], [...removed.values()]), response };
+}
+
+/** Indexes the ACLs that have the resource name of a filter. */
+function indexNames(image: MetadataImage, filters: readonly AclFilter[]): Pick<Authorizer, 'named'> {
+  const byName = new Map(filters.map(({ resourceName }) => [resourceName, [] as AclBinding[]]));
+  for (const acl of image.acls.values()) byName.get(acl.resourceName)?.push(acl);
+  return { named: (name) => byName.get(name)! };
 }
 
 const TOO_MANY_FILTERS = errorOutcome(
