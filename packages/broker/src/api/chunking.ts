@@ -203,7 +203,7 @@ function* deduplicate(
       continue;
     }
     const existing = into.get(key);
-    if (existing === undefined && hasSingleChild(spec, element as Struct, depth)) {
+    if (existing === undefined && hasSingleLeaf(spec, element as Struct, depth)) {
       into.set(key, element);
       continue;
     }
@@ -219,13 +219,15 @@ function* deduplicate(
 }
 
 /**
- * Returns true if the element has exactly one child, which is on the last level and counts as one element.
- * Such an element needs no deduplication or splitting. Most topics in a large request have one partition,
- * and a Map for each would lengthen the garbage collector's pauses.
+ * Returns true if the element has exactly one descendant on each level, and counts as one element. Such an
+ * element needs no deduplication or splitting. Most topics in a large request have one partition, and a Map
+ * for each would lengthen the garbage collector's pauses.
  */
-function hasSingleChild({ levels, innerField }: ChunkSpec, element: Struct, depth: number): boolean {
-  const children = element[(levels[depth + 1] as ChunkLevel).requestField] as readonly unknown[];
-  return depth + 2 === levels.length && children.length === 1 && elementWeight(children[0], innerField) === 1;
+function hasSingleLeaf(spec: ChunkSpec, element: Struct, depth: number): boolean {
+  const childLevel = spec.levels[depth + 1];
+  if (childLevel === undefined) return elementWeight(element, spec.innerField) === 1;
+  const children = element[childLevel.requestField];
+  return Array.isArray(children) && children.length === 1 && hasSingleLeaf(spec, children[0], depth + 1);
 }
 
 /** Yields copies of `request` that together contain all the elements. */
@@ -323,7 +325,12 @@ class ResponseMerger {
 function elementKey(element: unknown, keyFields: readonly string[]): unknown {
   if (keyFields.length === 0) return element;
   if (keyFields.length === 1) return toComparable((element as Struct)[keyFields[0] as string]);
-  return JSON.stringify(keyFields.map((field) => toComparable((element as Struct)[field])));
+  let key = '';
+  for (const field of keyFields) {
+    const value = toComparable((element as Struct)[field]);
+    key += typeof value === 'string' ? `${value.length}:${value}` : `${String(value)},`;
+  }
+  return key;
 }
 
 /** Converts a value to one that can be compared with ===. */
