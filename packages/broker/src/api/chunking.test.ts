@@ -83,6 +83,37 @@ test('handles each element once, keeps the last duplicate, and respects the chun
     ),
   ));
 
+test('handles each leaf of three levels once, and distinguishes keys of several fields', () => {
+  const text = fc.constantFrom('', '1', '1:', '1:1');
+  const topic = fc.record({
+    name: text,
+    id: text,
+    indexes: fc.array(fc.nat(2), { minLength: 1, maxLength: 2 }),
+  });
+  const group = fc.record({ id: text, topics: fc.array(topic, { minLength: 1, maxLength: 2 }) });
+  const spec: ChunkSpec = {
+    levels: [
+      { requestField: 'groups', responseField: 'groups', keyFields: ['id'] },
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name', 'id'] },
+      { requestField: 'indexes', responseField: 'indexes', keyFields: [] },
+    ],
+    size: 3,
+  };
+  return fc.assert(
+    fc.asyncProperty(fc.array(group), async (groups) => {
+      const leaves = (all: typeof groups): string[] =>
+        all.flatMap(({ id, topics }) =>
+          topics.flatMap((each) => each.indexes.map((index) => [id, each.name, each.id, index].join())),
+        );
+      const response = await handleInChunks(spec, { groups }, structuredClone, alwaysYieldingScheduler(), {});
+      assert.deepEqual(
+        leaves(response!['groups'] as typeof groups).sort(),
+        [...new Set(leaves(groups))].sort(),
+      );
+    }),
+  );
+});
+
 test('a small request reaches its handler unchanged', async () => {
   const topics = [{ name: 'a', partitions: [{ index: 0, value: 1 }] }];
   const { chunks } = await runChunked(BY_PARTITION, { topics });
