@@ -46,8 +46,9 @@ const describeShareGroupOffsetsGuard: Guard<
   return {
     allowed: { ...request, groups: allowed },
     finish(response) {
+      const requestedTopics = new Map(allowed.map(({ groupId, topics }) => [groupId, topics]));
       for (const group of response.groups) {
-        const requested = allowed.find(({ groupId }) => groupId === group.groupId)?.topics ?? undefined;
+        const requested = requestedTopics.get(group.groupId) ?? undefined;
         const { allowed: visible, denied: hidden } = splitByAccess(group.topics, ({ topicName }) =>
           acl.allowsTopic(AclOperation.DESCRIBE, topicName),
         );
@@ -97,7 +98,8 @@ export const describeShareGroupOffsets = defineApi<
       { ...TOPIC_LEVEL, responseField: 'topics' },
       { requestField: 'partitions', responseField: 'partitions', keyFields: [] },
     ],
-    size: CHUNK_SIZE,
+    // Each element can be another group.
+    size: 100,
   },
   handle: (broker, _context, request) =>
     isGroupProtocolEnabled(broker, 'share')
