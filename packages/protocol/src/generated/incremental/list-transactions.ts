@@ -25,7 +25,9 @@ function* readListTransactionsRequest(r: Reader, v: number): Generator<undefined
     stateFilters: yield* readElements(r.compactArrayLength('stateFilters', 1), (n) =>
       r.stringArray(n, 'stateFilters', true),
     ),
-    producerIdFilters: r.int64Array(r.compactArrayLength('producerIdFilters', 8), 'producerIdFilters'),
+    producerIdFilters: yield* readElements(r.compactArrayLength('producerIdFilters', 8), (n) =>
+      r.int64Array(n, 'producerIdFilters'),
+    ),
     durationFilter: v >= 1 ? r.int64('durationFilter') : -1,
     transactionalIdPattern: v >= 2 ? r.compactNullableString('transactionalIdPattern') : null,
   };
