@@ -12,7 +12,7 @@
 // - A request that fits in one chunk and has no duplicates reaches its handler unchanged.
 // - Response elements are ordered by their first occurrence in the request.
 import type { CooperativeScheduler } from '@moldau/primitives';
-import type { AnyApi, BrokerContext } from './context.ts';
+import type { AnyApi, BrokerContext, RequestContext } from './context.ts';
 
 /**
  * One level of a request's nested arrays, such as topics or partitions. The last level is the innermost one.
@@ -48,13 +48,16 @@ export interface ChunkSpec {
   readonly rejectsDuplicates?: boolean;
   /**
    * Checks limits on the request as a whole. If a limit is exceeded, returns a function that builds the error
-   * response for each chunk. Otherwise returns undefined.
+   * response for each chunk. Otherwise returns undefined. A check that is costly per element must yield.
    */
   readonly checkWholeRequest?: (
     broker: BrokerContext,
     request: never,
-  ) => ((chunk: never) => object) | undefined;
+    context: RequestContext,
+  ) => RejectChunk | undefined | Promise<RejectChunk | undefined>;
 }
+
+type RejectChunk = (chunk: never) => object;
 
 type Struct = Record<string, unknown>;
 type Handle = (request: Struct) => Struct | undefined | Promise<Struct | undefined>;
@@ -80,14 +83,16 @@ export function withChunking(api: AnyApi, specs: readonly ChunkSpec[]): AnyApi {
         ({ levels }) => countElements(fullRequest as Struct, levels.slice(0, 1), 1) > 0,
       );
       if (spec === undefined) return api.handle(broker, context, fullRequest);
-      const handle = spec.checkWholeRequest?.(broker, fullRequest as never) as Handle | undefined;
-      return handleInChunks(
-        spec,
-        fullRequest as Struct,
-        handle ?? ((chunk) => api.handle(broker, context, chunk) as ReturnType<Handle>),
-        broker.scheduler,
-        context.connection,
-      );
+      const proceed = (reject: RejectChunk | undefined) =>
+        handleInChunks(
+          spec,
+          fullRequest as Struct,
+          (reject ?? ((chunk: Struct) => api.handle(broker, context, chunk))) as Handle,
+          broker.scheduler,
+          context.connection,
+        );
+      const checked = spec.checkWholeRequest?.(broker, fullRequest as never, context);
+      return checked instanceof Promise ? checked.then(proceed) : proceed(checked);
     },
   };
 }

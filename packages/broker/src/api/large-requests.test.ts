@@ -3,6 +3,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
+import {
+  createPartitionsRequest,
+  createPartitionsResponse,
+} from '@moldau/protocol/messages/create-partitions';
 import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/messages/create-topics';
 import { describeConfigsRequest, describeConfigsResponse } from '@moldau/protocol/messages/describe-configs';
 import { describeGroupsRequest, describeGroupsResponse } from '@moldau/protocol/messages/describe-groups';
@@ -126,6 +130,21 @@ test('CreateTopics rejects all topics if the request has too many partitions in 
       topics: null,
     });
     assert.deepEqual(created, []);
+  }));
+
+test('CreatePartitions rejects all topics if the request adds too many partitions in total', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 't0');
+    const topics = range(MANY).map((index) => ({ name: `t${index}`, count: 2, assignments: null }));
+    const { results } = await sendRequest(client, createPartitionsRequest, createPartitionsResponse, {
+      topics,
+    });
+    assert.deepEqual(
+      results.map(({ errorCode }) => errorCode),
+      topics.map(() => ErrorCode.POLICY_VIOLATION),
+    );
+    assert.match(results[0]?.errorMessage ?? '', new RegExp(`\\(${2 * MANY - 1};`));
   }));
 
 test('DescribeTopicPartitions counts unknown topics towards the page size and continues after them', () =>

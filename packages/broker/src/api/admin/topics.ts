@@ -165,8 +165,12 @@ export const createPartitions = defineApi<CreatePartitionsRequest, CreatePartiti
     levels: [{ requestField: 'topics', responseField: 'results', keyFields: ['name'] }],
     size: 50,
     rejectsDuplicates: true,
-    checkWholeRequest({ config, metadata }, { topics }: CreatePartitionsRequest) {
-      const error = checkPartitionsPerRequest(countAddedPartitions(metadata.image, topics), config);
+    async checkWholeRequest({ config, metadata, scheduler }, { topics }: CreatePartitionsRequest, context) {
+      let partitionCount = 0;
+      await scheduler.forEach(context.connection, topics, (topic) => {
+        partitionCount += countAddedPartitions(metadata.image, [topic]);
+      });
+      const error = checkPartitionsPerRequest(partitionCount, config);
       if (error === undefined) return undefined;
       return (chunk: CreatePartitionsRequest) =>
         newCreatePartitionsResponse({

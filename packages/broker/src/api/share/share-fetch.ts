@@ -101,16 +101,18 @@ async function updateSessionPartitions(
   const added: SessionPartition[] = [];
   let fits = true;
   await scheduler.forEach(context.connection, requested, ({ partition }) => {
-    if (!session.has(partition)) added.push(partition);
-    fits &&= sessions.add(session, partition);
+    if (!fits || session.has(partition)) return;
+    added.push(partition);
+    fits = sessions.add(session, partition);
   });
+  if (!fits) return undefined;
   for (const { topicId, partitions } of forgottenTopicsData) {
     const id = uuidToString(topicId);
     await scheduler.forEach(context.connection, partitions, (partition) =>
       sessions.removePartition(session, { topicId: id, partition }),
     );
   }
-  return fits ? added : undefined;
+  return added;
 }
 
 async function acquireForRequest(

@@ -6,7 +6,6 @@ import { AcknowledgeType, type AcknowledgedBatch, type AcknowledgeError } from '
 import { INITIAL_EPOCH, type SessionPartition, type ShareSession } from '../../share/share-session-cache.ts';
 import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
-import { partitionIdKey } from '../../storage/partition-log.ts';
 
 /** One partition of a request, with its acknowledgements. */
 export interface RequestedPartition {
@@ -31,11 +30,19 @@ export async function listRequestedPartitions(
   { connection }: RequestContext,
   topics: readonly RequestedTopic[],
 ): Promise<RequestedPartition[]> {
-  const requested = new Map<string, RequestedPartition>();
-  await scheduler.forEach(connection, iteratePartitions(topics), (entry) =>
-    requested.set(partitionIdKey(entry.partition), entry),
-  );
-  return requested.values().toArray();
+  const requested: RequestedPartition[] = [];
+  // The positions in `requested`, by topic ID and partition. A string key for each partition would take most
+  // of the time of a large request.
+  const positions = new Map<string, Map<number, number>>();
+  await scheduler.forEach(connection, iteratePartitions(topics), (entry) => {
+    const { topicId, partition } = entry.partition;
+    let ofTopic = positions.get(topicId);
+    if (ofTopic === undefined) positions.set(topicId, (ofTopic = new Map<number, number>()));
+    const position = ofTopic.get(partition) ?? requested.length;
+    ofTopic.set(partition, position);
+    requested[position] = entry;
+  });
+  return requested;
 }
 
 function* iteratePartitions(topics: readonly RequestedTopic[]): Generator<RequestedPartition> {

@@ -142,6 +142,23 @@ describe('alterClientQuotas', () => {
     );
   });
 
+  it('rejects only the entries that have more than 100 entity components or operations', () => {
+    const { entity, ops } = alteration({ user: 'u' }, [['producer_byte_rate', 1]]);
+    const entries = [
+      { entity: Array.from({ length: 101 }, () => entity[0]!), ops },
+      { entity, ops: Array.from({ length: 101 }, () => ops[0]!) },
+      { entity: Array.from({ length: 100 }, () => entity[0]!), ops },
+    ];
+    const { changes, response } = alterClientQuotas(emptyImage(), entries, { validateOnly: false });
+    assert.deepEqual(
+      response.map(({ errorCode }) => errorCode),
+      [ErrorCode.INVALID_REQUEST, ErrorCode.INVALID_REQUEST, ErrorCode.NONE],
+    );
+    assert.match(response[0]?.errorMessage ?? '', /101 entity components and 1 operations; the limit/);
+    assert.match(response[1]?.errorMessage ?? '', /1 entity components and 101 operations; the limit/);
+    assert.equal(changes.length, 1);
+  });
+
   it('limits the number of entities', () => {
     const full = applyChanges(
       emptyImage(),

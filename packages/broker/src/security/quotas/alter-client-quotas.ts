@@ -22,6 +22,11 @@ const TOO_MANY_ENTITIES = invalid(
   `The cluster has reached its limit of ${MAX_QUOTA_ENTITIES} quota entities. Remove some, or ` +
     'use default quotas.',
 );
+/**
+ * The maximum number of an entry's entity components, and of its operations. An entry is processed in one
+ * step, and a meaningful entry has only a few of each.
+ */
+const MAX_ENTRY_ELEMENTS = 100;
 
 /** One entry of an AlterClientQuotas request. */
 export interface QuotaAlteration {
@@ -51,6 +56,13 @@ export function alterClientQuotas(
   const results = new Map<string, AlteredQuotas>();
   let entityCount = image.clientQuotas.size;
   for (const { entity, ops } of alterations) {
+    if (entity.length > MAX_ENTRY_ELEMENTS || ops.length > MAX_ENTRY_ELEMENTS) {
+      const message =
+        `The entry has ${entity.length} entity components and ${ops.length} operations; the limit for ` +
+        `each is ${MAX_ENTRY_ELEMENTS}.`;
+      results.set(`oversized ${results.size}`, { entity, ...invalid(message) });
+      continue;
+    }
     const names = namesByType(entity);
     const pairs = [...names];
     const components = pairs.map(([entityType, entityName]) => ({ entityType, entityName }));
