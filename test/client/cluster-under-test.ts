@@ -59,6 +59,9 @@ export async function clusterForFile(): Promise<ClusterUnderTest> {
   return cluster;
 }
 
+/** A record timestamp from an hour ago. Retention can delete a record with a fixed date during a test. */
+export const RECENT = Date.now() - 3_600_000;
+
 /** Creates a topic with one partition and these values. Resolves to its name. */
 export async function createFilledTopic(
   cluster: ClusterUnderTest,

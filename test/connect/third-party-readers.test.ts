@@ -14,7 +14,7 @@ import { runCommand } from '../harness/run-command.ts';
 import { pythonForTest } from './python-for-test.ts';
 
 const HERE = import.meta.dirname;
-const BASE_TIMESTAMP = Date.UTC(2026, 11, 20, 9);
+const BASE_TIMESTAMP = Date.now() - 3_600_000;
 const COLUMNS =
   'page, amount:long, score:double, new:boolean, at:timestamp, buyer.country, tags, @offset:long, @timestamp:timestamp';
 /** Larger than one row group. */

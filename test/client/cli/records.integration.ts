@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { describe, it } from 'node:test';
 import { connect } from '@moldau/client';
-import { clusterForFile } from '../cluster-under-test.ts';
+import { clusterForFile, RECENT } from '../cluster-under-test.ts';
 import { createCli } from './run-cli.ts';
 
 const cluster = await clusterForFile();
@@ -25,7 +25,7 @@ describe('moldau produce and consume', () => {
     const lines = Array.from({ length: 200 }, (_, at) =>
       JSON.stringify({
         partition: at % 3,
-        timestamp: 1_764_000_000_000 + at,
+        timestamp: RECENT + at,
         key: bytes(at),
         value: bytes(at + 1),
         headers:

@@ -8,7 +8,7 @@ import { createConsumer } from '@moldau/client/test-support/internals';
 import { type Consumer, type ConsumerRecord, type KafkaError, string, topic } from '@moldau/client';
 import type { CommonConsumerOptions } from '@moldau/client/internal';
 
-import { clusterForFile } from '../cluster-under-test.ts';
+import { clusterForFile, RECENT } from '../cluster-under-test.ts';
 import { RawProducer } from './raw-producer.ts';
 
 type Raw = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
@@ -84,7 +84,7 @@ test('reads the keys, headers and timestamps of a typed topic', async () => {
   const name = await newTopic();
   const utf8 = new TextEncoder();
   const record = {
-    timestamp: 1234,
+    timestamp: RECENT,
     key: utf8.encode('k'),
     value: utf8.encode('vä'),
     headers: [{ key: 'h', value: utf8.encode('x') }],
@@ -98,7 +98,7 @@ test('reads the keys, headers and timestamps of a typed topic', async () => {
   );
   for await (const { key, value, headers, timestamp, offset } of consumer) {
     const text: string = value;
-    assert.deepEqual([key, text, headers.text('h'), timestamp, offset], ['k', 'vä', 'x', 1234, 0]);
+    assert.deepEqual([key, text, headers.text('h'), timestamp, offset], ['k', 'vä', 'x', RECENT, 0]);
     break;
   }
 });
@@ -116,7 +116,7 @@ test('the next loop redelivers the record on which the previous loop exited', as
 test('seeks to an offset, a time and the start, and loses nothing on pause and resume', async () => {
   const name = await newTopic(2);
   for (let index = 0; index < 10; index++) {
-    await raw.send(name, 0, [{ timestamp: 1000 + index, value: new TextEncoder().encode(String(index)) }]);
+    await raw.send(name, 0, [{ timestamp: RECENT + index, value: new TextEncoder().encode(String(index)) }]);
   }
   await raw.sendNumbers(name, 1, 100, 5);
   const zero = { topic: name, partition: 0 };
@@ -126,7 +126,7 @@ test('seeks to an offset, a time and the start, and loses nothing on pause and r
   assert.deepEqual(await readValues(consumer, 5), numbers(0, 5));
   consumer.seek(zero, 8);
   assert.deepEqual(await readValues(consumer, 2), ['8', '9']);
-  consumer.seek(zero, { time: 1007 });
+  consumer.seek(zero, { time: RECENT + 7 });
   assert.deepEqual(await readValues(consumer, 2), ['7', '8']);
   consumer.pause([zero]);
   consumer.resume([one]);

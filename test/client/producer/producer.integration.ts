@@ -9,7 +9,7 @@ import { openCluster } from '@moldau/client/cluster';
 import { sendChannel } from '@moldau/client/diagnostics';
 import { createProducer, partitionForKey } from '@moldau/client/test-support/internals';
 import { eventually } from '@moldau/runtime/test-support';
-import { clusterForFile } from '../cluster-under-test.ts';
+import { clusterForFile, RECENT } from '../cluster-under-test.ts';
 import { storedRecords } from './stored-records.ts';
 
 const testCluster = await clusterForFile();
@@ -30,13 +30,13 @@ describe('send', () => {
       ['a', null],
       ['b', new Uint8Array([255])],
     ] as const;
-    const stored = await producer.send(name, { key: 'k', value: 'v', headers, timestamp: 1_700_000_000_123 });
+    const stored = await producer.send(name, { key: 'k', value: 'v', headers, timestamp: RECENT });
     const partition = partitionForKey(Buffer.from('k'), 3);
-    assert.deepEqual(stored, { topic: name, partition, offset: 0, timestamp: 1_700_000_000_123 });
+    assert.deepEqual(stored, { topic: name, partition, offset: 0, timestamp: RECENT });
     const [record] = await storedRecords(cluster, name, partition);
     assert.equal(record?.key, 'k');
     assert.equal(record?.value, 'v');
-    assert.equal(record?.timestamp, 1_700_000_000_123);
+    assert.equal(record?.timestamp, RECENT);
     assert.deepEqual(
       record?.headers.map(({ key, value }) => [key, value === null ? null : [...value]]),
       [

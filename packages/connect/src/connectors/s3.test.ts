@@ -24,7 +24,9 @@ void test(
   'stores each record once across two runs, in hourly directories',
   { skip: testStore.missing },
   async () => {
-    await using broker = await startBroker({ topics: { clicks: 1 } });
+    await using broker = await startBroker({
+      topics: { clicks: { partitions: 1, configs: { 'retention.ms': -1 } } },
+    });
     await using kafka = connect({ brokers: broker.brokers });
     const { bucket, endpoint, credentials } = testStore.options;
     const [, name, prefix] = /^s3:\/\/([^/]+)\/(.*)$/.exec(bucket)!;

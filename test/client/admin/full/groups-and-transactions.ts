@@ -8,6 +8,7 @@ import {
   streamsGroupHeartbeatResponse,
 } from '@moldau/protocol/messages/streams-group-heartbeat';
 import { eventually } from '@moldau/runtime/test-support';
+import { RECENT } from '../../cluster-under-test.ts';
 import type { Running, AdminSuite } from './admin-suite.ts';
 
 const RECORDS = 'records';
@@ -22,15 +23,14 @@ export function groupTests(suite: AdminSuite): void {
       );
       await using client = connect({ brokers: kafka.plain });
       await using producer = client.producer();
-      for (const timestamp of [3_000, 9_000, 6_000]) {
+      for (const timestamp of [RECENT + 3_000, RECENT + 9_000, RECENT + 6_000])
         await producer.send(RECORDS, { value: String(timestamp), timestamp, partition: 0 });
-      }
       const at = { topic: RECORDS, partition: 0 };
       const offsets = await admin.offsets.list([
         { ...at, at: 'earliest' },
         { ...at, at: 'latest' },
         { ...at, at: 'max-timestamp' },
-        { ...at, at: { time: 5_000 } },
+        { ...at, at: { time: RECENT + 5_000 } },
         { ...at, at: 'earliest-local' },
         { ...at, at: 'latest-tiered' },
         { ...at, at: 'earliest-pending-upload' },

@@ -1,5 +1,6 @@
 // Consumer examples: eachMessage, eachBatch, manual commits and multiple topics.
 
+import { RECENT } from '../../cluster-under-test.ts';
 import { type Example } from '../example-fixture.ts';
 
 const createMessages = (count: number): { value: string; partition: number }[] =>
@@ -11,7 +12,7 @@ export const eachMessage: Example = async ({ kafka, topic: newTopic, uniqueName 
   await producer.connect();
   await producer.send({
     topic,
-    messages: [{ key: 'k', value: 'v', headers: { h: 'x', l: ['1', '2'] }, timestamp: '1700000000000' }],
+    messages: [{ key: 'k', value: 'v', headers: { h: 'x', l: ['1', '2'] }, timestamp: String(RECENT) }],
   });
   await producer.disconnect();
   const consumer = kafka.consumer({ groupId: uniqueName('group'), maxWaitTimeInMs: 100 });

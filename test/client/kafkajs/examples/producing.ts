@@ -1,5 +1,6 @@
 // Producer examples: keys, headers, partitions, timestamps, multi-topic batches, compression and acks.
 
+import { RECENT } from '../../cluster-under-test.ts';
 import { readAll, type Example } from '../example-fixture.ts';
 
 export const sending: Example = async (fixture) => {
@@ -15,7 +16,7 @@ export const sending: Example = async (fixture) => {
         headers: { 'correlation-id': 'uuid', many: ['a', Buffer.from('b')] },
       },
       { key: 'key2', value: Buffer.from('hey hey!') },
-      { key: 'key3', value: null, partition: 0, timestamp: '1700000000000' },
+      { key: 'key3', value: null, partition: 0, timestamp: String(RECENT) },
     ],
   });
   const nothing = await producer.send({ topic, acks: 0, messages: [{ value: 'unnoticed', partition: 1 }] });
