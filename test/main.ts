@@ -38,8 +38,8 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     short: '',
     runs: [
       ['quick', 280, ''],
-      ['ci', 280, '--tier ci'],
-      ['nightly', 210, '--tier nightly'],
+      ['ci', 200, '--tier ci'],
+      ['nightly', 330, '--tier nightly'],
     ],
   },
   check: {
@@ -62,7 +62,8 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `${JAVA}, ${SERVICES}`,
     short: '--on moldau',
     runs: [
-      ['ci', 155, '--on moldau --limit 400'],
+      ['ci', 110, '--on moldau --limit 400 --except cli/records --except group/mixed-groups'],
+      ['nightly', 60, '--on moldau --limit 400 --only cli/records --only group/mixed-groups'],
       ['nightly', 300, '--on kafka --limit 400'],
       ['nightly', 200, '--on isolated --limit 400'],
       ['nightly', 80, `--on cluster --limit 400 ${CLIENT_ON_CLUSTER}`],
@@ -156,7 +157,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: 'for --branches: PostgreSQL',
     short: '--regressions',
     runs: [
-      ['ci', 60, '--regressions'],
+      ['ci', 130, '--regressions'],
       ['nightly', 1300, '--minutes 20 --branches'],
     ],
   },
@@ -185,7 +186,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `Debian, root, ${SERVICES}; for the full form: ${JAVA}, micromamba`,
     short: '--short',
     runs: [
-      ['ci', 120, '--short'],
+      ['ci', 55, '--short'],
       ['nightly', 2400, ''],
     ],
   },

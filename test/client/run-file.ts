@@ -51,12 +51,10 @@ export async function runFile(
   const skipped = summaryCount(output, 'skipped');
   const ok = exit === CLEAN_EXIT && !timedOut && passed + skipped > 0;
   const reason = timedOut ? `timed out after ${limitMs / 1000} s` : exit;
-  return {
-    ok,
-    passed,
-    skipped,
-    failureOutput: ok ? '' : `${reason}\n${output.trim().slice(-MAX_OUTPUT_CHARS)}`,
-  };
+  // A long assertion message can push the names of the failed tests out of the end of the output.
+  const failedTests = new Set(output.match(/✖ .*/g));
+  const lines = [reason, ...failedTests, output.trim().slice(-MAX_OUTPUT_CHARS)];
+  return { ok, passed, skipped, failureOutput: ok ? '' : lines.join('\n') };
 }
 
 /** Reads a count from the node:test summary, for example `ℹ pass 3`. */

@@ -29,7 +29,6 @@ const singleProcess = defineProcedure({
 const cluster = defineProcedure({
   name: 'restore-a-cluster',
   modes: CLUSTER,
-  short: 'cluster-secure',
   blocks: {
     dump: `${PAGE}#backing-up-a-cluster pg_dump`,
     grace: `${PAGE}#backing-up-a-cluster configs set`,

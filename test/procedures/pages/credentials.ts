@@ -98,7 +98,6 @@ const staticPassword = defineProcedure({
 const adminPassword = defineProcedure({
   name: 'admin-password',
   modes: SECURE,
-  short: 'local-secure',
   blocks: {
     rotate: `${ROTATING} users set admin`,
     leaked: `${ROTATING} > /var/lib/moldau/security/admin.password`,

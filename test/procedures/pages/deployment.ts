@@ -32,7 +32,6 @@ const install = defineProcedure({
 const systemd = defineProcedure({
   name: 'systemd',
   modes: ['local-secure'],
-  short: 'local-secure',
   blocks: {
     install: 'systemd.md#installing',
     flags: 'systemd.md#configuring MOLDAU_FLAGS=',

@@ -105,7 +105,6 @@ const outages = defineProcedure({
 const consumers = defineProcedure({
   name: 'runbook-consumers',
   modes: EVERY_MODE,
-  short: 'cluster',
   blocks: {
     stuck: 'runbook.md#moldauconsumergroupstuck',
     skip: 'runbook.md#moldauconsumergroupstuck groups seek',

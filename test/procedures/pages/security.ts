@@ -81,7 +81,6 @@ const tokens = defineProcedure({
 const acls = defineProcedure({
   name: 'acls',
   modes: SECURE,
-  short: 'local-secure',
   blocks: { acls: 'security.md#authorization-acls' },
   async run(site, blocks) {
     const { host } = site;

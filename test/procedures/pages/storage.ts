@@ -84,7 +84,6 @@ const repairCluster = defineProcedure({
 const repairLocal = defineProcedure({
   name: 'repair-a-local-partition',
   modes: LOCAL,
-  short: 'local',
   blocks: {
     diagnosis: 'runbook.md#moldaufetcherrors',
     list: 'troubleshooting.md#a-partition-is-offline sudo -u moldau moldau doctor --data /var/lib/moldau',

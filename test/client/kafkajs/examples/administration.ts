@@ -1,5 +1,6 @@
 // Admin examples: topics, offsets, configs, groups, records and the cluster.
 
+import { RECENT } from '../../cluster-under-test.ts';
 import type { Example } from '../example-fixture.ts';
 
 export const topics: Example = async ({ kafka, lib, uniqueName }) => {
@@ -68,7 +69,6 @@ export const offsets: Example = async ({ kafka, topic: newTopic, uniqueName }) =
   const topic = await newTopic(2);
   const groupId = uniqueName('group');
   // Use recent timestamps, so that retention does not delete the records.
-  const oneHourAgo = Date.now() - 3_600_000;
   const producer = kafka.producer();
   await producer.connect();
   await producer.send({
@@ -76,7 +76,7 @@ export const offsets: Example = async ({ kafka, topic: newTopic, uniqueName }) =
     messages: [1, 2, 3].map((second) => ({
       value: `v${second}`,
       partition: 0,
-      timestamp: String(oneHourAgo + second * 1_000),
+      timestamp: String(RECENT + second * 1_000),
     })),
   });
   await producer.disconnect();
@@ -88,7 +88,7 @@ export const offsets: Example = async ({ kafka, topic: newTopic, uniqueName }) =
     (await admin.fetchOffsets({ groupId, topics: [topic] })).map(({ partitions }) => byPartition(partitions));
   const results: unknown[] = [
     byPartition(await admin.fetchTopicOffsets(topic)),
-    byPartition(await admin.fetchTopicOffsetsByTimestamp(topic, oneHourAgo + 2_000)),
+    byPartition(await admin.fetchTopicOffsetsByTimestamp(topic, RECENT + 2_000)),
     byPartition(await admin.fetchTopicOffsetsByTimestamp(topic)),
     await committed(),
   ];
