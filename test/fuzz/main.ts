@@ -3,6 +3,7 @@ import { CLEAN_EXIT, freePort } from '@moldau/runtime/test-support';
 import { randomBelow } from '@moldau/protocol/test-support';
 import { type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';
 import { flag } from '../harness/flags.ts';
+import { openSockets } from '../harness/process-tree.ts';
 import { print, Suite } from '../harness/suite.ts';
 import { allAttacks, closeHalfOpen, type Target } from './attacks.ts';
 import { ControlClient } from './control-client.ts';
@@ -15,6 +16,8 @@ import { probe } from './probe.ts';
 /** Maximum ApiVersions latency during the attacks. PROBE_AFTER_MS applies after them. */
 const PROBE_MS = 5000;
 const PROBE_AFTER_MS = 1000;
+/** The attacks keep about 300 connections open. */
+const MAX_SOCKETS = 2000;
 
 const suite = new Suite('fuzz', {
   bootstrap: flag.text('attacks a running broker', 'HOST:PORT'),
@@ -114,6 +117,8 @@ async function attackBroker(
         findings.add('ApiVersions under attack', error instanceof Error ? error.message : String(error));
       }
       memory?.sample();
+      const sockets = moldau === undefined ? 0 : openSockets(moldau.pid);
+      if (sockets > MAX_SOCKETS) findings.add('the broker keeps closed connections', `${sockets} sockets`);
       await new Promise((resolve) => setTimeout(resolve, 250));
     }
   })();

@@ -96,6 +96,9 @@ export function resetPeak(pid: number): void {
 /** Returns the number of open file descriptors, or 0 if the process has exited. */
 export const openFiles = (pid: number): number => listProc(pid, 'fd').length;
 
+export const openSockets = (pid: number): number =>
+  listProc(pid, 'fd').filter((fd) => readLink(`/proc/${pid}/fd/${fd}`).startsWith('socket:')).length;
+
 interface ProcessStat {
   readonly pid: number;
   readonly parent: number;
