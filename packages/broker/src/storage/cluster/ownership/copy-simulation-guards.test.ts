@@ -5,20 +5,21 @@ import { describe, it } from 'node:test';
 import { simulateCopies, type EventKind } from '../../../../test-support/storage/cluster/copy-simulation.ts';
 import type { SimulatedGuards } from '../../../../test-support/storage/cluster/simulated-brokers.ts';
 
-const MUTATIONS: readonly (readonly [keyof SimulatedGuards, EventKind, RegExp])[] = [
-  ['generations', 'copy', /the owner references a deleted object/],
-  ['probation', 'copy', /the owner references a deleted object/],
-  ['databaseIdentity', 'copy', /a copy \(dump\) took the bucket/],
-  ['deletionProof', 'restore', /references a deleted object/],
-  ['grace', 'restore', /the owner references a deleted object/],
-  ['acknowledged', 'failover', /lost silently/],
-  ['survivorCheck', 'failover', /lost silently/],
+/** The search starts at a seed that once found the loss, because each seed takes about a second. */
+const MUTATIONS: readonly (readonly [keyof SimulatedGuards, EventKind, RegExp, firstSeed: number])[] = [
+  ['generations', 'copy', /the owner references a deleted object/, 1],
+  ['probation', 'copy', /the owner references a deleted object/, 5],
+  ['databaseIdentity', 'copy', /a copy \(dump\) took the bucket/, 18],
+  ['deletionProof', 'restore', /references a deleted object/, 1],
+  ['grace', 'restore', /the owner references a deleted object/, 1],
+  ['acknowledged', 'failover', /lost silently/, 19],
+  ['survivorCheck', 'failover', /lost silently/, 16],
 ];
 
 describe('the checker of the copy simulation', () => {
-  for (const [guard, event, expected] of MUTATIONS) {
+  for (const [guard, event, expected, firstSeed] of MUTATIONS) {
     it(`finds the loss without the guard "${guard}"`, async () => {
-      for (let seed = 1; seed <= 100; seed++) {
+      for (let seed = firstSeed; seed < firstSeed + 100; seed++) {
         const { problems } = await simulateCopies({ seed, disabled: { [guard]: true }, events: [event] });
         if (problems.some((problem) => expected.test(problem))) return;
       }
