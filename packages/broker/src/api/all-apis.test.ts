@@ -2,7 +2,9 @@
 // decodes completely. This catches handlers that set a field in a version that does not have it.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { errorName } from '@moldau/protocol';
+import { ErrorCode, errorName } from '@moldau/protocol';
+import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
+import { createAclsRequest, createAclsResponse } from '@moldau/protocol/messages/create-acls';
 import { ConfigResourceType } from '../config/config-resource.ts';
 import { testBatch } from '../../test-support/batches.ts';
 import { createTopic, findLeaderIndex, produce } from '../../test-support/requests/topics.ts';
@@ -15,7 +17,8 @@ import {
   initProducerWithRetry,
   connectToTxnCoordinator,
 } from '../../test-support/requests/transactions.ts';
-import { errorCodesIn, buildMessage } from '../../test-support/requests/send-request.ts';
+import { authenticate, handshake } from '../../test-support/requests/sasl.ts';
+import { errorCodesIn, buildMessage, sendRequest } from '../../test-support/requests/send-request.ts';
 import { allApis } from './all-apis.ts';
 import type { AnyApi } from './context.ts';
 
@@ -337,6 +340,28 @@ const REQUESTS: Readonly<Record<string, RequestBuilder>> = {
 
 const MATCH_ALL_ACLS = { resourceTypeFilter: 1, operation: 1, permissionType: 1 };
 
+const AUTHORIZER_CONFIG = [
+  'listeners=PLAINTEXT://broker:9092,IN://broker:9093',
+  'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT',
+  'sasl.enabled.mechanisms=PLAIN',
+  'listener.name.in.plain.sasl.jaas.config=PlainLoginModule required user_alice="secret";',
+  'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'super.users=User:ANONYMOUS',
+  'delegation.token.secret.key=secret',
+];
+const ALLOW_ALICE = {
+  resourceName: '*',
+  resourcePatternType: PatternType.LITERAL,
+  principal: 'User:alice',
+  host: '*',
+  permissionType: PermissionType.ALLOW,
+};
+const GRANTS = [
+  [ResourceType.TRANSACTIONAL_ID, AclOperation.WRITE],
+  [ResourceType.GROUP, AclOperation.ALL],
+  [ResourceType.TOPIC, AclOperation.DESCRIBE],
+] as const;
+
 /** The errors that these requests are expected to get, by API. */
 const EXPECTED_ERRORS: Readonly<Record<string, readonly string[]>> = {
   AlterReplicaLogDirs: ['LOG_DIR_NOT_FOUND'],
@@ -466,6 +491,27 @@ for (const api of allApis().values()) {
           REQUESTS[apiName(api)]!({ ...unknown, version, call: version }),
         );
         await client.request(api.request, api.response, message, version);
+      }
+    }));
+
+  test(`${apiName(api)} responds in all versions when the client lacks permissions`, () =>
+    simulate({ config: AUTHORIZER_CONFIG }, async (cluster) => {
+      const admin = await cluster.connect();
+      const params = await prepare(cluster, admin);
+      const alice = await cluster.connect(1);
+      await handshake(alice, 'PLAIN');
+      await authenticate(alice, '\0alice\0secret');
+      // Each grant lets some requests pass one more of their checks.
+      for (const [round, grant] of [undefined, ...GRANTS].entries()) {
+        if (grant !== undefined) {
+          const creations = [{ ...ALLOW_ALICE, resourceType: grant[0], operation: grant[1] }];
+          const { results } = await sendRequest(admin, createAclsRequest, createAclsResponse, { creations });
+          assert.equal(results[0]!.errorCode, ErrorCode.NONE);
+        }
+        for (let version = lowestVersion; version <= highestVersion; version++) {
+          const fields = REQUESTS[apiName(api)]!({ ...params, version, call: 30 * round + version });
+          await alice.request(api.request, api.response, buildMessage(api.request.name, fields), version);
+        }
       }
     }));
 

@@ -4,6 +4,8 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
 import { createAclsRequest, createAclsResponse } from '@moldau/protocol/messages/create-acls';
+import { describeGroupsRequest, describeGroupsResponse } from '@moldau/protocol/messages/describe-groups';
+import { electLeadersRequest, electLeadersResponse } from '@moldau/protocol/messages/elect-leaders';
 import { newSubtopology } from '@moldau/protocol/messages/streams-group-heartbeat';
 import { AclOperation } from '@moldau/protocol/acls';
 import { testAcl } from '@moldau/protocol/test-support';
@@ -57,6 +59,18 @@ test('a denied Metadata request does not auto-create the topic in any version', 
     }
     await cluster.sleep(500);
     assert.deepEqual(topicNames(cluster), []);
+  }));
+
+test('DescribeGroups v5 and ElectLeaders v0 report a denial without the fields of later versions', () =>
+  simulate({ config }, async (cluster) => {
+    const alice = await connectAsAlice(cluster);
+    const described = { groups: ['billing'] };
+    const { groups } = await sendRequest(alice, describeGroupsRequest, describeGroupsResponse, described, 5);
+    assert.equal(groups[0]?.errorCode, ErrorCode.GROUP_AUTHORIZATION_FAILED);
+    const elected = { topicPartitions: [{ topic: 'orders', partitions: [0] }] };
+    const response = await sendRequest(alice, electLeadersRequest, electLeadersResponse, elected, 0);
+    const [partition] = response.replicaElectionResults[0]!.partitionResult;
+    assert.equal(partition?.errorCode, ErrorCode.CLUSTER_AUTHORIZATION_FAILED);
   }));
 
 test('a client with only DESCRIBE cannot delete a topic that is being created concurrently', () =>

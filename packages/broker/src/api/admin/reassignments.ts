@@ -33,6 +33,7 @@ import {
   electLeaders as decideElectLeaders,
   reassignPartitions,
 } from '../../metadata/controller/partitions.ts';
+import type { RequestContext } from '../context.ts';
 import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 import { propose } from '../propose.ts';
@@ -116,18 +117,8 @@ const TOP_LEVEL_ERROR_VERSION = 1;
 export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>({
   request: electLeadersRequest,
   response: electLeadersResponse,
-  guard: requireClusterOperation(AclOperation.ALTER, ({ topicPartitions }) =>
-    newElectLeadersResponse({
-      errorCode: CLUSTER_DENIAL.errorCode,
-      replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }) =>
-        newReplicaElectionResult({
-          topic,
-          partitionResult: partitions.map((partitionId) =>
-            newPartitionResult({ ...CLUSTER_DENIAL, partitionId }),
-          ),
-        }),
-      ),
-    }),
+  guard: requireClusterOperation(AclOperation.ALTER, (request, { context }) =>
+    rejectElections(request, context, CLUSTER_DENIAL),
   ),
   audit: ({ electionType }, { replicaElectionResults }) => [
     {
@@ -146,23 +137,12 @@ export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>
   },
   async handle(broker, context, request) {
     const { electionType } = request;
-    const respondToAllWith = (outcome: Outcome) =>
-      newElectLeadersResponse({
-        ...(context.apiVersion >= TOP_LEVEL_ERROR_VERSION ? { errorCode: outcome.errorCode } : {}),
-        replicaElectionResults: (request.topicPartitions ?? []).map(({ topic, partitions }) =>
-          newReplicaElectionResult({
-            topic,
-            partitionResult: partitions.map((partitionId) => newPartitionResult({ partitionId, ...outcome })),
-          }),
-        ),
-      });
     if (electionType !== ElectionType.PREFERRED && electionType !== ElectionType.UNCLEAN) {
-      return respondToAllWith(
-        errorOutcome(ErrorCode.INVALID_REQUEST, `Unknown election type ${electionType}`),
-      );
+      const outcome = errorOutcome(ErrorCode.INVALID_REQUEST, `Unknown election type ${electionType}`);
+      return rejectElections(request, context, outcome);
     }
     const { result, failure } = await propose(broker, (image) => decideElectLeaders(image, request));
-    if (failure !== undefined) return respondToAllWith(failure);
+    if (failure !== undefined) return rejectElections(request, context, failure);
     return newElectLeadersResponse({
       replicaElectionResults: result.map(({ topic, partitionResult }) =>
         newReplicaElectionResult({
@@ -173,3 +153,20 @@ export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>
     });
   },
 });
+
+/** Returns the same error for every requested partition. */
+function rejectElections(
+  { topicPartitions }: ElectLeadersRequest,
+  { apiVersion }: RequestContext,
+  outcome: Outcome,
+): ElectLeadersResponse {
+  return newElectLeadersResponse({
+    errorCode: apiVersion < TOP_LEVEL_ERROR_VERSION ? ErrorCode.NONE : outcome.errorCode,
+    replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }) =>
+      newReplicaElectionResult({
+        topic,
+        partitionResult: partitions.map((partitionId) => newPartitionResult({ partitionId, ...outcome })),
+      }),
+    ),
+  });
+}

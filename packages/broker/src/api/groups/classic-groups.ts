@@ -62,6 +62,8 @@ const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 
 /** From this version, the protocol name in a JoinGroup response is nullable. */
 const NULLABLE_PROTOCOL_VERSION = 7;
+/** From this version, a group in a DescribeGroups response has an error message. */
+const ERROR_MESSAGE_VERSION = 6;
 
 /** Creates a guard that requires READ on the request's group. */
 function requireGroupRead<Request extends { readonly groupId: string }, Response>(
@@ -145,11 +147,8 @@ export const describeGroups = defineApi<DescribeGroupsRequest, DescribeGroupsRes
                 group.groupId,
               );
         }
-        groups.push(
-          ...denied.map((groupId) =>
-            newDescribedGroup({ groupId, errorCode, errorMessage: GROUP_DENIED_MESSAGE }),
-          ),
-        );
+        const errorMessage = acl.context.apiVersion < ERROR_MESSAGE_VERSION ? null : GROUP_DENIED_MESSAGE;
+        groups.push(...denied.map((groupId) => newDescribedGroup({ groupId, errorCode, errorMessage })));
       },
     };
   },
