@@ -331,7 +331,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
     const nowMs = this.#context.broker.clock.monotonic();
     this.lastActiveMs = nowMs;
     this.#receivedBytes += bytes.length;
-    this.#pipeline.onData();
+    this.#pipeline.onData(bytes.length);
     try {
       this.#frames.push(bytes);
     } catch (error) {

@@ -2,6 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestPipeline, type EncodedResponse } from './request-pipeline.ts';
 
+/** The size of a request with a name of two characters, including its length. */
+const FRAME_BYTES = 8;
+
 /** Creates a pipeline that records its effects. The test completes requests manually. */
 function createRecordingPipeline(yieldIfNeeded: () => Promise<void> | undefined = () => undefined) {
   const lines: string[] = [];
@@ -96,15 +99,13 @@ test('starts nothing while paused, and drops queued requests and late responses 
   assert.deepEqual(t.drainLog(), ['sent m1', 'free 4']);
 });
 
-test('in a burst, only the first request and Produce requests start without yielding', async () => {
+test('a request other than Produce starts without yielding only if it arrives alone', async () => {
   const resumes: (() => void)[] = [];
   const t = createRecordingPipeline(() => new Promise((resolve) => resumes.push(resolve)));
-  t.pipeline.onData();
+  t.pipeline.onData(4 * FRAME_BYTES);
   for (const name of ['m1', 'm2', 'm3', 'p4']) t.receive(name);
-  assert.deepEqual(t.drainLog(), ['start m1']);
-  t.respond('m1');
-  assert.deepEqual(t.drainLog(), ['send m1', 'free 4']);
-  for (const name of ['m2', 'm3']) {
+  assert.deepEqual(t.drainLog(), []);
+  for (const name of ['m1', 'm2', 'm3']) {
     resumes.shift()?.();
     await Promise.resolve();
     assert.deepEqual(t.drainLog(), [`start ${name}`]);
@@ -113,10 +114,23 @@ test('in a burst, only the first request and Produce requests start without yiel
   }
   assert.equal(resumes.length, 0);
   t.respond('p4');
-  t.pipeline.onData();
+  t.pipeline.onData(FRAME_BYTES);
   t.drainLog();
   t.receive('m5');
   assert.deepEqual(t.drainLog(), ['start m5']);
+});
+
+test('a burst of Produce requests yields after 32, and keeps its order', async () => {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const t = createRecordingPipeline(() => promise);
+  const names = Array.from({ length: 40 }, (_, index) => `p${index}`);
+  const starts = names.map((name) => `start ${name}`);
+  t.pipeline.onData(names.length * FRAME_BYTES);
+  for (const name of names) t.receive(name);
+  assert.deepEqual(t.drainLog(), starts.slice(0, 32));
+  resolve();
+  await promise;
+  assert.deepEqual(t.drainLog(), starts.slice(32));
 });
 
 test('a frame received after close is released immediately', () => {

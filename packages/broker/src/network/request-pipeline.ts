@@ -9,9 +9,8 @@
 // Overlapping Produce requests are appended in order and committed together. Their responses are sent in one
 // socket write, because a socket write costs more than all the other processing of a small request.
 //
-// A client can send a thousand small requests in a burst. The first one starts immediately. Before each later
-// request other than Produce, the pipeline yields if necessary, so that the burst does not delay other
-// connections.
+// A client can send a thousand small requests in a burst. So that it does not delay other connections, the
+// pipeline yields if necessary before each request of the burst, or after PRODUCES_PER_STEP Produce requests.
 // This module does no I/O. Frames enter through `receive`, and responses leave through `send`.
 // Invariants:
 // - Every request completes exactly once, with a response or (for acks=0) without one.
@@ -20,7 +19,10 @@
 import { ApiKey } from '@moldau/protocol';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 
+const LENGTH_SIZE = 4;
 const API_KEY_SIZE = 2;
+/** Far more than the five requests that an idempotent producer has in flight, so that it never waits. */
+const PRODUCES_PER_STEP = 32;
 
 /** A request frame and its pooled buffer, if any. The buffer is released when the request finishes. */
 export interface ReceivedFrame {
@@ -63,6 +65,10 @@ export class RequestPipeline {
   #paused = false;
   /** True if the next request may start without yielding. */
   #skipYield = true;
+  /** The number of Produce requests that have started since the last socket read or check for a yield. */
+  #producesInStep = 0;
+  /** The size of the last socket read. */
+  #readBytes = 0;
   #closed = false;
   #pumping = false;
   #flushScheduled = false;
@@ -81,18 +87,18 @@ export class RequestPipeline {
     return this.#running[0]?.isProduce === true;
   }
 
-  /**
-   * Called when bytes arrive. If the pipeline is empty, the next request starts without yielding, so a client
-   * that sends one request at a time never waits for the scheduler.
-   */
-  onData(): void {
-    if (this.depth === 0) this.#skipYield = true;
+  /** Called for each socket read, before its frames are received. */
+  onData(readBytes: number): void {
+    this.#readBytes = readBytes;
+    this.#producesInStep = 0;
   }
 
   receive(received: ReceivedFrame): void {
     // The pipeline is closed, so drop the frame. This happens if an earlier request in the same socket read
     // closed the connection.
     if (this.#closed) return this.#finish(received);
+    // A client that sends one request at a time never waits for the scheduler.
+    if (this.depth === 0) this.#skipYield = LENGTH_SIZE + received.frame.length >= this.#readBytes;
     this.#queued.push(received);
     this.#pump();
   }
@@ -117,13 +123,21 @@ export class RequestPipeline {
     this.#pumping = true;
     while (!this.#closed && !this.#paused && this.#mayStart()) {
       const next = this.#queued[0] as ReceivedFrame;
-      const yielded = this.#skipYield || isProduce(next.frame) ? undefined : this.#effects.yieldIfNeeded();
+      const yielded = this.#beginsStep(next) ? this.#effects.yieldIfNeeded() : undefined;
       this.#skipYield = false;
       if (yielded !== undefined) return void yielded.then(() => this.#resume());
       this.#queued.shift();
       this.#start(next);
     }
     this.#pumping = false;
+  }
+
+  /** Returns true if the pipeline may have to yield before this request. Counts a Produce request. */
+  #beginsStep({ frame }: ReceivedFrame): boolean {
+    if (!isProduce(frame)) return !this.#skipYield;
+    if (this.#producesInStep++ < PRODUCES_PER_STEP) return false;
+    this.#producesInStep = 0;
+    return true;
   }
 
   #resume(): void {

@@ -184,6 +184,21 @@ describe('a produced batch', () => {
     }
   });
 
+  it('yields only in an overdue slice if it is tiny', () => {
+    let nowMs = 0;
+    const busy = new CooperativeScheduler({ monotonic: () => nowMs, defer: () => {} });
+    const preparer = new BatchPreparer(busy);
+    const batch = { records: buildBatch({ records: [{ timestamp: 1 }] }), nowMs: NOW, owner: busy };
+    const config = topicConfig('producer');
+    const yieldsAt = (ms: number): boolean => {
+      nowMs = ms;
+      const results = Array.from({ length: 1000 }, () => preparer.prepare(batch, config));
+      return results.some((result) => result instanceof Promise);
+    };
+    // The slice ends after 2 ms, and is overdue after 6 ms.
+    assert.deepEqual([0, 3, 7].map(yieldsAt), [false, false, true]);
+  });
+
   it('yields to the event loop, with a permit, if its decompression is slow', async () => {
     // Each reading of this clock takes 1 ms.
     let nowMs = 0;

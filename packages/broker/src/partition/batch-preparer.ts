@@ -137,11 +137,22 @@ export class BatchPreparer {
     const recompression = visit === undefined ? findRecompression(records, config) : undefined;
     const job = { records, config, nowMs, recompression };
     this.#bytesSinceYield += records.length + BATCH_COST_BYTES;
-    const mayYield = !isScannedInPlace(job) || this.#bytesSinceYield >= BYTES_PER_YIELD;
+    const mayYield = !isScannedInPlace(job) || this.#isYieldDue(records);
     const yielded = mayYield ? this.#maybeYield(owner) : undefined;
     return yielded === undefined
       ? this.#prepare(job, owner, visit)
       : yielded.then(() => this.#prepare(job, owner, visit));
+  }
+
+  /**
+   * A batch that yields waits behind every busy connection, and the count of bytes may stem from earlier
+   * event loop iterations. A tiny batch therefore yields only if the current slice is overdue.
+   */
+  #isYieldDue(records: Uint8Array): boolean {
+    if (this.#bytesSinceYield < BYTES_PER_YIELD) return false;
+    this.#bytesSinceYield = 0;
+    this.#scheduler.startSlice();
+    return records.length > BATCH_COST_BYTES || this.#scheduler.isOverdue;
   }
 
   #maybeYield(owner: object): Promise<void> | undefined {
