@@ -17,7 +17,7 @@ import {
   initProducerWithRetry,
   connectToTxnCoordinator,
 } from '../../test-support/requests/transactions.ts';
-import { authenticate, handshake } from '../../test-support/requests/sasl.ts';
+import { AUTHORIZER_CONFIG, connectAsAlice } from '../../test-support/authorized-cluster.ts';
 import { errorCodesIn, buildMessage, sendRequest } from '../../test-support/requests/send-request.ts';
 import { allApis } from './all-apis.ts';
 import type { AnyApi } from './context.ts';
@@ -340,15 +340,7 @@ const REQUESTS: Readonly<Record<string, RequestBuilder>> = {
 
 const MATCH_ALL_ACLS = { resourceTypeFilter: 1, operation: 1, permissionType: 1 };
 
-const AUTHORIZER_CONFIG = [
-  'listeners=PLAINTEXT://broker:9092,IN://broker:9093',
-  'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT',
-  'sasl.enabled.mechanisms=PLAIN',
-  'listener.name.in.plain.sasl.jaas.config=PlainLoginModule required user_alice="secret";',
-  'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-  'super.users=User:ANONYMOUS',
-  'delegation.token.secret.key=secret',
-];
+const SECURED_CONFIG = [...AUTHORIZER_CONFIG, 'delegation.token.secret.key=secret'];
 const ALLOW_ALICE = {
   resourceName: '*',
   resourcePatternType: PatternType.LITERAL,
@@ -495,12 +487,10 @@ for (const api of allApis().values()) {
     }));
 
   test(`${apiName(api)} responds in all versions when the client lacks permissions`, () =>
-    simulate({ config: AUTHORIZER_CONFIG }, async (cluster) => {
+    simulate({ config: SECURED_CONFIG }, async (cluster) => {
       const admin = await cluster.connect();
       const params = await prepare(cluster, admin);
-      const alice = await cluster.connect(1);
-      await handshake(alice, 'PLAIN');
-      await authenticate(alice, '\0alice\0secret');
+      const alice = await connectAsAlice(cluster);
       // Each grant lets some requests pass one more of their checks.
       for (const [round, grant] of [undefined, ...GRANTS].entries()) {
         if (grant !== undefined) {

@@ -11,8 +11,7 @@ import { AclOperation } from '@moldau/protocol/acls';
 import { testAcl } from '@moldau/protocol/test-support';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { createTopic, deleteTopic } from '../../test-support/requests/topics.ts';
-import { authenticate, handshake } from '../../test-support/requests/sasl.ts';
-import type { SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
+import { AUTHORIZER_CONFIG, connectAsAlice } from '../../test-support/authorized-cluster.ts';
 import { simulate, type SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 import { describeConfigs } from './admin/configs.ts';
 import { describeTopicPartitions } from './admin/describe-topic-partitions.ts';
@@ -24,21 +23,7 @@ import { produce } from './produce/produce.ts';
 import { alterUserScramCredentials } from './security/scram-credentials.ts';
 import { addPartitionsToTxn } from './transactions/transactions.ts';
 
-const config = [
-  'listeners=PLAINTEXT://broker:9092,IN://broker:9093',
-  'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT',
-  'sasl.enabled.mechanisms=PLAIN',
-  'listener.name.in.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";',
-  'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-  'super.users=User:ANONYMOUS',
-];
-
-async function connectAsAlice(cluster: SimulatedCluster): Promise<SimulatedClient> {
-  const client = await cluster.connect(1);
-  await handshake(client, 'PLAIN');
-  await authenticate(client, '\0alice\0secret');
-  return client;
-}
+const config = AUTHORIZER_CONFIG;
 
 const topicNames = (cluster: SimulatedCluster): string[] => [
   ...cluster.running.brokers[0]!.context.metadata.image.topics.keys(),
