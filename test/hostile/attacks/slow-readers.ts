@@ -29,7 +29,7 @@ const READ_INTERVAL_MS = 10;
 const TIMEOUT_MS = 10_000;
 
 export const slowReaders: Attack = {
-  name: 'slow readers',
+  name: 'slow-readers',
   weight: 2,
   short: 1,
   async run(harness) {
