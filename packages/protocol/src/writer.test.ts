@@ -114,3 +114,30 @@ test('truncates an oversized error message but rejects other oversized strings',
     assert.throws(() => new Writer()[write](long, 'name'), EncodeError);
   }
 });
+
+const MIB = 1024 * 1024;
+
+test('splits a large output into chunks instead of copying it', () => {
+  const writer = new Writer();
+  for (let value = 0; value < MIB; value++) writer.int32(value, 'value');
+  writer.patchInt32(3 * MIB, -1);
+  const chunks = writer.finish();
+  assert.ok(chunks.every(({ length }) => length < 2 * MIB));
+  const reader = new Reader(Buffer.concat(chunks));
+  for (let value = 0; value < MIB; value++)
+    assert.equal(reader.int32('value'), value === (3 * MIB) / 4 ? -1 : value);
+});
+
+test('keeps a tagged field intact wherever a large buffer ends', () => {
+  const content = Uint8Array.from({ length: 200 }, (_, index) => index);
+  const expected = Buffer.concat([Buffer.from([7, 0xc8, 1]), content, Buffer.from([9])]);
+  for (const free of [0, 1, 2, 3, 100, 200, 201, 202, 203, 204, 205, 206]) {
+    const writer = new Writer(MIB);
+    while (writer.length < MIB - free) writer.int8(0, 'padding');
+    const begin = writer.beginTag(7);
+    for (const byte of content) writer.int8((byte << 24) >> 24, 'content');
+    writer.endTag(begin);
+    writer.int8(9, 'next');
+    assert.deepEqual(Buffer.from(writer.toBytes().subarray(MIB - free)), expected, `${free} free bytes`);
+  }
+});

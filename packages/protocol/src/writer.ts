@@ -29,6 +29,9 @@ const SHORT_STRING_LENGTH = 64;
  */
 const MAX_ERROR_MESSAGE_LENGTH = 10_000;
 
+/** A buffer of this size is finished instead of copied. Copying 50 MB would block the event loop. */
+const MAX_COPIED_BYTES = 1024 * 1024;
+
 const TWO_TO_32 = 2 ** 32;
 
 export class Writer {
@@ -329,15 +332,16 @@ export class Writer {
   /** Ends the tagged field that started at `begin`, and inserts its size before the content. */
   endTag(begin: number): void {
     const size = this.length - begin;
-    this.#openTags--;
-    const at = this.#position - size - 1;
     if (size < 0x80) {
-      this.#bytes[at] = size;
+      this.#bytes[this.#position - size - 1] = size;
+      this.#openTags--;
       return;
     }
     let sizeLength = 1;
     for (let rest = size >>> 7; rest > 0; rest >>>= 7) sizeLength++;
+    // The tag must still be open, so that its content moves to a new buffer.
     this.#reserve(sizeLength);
+    this.#openTags--;
     const end = this.#position;
     const sizePosition = end - size - 1;
     this.#bytes.copyWithin(sizePosition + sizeLength, sizePosition + 1, end);
@@ -464,12 +468,13 @@ export class Writer {
   }
 
   /**
-   * Switches to a larger buffer. Only the bytes that are not yet in a chunk are copied. Finished chunks keep
+   * Switches to a new buffer. Only the bytes that are not yet in a chunk are copied. Finished chunks keep
    * referring to the old buffer.
    */
   #grow(size: number): void {
+    if (this.#bytes.length >= MAX_COPIED_BYTES && this.#openTags === 0) this.#closeChunk();
     const filled = this.#position - this.#start;
-    const bytes = allocate(Math.max(2 * this.#bytes.length, 2 * (filled + size)));
+    const bytes = allocate(Math.max(Math.min(2 * this.#bytes.length, MAX_COPIED_BYTES), 2 * (filled + size)));
     bytes.set(this.#bytes.subarray(this.#start, this.#position), 0);
     this.#bytes = bytes;
     this.#start = 0;
