@@ -39,6 +39,7 @@ import { buildApiVersionsResponse } from '../api/api-versions.ts';
 import type { AnyApi, ClientConnection, BrokerContext } from '../api/context.ts';
 import { type ApiMetrics, ErrorCountingWriter } from '../instrumentation/metrics/request-metrics.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
+import { LENGTH_SIZE } from './frame-reader.ts';
 import { LargeRequestLimiter } from './large-request-limiter.ts';
 import type { EncodedResponse, ReceivedFrame } from './request-pipeline.ts';
 import { type RequestChannel, RunningRequest } from './running-request.ts';
@@ -65,7 +66,6 @@ export interface InterceptedRequest {
  */
 export type RequestInterceptor = (request: InterceptedRequest, handle: () => unknown) => unknown;
 
-const LENGTH_SIZE = 4;
 /** The API key, version and correlation ID, which are the same in all header versions. */
 const FIXED_HEADER_SIZE = 8;
 /** A request up to this size is decoded even if the time slice is used up. */

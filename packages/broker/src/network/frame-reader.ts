@@ -14,7 +14,8 @@
 import { ApiKey } from '@moldau/protocol';
 import { type BufferPool, MIN_POOLED_BYTES, type PoolAllocation } from '../storage/buffer-pool.ts';
 
-const LENGTH_SIZE = 4;
+/** The size of the prefix that holds the length of a request or response. */
+export const LENGTH_SIZE = 4;
 
 /**
  * The rest of a frame is read directly into the frame's buffer if at least this many bytes remain. Smaller

@@ -5,7 +5,7 @@ import { ApiKey } from '@moldau/protocol';
 import type { ListenerTls } from '@moldau/runtime';
 import type { SaslAuthenticator, AuthenticationPolicy } from '../security/sasl/authenticator.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
-import type { FrameLimits } from './frame-reader.ts';
+import { type FrameLimits, LENGTH_SIZE } from './frame-reader.ts';
 import type { EncodedResponse } from './request-pipeline.ts';
 
 /**
@@ -13,7 +13,6 @@ import type { EncodedResponse } from './request-pipeline.ts';
  * five.
  */
 export const MAX_UNAUTHENTICATED_REQUESTS = 20;
-const LENGTH_SIZE = 4;
 const API_KEY_SIZE = 2;
 
 export interface ListenerContext {

@@ -18,8 +18,8 @@
 
 import { ApiKey } from '@moldau/protocol';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
+import { LENGTH_SIZE } from './frame-reader.ts';
 
-const LENGTH_SIZE = 4;
 const API_KEY_SIZE = 2;
 /** Far more than the five requests that an idempotent producer has in flight, so that it never waits. */
 const PRODUCES_PER_STEP = 32;
