@@ -14,9 +14,17 @@ import {
   describeTopicPartitionsRequest,
   describeTopicPartitionsResponse,
 } from '@moldau/protocol/messages/describe-topic-partitions';
+import {
+  describeUserScramCredentialsRequest,
+  describeUserScramCredentialsResponse,
+} from '@moldau/protocol/messages/describe-user-scram-credentials';
 import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/messages/list-offsets';
 import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
 import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
+import {
+  readShareGroupStateRequest,
+  readShareGroupStateResponse,
+} from '@moldau/protocol/messages/read-share-group-state';
 import { ConfigResourceType } from '../config/config-resource.ts';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { createTopic } from '../../test-support/requests/topics.ts';
@@ -196,4 +204,41 @@ test('more than 4 MiB of long strings close the connection, and short strings do
     assert.equal((await describe(17_000, 255)).groups.length, 17_000);
     assert.equal((await describe(1024, 4096)).groups.length, 1024);
     await assert.rejects(describe(1025, 4096), /closed/);
+  }));
+
+test('DescribeUserScramCredentials accepts 20,000 users, and rejects more', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    const describe = (count: number) =>
+      sendRequest(client, describeUserScramCredentialsRequest, describeUserScramCredentialsResponse, {
+        users: range(count).map((index) => ({ name: `user-${index}` })),
+      });
+    const accepted = await describe(20_000);
+    assert.deepEqual([accepted.errorCode, accepted.results.length], [ErrorCode.NONE, 20_000]);
+    const { errorCode, errorMessage, results } = await describe(20_001);
+    assert.deepEqual([errorCode, results], [ErrorCode.INVALID_REQUEST, []]);
+    assert.equal(errorMessage, 'The request has 20001 users; the limit is 20000.');
+  }));
+
+test('a request for share group state accepts 20,000 partitions in total, and rejects more', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    const countRejected = async (counts: readonly number[]): Promise<number> => {
+      const topics = counts.map((count, index) => ({
+        topicId: new Uint8Array(16).fill(index + 1),
+        partitions: range(count).map((partition) => ({ partition })),
+      }));
+      const request = { groupId: 'workers', topics };
+      const { results } = await sendRequest(
+        client,
+        readShareGroupStateRequest,
+        readShareGroupStateResponse,
+        request,
+      );
+      return results
+        .flatMap(({ partitions }) => partitions)
+        .filter(({ errorCode }) => errorCode === ErrorCode.INVALID_REQUEST).length;
+    };
+    assert.equal(await countRejected([10_000, 10_000]), 0);
+    assert.equal(await countRejected([10_000, 10_001]), 20_001);
   }));

@@ -84,7 +84,7 @@ export function describeConfigs(
   context: DescribeContext,
 ): DescribedResource {
   const { resourceName: name } = resource;
-  const layers = buildLayers(image, context);
+  const layers = () => buildLayers(image, context);
   const wanted = resource.names === null || resource.names.length === 0 ? undefined : new Set(resource.names);
   const successResponse = (configs: readonly DescribedConfig[]): DescribedResource => ({
     ...SUCCESS,
@@ -101,20 +101,20 @@ export function describeConfigs(
         return errorResponse(ErrorCode.INVALID_TOPIC_EXCEPTION, illegal);
       }
       return image.topics.has(name)
-        ? successResponse(describeTopic(image.topicConfigs.get(name), layers))
+        ? successResponse(describeTopic(image.topicConfigs.get(name), layers()))
         : errorResponse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, null);
     }
     case 'group':
       return name === ''
         ? errorResponse(ErrorCode.INVALID_REQUEST, 'Group name must not be empty')
-        : successResponse(describeGroup(image.groupConfigs.get(name), layers));
+        : successResponse(describeGroup(image.groupConfigs.get(name), layers()));
     case 'client-metrics':
       return name === ''
         ? errorResponse(ErrorCode.INVALID_REQUEST, 'Client metrics subscription name must not be empty')
         : successResponse(describeClientMetrics(image.clientMetricsConfigs.get(name)));
     case 'broker':
       if (name === '') {
-        const defaults = layers.find(({ source }) => source === ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG);
+        const defaults = layers().find(({ source }) => source === ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG);
         return successResponse(
           redactResolved(describeClusterDefaults(defaults?.configs), image, context.brokerId),
         );
@@ -128,7 +128,7 @@ export function describeConfigs(
           `Unexpected broker id, expected ${context.brokerId} or empty string, but received ${name}`,
         );
       }
-      return successResponse(redactResolved(describeBroker(layers), image, context.brokerId));
+      return successResponse(redactResolved(describeBroker(layers()), image, context.brokerId));
     default:
       return errorResponse(ErrorCode.INVALID_REQUEST, `Unsupported resource type: ${resource.resourceType}`);
   }

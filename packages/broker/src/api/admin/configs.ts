@@ -90,14 +90,16 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
       logLevel: broker.logger.level,
       derivedConfigs: getDerivedConfigs(broker),
     };
-    const results = new Map<string, DescribeConfigsResult>();
+    const results: DescribeConfigsResult[] = [];
+    const namesByType = new Map<number, Set<string>>();
     // The response size is limited, because a resource that takes a few bytes in the request, such as a group
     // name, can add kilobytes to the response.
     let remainingBytes = config.maxDescribedConfigBytes;
     for (const { resourceType, resourceName, configurationKeys } of request.resources) {
       await scheduler.yieldIfNeeded(connection);
-      const key = `${resourceType}/${resourceName}`;
-      if (results.has(key)) continue;
+      const names = namesByType.get(resourceType) ?? new Set();
+      if (names.has(resourceName)) continue;
+      namesByType.set(resourceType, names.add(resourceName));
       const requested = { resourceType, resourceName, names: configurationKeys };
       const rejection = remainingBytes > 0 ? checkArrayLengths({ configurationKeys }) : RESPONSE_TOO_LARGE;
       const described: DescribedResource =
@@ -106,13 +108,12 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
           : { ...rejection, configs: [] };
       const configs = described.configs.map((config) => toConfigResult(config, request));
       const { errorCode, errorMessage } = described;
-      results.set(
-        key,
+      results.push(
         newDescribeConfigsResult({ errorCode, errorMessage, resourceType, resourceName, configs }),
       );
       for (const config of configs) remainingBytes -= estimateConfigSize(config);
     }
-    return newDescribeConfigsResponse({ results: [...results.values()] });
+    return newDescribeConfigsResponse({ results });
   },
 });
 

@@ -33,7 +33,7 @@ import {
   toScramCredential,
 } from '../../security/scram-credentials.ts';
 import type { BrokerContext, RequestContext } from '../context.ts';
-import { defineApi, listNames, succeeded } from '../define-api.ts';
+import { checkArrayLengths, defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 import { propose } from '../propose.ts';
 
@@ -161,6 +161,11 @@ export const describeUserScramCredentials = defineApi<
     levels: [{ requestField: 'users', responseField: 'results', keyFields: ['name'] }],
     size: 500,
     rejectsDuplicates: true,
+    // V8 adds the key of each lookup to its string table, and blocks the event loop while that table grows.
+    checkWholeRequest(_broker, request: DescribeUserScramCredentialsRequest) {
+      const error = checkArrayLengths(request);
+      return error && (() => newDescribeUserScramCredentialsResponse(error));
+    },
   },
   handle(broker, _context, request) {
     const users = request.users?.map(({ name }) => name) ?? null;

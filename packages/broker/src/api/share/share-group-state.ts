@@ -32,9 +32,17 @@ import {
   type WriteShareGroupStateResponse,
 } from '@moldau/protocol/messages/write-share-group-state';
 import { AclOperation } from '@moldau/protocol/acls';
+import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import { defineApi } from '../define-api.ts';
 import type { ChunkSpec } from '../chunking.ts';
-import { CLUSTER_DENIED_MESSAGE, type Guard } from '../guard.ts';
+import { CLUSTER_DENIAL, type Guard } from '../guard.ts';
+
+/** A Moldau broker sends one partition per request. */
+const MAX_PARTITIONS = 20_000;
+const TOO_MANY_PARTITIONS = errorOutcome(
+  ErrorCode.INVALID_REQUEST,
+  `A request can have at most ${MAX_PARTITIONS} partitions.`,
+);
 
 interface StateRequest {
   readonly topics: readonly {
@@ -51,19 +59,25 @@ function shareStateGuard<Request extends StateRequest, Response>(
   ...[acl, request]: Parameters<Guard<Request, Response>>
 ): ReturnType<Guard<Request, Response>> {
   if (acl.allowsCluster(AclOperation.CLUSTER_ACTION)) return { allowed: request };
-  const denial = { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_DENIED_MESSAGE };
-  const emptyState = {
-    stateEpoch: 0,
-    leaderEpoch: 0,
-    startOffset: 0,
-    deliveryCompleteCount: -1,
-    stateBatches: [],
-  };
+  return { denied: rejectPartitions(request, CLUSTER_DENIAL) as Response };
+}
+
+/** Returns the same error for every partition. The results have the fields of all five responses. */
+function rejectPartitions(request: StateRequest, { errorCode, errorMessage }: Outcome): object {
   const results = request.topics.map(({ topicId, partitions }) => ({
     topicId,
-    partitions: partitions.map(({ partition }) => ({ partition, ...denial, ...emptyState })),
+    partitions: partitions.map(({ partition }) => ({
+      partition,
+      errorCode,
+      errorMessage,
+      stateEpoch: 0,
+      leaderEpoch: 0,
+      startOffset: 0,
+      deliveryCompleteCount: -1,
+      stateBatches: [],
+    })),
   }));
-  return { denied: { results } as Response };
+  return { results };
 }
 
 /**
@@ -76,6 +90,11 @@ const chunking: ChunkSpec = {
     { requestField: 'partitions', responseField: 'partitions', keyFields: ['partition'] },
   ],
   size: 50,
+  checkWholeRequest(_broker, { topics }: StateRequest) {
+    if (topics.reduce((sum, { partitions }) => sum + partitions.length, 0) <= MAX_PARTITIONS)
+      return undefined;
+    return (chunk: StateRequest) => rejectPartitions(chunk, TOO_MANY_PARTITIONS);
+  },
 };
 
 export const initializeShareGroupState = defineApi<

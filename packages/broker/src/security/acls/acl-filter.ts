@@ -36,7 +36,8 @@ export function validateAclFilter(filter: AclFilter): string | undefined {
 
 /** Returns true if the code is defined and is not UNKNOWN (0). */
 export function isKnownCode(code: number, codes: Readonly<Record<string, number>>): boolean {
-  return code !== 0 && Object.values(codes).includes(code);
+  if (code !== 0) for (const name in codes) if (codes[name] === code) return true;
+  return false;
 }
 
 export function matchesFilter(filter: AclFilter, acl: AclBinding): boolean {
