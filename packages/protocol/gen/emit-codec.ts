@@ -134,7 +134,7 @@ function readExpression(
   if (typeof type.element !== 'string')
     return `read${type.element.typeName}${suffix}(r, v, ${lengths}, ${name})`;
   const compact = type.element === 'string' ? `, ${String(flexible)}` : '';
-  if (incremental && ['string', 'uuid', 'int64'].includes(type.element))
+  if (incremental && ['string', 'uuid', 'int64', 'int8'].includes(type.element))
     return `yield* readElements${isNullable(field) ? 'OrNull' : ''}(${lengths}, (n) => r.${type.element}Array(n, ${name}${compact}))`;
   return `r.${type.element}${suffix}(${lengths}, ${name}${compact})`;
 }

@@ -21,6 +21,7 @@ import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readElements } from '../../incremental.ts';
 
 export const shareFetchIncremental: IncrementalCodec = {
   readRequest: readShareFetchRequest,
@@ -52,11 +53,13 @@ function* readShareFetchRequest(r: Reader, v: number): Generator<undefined, Shar
   return m;
 }
 
-function readAcknowledgementBatch(r: Reader, _v: number): AcknowledgementBatch {
+function* readAcknowledgementBatch(r: Reader, _v: number): Generator<undefined, AcknowledgementBatch> {
   const m: AcknowledgementBatch = {
     firstOffset: r.int64('firstOffset'),
     lastOffset: r.int64('lastOffset'),
-    acknowledgeTypes: r.int8Array(r.compactArrayLength('acknowledgeTypes', 1), 'acknowledgeTypes'),
+    acknowledgeTypes: yield* readElements(r.compactArrayLength('acknowledgeTypes', 1), (n) =>
+      r.int8Array(n, 'acknowledgeTypes'),
+    ),
   };
   const unknown = r.unknownTags();
   if (unknown !== undefined) m.unknownTaggedFields = unknown;
@@ -72,7 +75,7 @@ function* readAcknowledgementBatchArray(
   const array: AcknowledgementBatch[] = [];
   try {
     for (let i = 0; i < n; i++) {
-      array.push(readAcknowledgementBatch(r, v));
+      array.push(yield* readAcknowledgementBatch(r, v));
       if (r.shouldYield()) yield;
     }
   } catch (error) {
