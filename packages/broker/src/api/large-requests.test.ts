@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
+import { createAclsRequest, createAclsResponse } from '@moldau/protocol/messages/create-acls';
 import {
   createPartitionsRequest,
   createPartitionsResponse,
@@ -25,6 +26,8 @@ import {
   readShareGroupStateRequest,
   readShareGroupStateResponse,
 } from '@moldau/protocol/messages/read-share-group-state';
+import { testAcl } from '@moldau/protocol/test-support';
+import { AUTHORIZER_CONFIG, connectAsAlice } from '../../test-support/authorized-cluster.ts';
 import { ConfigResourceType } from '../config/config-resource.ts';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { createTopic } from '../../test-support/requests/topics.ts';
@@ -241,4 +244,18 @@ test('a request for share group state accepts 20,000 partitions in total, and re
     };
     assert.equal(await countRejected([10_000, 10_000]), 0);
     assert.equal(await countRejected([10_000, 10_001]), 20_001);
+  }));
+
+test('CreateAcls with more than 100,000 ACLs creates none, and a denial takes precedence', () =>
+  simulate({ config: AUTHORIZER_CONFIG }, async (cluster) => {
+    const { patternType: resourcePatternType, ...acl } = testAcl({});
+    const creations = range(100_001).map(() => ({ ...acl, resourcePatternType }));
+    for (const [client, expected] of [
+      [await cluster.connect(), ErrorCode.POLICY_VIOLATION],
+      [await connectAsAlice(cluster), ErrorCode.CLUSTER_AUTHORIZATION_FAILED],
+    ] as const) {
+      const { results } = await sendRequest(client, createAclsRequest, createAclsResponse, { creations });
+      assert.equal(results.filter(({ errorCode }) => errorCode === expected).length, creations.length);
+    }
+    assert.equal(cluster.running.brokers[0]!.context.metadata.image.acls.size, 0);
   }));

@@ -29,3 +29,28 @@ test('a topic ID does not retain the request buffer', async () => {
   await targets.update(newFetchRequest({ topics: [newFetchTopic({ topicId, partitions })] }), 13, noYield);
   assert.equal([...targets][0]?.topic.id.buffer.byteLength, 16);
 });
+
+test('a long read order follows rotations and removals, also during an iteration', async () => {
+  const targets = new FetchTargets();
+  const indexes = Array.from({ length: 20_000 }, (_, index) => index);
+  const requested = indexes.map((partition) => newFetchPartition({ partition }));
+  await targets.update(
+    newFetchRequest({ topics: [newFetchTopic({ topic, partitions: requested })] }),
+    12,
+    noYield,
+  );
+  const all = [...targets];
+  const iteration = targets[Symbol.iterator]();
+  iteration.next();
+  for (const target of all.slice(0, 9000)) targets.rotate(target);
+  const forgottenTopicsData = [newForgottenTopic({ topic, partitions: indexes.slice(9000, 17_000) })];
+  await targets.removeForgotten(newFetchRequest({ forgottenTopicsData }), 12, noYield);
+  targets.rotate(all[9000]!);
+  const expected = [...indexes.slice(17_000), ...indexes.slice(0, 9000)];
+  assert.equal(targets.size, expected.length);
+  for (const order of [targets, iteration])
+    assert.deepEqual(
+      Array.from(order, ({ index }) => index),
+      expected,
+    );
+});

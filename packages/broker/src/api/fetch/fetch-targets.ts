@@ -48,6 +48,8 @@ export interface FetchTarget {
    * partition.
    */
   reportedError: boolean;
+  /** The block of the read order that holds the partition. Only `FetchTargets` uses it. */
+  block: Set<FetchTarget>;
 }
 
 interface TopicTargets {
@@ -61,13 +63,19 @@ export type YieldIfNeeded = () => Promise<void> | undefined;
 /** The number of partitions processed between yields. */
 export const TARGETS_PER_STEP = 128;
 
+/** A Set grows in one step. At 300,000 partitions, that step would block the event loop for 50 ms. */
+const TARGETS_PER_BLOCK = 8192;
+
 export class FetchTargets implements Iterable<FetchTarget> {
   readonly #topics = new Map<string, TopicTargets>();
-  readonly #order = new Set<FetchTarget>();
+  #lastBlock = new Set<FetchTarget>();
+  /** The read order. Only the last block can be empty. */
+  readonly #blocks = new Set([this.#lastBlock]);
+  #size = 0;
   #topicBytes = 0;
 
   get size(): number {
-    return this.#order.size;
+    return this.#size;
   }
 
   /**
@@ -78,8 +86,8 @@ export class FetchTargets implements Iterable<FetchTarget> {
     return this.size + Math.floor(this.#topicBytes / TARGET_BYTES);
   }
 
-  [Symbol.iterator](): IterableIterator<FetchTarget> {
-    return this.#order.values();
+  *[Symbol.iterator](): IterableIterator<FetchTarget> {
+    for (const block of this.#blocks) yield* block;
   }
 
   /**
@@ -114,7 +122,25 @@ export class FetchTargets implements Iterable<FetchTarget> {
 
   /** Moves a partition to the back of the read order. Called when the partition has returned data. */
   rotate(target: FetchTarget): void {
-    if (this.#order.delete(target)) this.#order.add(target);
+    if (this.#removeFromOrder(target)) this.#appendToOrder(target);
+  }
+
+  #appendToOrder(target: FetchTarget): void {
+    if (this.#lastBlock.size === TARGETS_PER_BLOCK) {
+      this.#lastBlock = new Set();
+      this.#blocks.add(this.#lastBlock);
+    }
+    target.block = this.#lastBlock.add(target);
+    this.#size += 1;
+  }
+
+  /** Returns false if the partition has already been removed. */
+  #removeFromOrder(target: FetchTarget): boolean {
+    const { block } = target;
+    if (!block.delete(target)) return false;
+    if (block.size === 0 && block !== this.#lastBlock) this.#blocks.delete(block);
+    this.#size -= 1;
+    return true;
   }
 
   #getOrAddTopic(name: string, id: Uint8Array, version: number): TopicTargets {
@@ -151,9 +177,10 @@ export class FetchTargets implements Iterable<FetchTarget> {
       reportedHighWatermark: -1,
       reportedLogStartOffset: -1,
       reportedError: false,
+      block: this.#lastBlock,
     };
     byIndex.set(requested.partition, target);
-    this.#order.add(target);
+    this.#appendToOrder(target);
   }
 
   #remove(key: string, index: number): void {
@@ -161,7 +188,7 @@ export class FetchTargets implements Iterable<FetchTarget> {
     const target = topic?.byIndex.get(index);
     if (topic === undefined || target === undefined) return;
     topic.byIndex.delete(index);
-    this.#order.delete(target);
+    this.#removeFromOrder(target);
     if (topic.byIndex.size > 0) return;
     this.#topics.delete(key);
     this.#topicBytes -= topicBytes(topic.topic.name);

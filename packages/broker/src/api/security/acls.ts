@@ -44,11 +44,17 @@ import {
   createAcls as decideCreateAcls,
   deleteAcls as decideDeleteAcls,
   type DeletedAcls,
+  MAX_ACLS,
 } from '../../security/acls/alter-acls.ts';
 import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIED_MESSAGE } from '../guard.ts';
 import { propose } from '../propose.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
+
+const TOO_MANY_CREATIONS = errorOutcome(
+  ErrorCode.POLICY_VIOLATION,
+  `A request can create at most ${MAX_ACLS} ACLs.`,
+);
 
 export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
   request: createAclsRequest,
@@ -66,24 +72,29 @@ export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
   chunking: {
     levels: [{ requestField: 'creations', responseField: 'results', keyFields: undefined }],
     size: 500,
+    checkWholeRequest(broker, { creations }: CreateAclsRequest, context) {
+      if (creations.length <= MAX_ACLS) return undefined;
+      const error = checkAlterAcls(broker, context) ?? TOO_MANY_CREATIONS;
+      return (chunk: CreateAclsRequest) => toCreationResponse(chunk.creations.map(() => error));
+    },
   },
   async handle(broker, context, request) {
     const bindings = request.creations.map(({ resourcePatternType, ...binding }) => ({
       ...binding,
       patternType: resourcePatternType,
     }));
-    const toResponse = (outcomes: readonly Outcome[]) =>
-      newCreateAclsResponse({
-        results: outcomes.map(({ errorCode, errorMessage }) =>
-          newAclCreationResult({ errorCode, errorMessage }),
-        ),
-      });
     const denied = checkAlterAcls(broker, context);
-    if (denied !== undefined) return toResponse(bindings.map(() => denied));
+    if (denied !== undefined) return toCreationResponse(bindings.map(() => denied));
     const { result, failure } = await propose(broker, (image) => decideCreateAcls(image, bindings));
-    return toResponse(result ?? bindings.map(() => failure));
+    return toCreationResponse(result ?? bindings.map(() => failure));
   },
 });
+
+function toCreationResponse(outcomes: readonly Outcome[]): CreateAclsResponse {
+  return newCreateAclsResponse({
+    results: outcomes.map(({ errorCode, errorMessage }) => newAclCreationResult({ errorCode, errorMessage })),
+  });
+}
 
 export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
   request: deleteAclsRequest,

@@ -18,7 +18,7 @@ import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';
 import { validateAclFilter, isKnownCode, matchesFilter, type AclFilter } from './acl-filter.ts';
 
 /** The maximum number of ACLs per cluster. Every ACL is held in memory and in metadata snapshots. */
-const MAX_ACLS = 100_000;
+export const MAX_ACLS = 100_000;
 /**
  * The maximum number of filter-to-ACL comparisons per chunk of a request. This is enough for five filters
  * that each scan `MAX_ACLS` ACLs.
