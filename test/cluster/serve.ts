@@ -2,17 +2,12 @@
 //
 // Runs a cluster for manual testing: three processes with a private PostgreSQL and S3 store. Prints "READY
 // host:port,..." as a single broker does, and runs until it is interrupted or stdin closes.
-import { parseArgs } from 'node:util';
 import { startCluster } from '../harness/broker-under-test.ts';
+import { flag, parseFlags } from '../harness/flags.ts';
 
-const { values } = parseArgs({
-  options: {
-    brokers: { type: 'string', default: '3' },
-    set: { type: 'string', multiple: true, default: [] },
-  },
-});
-const count = Number(values.brokers);
-const flags = values.set.flatMap((one) => ['--set', one]);
+const FLAGS = { brokers: flag.integer('the number of brokers', 3), set: flag.texts('a config', 'KEY=VALUE') };
+const { brokers: count, set } = parseFlags(FLAGS, process.argv.slice(2));
+const flags = set.flatMap((one) => ['--set', one]);
 const { brokers, services, directory, end } = await startCluster({ on: 'cluster', count, flags, seed: 0 });
 const postgres = `postgres://postgres@127.0.0.1:${services?.primaryPort}/postgres`;
 process.stderr.write(

@@ -1,6 +1,7 @@
 // Detects memory leaks by comparing early and late heap samples, each taken after a full garbage collection.
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { median } from '../../../bench/measurement.ts';
 
 /** The tolerated growth from the second quarter of a run to the last, in bytes and as a fraction. */
 const TOLERATED_BYTES = 12 * 1024 * 1024;
@@ -26,8 +27,9 @@ export interface Trend {
 export function memoryTrend(samples: readonly Sample[]): Trend | undefined {
   if (samples.length < 8) return undefined;
   const quarter = Math.floor(samples.length / 4);
-  const earlyBytes = median(samples.slice(quarter, 2 * quarter));
-  const lateBytes = median(samples.slice(-quarter));
+  const sizes = samples.map(({ bytes }) => bytes);
+  const earlyBytes = median(sizes.slice(quarter, 2 * quarter));
+  const lateBytes = median(sizes.slice(-quarter));
   const grown = lateBytes - earlyBytes;
   return { earlyBytes, lateBytes, flat: grown <= Math.max(TOLERATED_BYTES, earlyBytes * TOLERATED_FRACTION) };
 }
@@ -43,11 +45,6 @@ export function memoryInUse(): number {
   collect();
   const { heapUsed, external } = process.memoryUsage();
   return heapUsed + external;
-}
-
-function median(samples: readonly Sample[]): number {
-  const sorted = samples.map(({ bytes }) => bytes).sort((a, b) => a - b);
-  return sorted[Math.floor(sorted.length / 2)] as number;
 }
 
 export const mib = (bytes: number): string => `${(bytes / 1024 / 1024).toFixed(1)} MiB`;

@@ -3,14 +3,15 @@
 // Sends every request under every set of ACLs to a real Kafka, and records the responses in
 // kafka-responses.txt. Run it with `--prepare` first, restart Kafka, and run it again without. README.md
 // explains how to start Kafka.
-import { parseArgs } from 'node:util';
 import { setTimeout as delay } from 'node:timers/promises';
+import { flag, parseFlags } from '../../harness/flags.ts';
 import { NamedConnections } from '../named-connections.ts';
 import { requestByName } from '../request-by-name.ts';
 import { writeResponses } from '../recorded-responses.ts';
 import { prepare, runRounds, type Server } from './run-rounds.ts';
 
-const { values } = parseArgs({ options: { kafka: { type: 'string' }, prepare: { type: 'boolean' } } });
+const FLAGS = { kafka: flag.text('the address of Kafka'), prepare: flag.boolean('prepares Kafka') };
+const values = parseFlags(FLAGS, process.argv.slice(2));
 if (values.kafka === undefined) {
   process.stderr.write('usage: node tools/run.mjs test/oracle/acls/main.ts --kafka HOST:PORT [--prepare]\n');
   process.exit(2);
@@ -30,5 +31,5 @@ const kafka: Server = {
     }),
   awaitPropagation: () => delay(PROPAGATION_MS),
 };
-if (values.prepare === true) await prepare(kafka);
+if (values.prepare) await prepare(kafka);
 else writeResponses(RESPONSES_FILE, await runRounds(kafka, () => true));

@@ -5,13 +5,13 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isDeepStrictEqual, parseArgs } from 'node:util';
+import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
+import { flag, parseFlags } from '../../harness/flags.ts';
 import { CASES, evaluate, type Case, type Result } from './cases.ts';
 
-const { values: options } = parseArgs({
-  options: { classpath: { type: 'string' }, random: { type: 'string' } },
-});
+const FLAGS = { classpath: flag.text("Kafka's jars"), random: flag.integer('random cases', undefined) };
+const options = parseFlags(FLAGS, process.argv.slice(2));
 if (options.classpath === undefined) throw new Error('--classpath must name the jars of Apache Kafka.');
 const command = ['-cp', options.classpath, join(import.meta.dirname, 'Oracle.java')];
 
@@ -52,7 +52,7 @@ function randomCases(count: number): Case[] {
   return [...fc.sample(jaas, count), ...fc.sample(mapping, count)];
 }
 
-const cases = options.random === undefined ? CASES : randomCases(Number(options.random));
+const cases = options.random === undefined ? CASES : randomCases(options.random);
 const results = evaluateInJava(cases);
 if (options.random === undefined) {
   const lines = cases.map((each, i) => `${JSON.stringify([each, results[i]])}\n`);
