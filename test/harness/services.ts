@@ -41,6 +41,7 @@ export class Services {
   readonly storePort: number;
   readonly #directory: string;
   readonly #scripts: string;
+  readonly #stopOnExit = (): void => this.#stopNow();
   #promoted = false;
 
   private constructor(scripts: string, directory: string, postgresPort: number, storePort: number) {
@@ -63,7 +64,7 @@ export class Services {
     await chmod(directory, 0o755);
     await installStore(scripts, directory);
     const services = new Services(scripts, directory, await freePorts(2), await freeStorePort());
-    process.once('exit', () => services.#stopNow());
+    process.once('exit', services.#stopOnExit);
     try {
       await Promise.all([
         store && services.#runScript('s3', 'start'),
@@ -199,6 +200,7 @@ export class Services {
     // A signal to the process group ends the scripts, but not the services. Their PID files are still needed.
     if (results.some(({ status }) => status === 'rejected')) this.#stopNow();
     await rm(this.#directory, { recursive: true, force: true });
+    process.off('exit', this.#stopOnExit);
   }
 
   get #environment(): NodeJS.ProcessEnv {

@@ -8,6 +8,7 @@ import { CONFIG_KEY_OBJECT } from '@moldau/broker/test-support/internals';
 import { connect, type ConnectOptions } from '@moldau/client';
 import { freePort } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../harness/broker-process.ts';
+import { debianCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { type Deployment, type OperationsCase, until } from './deployment.ts';
 import { dump, restore } from './ownership-cases.ts';
@@ -163,7 +164,8 @@ async function rotateCa(deployment: Deployment): Promise<void> {
   await second.stop();
   const third = await new Machine(deployment, 'c').copyFrom(b).start();
   await writeToAllBrokers({ ...a.admin(third), sasl });
-  assert.match(await runCommand('kcat', ['-F', a.file('librdkafka.conf'), '-L']), /topic "orders"/);
+  const kcat = await debianCommand('kcat');
+  assert.match(await runCommand(kcat, ['-F', a.file('librdkafka.conf'), '-L']), /topic "orders"/);
 }
 
 async function foreignCa(deployment: Deployment): Promise<void> {
