@@ -11,6 +11,8 @@ import { REPLAY, type Run, ScratchCheckout } from './scratch-checkout.ts';
 
 /** The budget for loading the patched files, and for repeating a failure without the patch. */
 const CHECK_SECONDS = 600;
+/** A detector that has passed may fail with another seed, so the detectors repeat while the budget lasts. */
+const MAX_ROUNDS = 5;
 /** These errors mean that a patch is outdated, and not that a detector has seen its bug. */
 const BROKEN_CODE = /ReferenceError: .*|.*(?:does not provide an export|ERR_MODULE_NOT_FOUND).*/;
 
@@ -48,7 +50,9 @@ async function search(checkout: ScratchCheckout, bug: Bug): Promise<Result> {
   const loading = await checkout.run(['--input-type=module', '--eval', imports], CHECK_SECONDS, bug);
   if (loading.status !== 'passed') return failure(`the patched files do not load:\n${loading.output}`);
   let seconds = 0;
-  for (const [index, detector] of bug.detectors.entries()) {
+  for (let turn = 0; turn < MAX_ROUNDS * bug.detectors.length; turn++) {
+    const index = turn % bug.detectors.length;
+    const detector = bug.detectors[index]!;
     const limit = seconds + (suite.flags.seconds - seconds) / (bug.detectors.length - index);
     for (const command of commandsOf(detector, bug)) {
       if (seconds >= limit) break;
