@@ -52,12 +52,12 @@ export const RESOURCE_FAULTS: readonly Fault[] = [
     consequences: [],
     async inject({ brokers }) {
       const { pid, port } = brokers[0]!.process;
+      // A later count would miss the connections that the broker has not accepted yet.
+      const files = readdirSync(`/proc/${pid}/fd`).length + LEAKED_CONNECTIONS;
       const sockets = await Promise.all(Array.from({ length: LEAKED_CONNECTIONS }, () => open(port)));
       const prlimit = (...flags: string[]): Promise<string> =>
         runCommand('prlimit', [`--pid=${pid}`, ...flags]);
       const original = (await prlimit('--nofile', '--output=SOFT', '--noheadings')).trim();
-      // The connections that the broker has not accepted yet count too.
-      const files = Math.max(readdirSync(`/proc/${pid}/fd`).length, LEAKED_CONNECTIONS);
       await prlimit(`--nofile=${Math.round(files * 1.08)}:`);
       return {
         async remove() {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { EventLoopMonitor } from './process-monitor.ts';
 
@@ -27,4 +28,24 @@ test('measures how late its timer fires, and the idle fraction of each window', 
   [nowMs, busyMs] = [20_000, 12_500];
   fire();
   assert.equal(monitor.idleFraction, 0.5);
+});
+
+const linuxOnly = { skip: process.platform !== 'linux' };
+
+test('reports the open files and their limit when no file descriptor is left', linuxOnly, () => {
+  const script = `
+    import { openSync, writeSync } from 'node:fs';
+    import { monitorProcess } from '${new URL('process-monitor.ts', import.meta.url).href}';
+    let collect;
+    const clock = { monotonic: () => 0, setTimer() {} };
+    monitorProcess({ register: (collector) => (collect = collector) }, { clock, version: '1' });
+    try {
+      for (;;) openSync('/dev/null');
+    } catch {}
+    const values = new Map();
+    await collect(values).catch(() => {});
+    writeSync(1, values.get('process_open_fds') + ' of ' + values.get('process_max_fds'));`;
+  const command = 'ulimit -n 256 && exec "$0" --input-type=module --eval "$1"';
+  const output = execFileSync('sh', ['-c', command, process.execPath, script], { encoding: 'utf8' });
+  assert.equal(output, '256 of 256');
 });

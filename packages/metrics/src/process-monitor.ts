@@ -71,18 +71,22 @@ export function monitorProcess(
     const heap = getHeapStatistics();
     out.set('moldau_build_info', 1, version, engine ?? '', process.versions.node);
     out.set('process_cpu_seconds_total', (user + system) / 1e6);
-    out.set('process_resident_memory_bytes', process.memoryUsage.rss());
     out.set('process_start_time_seconds', Math.round(performance.timeOrigin) / 1000);
     out.set('nodejs_heap_size_used_bytes', heap.used_heap_size);
     out.set('nodejs_heap_size_limit_bytes', heap.heap_size_limit);
     out.set('nodejs_external_memory_bytes', heap.external_memory);
     out.set('moldau_event_loop_delay_seconds', eventLoop.delays);
     out.set('moldau_event_loop_busy_seconds_total', readBusyMs() / 1000);
-    if (process.platform !== 'linux') return;
-    const limit = openFileLimit();
-    if (limit !== undefined) out.set('process_max_fds', limit);
-    const open = await countOpenFiles().catch(() => undefined);
-    if (open !== undefined) out.set('process_open_fds', open);
+    if (process.platform === 'linux') {
+      const limit = openFileLimit();
+      if (limit !== undefined) out.set('process_max_fds', limit);
+      const open = await countOpenFiles().catch((error: NodeJS.ErrnoException) =>
+        error.code === 'EMFILE' ? limit : undefined,
+      );
+      if (open !== undefined) out.set('process_open_fds', open);
+    }
+    // This comes last because it throws if no file descriptor is left, and an alert then needs the others.
+    out.set('process_resident_memory_bytes', process.memoryUsage.rss());
   });
   return eventLoop;
 }
