@@ -121,7 +121,7 @@ export class JUnitProcess {
       case 'create':
         return this.#create(Number(first), rest);
       case 'start':
-        return this.#test?.brokers?.start();
+        return this.#test?.brokers?.restart();
       case 'stop':
       case 'kill':
         return this.#test?.brokers?.terminate(verb);

@@ -4,6 +4,7 @@
 // the cluster engine, each test has its own database and bucket prefix.
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { BUCKET, serviceScripts, type Services } from '../harness/services.ts';
 import { BrokerProcess } from '../harness/broker-process.ts';
 import { configFlags } from '../harness/serve-command.ts';
@@ -31,6 +32,9 @@ const DEFAULT_CONFIGS = [
   'transaction.state.log.num.partitions=10',
   'auto.create.topics.enable=true',
 ];
+
+/** The default `reconnect.backoff.max.ms` of the Java clients, with its jitter of 20 %. */
+const RECONNECT_BACKOFF_MS = 1200;
 
 let databases = 0;
 
@@ -62,10 +66,19 @@ export class TestBrokers {
     const { target, directory } = this.#options;
     await mkdir(directory, { recursive: true });
     if (target.on === 'cluster') await target.services.query(`create database ${this.#database}`);
-    await this.start();
+    await this.#start();
   }
 
-  async start(): Promise<void> {
+  /**
+   * Resolves once the clients may reconnect. Apache's tests assume this. During its backoff, the Java share
+   * consumer fails an acknowledgement with UnknownServerException, without sending it.
+   */
+  async restart(): Promise<void> {
+    await this.#start();
+    await delay(RECONNECT_BACKOFF_MS);
+  }
+
+  async #start(): Promise<void> {
     await Promise.all(this.#processes.map((process) => process.start()));
     this.#isStarted = true;
   }
