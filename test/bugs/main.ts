@@ -50,9 +50,8 @@ async function search(checkout: ScratchCheckout, bug: Bug): Promise<Result> {
   const loading = await checkout.run(['--input-type=module', '--eval', imports], CHECK_SECONDS, bug);
   if (loading.status !== 'passed') return failure(`the patched files do not load:\n${loading.output}`);
   let seconds = 0;
-  for (let turn = 0; turn < MAX_ROUNDS * bug.detectors.length; turn++) {
-    const index = turn % bug.detectors.length;
-    const detector = bug.detectors[index]!;
+  const turns = Array.from({ length: MAX_ROUNDS }, () => [...bug.detectors.entries()]).flat();
+  for (const [index, detector] of turns) {
     const limit = seconds + (suite.flags.seconds - seconds) / (bug.detectors.length - index);
     for (const command of commandsOf(detector, bug)) {
       if (seconds >= limit) break;
