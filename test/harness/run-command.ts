@@ -60,8 +60,9 @@ export async function runAttached(
   { cwd, env }: Pick<CommandOptions, 'cwd' | 'env'> = {},
 ): Promise<void> {
   const child = spawn(command, args, { cwd, env: { ...process.env, ...env }, stdio: 'inherit' });
-  process.once('exit', () => child.kill());
-  const [code, signal] = (await once(child, 'exit')) as [number | null, string | null];
+  const kill = (): void => void child.kill();
+  process.once('exit', kill);
+  const [code, signal] = await once(child, 'exit').finally(() => process.off('exit', kill));
   if (code !== 0)
     throw new Error(`${command} ended with ${signal ?? `status ${code}`}. See its output above.`);
 }
