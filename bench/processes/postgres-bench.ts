@@ -46,32 +46,28 @@ export async function postgresBench(args: readonly string[], dataDir: string): P
     rejectOptions(`--processes ${options.processes}: expected positive integers`);
   const loadRows: Cells[] = [];
   const hostRows: Cells[] = [];
-  const services = await Services.start({ standby: false });
-  try {
-    await services.query(`alter system set max_connections = ${Math.max(...sizes) * 8 + 20}`);
-    await services.query(`alter system set shared_preload_libraries = 'pg_stat_statements'`);
-    await services.postgres('stop');
-    await services.postgres('start');
-    await services.query('create extension pg_stat_statements schema public');
-    const url = `postgres://postgres@127.0.0.1:${services.primaryPort}/postgres`;
-    const database = await openPostgres({ url, clock: new NodeClock() });
-    const readCounters = async (): Promise<Counters> => (await database.query<Counters>(COUNTERS))[0]!;
-    for (const processes of sizes) {
-      const startMs = performance.now();
-      const host = await Host.start(services, dataDir, processes, '0,1');
-      const startup = (performance.now() - startMs) / 1000;
-      const sizesMb = [memory([host.pid]).resident, memory(host.brokerPids).resident / processes].map(
-        (bytes) => number(bytes / 2 ** 20, 0),
-      );
-      loadRows.push(...(await measureLoads(host, options.seconds * 1000, readCounters)));
-      const times = [startup, await host.stop()].map((seconds) => number(seconds, 1));
-      hostRows.push([processes, ...times, ...sizesMb]);
-      log(hostRows.at(-1)!.join(' | '));
-    }
-    await database.close();
-  } finally {
-    await services.stop();
+  await using services = await Services.start({ standby: false });
+  await services.query(`alter system set max_connections = ${Math.max(...sizes) * 8 + 20}`);
+  await services.query(`alter system set shared_preload_libraries = 'pg_stat_statements'`);
+  await services.postgres('stop');
+  await services.postgres('start');
+  await services.query('create extension pg_stat_statements schema public');
+  const url = `postgres://postgres@127.0.0.1:${services.primaryPort}/postgres`;
+  const database = await openPostgres({ url, clock: new NodeClock() });
+  const readCounters = async (): Promise<Counters> => (await database.query<Counters>(COUNTERS))[0]!;
+  for (const processes of sizes) {
+    const startMs = performance.now();
+    const host = await Host.start(services, dataDir, processes, '0,1');
+    const startup = (performance.now() - startMs) / 1000;
+    const sizesMb = [memory([host.pid]).resident, memory(host.brokerPids).resident / processes].map((bytes) =>
+      number(bytes / 2 ** 20, 0),
+    );
+    loadRows.push(...(await measureLoads(host, options.seconds * 1000, readCounters)));
+    const times = [startup, await host.stop()].map((seconds) => number(seconds, 1));
+    hostRows.push([processes, ...times, ...sizesMb]);
+    log(hostRows.at(-1)!.join(' | '));
   }
+  await database.close();
   const rates = ['Operations/s', 'Connections', 'Statements/s', 'Write transactions/s', 'WAL, KB/s'];
   const md = page(
     `# Many processes on one PostgreSQL (${today()})`,

@@ -55,18 +55,14 @@ const total = (counts: readonly number[]): number => counts.reduce((sum, count) 
 export async function processesBench(args: readonly string[], dataDir: string): Promise<string> {
   const { rounds, out } = readOptions('npm run bench -- processes [FLAG...]', FLAGS, args);
   const machineGain = await measureMachineGain();
-  const services = await Services.start({ standby: false });
+  await using services = await Services.start({ standby: false });
   const rows: Cells[] = [];
-  try {
-    const hosts = await Promise.all(
-      SETUPS.map(({ processes, cores }) => Host.start(services, dataDir, processes, cores)),
-    );
-    for (const host of hosts) host.pin(LOAD_CORE);
-    for (const name of Object.keys(LOADS)) rows.push(...(await compare(name, hosts, rounds)));
-    await Promise.all(hosts.map((host) => host.stop()));
-  } finally {
-    await services.stop();
-  }
+  const hosts = await Promise.all(
+    SETUPS.map(({ processes, cores }) => Host.start(services, dataDir, processes, cores)),
+  );
+  for (const host of hosts) host.pin(LOAD_CORE);
+  for (const name of Object.keys(LOADS)) rows.push(...(await compare(name, hosts, rounds)));
+  await Promise.all(hosts.map((host) => host.stop()));
   const results = ['Records/s', 'Gain (range of the rounds)', 'Predicted', 'Broker µs/record'];
   const parties = ['Brokers', 'Supervisor', 'PostgreSQL', 'Store', 'Generator'];
   const md = page(

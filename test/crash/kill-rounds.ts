@@ -202,8 +202,7 @@ class IdempotentWriter {
       initProducerIdResponse,
       newInitProducerIdRequest({ transactionalId: null }),
     );
-    if (response.errorCode !== ErrorCode.NONE)
-      throw new Error(`InitProducerId failed: ${errorName(response.errorCode)}`);
+    checkErrors('InitProducerId', [response]);
     this.#producerId = response.producerId;
   }
 

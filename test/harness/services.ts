@@ -203,6 +203,10 @@ export class Services {
     process.off('exit', this.#stopOnExit);
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   get #environment(): NodeJS.ProcessEnv {
     return {
       ...process.env,

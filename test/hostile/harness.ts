@@ -12,12 +12,7 @@ import type { Report, Request } from './normal-load-process.ts';
 import { memory, resetPeak } from '../harness/process-tree.ts';
 
 /** Identifies an attack case in findings. */
-export interface CaseLabel {
-  readonly api: string;
-  readonly version?: number;
-  readonly where: string;
-  readonly amount?: string;
-}
+export type CaseLabel = Pick<Finding, 'api' | 'version' | 'where' | 'amount'>;
 
 /**
  * Maximum event loop CPU time while a normal request is waiting, as a multiple of one request to an idle

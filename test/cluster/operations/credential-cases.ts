@@ -63,42 +63,38 @@ async function rotatePostgresPassword(deployment: Deployment): Promise<void> {
 }
 
 async function rotateS3Key(deployment: Deployment): Promise<void> {
-  const services = await Services.start({ standby: false });
-  try {
-    const file = join(deployment.directory, 'credentials');
-    const storeKey = (id: string, secret: string): void =>
-      writeFileSync(file, `[default]\naws_access_key_id = ${id}\naws_secret_access_key = ${secret}\n`);
-    const { AWS_ACCESS_KEY_ID: oldId, AWS_SECRET_ACCESS_KEY: oldSecret } = services.credentials;
-    storeKey(oldId!, oldSecret!);
-    const endpoint = `http://127.0.0.1:${services.storePort}`;
-    const env = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '', AWS_SHARED_CREDENTIALS_FILE: file };
-    const http = `127.0.0.1:${await freePort()}`;
-    const broker = await deployment.startBroker('a', { endpoint, env, flags: ['--http', http] });
-    await deployment.createTopic(broker, 't');
-    const values = numberedValues(0, 2, 500_000);
-    await deployment.produce(broker, 't', values.slice(0, 1));
+  await using services = await Services.start({ standby: false });
+  const file = join(deployment.directory, 'credentials');
+  const storeKey = (id: string, secret: string): void =>
+    writeFileSync(file, `[default]\naws_access_key_id = ${id}\naws_secret_access_key = ${secret}\n`);
+  const { AWS_ACCESS_KEY_ID: oldId, AWS_SECRET_ACCESS_KEY: oldSecret } = services.credentials;
+  storeKey(oldId!, oldSecret!);
+  const endpoint = `http://127.0.0.1:${services.storePort}`;
+  const env = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '', AWS_SHARED_CREDENTIALS_FILE: file };
+  const http = `127.0.0.1:${await freePort()}`;
+  const broker = await deployment.startBroker('a', { endpoint, env, flags: ['--http', http] });
+  await deployment.createTopic(broker, 't');
+  const values = numberedValues(0, 2, 500_000);
+  await deployment.produce(broker, 't', values.slice(0, 1));
 
-    storeKey('second', 'secondsecret');
-    services.replaceStoreKey('second', 'secondsecret');
-    await until('the old key is revoked', async () => {
-      const { stderr } = await deployment.cli(
-        'cluster',
-        'verify',
-        ...deployment.clusterFlags(deployment.url, endpoint),
-      );
-      return /403/.test(stderr);
-    });
-    await using kafka = connect({ brokers: [broker.bootstrap] });
-    await kafka.producer().send('t', { value: values[1]! });
-    const metrics = await (await fetch(`http://${http}/metrics`)).text();
-    assert.match(metrics, /^moldau_health_problem\{check="object_storage"\} 0$/m);
-    assert.match(metrics, /^moldau_objectstore_errors_total\{/m);
-    assert.doesNotMatch(metrics, /^moldau_objectstore_errors_total\{.*\} [1-9]/m);
-    await broker.stop();
-    await broker.start();
-    assert.deepEqual(await deployment.consume(broker, 't'), values);
-    await broker.stop();
-  } finally {
-    await services.stop();
-  }
+  storeKey('second', 'secondsecret');
+  services.replaceStoreKey('second', 'secondsecret');
+  await until('the old key is revoked', async () => {
+    const { stderr } = await deployment.cli(
+      'cluster',
+      'verify',
+      ...deployment.clusterFlags(deployment.url, endpoint),
+    );
+    return /403/.test(stderr);
+  });
+  await using kafka = connect({ brokers: [broker.bootstrap] });
+  await kafka.producer().send('t', { value: values[1]! });
+  const metrics = await (await fetch(`http://${http}/metrics`)).text();
+  assert.match(metrics, /^moldau_health_problem\{check="object_storage"\} 0$/m);
+  assert.match(metrics, /^moldau_objectstore_errors_total\{/m);
+  assert.doesNotMatch(metrics, /^moldau_objectstore_errors_total\{.*\} [1-9]/m);
+  await broker.stop();
+  await broker.start();
+  assert.deepEqual(await deployment.consume(broker, 't'), values);
+  await broker.stop();
 }

@@ -50,8 +50,7 @@ const selected = CASES.filter(({ name, short }) =>
 );
 
 await suite.run(async () => {
-  const services = await Services.start({ standby: false });
-  suite.cleanup.defer(() => services.stop());
+  const services = suite.cleanup.use(await Services.start({ standby: false }));
   await forEachConcurrent(selected, flags.concurrency, async (testCase) => {
     const deployment = await Deployment.create(services, testCase);
     const passed = await suite.test(testCase.name, () => testCase.run(deployment), { only: testCase.name });

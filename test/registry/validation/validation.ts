@@ -173,7 +173,7 @@ async function checkHostileSchema(target: Target): Promise<void> {
 }
 
 async function checkCluster(data: string): Promise<void> {
-  const services = await Services.start({ standby: false });
+  await using services = await Services.start({ standby: false });
   const proxies = await ServiceProxies.open(services, 1);
   const flags = [...proxies.flags, '--processes', '2', '--secure', ...HTTP];
   const broker = new BrokerProcess(data, await freePorts(2), flags, { env: services.credentials });
@@ -215,6 +215,5 @@ async function checkCluster(data: string): Promise<void> {
   } finally {
     await broker.kill();
     await proxies.close();
-    await services.stop();
   }
 }

@@ -45,7 +45,7 @@ async function runUnitTests(coverageDirectory: string): Promise<void> {
   const files = globSync('{storage,coordinator}/**/*.test.ts', { cwd: SOURCES })
     .filter((file) => !/^\/\/ Tier: .* slow/.test(readFileSync(join(SOURCES, file), 'utf8')))
     .map((file) => `broker/src/${file}`);
-  const services = await Services.start({ store: false, standby: false });
+  await using services = await Services.start({ store: false, standby: false });
   // With CI=true, the tests would start their own services.
   const env = {
     ...process.env,
@@ -56,7 +56,6 @@ async function runUnitTests(coverageDirectory: string): Promise<void> {
   const program = join(import.meta.dirname, '../../../tools/test.ts');
   const child = spawn(process.execPath, [program, ...files], { env, stdio: 'inherit' });
   await once(child, 'exit');
-  await services.stop();
   if (child.exitCode !== 0) throw new Error('The unit tests have failed.');
 }
 
