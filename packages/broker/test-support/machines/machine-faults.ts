@@ -1,6 +1,6 @@
 // Injects seeded faults into a multi-machine cluster. Processes crash, shut down and restart, or lose their
-// PostgreSQL connection and return as zombies. Object storage becomes unavailable, responses are lost, and
-// the network drops and delays connections.
+// PostgreSQL connection and return as zombies. Leadership moves while the leader is disconnected. Object
+// storage becomes unavailable, responses are lost, and the network drops and delays connections.
 import type { FaultObserver } from '../simulation/fault-injector.ts';
 import { recordViolation, type SimulatedRun } from '../simulation/run-state.ts';
 import { machineHost, type SimulatedMachines } from './simulated-machines.ts';
@@ -159,6 +159,20 @@ export class MachineFaults {
     });
   }
 
+  /** Moves the machine's partitions, as an election on another broker does. Its lease remains valid. */
+  #moveLeaders(machine: number): void {
+    const { metadata } = this.#machines;
+    this.#count('leaders moved', machine);
+    for (const { name: topic, partitions } of metadata.image.topics.values()) {
+      for (const [partition, before] of partitions.entries()) {
+        const leader = before.isr.find((id) => id !== machine && metadata.image.brokers.has(id));
+        if (before.leader !== machine || leader === undefined) continue;
+        const state = { ...before, leader, leaderEpoch: before.leaderEpoch + 1 };
+        metadata.change([{ kind: 'partition-changed', topic, partition, state }]);
+      }
+    }
+  }
+
   #crash(machine: number): void {
     this.#observer?.beforeCrash();
     this.#machines.crash(machine);
@@ -196,6 +210,7 @@ export class MachineFaults {
         return void this.#stop(machine);
       case 'database-disconnect':
         machines.disconnectFromDatabase(machine);
+        if (this.#state.swarm.limit('leader-moves', false, true)) this.#moveLeaders(machine);
         return later(() => machines.reconnect(machine), MAX_DISCONNECT_MS);
       case 'dropped-connections':
         return network.resetConnections(host, machineHost(machine));
