@@ -70,7 +70,10 @@ export const SIMULATIONS = {
   machines: {
     description: 'The workload of `cluster` on three machines with the cluster engine',
     weight: 1,
-    regressions: [900_019, 1_000_001, 600_957_412, 3_980_722_546, 309_766_153, 1_731_218_110, 4_076_364_230],
+    regressions: [
+      900_019, 1_000_001, 600_957_412, 3_980_722_546, 309_766_153, 1_731_218_110, 4_076_364_230,
+      3_142_340_570,
+    ],
     run: async (swarm) => (await (await loadBroker()).runMachinesSimulation(swarm)).violations,
   },
   'machines-transactions': {

@@ -251,6 +251,8 @@ export class TransactionalCopier {
     const before = this.#current;
     return this.#retry('EndTxn', Infinity, async () => {
       this.#options.onEnd();
+      // As after a lost connection. The lookup can reach a broker that names a former coordinator.
+      if (this.#state.swarm.limit('coordinator-lookups', false, true)) this.#calls.invalidateCaches();
       const { error, producer } = await this.#calls.endTransaction(before, committed);
       if (error !== ErrorCode.NONE) return error;
       // Sequences restart at 0 in a new epoch.

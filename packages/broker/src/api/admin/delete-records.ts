@@ -86,12 +86,16 @@ async function deleteBefore(
   const { partition } = resolved;
   if (resolved.topic.internal || !partition.config.log.deletes) return failed(ErrorCode.POLICY_VIOLATION);
   const target = offset === HIGH_WATERMARK ? partition.highWatermark : offset;
-  if (target < 0 || target > partition.highWatermark) return failed(ErrorCode.OFFSET_OUT_OF_RANGE);
+  const isInRange = target >= 0 && target <= partition.highWatermark;
   try {
-    if (target > partition.logStartOffset) await partition.log.deleteBefore(target);
+    if (isInRange && target > partition.logStartOffset) await partition.log.deleteBefore(target);
+    // Without a fenced write, a former leader would respond from its outdated high watermark.
+    else await partition.log.confirmLeadership?.();
+    if (!isInRange) return failed(ErrorCode.OFFSET_OUT_OF_RANGE);
     return newDeleteRecordsPartitionResult({ partitionIndex, lowWatermark: partition.logStartOffset });
   } catch (error) {
     if (!(error instanceof LogError)) throw error;
+    if (error.code === 'FENCED') return failed(ErrorCode.NOT_LEADER_OR_FOLLOWER);
     broker.logger.error(
       { event: 'partition.delete_records_failed', topic, partition: partitionIndex, err: error },
       'failed to delete records',

@@ -54,7 +54,6 @@ import {
 } from '@moldau/protocol/messages/sync-group';
 import { AclOperation, ResourceType } from '@moldau/protocol/acls';
 import { defineApi, listNames, succeeded } from '../define-api.ts';
-import { GROUP_STATE_ERRORS, isStillCoordinator } from './coordinator-check.ts';
 import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, type Guard, splitByAccess } from '../guard.ts';
 import type { RequestContext } from '../context.ts';
 
@@ -208,12 +207,5 @@ export const deleteGroups = defineApi<DeleteGroupsRequest, DeleteGroupsResponse>
     levels: [{ requestField: 'groupsNames', responseField: 'results', keyFields: [] }],
     size: 100,
   },
-  async handle(broker, context, request) {
-    const response = await broker.groups.deleteGroups(request, context);
-    const rejected = response.results.filter((result) => GROUP_STATE_ERRORS.has(result.errorCode));
-    const groupIds = rejected.map(({ groupId }) => groupId);
-    if (await isStillCoordinator(broker, groupIds)) return response;
-    for (const result of rejected) result.errorCode = ErrorCode.NOT_COORDINATOR;
-    return response;
-  },
+  handle: (broker, context, request) => broker.groups.deleteGroups(request, context),
 });

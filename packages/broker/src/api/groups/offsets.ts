@@ -23,7 +23,6 @@ import {
   newOffsetFetchResponseGroup,
   newOffsetFetchResponsePartition,
   newOffsetFetchResponsePartitions,
-  newOffsetFetchResponseTopic,
   type OffsetFetchRequest,
   offsetFetchRequest,
   type OffsetFetchResponse,
@@ -40,7 +39,6 @@ import {
 import { AclOperation } from '@moldau/protocol/acls';
 import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
-import { GROUP_STATE_ERRORS, isStillCoordinator } from './coordinator-check.ts';
 
 /** From these versions, topics are identified by ID. */
 const COMMIT_BY_ID_VERSION = 10;
@@ -259,40 +257,8 @@ export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
       size: 1000,
     },
   ],
-  async handle(broker, context, request) {
-    const response = await broker.groups.offsetFetch(request, context);
-    // Stale offsets would make a consumer reprocess records.
-    const groups =
-      request.groups.length > 0
-        ? response.groups
-        : [{ groupId: request.groupId, errorCode: response.errorCode }];
-    const groupIds = groups
-      .filter(({ errorCode }) => errorCode === ErrorCode.NONE)
-      .map(({ groupId }) => groupId);
-    return (await isStillCoordinator(broker, groupIds)) ? response : toNotCoordinatorResponse(response);
-  },
+  handle: (broker, context, request) => broker.groups.offsetFetch(request, context),
 });
-
-/**
- * Replaces the response's offsets with NOT_COORDINATOR errors. Each partition gets the error too, because the
- * oldest versions have no top-level error code. Clients that use those versions would otherwise conclude that
- * nothing was committed.
- */
-function toNotCoordinatorResponse({ groups, topics }: OffsetFetchResponse): OffsetFetchResponse {
-  const errorCode = ErrorCode.NOT_COORDINATOR;
-  return newOffsetFetchResponse({
-    errorCode,
-    topics: topics.map(({ name, partitions }) =>
-      newOffsetFetchResponseTopic({
-        name,
-        partitions: partitions.map(({ partitionIndex }) =>
-          newOffsetFetchResponsePartition({ partitionIndex, committedOffset: -1, errorCode }),
-        ),
-      }),
-    ),
-    groups: groups.map(({ groupId }) => newOffsetFetchResponseGroup({ groupId, errorCode })),
-  });
-}
 
 export const offsetDelete = defineApi<OffsetDeleteRequest, OffsetDeleteResponse>({
   request: offsetDeleteRequest,
@@ -331,11 +297,5 @@ export const offsetDelete = defineApi<OffsetDeleteRequest, OffsetDeleteResponse>
     ],
     size: 500,
   },
-  async handle(broker, context, request) {
-    const response = await broker.groups.offsetDelete(request, context);
-    // Deleting offsets that this broker does not know writes nothing, so no fencing has checked the result.
-    const usesState = response.errorCode === ErrorCode.NONE || GROUP_STATE_ERRORS.has(response.errorCode);
-    if (!usesState || (await isStillCoordinator(broker, [request.groupId]))) return response;
-    return newOffsetDeleteResponse({ errorCode: ErrorCode.NOT_COORDINATOR });
-  },
+  handle: (broker, context, request) => broker.groups.offsetDelete(request, context),
 });

@@ -181,7 +181,7 @@ export async function handleDeleteGroups(
         await Promise.all(
           filterShareGroups(shards, groupIds).map((groupId) => deleteShareState(shards, persister, groupId)),
         );
-        const errors = await shards.decideIn<DeleteGroupsResult>(partition, (state, context) =>
+        const errors = await shards.decideConfirmedIn<DeleteGroupsResult>(partition, (state, context) =>
           deleteGroups(state, context, groupIds),
         );
         return groupIds.map((groupId, index) =>

@@ -138,6 +138,18 @@ export class GroupShards {
     return Promise.reject(this.#shards.notCoordinatorError(partition));
   }
 
+  /** Like `decide`, but the response is never outdated. See `CoordinatorRuntime.confirmedRequest`. */
+  decideConfirmed<Response>(groupId: string, decide: DecideFunction): Promise<Response> {
+    return this.decideConfirmedIn(this.partitionFor(groupId), decide);
+  }
+
+  /** Like `decideConfirmed`, but selects the shard by partition. */
+  decideConfirmedIn<Response>(partition: number, decide: DecideFunction): Promise<Response> {
+    const shard = this.#shards.get(partition);
+    if (shard !== undefined) return shard.confirmedRequest<Response>(decide);
+    return Promise.reject(this.#shards.notCoordinatorError(partition));
+  }
+
   /** Runs `decide` on every shard. */
   decideInAll<Response>(decide: DecideFunction): Promise<PromiseSettledResult<Response>[]> {
     return Promise.allSettled([...this.#shards].map((shard) => shard.request<Response>(decide)));

@@ -68,6 +68,11 @@ export interface CoordinatorLog {
    * @throws Error if the log is not writable, or if the marker's producer or coordinator is fenced
    */
   appendMarker(marker: TransactionMarker, timestampMs: number, onComplete: (error?: Error) => void): number;
+  /**
+   * Resolves after verifying that this broker was still the leader at the time of the call. Rejects if it was
+   * not, or if that cannot be verified. A log whose leader cannot change unnoticed needs no such method.
+   */
+  confirmLeadership?(): Promise<void>;
   /** Reads the whole log. Rejects if any part cannot be read. */
   load(visitor: LogVisitor): Promise<void>;
   /**

@@ -17,6 +17,8 @@
 // - If the log discards an append, that append and every later change are rolled back. The request that
 //   caused the append fails with UNAVAILABLE, and so do the pending requests that arrived after it. Earlier
 //   requests stay pending. Clients never observe the rolled-back changes.
+// - A coordinator can have been replaced without noticing. Its appends are fenced, but a response from its
+//   memory alone can be outdated, unless it comes from `confirmedRequest`.
 // - Only decisions change the state. A timeout also produces a decision, through `expire`.
 import assert from 'node:assert/strict';
 import type { Clock, Random, Timer } from '@moldau/runtime';
@@ -271,6 +273,31 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
       }
       this.#scheduleTimer();
     });
+  }
+
+  /**
+   * Like `request`, but if the decision appends nothing, confirms the leadership before it responds. Use it
+   * unless an outdated response is harmless, as for a heartbeat or a description.
+   * @param isRetriable returns true for a response after which the caller retries. It needs no confirmation.
+   * @throws CoordinatorError `NOT_COORDINATOR` (as a rejection) if the leadership cannot be confirmed
+   */
+  async confirmedRequest<Response>(
+    decide: (state: State, context: DecisionContext) => Decision<Change>,
+    isRetriable?: (response: Response) => boolean,
+  ): Promise<Response> {
+    let hasAppended = false;
+    const response = await this.request<Response>((state, context) => {
+      const decision = decide(state, context);
+      hasAppended = decision.records.length > 0;
+      return decision;
+    });
+    if (hasAppended || isRetriable?.(response) === true) return response;
+    try {
+      await this.#options.log.confirmLeadership?.();
+    } catch (cause) {
+      throw new CoordinatorError('NOT_COORDINATOR', 'another broker may be the coordinator now', { cause });
+    }
+    return response;
   }
 
   /** Unloads the shard after a leader change or at shutdown. Pending requests fail with NOT_COORDINATOR. */

@@ -1,6 +1,7 @@
 // Tests the coordinator log on a real partition and a simulated disk.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { LocalLogFixture, TEST_CONFIG, TOPIC_ID } from '../../../test-support/storage/local-log-fixture.ts';
 import { LogError } from '../../storage/partition-log.ts';
 import { Partition } from '../../partition/partition.ts';
@@ -85,4 +86,23 @@ test('loading retries during a storage outage and fails on a permanent error', a
   assert.deepEqual(await fixture.run(loadEntries(log)), ['0 a']);
   failures.push('NOT_FOUND');
   await assert.rejects(fixture.run(loadEntries(log)), { code: 'IO' });
+});
+
+test('confirmations of the leadership share a query, but never one that began before the call', async () => {
+  const { fixture, partition } = await open();
+  const queries: PromiseWithResolvers<void>[] = [];
+  partition.log.confirmLeadership = () => queries[queries.push(Promise.withResolvers()) - 1]!.promise;
+  const log = new PartitionCoordinatorLog(partition, 0, fixture.scheduler.clock);
+  const early = [log.confirmLeadership(), log.confirmLeadership()];
+  await setImmediate();
+  const late = [log.confirmLeadership(), log.confirmLeadership()];
+  await setImmediate();
+  assert.equal(queries.length, 1);
+
+  queries[0]!.reject(new LogError('IO', 'the query failed'));
+  await Promise.all(early.map((confirmation) => assert.rejects(confirmation, { code: 'IO' })));
+  await setImmediate();
+  assert.equal(queries.length, 2);
+  queries[1]!.resolve();
+  await Promise.all(late);
 });

@@ -37,6 +37,10 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
   readonly #partition: Partition;
   readonly #leaderEpoch: number;
   readonly #clock: Pick<Clock, 'setTimer'>;
+  /** Resolves when the latest confirmation has ended. */
+  #confirmationEnded: Promise<void> = Promise.resolve();
+  /** The confirmation that has not started yet, if any. */
+  #nextConfirmation: Promise<void> | undefined;
 
   constructor(partition: Partition, leaderEpoch: number, clock: Pick<Clock, 'setTimer'>) {
     this.#partition = partition;
@@ -65,6 +69,20 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
 
   appendMarker(marker: TransactionMarker, _timestampMs: number, onComplete: (error?: Error) => void): number {
     return this.#append(onComplete, (done) => this.#partition.appendMarker(marker, this.#leaderEpoch, done));
+  }
+
+  /**
+   * Runs one query at a time, which concurrent calls share. A call cannot share the running query, because
+   * the leader may have changed since that query began.
+   */
+  confirmLeadership(): Promise<void> {
+    if (this.#nextConfirmation !== undefined) return this.#nextConfirmation;
+    this.#nextConfirmation = this.#confirmationEnded.then(() => {
+      this.#nextConfirmation = undefined;
+      return this.#partition.log.confirmLeadership?.();
+    });
+    this.#confirmationEnded = this.#nextConfirmation.catch(() => {});
+    return this.#nextConfirmation;
   }
 
   async load(visitor: LogVisitor): Promise<void> {
@@ -202,6 +220,10 @@ export class OpeningCoordinatorLog implements CoordinatorLog {
 
   appendMarker(marker: TransactionMarker, timestampMs: number, onComplete: (error?: Error) => void): number {
     return this.#loadedLog.appendMarker(marker, timestampMs, onComplete);
+  }
+
+  async confirmLeadership(): Promise<void> {
+    await this.#loadedLog.confirmLeadership?.();
   }
 
   async deleteBefore(offset: number): Promise<void> {

@@ -252,7 +252,7 @@ export class ShareShards {
    * complete the request.
    */
   decide<Response>(id: SharePartitionId, decide: DecideShare): Promise<Response> | undefined {
-    return this.#shards.get(this.partitionFor(shareKey(id)))?.request<Response>(decide);
+    return this.#shards.get(this.partitionFor(shareKey(id)))?.confirmedRequest<Response>(decide);
   }
 
   close(): void {

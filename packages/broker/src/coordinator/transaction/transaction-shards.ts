@@ -136,11 +136,21 @@ export class TransactionShards {
     });
   }
 
-  /** Runs a decision on the ID's shard. Rejects with a CoordinatorError if the shard cannot complete it. */
-  decide<Response>(transactionalId: string, decide: DecideFunction): Promise<Response> {
+  /**
+   * Runs a decision on the ID's shard. Rejects with a CoordinatorError if the shard cannot complete it.
+   *
+   * The response is confirmed, because a former coordinator would take the EndTxn of a later transaction for
+   * a retry, and would acknowledge it without a write.
+   * @param isRetriable see `CoordinatorRuntime.confirmedRequest`
+   */
+  decide<Response>(
+    transactionalId: string,
+    decide: DecideFunction,
+    isRetriable?: (response: Response) => boolean,
+  ): Promise<Response> {
     const partition = this.partitionFor(transactionalId);
     const shard = this.#shards.get(partition);
-    if (shard !== undefined) return shard.request<Response>(decide);
+    if (shard !== undefined) return shard.confirmedRequest<Response>(decide, isRetriable);
     return Promise.reject(this.#shards.notCoordinatorError(partition));
   }
 
@@ -157,7 +167,7 @@ export class TransactionShards {
     const { clock } = this.#options;
     const untilMs = clock.monotonic() + waitMs;
     for (;;) {
-      const response = await this.decide<Response>(transactionalId, decide);
+      const response = await this.decide<Response>(transactionalId, decide, isTooEarly);
       if (!isTooEarly(response)) return response;
       const remainingMs = untilMs - clock.monotonic();
       if (remainingMs <= 0) return response;

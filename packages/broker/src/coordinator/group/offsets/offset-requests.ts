@@ -92,7 +92,7 @@ async function commit(
     partitions,
   };
   try {
-    return await shards.decide<CommitResult>(message.groupId, (state, context) =>
+    return await shards.decideConfirmed<CommitResult>(message.groupId, (state, context) =>
       commitOffsets(state, context, request),
     );
   } catch (error) {
@@ -155,7 +155,7 @@ async function fetchGroup(
     if (topics === null) return await fetchAllGroupOffsets(shards, catalog, request, options);
     const resolvedTopics = topics.map((topic) => toFetchTopic(catalog, topic, options.byId));
     const requested = resolvedTopics.filter((topic) => topic !== undefined);
-    const fetched = await shards.decide<FetchedTopic[] | ErrorName>(groupId, (state, context) => {
+    const fetched = await shards.decideConfirmed<FetchedTopic[] | ErrorName>(groupId, (state, context) => {
       const error = validateFetch(state, request);
       return respondWith(context, error ?? fetchOffsets(state, groupId, requested, options.requireStable));
     });
@@ -198,7 +198,7 @@ async function fetchAllGroupOffsets(
 ): Promise<OffsetFetchResponseGroup> {
   const { groupId } = request;
   const getTopicId = (topic: string): string | undefined => catalog.topic(topic)?.id;
-  const fetched = await shards.decide<FetchedTopic[] | ErrorName>(groupId, (state, context) => {
+  const fetched = await shards.decideConfirmed<FetchedTopic[] | ErrorName>(groupId, (state, context) => {
     const error = validateFetch(state, request);
     return respondWith(context, error ?? fetchAllOffsets(state, groupId, getTopicId, requireStable));
   });
@@ -282,7 +282,7 @@ export async function handleOffsetDelete(
   }));
   let result: OffsetDeleteResult;
   try {
-    result = await shards.decide<OffsetDeleteResult>(groupId, (state, context) =>
+    result = await shards.decideConfirmed<OffsetDeleteResult>(groupId, (state, context) =>
       deleteOffsets(state, context, groupId, requested),
     );
   } catch (error) {

@@ -133,7 +133,7 @@ const commitIf = (
   request: TxnCommitRequest,
   mayCommit: (state: GroupMetadataManager) => boolean,
 ): Promise<CommitResult | undefined> =>
-  shards.decide<CommitResult | undefined>(request.groupId, (state, context) =>
+  shards.decideConfirmed<CommitResult | undefined>(request.groupId, (state, context) =>
     mayCommit(state) ? commitTransactionalOffsets(state, context, request) : respondWith(context, undefined),
   );
 

@@ -330,7 +330,7 @@ export async function handleAlterShareGroupOffsets(
 ): Promise<AlterShareGroupOffsetsResponse> {
   const topicNames = requested.map(({ topicName }) => topicName);
   const reset = await catchCoordinatorError(() =>
-    shards.decide<GroupError | OffsetReset>(groupId, (state, context) =>
+    shards.decideConfirmed<GroupError | OffsetReset>(groupId, (state, context) =>
       decideOffsetReset(state, context, groupId, topicNames),
     ),
   );
@@ -422,7 +422,7 @@ export async function deleteShareState(
   topicIds?: ReadonlySet<string>,
 ): Promise<GroupError | ReadonlyMap<string, ErrorCode>> {
   const deleted = await catchCoordinatorError(() =>
-    shards.decide<GroupError | ShareTopics>(groupId, (state, context) =>
+    shards.decideConfirmed<GroupError | ShareTopics>(groupId, (state, context) =>
       decideDeleteStateStart(state, context, groupId, topicIds),
     ),
   );
