@@ -3,11 +3,12 @@
 //
 // It checks that each request fails only with a retriable error and succeeds in the end, that a committed
 // offset is kept, and that a deleted offset or group does not come back.
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, type ErrorName } from '@moldau/protocol';
 import { loadGeneratedCodecs, type StructValue } from '@moldau/protocol/test-support';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { commitOffset, committedOffset } from '../requests/groups.ts';
 import { buildMessage, errorCodesIn } from '../requests/send-request.ts';
+import { initProducer, type TestProducer } from '../requests/transactions.ts';
 import { type BrokerConnections, retryUntilResponse } from './broker-connections.ts';
 import { checkRetriable, recordViolation, type SimulatedRun } from './run-state.ts';
 import type { SimulatedClient } from './simulated-client.ts';
@@ -57,7 +58,6 @@ const LIVES: Readonly<Record<string, (id: string, topic: string) => Step[]>> = {
     ['StreamsGroupHeartbeat', { groupId, memberId: 'a', memberEpoch: -1 }, UNKNOWN_MEMBER_ID],
   ],
   transaction: (transactionalId) => [
-    ['InitProducerId', { transactionalId, transactionTimeoutMs: 1000 }],
     ['DescribeTransactions', { transactionalIds: [transactionalId] }],
     ['ListTransactions', {}],
   ],
@@ -85,6 +85,7 @@ export class CoordinatorChurn {
       const kind = kinds[this.#random.integer(kinds.length)]!;
       const id = `${kind}-${name}-${round}`;
       provoke();
+      if (kind === 'transaction') await this.#commitEmptyTransaction(id);
       if (kind === 'offsets') await this.#commitAndDeleteOffset(id);
       else for (const step of LIVES[kind]!(id, this.#topic)) await this.#send(id, step);
       if (kind === 'transaction') continue;
@@ -92,6 +93,19 @@ export class CoordinatorChurn {
       const codes = await this.#send(id, ['DeleteGroups', { groupsNames: [id] }, GROUP_ID_NOT_FOUND]);
       if (codes?.length === 0) recordViolation(this.#state, `the deleted group ${id} came back`);
     }
+  }
+
+  /** The commit must fail, but not because the coordinator does not know the producer. */
+  async #commitEmptyTransaction(id: string): Promise<void> {
+    let producer: TestProducer | undefined;
+    await this.#retry(id, 'InitProducerId', [], async (client) => {
+      const result = await initProducer(client, id, { timeoutMs: 1000 });
+      producer = result.producer;
+      return [ErrorCode[result.error as ErrorName]];
+    });
+    // A delayed attempt of InitProducerId can fence the producer.
+    const expected = [ErrorCode.INVALID_TXN_STATE, ErrorCode.PRODUCER_FENCED];
+    await this.#send(id, ['EndTxn', { ...producer, committed: true }, ...expected]);
   }
 
   async #commitAndDeleteOffset(groupId: string): Promise<void> {
