@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode, errorName, uuidFromString } from '@moldau/protocol';
 import { type SimulatedMachines, simulateMachines } from '../../test-support/machines/simulated-machines.ts';
-import { errorCodesIn, type RequestSender, sendRequest } from '../../test-support/requests/send-request.ts';
+import { type RequestSender, sendForErrorCodes } from '../../test-support/requests/send-request.ts';
 import { createTopic } from '../../test-support/requests/topics.ts';
 import {
   addPartitions,
@@ -18,7 +18,6 @@ import {
   SHARE_STATE_TOPIC,
   TRANSACTION_STATE_TOPIC,
 } from '../config/internal-topics.ts';
-import { allApis } from './all-apis.ts';
 import { ensureInternalTopic } from './auto-create-topic.ts';
 
 const CLUSTER = {
@@ -38,17 +37,15 @@ const leaderOf = ({ metadata }: SimulatedMachines, topic: string): number =>
 
 /** Returns the names of the errors in the response. */
 async function send(client: RequestSender, name: string, fields: Record<string, unknown>): Promise<string[]> {
-  const { request, response } = [...allApis().values()].find((api) => api.request.name === `${name}Request`)!;
-  const codes = errorCodesIn(await sendRequest(client, request, response, fields));
+  const codes = await sendForErrorCodes(client, name, fields);
   return codes.filter((code) => code !== ErrorCode.NONE).map(errorName);
 }
 
 /** Moves the topic's partition to the other machine. The former leader does not learn of it. */
 function moveLeader(machines: SimulatedMachines, topic: string): void {
-  const before = machines.metadata.image.topics.get(topic)!.partitions[0]!;
-  machines.process(before.leader)!.metadata.disconnect();
-  const state = { ...before, leader: 1 - before.leader, leaderEpoch: before.leaderEpoch + 1 };
-  machines.metadata.change([{ kind: 'partition-changed', topic, partition: 0, state }]);
+  const former = leaderOf(machines, topic);
+  machines.process(former)!.metadata.disconnect();
+  machines.moveLeader(topic, 0, 1 - former);
 }
 
 test('a former coordinator does not acknowledge the commit of a transaction that it has not seen', () =>
@@ -102,7 +99,9 @@ const stateOf = (topicId: Uint8Array) => ({
 });
 
 /** The API, the topic of its coordinator, and a request that writes nothing. */
-const CASES: readonly [string, string, (topicId: Uint8Array) => Record<string, unknown>][] = [
+type Case = readonly [string, string, (topicId: Uint8Array) => Record<string, unknown>];
+
+const CASES: readonly Case[] = [
   ['AddOffsetsToTxn', TRANSACTION_STATE_TOPIC, () => ({ ...producer, groupId: 'g' })],
   [
     'AddPartitionsToTxn',
@@ -131,16 +130,36 @@ const CASES: readonly [string, string, (topicId: Uint8Array) => Record<string, u
 ];
 const NOT_READY = new Set(['NOT_COORDINATOR', 'COORDINATOR_LOAD_IN_PROGRESS']);
 
+/** Repeats the request until its coordinator has loaded, and returns the errors of the last response. */
+async function connectToLoaded(machines: SimulatedMachines, ...[name, topic, buildRequest]: Case) {
+  await createTopic(await machines.connect(), 'clicks');
+  await ensureInternalTopic(machines.process(0)!.running!.brokers[0]!.context, topic);
+  const client = await machines.connect(leaderOf(machines, topic));
+  const fields = buildRequest(uuidFromString(machines.metadata.image.topics.get('clicks')!.id));
+  for (;;) {
+    const errors = await send(client, name, fields);
+    if (!errors.some((error) => NOT_READY.has(error))) return { client, fields, errors };
+    await machines.sleep(10);
+  }
+}
+
 for (const [name, topic, buildRequest] of CASES)
   test(`a former coordinator returns NOT_COORDINATOR for ${name}`, () =>
     simulateMachines(CLUSTER, async (machines) => {
-      await createTopic(await machines.connect(), 'clicks');
-      await ensureInternalTopic(machines.process(0)!.running!.brokers[0]!.context, topic);
-      const former = await machines.connect(leaderOf(machines, topic));
-      const fields = buildRequest(uuidFromString(machines.metadata.image.topics.get('clicks')!.id));
-      while ((await send(former, name, fields)).some((error) => NOT_READY.has(error)))
-        await machines.sleep(10);
-
+      const { client, fields } = await connectToLoaded(machines, name, topic, buildRequest);
       moveLeader(machines, topic);
-      assert.deepEqual(await send(former, name, fields), ['NOT_COORDINATOR']);
+      assert.deepEqual(await send(client, name, fields), ['NOT_COORDINATOR']);
+    }));
+
+const DESCRIPTIONS: readonly Case[] = [
+  ['DescribeTransactions', TRANSACTION_STATE_TOPIC, () => ({ transactionalIds: ['x'] })],
+  ['ReadShareGroupStateSummary', SHARE_STATE_TOPIC, stateOf],
+];
+
+for (const [name, topic, buildRequest] of DESCRIPTIONS)
+  test(`a coordinator responds to ${name} without PostgreSQL`, () =>
+    simulateMachines(CLUSTER, async (machines) => {
+      const { client, fields, errors } = await connectToLoaded(machines, name, topic, buildRequest);
+      machines.disconnectFromDatabase(leaderOf(machines, topic));
+      assert.deepEqual(await send(client, name, fields), errors);
     }));

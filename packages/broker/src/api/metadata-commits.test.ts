@@ -5,10 +5,9 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/protocol/acls';
 import { AUTHORIZER_CONFIG } from '../../test-support/authorized-cluster.ts';
-import { errorCodesIn, sendRequest } from '../../test-support/requests/send-request.ts';
+import { sendForErrorCodes } from '../../test-support/requests/send-request.ts';
 import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
 import { ConfigResourceType } from '../config/config-resource.ts';
-import { allApis } from './all-apis.ts';
 
 const NAMES = Array.from({ length: 200 }, (_, index) => `name-${index}`);
 /** A large request may be divided into chunks, each with its own commit. */
@@ -70,10 +69,9 @@ test('a request that changes the metadata needs far fewer commits than it has el
     const client = await cluster.connect();
     const propose = t.mock.method(cluster.running.brokers[0]!.context.metadata, 'propose');
     for (const [name, fields] of Object.entries(REQUESTS)) {
-      const api = [...allApis().values()].find(({ request }) => request.name === `${name}Request`)!;
       propose.mock.resetCalls();
-      const response = await sendRequest(client, api.request, api.response, fields);
-      assert.deepEqual(new Set(errorCodesIn(response)), new Set([ErrorCode.NONE]), name);
+      const errorCodes = await sendForErrorCodes(client, name, fields);
+      assert.deepEqual(new Set(errorCodes), new Set([ErrorCode.NONE]), name);
       const commits = propose.mock.callCount();
       assert.ok(commits >= 1 && commits <= MAX_COMMITS, `${name} made ${commits} commits`);
     }

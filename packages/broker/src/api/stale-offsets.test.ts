@@ -95,9 +95,7 @@ test('a member that has not seen its leadership move does not return OFFSET_OUT_
 
     const { metadata } = machines.process(leaderIndex)!;
     metadata.disconnect();
-    const before = metadata.image.topics.get('clicks')!.partitions[0]!;
-    const state = { ...before, leader: 1 - leaderIndex, leaderEpoch: before.leaderEpoch + 1 };
-    machines.metadata.change([{ kind: 'partition-changed', topic: 'clicks', partition: 0, state }]);
+    machines.moveLeader('clicks', 0, 1 - leaderIndex);
     assert.equal((await fetch(leader, 'clicks', 1)).errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
     assert.equal(metadata.isConfirmed, true);
   }));

@@ -166,9 +166,8 @@ export class MachineFaults {
     for (const { name: topic, partitions } of metadata.image.topics.values()) {
       for (const [partition, before] of partitions.entries()) {
         const leader = before.isr.find((id) => id !== machine && metadata.image.brokers.has(id));
-        if (before.leader !== machine || leader === undefined) continue;
-        const state = { ...before, leader, leaderEpoch: before.leaderEpoch + 1 };
-        metadata.change([{ kind: 'partition-changed', topic, partition, state }]);
+        if (before.leader === machine && leader !== undefined)
+          this.#machines.moveLeader(topic, partition, leader);
       }
     }
   }

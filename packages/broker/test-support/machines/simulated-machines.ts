@@ -241,6 +241,13 @@ export class SimulatedMachines implements SimulatedBrokers {
     this.#processes[machine]?.database.resume();
   }
 
+  /** Gives a partition another leader. A disconnected former leader does not learn of it. */
+  moveLeader(topic: string, partition: number, leader: number): void {
+    const before = this.metadata.image.topics.get(topic)!.partitions[partition]!;
+    const state = { ...before, leader, leaderEpoch: before.leaderEpoch + 1 };
+    this.metadata.change([{ kind: 'partition-changed', topic, partition, state }]);
+  }
+
   connect(broker = 0, host = CLIENT_HOST): Promise<SimulatedClient> {
     return SimulatedClient.connect(this.network.host(host), this.address(broker));
   }

@@ -10,9 +10,7 @@ import {
 } from '@moldau/protocol/test-support';
 import type { SimulatedClient } from '../simulation/simulated-client.ts';
 
-const roots: ReadonlyMap<string, StructSchema> = new Map(
-  (await loadGeneratedCodecs()).map(({ message }) => [message.name, message.root]),
-);
+const generated = new Map((await loadGeneratedCodecs()).map((entry) => [entry.message.name, entry]));
 
 /** Anything that can send a request. */
 export type RequestSender = Pick<SimulatedClient, 'request'>;
@@ -39,12 +37,23 @@ export function sendRequest<Request, Response>(
   );
 }
 
+/** Sends a request of the API called `api` (such as `Fetch`), and returns the error codes in its response. */
+export async function sendForErrorCodes(
+  client: RequestSender,
+  api: string,
+  fields: Readonly<Record<string, unknown>>,
+): Promise<number[]> {
+  const message = buildMessage(`${api}Request`, fields);
+  const [request, response] = [generated.get(`${api}Request`)!, generated.get(`${api}Response`)!];
+  return errorCodesIn(await client.request(request.codec, response.codec, message));
+}
+
 /**
  * Builds the message called `name` (such as `FetchRequest`) from the given fields. Throws on an unknown
  * field.
  */
 export function buildMessage(name: string, fields: Readonly<Record<string, unknown>>): StructValue {
-  const root = roots.get(name);
+  const root = generated.get(name)?.message.root;
   assert(root !== undefined, `unknown message ${name}`);
   return buildStruct(root, fields);
 }

@@ -4,16 +4,13 @@
 // It checks that each request fails only with a retriable error and succeeds in the end, that a committed
 // offset is kept, and that a deleted offset or group does not come back.
 import { ErrorCode, type ErrorName } from '@moldau/protocol';
-import { loadGeneratedCodecs, type StructValue } from '@moldau/protocol/test-support';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { commitOffset, committedOffset } from '../requests/groups.ts';
-import { buildMessage, errorCodesIn } from '../requests/send-request.ts';
+import { sendForErrorCodes } from '../requests/send-request.ts';
 import { initProducer, type TestProducer } from '../requests/transactions.ts';
 import { type BrokerConnections, retryUntilResponse } from './broker-connections.ts';
 import { checkRetriable, recordViolation, type SimulatedRun } from './run-state.ts';
 import type { SimulatedClient } from './simulated-client.ts';
-
-const CODECS = new Map((await loadGeneratedCodecs()).map(({ message, codec }) => [message.name, codec]));
 
 /** An API, the request's fields, and the errors with which a repeated request may end. */
 type Step = readonly [api: string, fields: Record<string, unknown>, ...expected: ErrorCode[]];
@@ -128,11 +125,7 @@ export class CoordinatorChurn {
   }
 
   #send(id: string, [api, fields, ...expected]: Step): Promise<number[] | undefined> {
-    const [request, response] = [CODECS.get(`${api}Request`)!, CODECS.get(`${api}Response`)!];
-    const message: StructValue = buildMessage(request.name, fields);
-    return this.#retry(id, api, expected, async (client) =>
-      errorCodesIn(await client.request(request, response, message)),
-    );
+    return this.#retry(id, api, expected, (client) => sendForErrorCodes(client, api, fields));
   }
 
   /** Repeats `attempt` while it returns a retriable error. Returns the errors of the last attempt. */

@@ -133,9 +133,7 @@ export class GroupShards {
 
   /** Like `decide`, but selects the shard by partition. */
   decideIn<Response>(partition: number, decide: DecideFunction): Promise<Response> {
-    const shard = this.#shards.get(partition);
-    if (shard !== undefined) return shard.request<Response>(decide);
-    return Promise.reject(this.#shards.notCoordinatorError(partition));
+    return this.#shards.route(partition, (shard) => shard.request<Response>(decide));
   }
 
   /** Like `decide`, but the response is never outdated. See `CoordinatorRuntime.confirmedRequest`. */
@@ -145,9 +143,7 @@ export class GroupShards {
 
   /** Like `decideConfirmed`, but selects the shard by partition. */
   decideConfirmedIn<Response>(partition: number, decide: DecideFunction): Promise<Response> {
-    const shard = this.#shards.get(partition);
-    if (shard !== undefined) return shard.confirmedRequest<Response>(decide);
-    return Promise.reject(this.#shards.notCoordinatorError(partition));
+    return this.#shards.route(partition, (shard) => shard.confirmedRequest<Response>(decide));
   }
 
   /** Runs `decide` on every shard. */

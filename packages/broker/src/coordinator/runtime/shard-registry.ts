@@ -38,6 +38,12 @@ export class ShardRegistry<S extends Shard> {
     return this.#entries.get(partition)?.shard;
   }
 
+  /** Runs `request` on the partition's shard. Rejects with NOT_COORDINATOR if there is no such shard. */
+  route<Response>(partition: number, request: (shard: S) => Promise<Response>): Promise<Response> {
+    const shard = this.get(partition);
+    return shard === undefined ? Promise.reject(this.notCoordinatorError(partition)) : request(shard);
+  }
+
   *[Symbol.iterator](): Iterator<S> {
     for (const { shard } of this.#entries.values()) yield shard;
   }

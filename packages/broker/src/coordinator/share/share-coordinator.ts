@@ -132,8 +132,10 @@ export class ShareCoordinator {
 
   async readSummary(request: ReadShareGroupStateSummaryRequest): Promise<ReadShareGroupStateSummaryResponse> {
     const results = await this.#forEachPartition(request, async (_, id) => {
-      const result = await this.#decide<{ readonly entry: ShareEntry | undefined }>(id, (state, context) =>
-        readStateSummary(state, context, id),
+      const result = await this.#decide<{ readonly entry: ShareEntry | undefined }>(
+        id,
+        (state, context) => readStateSummary(state, context, id),
+        'describe',
       );
       const defaults = { stateEpoch: 0, leaderEpoch: 0, startOffset: 0, deliveryCompleteCount: -1 };
       if (!('entry' in result)) return { ...result, ...defaults };
@@ -175,14 +177,18 @@ export class ShareCoordinator {
     return Promise.all(topics.map(handleTopic));
   }
 
-  async #decide<Response>(id: SharePartitionId, decide: DecideShare): Promise<Response | ShareStateResult> {
+  async #decide<Response>(
+    id: SharePartitionId,
+    decide: DecideShare,
+    method: 'decide' | 'describe' = 'decide',
+  ): Promise<Response | ShareStateResult> {
     if (id.partition < 0)
       return {
         errorCode: ErrorCode.INVALID_REQUEST,
         errorMessage: 'The partition id cannot be a negative number.',
       };
     try {
-      return (await this.#shards.decide<Response>(id, decide)) ?? NOT_COORDINATOR_RESULT;
+      return (await this.#shards[method]<Response>(id, decide)) ?? NOT_COORDINATOR_RESULT;
     } catch (error) {
       return { errorCode: ErrorCode[toKafkaError(error)], errorMessage: (error as Error).message };
     }
@@ -253,6 +259,11 @@ export class ShareShards {
    */
   decide<Response>(id: SharePartitionId, decide: DecideShare): Promise<Response> | undefined {
     return this.#shards.get(this.partitionFor(shareKey(id)))?.confirmedRequest<Response>(decide);
+  }
+
+  /** Like `decide`, but for a description. The response is not confirmed, so it can be outdated. */
+  describe<Response>(id: SharePartitionId, decide: DecideShare): Promise<Response> | undefined {
+    return this.#shards.get(this.partitionFor(shareKey(id)))?.request<Response>(decide);
   }
 
   close(): void {

@@ -336,7 +336,7 @@ async function describe(shards: TransactionShards, transactionalId: string): Pro
   if (transactionalId === '') return failed(ErrorCode.INVALID_REQUEST);
   let described: DescribedTransaction;
   try {
-    described = await shards.decide<DescribedTransaction>(transactionalId, (state, context) =>
+    described = await shards.describe<DescribedTransaction>(transactionalId, (state, context) =>
       describeTransaction(state, context, transactionalId),
     );
   } catch (error) {

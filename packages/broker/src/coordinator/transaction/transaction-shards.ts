@@ -149,9 +149,12 @@ export class TransactionShards {
     isRetriable?: (response: Response) => boolean,
   ): Promise<Response> {
     const partition = this.partitionFor(transactionalId);
-    const shard = this.#shards.get(partition);
-    if (shard !== undefined) return shard.confirmedRequest<Response>(decide, isRetriable);
-    return Promise.reject(this.#shards.notCoordinatorError(partition));
+    return this.#shards.route(partition, (shard) => shard.confirmedRequest<Response>(decide, isRetriable));
+  }
+
+  /** Like `decide`, but for a description. The response is not confirmed, so it can be outdated. */
+  describe<Response>(transactionalId: string, decide: DecideFunction): Promise<Response> {
+    return this.#shards.route(this.partitionFor(transactionalId), (shard) => shard.request<Response>(decide));
   }
 
   /**
