@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # HDFS with WebHDFS: Hadoop's MiniDFSCluster in one JVM.
 source "$(dirname "$0")/lib.sh"
-HDFS_HTTP_PORT=${HDFS_HTTP_PORT:-50070}
-HDFS_RPC_PORT=${HDFS_RPC_PORT:-58020}
+HDFS_HTTP_PORT=${HDFS_HTTP_PORT:-9870}
+HDFS_RPC_PORT=${HDFS_RPC_PORT:-9820}
 url=http://127.0.0.1:$HDFS_HTTP_PORT/webhdfs/v1/
 
 is_ready() { http "$url?op=LISTSTATUS"; }

@@ -8,8 +8,8 @@
 #   promote        promotes the standby; run `clean` before using the old primary again
 #   stop, clean    apply to both servers
 source "$(dirname "$0")/lib.sh"
-PG_PORT=${PG_PORT:-55432}
-PG_REPLICA_PORT=${PG_REPLICA_PORT:-55433}
+PG_PORT=${PG_PORT:-5442}
+PG_REPLICA_PORT=${PG_REPLICA_PORT:-5443}
 primary=$dir/primary
 replica=$dir/replica
 

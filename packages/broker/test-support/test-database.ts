@@ -11,7 +11,7 @@ import { Client } from 'pg';
 
 const script = join(import.meta.dirname, '../../../test/services/postgres.sh');
 const host = '127.0.0.1';
-const port = Number(process.env['PG_PORT'] ?? 55432);
+const port = Number(process.env['PG_PORT'] ?? 5442);
 
 export interface TestDatabase {
   /** The reason why no database is available, or false. */

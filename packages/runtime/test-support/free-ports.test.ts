@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import type * as FreePorts from './free-ports.ts';
 
@@ -12,4 +14,16 @@ test('two suites get different ports even before their servers listen', async ()
       allocated.push(first, first + 1, first + 2);
     }
   assert.equal(new Set(allocated).size, allocated.length);
+});
+
+test('no outgoing connection can occupy the default port of a service', () => {
+  const firstEphemeralPort = 32_768;
+  const ports = globSync(join(import.meta.dirname, '../../../test/services/*.sh')).flatMap((script) =>
+    [...readFileSync(script, 'utf8').matchAll(/_PORT:-(\d+)/g)].map(([, port]) => Number(port)),
+  );
+  assert.ok(ports.length > 0);
+  assert.deepEqual(
+    ports.filter((port) => port >= firstEphemeralPort),
+    [],
+  );
 });
