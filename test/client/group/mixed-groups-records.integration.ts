@@ -8,7 +8,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type ConsumerOptions, type Kafka } from '@moldau/client';
-import { poll } from '@moldau/runtime/test-support';
+import { CLEAN_EXIT, poll } from '@moldau/runtime/test-support';
 import { isSkippable } from '../../harness/missing-tool.ts';
 import { clusterForFile } from '../cluster-under-test.ts';
 import {
@@ -113,7 +113,9 @@ class RecordGroup {
   }
 
   async leave(name: string): Promise<void> {
-    await (this.#ours.get(name)?.leave() ?? this.#thirdParty.get(name)!.stop());
+    await this.#ours.get(name)?.leave();
+    const exit = (await this.#thirdParty.get(name)?.stop()) ?? CLEAN_EXIT;
+    if (exit !== CLEAN_EXIT) this.#failures.push(`${name} ${exit}; ${this.#thirdPartyOutput()}`);
     this.#ours.delete(name);
     this.#thirdParty.delete(name);
   }
@@ -151,6 +153,7 @@ class RecordGroup {
   }
 
   verify(): void {
+    assert.deepEqual(this.#failures, []);
     const missing = this.#seen.flatMap((members, number) => (members.length === 0 ? [number] : []));
     assert.deepEqual(
       missing.slice(0, 10),
@@ -167,7 +170,6 @@ class RecordGroup {
       [],
       `${unexplained.length} records were consumed twice; ${this.#thirdPartyOutput()}`,
     );
-    assert.deepEqual(this.#failures, []);
   }
 
   async end(): Promise<void> {

@@ -51,10 +51,10 @@ export class ThirdPartyMember {
     return this.#process.kill();
   }
 
-  /** Stops the member gracefully, so it leaves the group. */
-  async stop(): Promise<void> {
+  /** Stops the member gracefully, so it leaves the group. Resolves to a description of the exit. */
+  stop(): Promise<string> {
     this.#process.writeLine('');
-    await this.#process.stop(STOP_TIMEOUT_MS, 'SIGTERM');
+    return this.#process.stop(STOP_TIMEOUT_MS, 'SIGTERM');
   }
 }
 

@@ -47,18 +47,13 @@ public class GroupMember {
         printAssignment(owned);
       }
     });
-    while (System.in.available() == 0) {
+    // A rebalance can block the final commit. Polling completes the rebalance, and can return more records.
+    while (System.in.available() == 0 || !uncommitted.isEmpty()) {
       for (var record : consumer.poll(Duration.ofMillis(100))) {
         if (!records) continue;
         System.out.println("SAW " + new String(record.value()));
         uncommitted.put(new TopicPartition(record.topic(), record.partition()), new OffsetAndMetadata(record.offset() + 1));
       }
-      commit(consumer, uncommitted);
-    }
-    // A rebalance can block the final commit. Polling completes the rebalance.
-    for (int attempt = 0; !uncommitted.isEmpty() && attempt < 100; attempt++) {
-      consumer.pause(consumer.assignment());
-      if (!consumer.poll(Duration.ofMillis(100)).isEmpty()) throw new IllegalStateException("records while paused");
       commit(consumer, uncommitted);
     }
     consumer.close();
