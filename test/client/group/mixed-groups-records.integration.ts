@@ -11,6 +11,7 @@ import { connect, type ConsumerOptions, type Kafka } from '@moldau/client';
 import { CLEAN_EXIT, poll } from '@moldau/runtime/test-support';
 import { isSkippable } from '../../harness/missing-tool.ts';
 import { clusterForFile } from '../cluster-under-test.ts';
+import { DisconnectingNetwork } from '../transactions/disconnecting-network.ts';
 import {
   javaMember,
   librdkafkaMember,
@@ -42,7 +43,7 @@ class RecordGroup {
   readonly #seen: string[][] = Array.from({ length: RECORDS }, () => []);
   readonly #readers = new Set<string>();
   readonly #killed = new Set<string>();
-  readonly #ours = new Map<string, { readonly client: AbortController; leave(): Promise<void> }>();
+  readonly #ours = new Map<string, { kill(): void; leave(): Promise<void> }>();
   readonly #thirdParty = new Map<string, ThirdPartyMember>();
   readonly #failures: unknown[] = [];
 
@@ -77,8 +78,8 @@ class RecordGroup {
 
   /** Adds one of our consumers, with its own client so that it can be killed. */
   join(name: string): void {
-    const client = new AbortController();
-    const kafka = connect({ brokers: testCluster.brokers, clientId: name, signal: client.signal });
+    const network = new DisconnectingNetwork();
+    const kafka = connect({ brokers: testCluster.brokers, clientId: name, runtime: { network } });
     const { group, assignor } = this.options;
     const options: ConsumerOptions<string> = {
       topics: [this.topic],
@@ -95,10 +96,14 @@ class RecordGroup {
       for await (const { value } of consumer) this.#recordConsumed(name, Buffer.from(value!).toString());
     };
     const finished = read().catch((error: unknown) => {
-      if (!client.signal.aborted) this.#failures.push(error);
+      if (!network.isDown) this.#failures.push(error);
     });
     this.#ours.set(name, {
-      client,
+      kill: () => {
+        network.isDown = true;
+        network.disconnectAll();
+        kafka.close().catch(() => {}); // It cannot commit or leave the group.
+      },
       leave: async () => {
         await consumer.close();
         await finished;
@@ -122,7 +127,7 @@ class RecordGroup {
 
   async kill(name: string): Promise<void> {
     this.#killed.add(name);
-    this.#ours.get(name)?.client.abort();
+    this.#ours.get(name)?.kill();
     await this.#thirdParty.get(name)?.kill();
     this.#ours.delete(name);
     this.#thirdParty.delete(name);

@@ -1,23 +1,19 @@
 // A network for one client, whose connections a test can all break. The outcome of in-flight requests is then
 // unknown.
 
-import type { Connection, ConnectionHandler, Network } from '@moldau/runtime';
+import type { Address, Connection, ConnectionHandler, Dialer } from '@moldau/runtime';
 import { NodeNetwork } from '@moldau/runtime/node';
 
-export class DisconnectingNetwork implements Network {
-  readonly #inner: Network = new NodeNetwork();
+export class DisconnectingNetwork implements Dialer {
+  readonly #inner = new NodeNetwork();
   readonly #open = new Set<Connection>();
   /** The number of connections that were broken. */
   disconnects = 0;
+  /** While true, new connections fail. */
+  isDown = false;
 
-  listen(...args: Parameters<Network['listen']>): ReturnType<Network['listen']> {
-    return this.#inner.listen(...args);
-  }
-
-  async connect(
-    address: { readonly host: string; readonly port: number },
-    open: (connection: Connection) => ConnectionHandler,
-  ): Promise<Connection> {
+  async connect(address: Address, open: (connection: Connection) => ConnectionHandler): Promise<Connection> {
+    if (this.isDown) throw new Error('the test has taken the network down');
     return this.#inner.connect(address, (connection) => {
       const handler = open(connection);
       this.#open.add(connection);
