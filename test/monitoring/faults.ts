@@ -13,7 +13,7 @@ import { CONNECT_FAULTS } from './connect-faults.ts';
 import type { Deployment } from './deployment.ts';
 import { BLOCKED_WRITES, DELAYED_CONSUMERS, type Fault, type InjectedFault, RESTART } from './fault.ts';
 import { RESOURCE_FAULTS } from './resource-faults.ts';
-import { GROUP, RETRY_MS, SHARE_GROUP, type Workload } from './workload.ts';
+import { GROUP, LARGE, PARTITIONS, RETRY_MS, SHARE_GROUP, type Workload } from './workload.ts';
 
 /** Far above the producer ids that the broker assigns in a run. */
 const UNKNOWN_PRODUCER_ID = 1_000_000;
@@ -171,8 +171,11 @@ export const FAULTS: readonly Fault[] = [
       'MoldauMaintenanceFailing',
       'MoldauFetchErrors',
     ],
-    async inject({ brokers, services }) {
-      // The new leader cannot open a partition whose newest records are in objects.
+    async inject({ brokers, services }, { kafka }) {
+      // A new leader needs the objects after the partition's snapshot. A new topic has no snapshot for 10 s.
+      await kafka.admin.topics.create({ topic: 'videos', partitions: PARTITIONS, replicationFactor: 3 });
+      const records = Array.from({ length: PARTITIONS }, (_, partition) => ({ partition, value: LARGE }));
+      await kafka.producer().sendMany('videos', records);
       await Promise.all([brokers[1]!.process.kill(), brokers[2]!.process.kill(), services!.killStore()]);
       return {
         async remove() {
@@ -300,14 +303,10 @@ export const FAULTS: readonly Fault[] = [
     fires: ['MoldauDeadLettersFailing'],
     consequences: ['MoldauShareGroupStuck', 'MoldauShareGroupLagging'],
     async inject(deployment) {
-      const enable = (value: boolean): Promise<string> =>
-        deployment.cli(
-          'configs',
-          'set',
-          'topic',
-          'dlq.mails',
-          `errors.deadletterqueue.group.enable=${value}`,
-        );
+      const enable = (value: boolean): Promise<string> => {
+        const config = `errors.deadletterqueue.group.enable=${value}`;
+        return deployment.cli('configs', 'set', 'topic', 'dlq.mails', config);
+      };
       await enable(false);
       return { remove: () => enable(true) };
     },

@@ -11,7 +11,7 @@ export const GROUP = 'billing';
 export const SHARE_GROUP = 'mailers';
 const SMALL = new Uint8Array(200);
 /** Too large to be stored in PostgreSQL, so every write needs object storage. */
-const LARGE = new Uint8Array(600_000);
+export const LARGE = new Uint8Array(600_000);
 /** Longer than any fault lasts. */
 export const RETRY_MS = 3_600_000;
 
