@@ -41,6 +41,7 @@ export const SIMULATIONS = {
     weight: 2,
     regressions: [
       1_000_008, 1_000_056, 1_000_066, 1_000_170, 1_000_452, 1_000_489, 2_857_782_128, 713_507_712,
+      2_260_269_977, 3_337_748_691,
     ],
     run: async (swarm) => {
       await (await loadStorage()).runCompactionSimulation(swarm);

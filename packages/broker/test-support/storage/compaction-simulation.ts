@@ -4,11 +4,13 @@
 //   round:  write -> maintenance and reads under faults -> crash or shutdown -> (damage) -> start -> (verify)
 //   then:   write -> (interrupted compactions) -> shutdown -> (damage) -> start
 //           -> a whole compaction during stalled operations -> verify
-//   last:   abort transactions -> shutdown or crash -> (damage) -> start -> (idle processes)
+//   then:   abort transactions -> shutdown or crash -> (damage) -> start -> (idle processes)
 //           -> (a failed repair) -> (verify)
+//   last:   write -> compactions during deletions -> verify
 //
 // A run fails if:
 // - A read skips the latest record of a key, or returns a record that was never written.
+// - A deleted key has a value again, or a superseded record remains in the compacted range.
 // - A fetch does not report an aborted transaction, or reports a committed one as aborted.
 // - A lookup by timestamp skips a record, or retention deletes one that has not expired.
 // - A call fails without a fault, reports corruption, or throws anything but a LogError.
@@ -26,7 +28,14 @@ import type { LocalPartitionLog } from '../../src/storage/local/partition/local-
 import { type LogConfig, LogError, type PartitionLog } from '../../src/storage/partition-log.ts';
 import { aimFaults } from '../simulation/aimed-faults.ts';
 import type { Swarm } from '../simulation/swarm.ts';
-import { COMPACTED, type KeyedWriter, readContent, toTable, writeRandomly } from './compaction-fixture.ts';
+import {
+  COMPACTED,
+  type KeyedWriter,
+  readContent,
+  toTable,
+  writeRandomly,
+  type WrittenRecord,
+} from './compaction-fixture.ts';
 import { createCompactedLog, DIRECTORY, type LocalLogFixture } from './local-log-fixture.ts';
 
 const OPERATIONS = ['fetch', 'fetch', 'find-timestamp', 'find-max', 'delete-records', 'retention'] as const;
@@ -134,6 +143,16 @@ export async function runCompactionSimulation(swarm: Swarm): Promise<void> {
     }
     if (round === 16 || random.chance(0.3)) await verify(run);
   }
+  for (let round = 17; round <= 20 && swarm.enables('deletions-during-compaction', 0.3); round++) {
+    const random = root.fork();
+    if (!swarm.runs(`${round}`)) continue;
+    writer.log.configure(config);
+    await write(random, 30 + random.integer(40));
+    // An open transaction would leave little to compact.
+    for (const producerId of writer.openTransactions) writer.end(producerId, 'commit');
+    await write(random, 0);
+    for (let count = 0; count < 3; count++) await compactDuringDeletion(run, random);
+  }
 }
 
 /** Ends the process, and starts another. Returns false if the log has been removed. */
@@ -171,6 +190,29 @@ async function interruptCompactions(run: Run, random: SeededRandom): Promise<voi
   await runUntilCrash(run, /cleaned$/, random.integer(8), compact);
   fixture.cleaner = cleaner;
   await restart(run, 'power-cut', random);
+}
+
+/** Compacts the log, and deletes its oldest segments while a disk call of the compaction is stalled. */
+async function compactDuringDeletion(run: Run, random: SeededRandom): Promise<void> {
+  const { fixture } = run;
+  const { cleaner } = fixture;
+  const log = run.writer.log as LocalPartitionLog;
+  const segments = await fixture.run(log.state.segments.load());
+  const offset = segments[random.chance(0.7) ? 1 : random.integer(segments.length)]?.baseOffset ?? 0;
+  run.possibleStart = Math.max(run.possibleStart, offset);
+  note(run, `delete the records before ${offset} during a compaction`);
+  let deleted = Promise.resolve();
+  fixture.disk.faults.at(random.chance(0.5) ? /^read/ : /cleaned$/, random.integer(3), () => {
+    deleted = log.deleteBefore(offset);
+    return 2000;
+  });
+  fixture.cleaner = { ...cleaner, enabled: true, backoffMs: 1e12 };
+  const { cleanedTo } = await fixture.run(log.compact(fixture.scheduler.clock.now()));
+  fixture.cleaner = cleaner;
+  fixture.disk.faults.clear();
+  await fixture.run(deleted);
+  const keys = (await verify(run)).filter((record) => record.offset < cleanedTo).map(({ key }) => key);
+  assert.deepEqual(keys, [...new Set(keys)], `a superseded record remains below ${cleanedTo}`);
 }
 
 /** Runs processes that only write a checkpoint. They have no new segment, which would sync the directory. */
@@ -323,7 +365,8 @@ function latestOffsets({ batches }: KeyedWriter): number[] {
   return records.filter((each) => each.value !== null && latest.get(each.key) === each).map((r) => r.offset);
 }
 
-async function verify({ fixture, writer, possibleStart }: Run): Promise<void> {
+/** Returns the committed records of the log. */
+async function verify({ fixture, writer, possibleStart }: Run): Promise<WrittenRecord[]> {
   const { log, batches } = writer;
   assert(log.startOffset <= possibleStart, `the records before ${log.startOffset} were deleted too early`);
   const isKept = ({ offset }: { offset: number }): boolean => offset >= log.startOffset;
@@ -332,6 +375,7 @@ async function verify({ fixture, writer, possibleStart }: Run): Promise<void> {
   const byOffset = new Map(written.map((record) => [record.offset, record]));
   for (const record of committed) assert.deepEqual(record, byOffset.get(record.offset));
   assert.deepEqual(toTable(committed), toTable(written));
+  return committed;
 }
 
 async function damageIndex(run: Run, random: SeededRandom): Promise<void> {

@@ -151,7 +151,8 @@ export class TransactionOutcomes {
     if (!batchIsTransactional(bytes, at)) return false;
     const producerId = batchProducerId(bytes, at);
     const aborted = this.#openAborted.get(producerId);
-    if (aborted === undefined) {
+    // The abort marker is never seen if retention deleted it after the transactions were listed.
+    if (aborted === undefined || aborted.transaction.lastOffset < batchLastOffset(bytes, at)) {
       this.#openCommitted.add(producerId);
       return false;
     }

@@ -19,6 +19,8 @@
 // - Memory use is limited to the key map, a few I/O buffers and one batch.
 // - The log can be read, appended to, truncated from the start and closed during compaction.
 // - A rewritten segment has no effect on the log until it is swapped in.
+// - A pass swaps in its segments in order and skips none. A tombstone is therefore removed only after the
+//   older records of its key.
 // - Once `CleanedSegmentWriter.finish` resolves, the file's contents are durable. The directory has not been
 //   synced yet.
 // - A merged segment respects the segment and index size limits, and its relative offsets fit in 31 bits.
@@ -432,8 +434,8 @@ class LogCompaction {
   }
 
   /**
-   * Rewrites all segments that start below `rules.mappedTo`. Returns false if retention deleted some of them
-   * in the meantime.
+   * Rewrites all segments that start below `rules.mappedTo`. Stops and returns false if retention deleted
+   * some of them in the meantime.
    */
   async #rewrite(rules: FilterRules): Promise<boolean> {
     const log = this.#log;
@@ -444,7 +446,6 @@ class LogCompaction {
     this.#bytesBefore = 0;
     this.#bytesAfter = 0;
     let group: SegmentGroup | undefined;
-    let complete = true;
     try {
       for (const sealed of segments) {
         if (
@@ -453,7 +454,7 @@ class LogCompaction {
         ) {
           const full = group;
           group = undefined;
-          complete = (await this.#installGroup(full)) && complete;
+          if (!(await this.#installGroup(full))) return false;
         }
         group ??= { replaced: [], end: 0, cleaned: new CleanedSegmentWriter(log, sealed.segment.baseOffset) };
         await this.#filterSegment(sealed.segment, group.cleaned, outcomes, rules);
@@ -464,7 +465,7 @@ class LogCompaction {
       await group?.cleaned.remove();
       throw error;
     }
-    return group === undefined ? complete : (await this.#installGroup(group)) && complete;
+    return group === undefined || this.#installGroup(group);
   }
 
   /** Swaps in the group's cleaned segment. Returns false if some of its source segments have been deleted. */

@@ -1,9 +1,18 @@
 // Slow operations that outlast the files of a segment that compaction or retention has removed.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { COMPACTED } from '../../../../test-support/storage/compaction-fixture.ts';
-import { createCompactedLog, sliceBaseOffsets } from '../../../../test-support/storage/local-log-fixture.ts';
-import type { LogConfig } from '../../partition-log.ts';
+import {
+  COMPACTED,
+  type KeyedWriter,
+  readContent,
+  toTable,
+} from '../../../../test-support/storage/compaction-fixture.ts';
+import {
+  createCompactedLog,
+  type LocalLogFixture,
+  sliceBaseOffsets,
+} from '../../../../test-support/storage/local-log-fixture.ts';
+import type { LogConfig, PartitionLog } from '../../partition-log.ts';
 import type { LocalPartitionLog } from '../partition/local-partition-log.ts';
 
 const CONFIG: LogConfig = { ...COMPACTED, deletes: true, retentionMs: 0 };
@@ -33,6 +42,22 @@ async function restarted(config = CONFIG) {
   };
   const compact = () => log.compact(fixture.scheduler.clock.now());
   return { fixture, log, bases, stall, compact };
+}
+
+function writeFullSegment(writer: KeyedWriter): void {
+  writer.write({ records: [['filler', '.'.repeat(CONFIG.segmentBytes - 100)]] });
+}
+
+/** Compacts the log, and deletes the records before `offset` while the first matching disk call is delayed. */
+async function compactDuringDeletion(
+  fixture: LocalLogFixture,
+  log: PartitionLog,
+  call: RegExp,
+  offset: number,
+) {
+  fixture.disk.faults.at(call, 0, () => (void log.deleteBefore(offset), 500));
+  await fixture.run(log.compact(fixture.scheduler.clock.now()));
+  assert.equal(log.startOffset, offset);
 }
 
 test('the search for aborted transactions continues in the segment that replaced its own', async () => {
@@ -67,6 +92,43 @@ test('compaction does not fail if retention deletes the segments that it reads',
   const finish = await stall(/^read .*0\.log$/, compact);
   await fixture.run(log.deleteBefore(bases[3]!));
   assert.equal((await finish()).compacted, true);
+});
+
+test('a deleted abort marker does not hide a later tombstone of its producer from compaction', async () => {
+  const { fixture, log, writer } = await createCompactedLog({ ...CONFIG, deleteRetentionMs: 0 });
+  writer.write({ records: [['key', 'aborted']], producerId: 1, transactional: true });
+  writer.end(1, 'abort');
+  writeFullSegment(writer);
+  const value = writer.write({ records: [['key', 'value']] });
+  writer.write({ records: [['key', null]], producerId: 1, transactional: true });
+  writer.end(1, 'commit');
+  for (let round = 0; round < 2; round++) {
+    writeFullSegment(writer);
+    writeFullSegment(writer);
+    await fixture.runFor(50);
+    await compactDuringDeletion(fixture, log, /^read .*\.log$/, value.baseOffset);
+  }
+  assert.deepEqual([...toTable((await readContent(fixture, log)).committed).keys()], ['filler']);
+});
+
+test('compaction keeps a tombstone if a deletion prevents it from removing the older value', async () => {
+  const config = { ...CONFIG, deleteRetentionMs: 0, fileDeleteDelayMs: 60_000 };
+  const { fixture, log, writer } = await createCompactedLog(config);
+  // The first three segments are merged. The value leaves no room for the fourth.
+  writeFullSegment(writer);
+  writeFullSegment(writer);
+  writer.write({ records: [['key', 'value']] });
+  writer.write({ records: [['other', '.'.repeat(800)]] });
+  writer.write({
+    records: [
+      ['key', null],
+      ['filler', '.'.repeat(800)],
+    ],
+  });
+  writeFullSegment(writer);
+  await fixture.runFor(50);
+  for (const offset of [1, 2]) await compactDuringDeletion(fixture, log, /^write .*cleaned$/, offset);
+  assert.deepEqual([...toTable((await readContent(fixture, log)).committed).keys()], ['filler', 'other']);
 });
 
 test('the check for cleanable segments does not fail if retention deletes them', async () => {
