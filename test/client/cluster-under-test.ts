@@ -14,7 +14,7 @@ import { after } from 'node:test';
 import { startBrokers, type RunningBrokers } from '@moldau/broker';
 import { parseBrokerConfig } from '@moldau/broker/config';
 import { createLogger } from '@moldau/broker/logger';
-import { connect } from '@moldau/client';
+import { connect, type Kafka } from '@moldau/client';
 import { NodeClock, NodeNetwork, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk } from '@moldau/runtime/node/files';
 import { TEST_CONFIGS } from './test-configs.ts';
@@ -61,6 +61,15 @@ export async function clusterForFile(): Promise<ClusterUnderTest> {
 
 /** A record timestamp from an hour ago. Retention can delete a record with a fixed date during a test. */
 export const RECENT = Date.now() - 3_600_000;
+
+/** Returns a function that creates a topic with a unique name, and resolves to that name. */
+export function topicCreator(cluster: ClusterUnderTest, admin: Kafka['admin'], prefix: string) {
+  return async (partitions = 1, configs: Record<string, string> = {}): Promise<string> => {
+    const topic = cluster.uniqueName(prefix);
+    await admin.topics.create({ topic, partitions, configs });
+    return topic;
+  };
+}
 
 /** Creates a topic with one partition and these values. Resolves to its name. */
 export async function createFilledTopic(

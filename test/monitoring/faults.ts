@@ -172,8 +172,9 @@ export const FAULTS: readonly Fault[] = [
       'MoldauFetchErrors',
     ],
     async inject({ brokers, services }, { kafka }) {
+      const replicationFactor = brokers.length;
       // A new leader needs the objects after the partition's snapshot. A new topic has no snapshot for 10 s.
-      await kafka.admin.topics.create({ topic: 'videos', partitions: PARTITIONS, replicationFactor: 3 });
+      await kafka.admin.topics.create({ topic: 'videos', partitions: PARTITIONS, replicationFactor });
       const records = Array.from({ length: PARTITIONS }, (_, partition) => ({ partition, value: LARGE }));
       await kafka.producer().sendMany('videos', records);
       await Promise.all([brokers[1]!.process.kill(), brokers[2]!.process.kill(), services!.killStore()]);

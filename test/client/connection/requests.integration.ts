@@ -18,7 +18,7 @@ import {
 import { clusterForFile } from '../cluster-under-test.ts';
 import { createTopic } from '../group/create-topic.ts';
 import { highestVersions } from '../skip-unless-supported.ts';
-import { DisconnectingNetwork } from '../transactions/disconnecting-network.ts';
+import { DisconnectingNetwork } from '../disconnecting-network.ts';
 
 const LIST = { request: listGroupsRequest, response: listGroupsResponse };
 const DESCRIBE = { request: describeGroupsRequest, response: describeGroupsResponse };

@@ -11,7 +11,7 @@ import { connect, type ConsumerOptions, type Kafka } from '@moldau/client';
 import { CLEAN_EXIT, poll } from '@moldau/runtime/test-support';
 import { isSkippable } from '../../harness/missing-tool.ts';
 import { clusterForFile } from '../cluster-under-test.ts';
-import { DisconnectingNetwork } from '../transactions/disconnecting-network.ts';
+import { DisconnectingNetwork } from '../disconnecting-network.ts';
 import {
   javaMember,
   librdkafkaMember,

@@ -6,7 +6,7 @@ import { createAdmin } from '@moldau/client/admin';
 import { openCluster } from '@moldau/client/cluster';
 import { createProducer } from '@moldau/client/test-support/internals';
 import { clusterForFile } from '../cluster-under-test.ts';
-import { DisconnectingNetwork } from '../transactions/disconnecting-network.ts';
+import { DisconnectingNetwork } from '../disconnecting-network.ts';
 import { storedRecords } from './stored-records.ts';
 
 const RECORDS = 20_000;

@@ -9,17 +9,12 @@ import { openCluster } from '@moldau/client/cluster';
 import { sendChannel } from '@moldau/client/diagnostics';
 import { createProducer, partitionForKey } from '@moldau/client/test-support/internals';
 import { eventually } from '@moldau/runtime/test-support';
-import { clusterForFile, RECENT } from '../cluster-under-test.ts';
+import { clusterForFile, RECENT, topicCreator } from '../cluster-under-test.ts';
 import { storedRecords } from './stored-records.ts';
 
 const testCluster = await clusterForFile();
 const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers }));
-
-async function newTopic(partitions = 1, configs: Record<string, string> = {}): Promise<string> {
-  const name = testCluster.uniqueName('producer');
-  await createAdmin(cluster).topics.create({ topic: name, partitions, replicationFactor: 1, configs });
-  return name;
-}
+const newTopic = topicCreator(testCluster, createAdmin(cluster), 'producer');
 
 describe('send', () => {
   it('stores the key, value, headers and timestamp and returns the position', async () => {

@@ -9,17 +9,12 @@ import { openCluster } from '@moldau/client/cluster';
 import { createConsumer, createProducer } from '@moldau/client/test-support/internals';
 import { createMembership } from '@moldau/client/internal';
 import { waitUntil } from '@moldau/runtime/test-support';
-import { clusterForFile } from '../cluster-under-test.ts';
+import { clusterForFile, topicCreator } from '../cluster-under-test.ts';
 
 const testCluster = await clusterForFile();
 const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers, clientId: 'run-test' }));
 const producer = testCluster.use(createProducer(cluster));
-
-async function newTopic(partitions: number): Promise<string> {
-  const name = testCluster.uniqueName('run-topic');
-  await createAdmin(cluster).topics.create({ topic: name, partitions });
-  return name;
-}
+const newTopic = topicCreator(testCluster, createAdmin(cluster), 'run-topic');
 
 test('order by key: keeps each key in order, retries in place, and dead-letters handler and serde failures', async () => {
   const [input, deadLetterTopic] = [await newTopic(3), await newTopic(1)];

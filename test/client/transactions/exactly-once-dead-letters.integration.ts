@@ -6,19 +6,14 @@ import { test } from 'node:test';
 
 import { connect, deadLetter, json, string, topic as topicOf } from '@moldau/client';
 
-import { clusterForFile } from '../cluster-under-test.ts';
+import { clusterForFile, topicCreator } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
 const testCluster = await clusterForFile();
 const kafka = testCluster.use(
   connect({ brokers: testCluster.brokers, clientId: 'exactly-once-dead-letters-test' }),
 );
-
-async function newTopic(partitions: number): Promise<string> {
-  const topic = testCluster.uniqueName('eo-letters');
-  await kafka.admin.topics.create({ topic, partitions });
-  return topic;
-}
+const newTopic = topicCreator(testCluster, kafka.admin, 'eo-letters');
 
 /** Reads `count` committed records. */
 async function read(

@@ -17,7 +17,7 @@ import { SeededRandom } from '@moldau/runtime/simulated';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { clusterForFile } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
-import { DisconnectingNetwork } from './disconnecting-network.ts';
+import { DisconnectingNetwork } from '../disconnecting-network.ts';
 import { readCommitted } from './read-committed.ts';
 
 const RECORDS = 2_000;

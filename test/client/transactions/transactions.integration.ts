@@ -7,18 +7,13 @@ import { createAdmin } from '@moldau/client/admin';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster';
 import { createTransactionalProducer } from '@moldau/client/test-support/internals';
 import { eventually } from '@moldau/runtime/test-support';
-import { clusterForFile } from '../cluster-under-test.ts';
+import { clusterForFile, topicCreator } from '../cluster-under-test.ts';
 import { highestVersions, skipUnlessSupported } from '../skip-unless-supported.ts';
 import { readCommitted } from './read-committed.ts';
 
 const testCluster = await clusterForFile();
 const cluster = testCluster.use(openCluster({ brokers: testCluster.brokers, clientId: 'transaction-test' }));
-
-async function newTopic(partitions: number): Promise<string> {
-  const name = testCluster.uniqueName('tx-topic');
-  await createAdmin(cluster).topics.create({ topic: name, partitions });
-  return name;
-}
+const newTopic = topicCreator(testCluster, createAdmin(cluster), 'tx-topic');
 
 /**
  * Asserts the committed offsets of the group, by partition. Brokers before Kafka 2.5 cannot return stable

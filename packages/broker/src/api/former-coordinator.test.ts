@@ -1,5 +1,6 @@
 // Tests requests that write nothing, on a coordinator or leader that has been replaced without noticing. No
 // fenced write reveals the change, so it must confirm its leadership before it responds.
+// A coordinator that only describes its state must still respond while PostgreSQL is unreachable.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode, errorName, uuidFromString } from '@moldau/protocol';

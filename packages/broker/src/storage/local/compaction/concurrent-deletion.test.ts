@@ -48,7 +48,7 @@ function writeFullSegment(writer: KeyedWriter): void {
   writer.write({ records: [['filler', '.'.repeat(CONFIG.segmentBytes - 100)]] });
 }
 
-/** Compacts the log, and deletes the records before `offset` while the first matching disk call is delayed. */
+/** Compacts the log, and deletes the records before `offset` during the first matching disk call. */
 async function compactDuringDeletion(
   fixture: LocalLogFixture,
   log: PartitionLog,

@@ -9,7 +9,7 @@ export class DisconnectingNetwork implements Dialer {
   readonly #open = new Set<Connection>();
   /** The number of connections that were broken. */
   disconnects = 0;
-  /** While true, new connections fail. */
+  /** While true, new connections fail, and the others break when they receive data. */
   isDown = false;
 
   async connect(address: Address, open: (connection: Connection) => ConnectionHandler): Promise<Connection> {
@@ -18,7 +18,7 @@ export class DisconnectingNetwork implements Dialer {
       const handler = open(connection);
       this.#open.add(connection);
       return {
-        data: (bytes) => handler.data(bytes),
+        data: (bytes) => (this.isDown ? this.disconnectAll() : handler.data(bytes)),
         drain: () => handler.drain(),
         closed: (error) => {
           this.#open.delete(connection);
