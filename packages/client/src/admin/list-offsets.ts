@@ -13,7 +13,7 @@ import type { TopicPartition } from '../record.ts';
 import type { AdminContext } from './core/admin-context.ts';
 import { groupBy, requireInteger, topicName, type TopicName } from './core/arguments.ts';
 import type { CallOptions } from './core/call-options.ts';
-import { executeBatch, routeToLeaders, unknownTopic } from './core/executor.ts';
+import { executeBatch, routeToLeaders } from './core/executor.ts';
 import { oneOrMany, type OneOrMany } from './core/results.ts';
 
 /**
@@ -131,8 +131,6 @@ export function listOffsets(
               const response = found.get(partitionKey(item));
               if (response === undefined) responses.set(index, { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR });
               else if (response.errorCode === 0) responses.set(index, response);
-              else if (response.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-                responses.set(index, unknownTopic(context, item.topic));
               else responses.set(index, { errorCode: response.errorCode });
             }
           }

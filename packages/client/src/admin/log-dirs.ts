@@ -167,7 +167,7 @@ function moveReplicas(context: AdminContext): OneOrMany<ReplicaMove, void, CallO
             const errorCode = codes.get(partitionKey({ topic, partition })) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
             // The broker remembers the target directory even if it returns REPLICA_NOT_AVAILABLE, so a retry
             // would change nothing.
-            return errorCode === 0 ? { value: undefined } : { errorCode, retry: 'never' as const };
+            return errorCode === 0 ? { value: undefined } : { errorCode, isFinal: true };
           });
         },
         errorDetails: ({ topic, partition }) => ({ topic, partition }),

@@ -41,7 +41,6 @@ import {
   type Route,
   routeToCoordinators,
   routeToLeaders,
-  unknownTopic,
 } from './core/executor.ts';
 import { oneOrMany, type OneOrMany } from './core/results.ts';
 
@@ -175,13 +174,11 @@ export function describeProducers(
           );
           return batch.map(({ topic, partition }) => {
             const entry = found.get(partitionKey({ topic, partition }));
-            if (entry?.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-              return unknownTopic(context, topic);
             if (entry?.errorCode !== 0) {
               const errorCode = entry?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
               // If the caller chose the broker, a retry cannot switch to another replica, so do not retry.
-              const retry = options.broker === undefined ? false : 'never';
-              return { errorCode, message: entry?.errorMessage ?? null, retry };
+              const isFinal = options.broker !== undefined;
+              return { errorCode, message: entry?.errorMessage ?? null, isFinal };
             }
             return {
               value: entry.activeProducers.map((producer) => ({

@@ -71,7 +71,7 @@ export function alterConfigs(
             (await context.cluster.version(target, incrementalApi, requestOptions)) !== undefined;
           const send = incremental ? sendIncremental : sendLegacy;
           const responses = await send(context, target, batch, options.validateOnly ?? false, requestOptions);
-          return batch.map(({ change }) => toOutcome(context, change, responses));
+          return batch.map(({ change }) => toOutcome(change, responses));
         },
         errorDetails: ({ change }) =>
           change.type === 'topic'
@@ -207,17 +207,12 @@ export function applyOperation(
   else values.set(name, list.filter((part) => !parts.includes(part)).join(','));
 }
 
-function toOutcome(
-  context: AdminContext,
-  change: ConfigChange,
-  responses: readonly ResourceResponse[],
-): Outcome<undefined> {
+function toOutcome(change: ConfigChange, responses: readonly ResourceResponse[]): Outcome<undefined> {
   const type = resourceTypeId(change.type);
   const response = responses.find(
     (candidate) => candidate.resourceType === type && candidate.resourceName === change.name,
   );
   if (response?.errorCode === 0) return { value: undefined };
   const errorCode = response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-  const retry = errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(change.name);
-  return { errorCode, message: response?.errorMessage ?? null, retry };
+  return { errorCode, message: response?.errorMessage ?? null };
 }

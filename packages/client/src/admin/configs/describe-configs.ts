@@ -142,9 +142,7 @@ export function describeConfigs(
               };
             }
             const errorCode = response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-            const retry =
-              errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(resource.name);
-            return { errorCode, message: response?.errorMessage ?? null, retry };
+            return { errorCode, message: response?.errorMessage ?? null };
           });
         },
         errorDetails: (resource) =>

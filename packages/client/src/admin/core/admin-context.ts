@@ -30,6 +30,7 @@ export class AdminContext {
     return this.cluster.request(target, api, message, options);
   }
 
+  /** Also called for added partitions, which reach the brokers in the same way. */
   onTopicCreated(name: string): void {
     this.#createdAt.delete(name);
     this.#createdAt.set(name, this.cluster.clock.monotonic());

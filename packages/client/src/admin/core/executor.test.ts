@@ -177,3 +177,26 @@ test('finds the coordinator again after a request to it has timed out', async ()
   await executeBatch(context, createOperation(['g'], requests, [timeout, [{ value: 'G' }]], { route }));
   assert.equal(requests[1], 'invalidate group g');
 });
+
+test('retries an unknown topic only if this client has just created it', async () => {
+  const { context, now } = createFixture();
+  context.onTopicCreated('late');
+  context.onTopicCreated('deleted');
+  const results = await executeBatch<string, string>(context, {
+    description: 'testing',
+    items: ['late', 'missing', 'deleted'],
+    send: async (_, batch) =>
+      batch.map((topic) =>
+        topic !== 'deleted' && now() > 0
+          ? { value: topic }
+          : { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION },
+      ),
+    errorDetails: (topic) => ({ topic }),
+  });
+  assert.deepEqual(results.values, ['late']);
+  assert.deepEqual(
+    results.errors.map(({ code }) => code),
+    ['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_OR_PARTITION'],
+  );
+  assert(now() < 12_000, 'the retries end with the grace period');
+});

@@ -36,11 +36,8 @@ export type Outcome<Value> = { readonly value: Value } | ItemFailure;
 interface ItemFailure {
   readonly errorCode: number;
   readonly message?: string | null;
-  /**
-   * Overrides the retry policy for this error code. `true` forces a retry and `never` prevents one. `false`
-   * keeps the default policy.
-   */
-  readonly retry?: boolean | 'never';
+  /** If true, an error in `RETRIABLE_CODES` is not retried. */
+  readonly isFinal?: boolean;
 }
 
 /** The target for an item, or the error that prevented routing it. */
@@ -68,8 +65,8 @@ export interface BatchOperation<Item, Value> {
 }
 
 /**
- * The errors that an admin call retries. UNKNOWN_TOPIC_OR_PARTITION is excluded, because it usually means
- * that the topic does not exist.
+ * The errors that an admin call retries. UNKNOWN_TOPIC_OR_PARTITION usually means that the topic does not
+ * exist. It is retried only if the topic in `errorDetails` is new, because brokers learn of it with a delay.
  */
 const RETRIABLE_CODES: ReadonlySet<number> = new Set([
   ErrorCode.NOT_CONTROLLER,
@@ -91,6 +88,7 @@ const RETRIABLE_CODES: ReadonlySet<number> = new Set([
 ]);
 
 const STALE_METADATA_CODES: ReadonlySet<number> = new Set([
+  ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
   ErrorCode.NOT_CONTROLLER,
   ErrorCode.LEADER_NOT_AVAILABLE,
   ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -113,11 +111,14 @@ export async function executeBatch<Item, Value>(
   const outcomes: (Outcome<Value> | KafkaError)[] = Array.from(operation.items, () =>
     notSentError(operation.description),
   );
+  const isForNewTopic = (index: number): boolean =>
+    isUnknownTopic(outcomes[index]!) &&
+    context.isNewTopic(operation.errorDetails?.(operation.items[index]!).topic ?? '');
   let pending = operation.items.map((_, index) => index);
   for (let attempt = 1; pending.length > 0; attempt++) {
     const timeout = Math.min(deadline.remainingMs, cluster.requestTimeout);
     await runAttempt(context, operation, pending, outcomes, { timeout, signal: call.signal });
-    pending = pending.filter((index) => shouldRetry(outcomes[index]!));
+    pending = pending.filter((index) => shouldRetry(outcomes[index]!) || isForNewTopic(index));
     if (pending.length === 0) break;
     const backoffMs = backoff(cluster.retryBackoff, attempt, cluster.random);
     if (backoffMs >= deadline.remainingMs) break;
@@ -228,8 +229,11 @@ function isTransient(error: KafkaError): boolean {
 
 function shouldRetry(outcome: Outcome<unknown> | KafkaError): boolean {
   if (outcome instanceof KafkaError) return true;
-  if (!('errorCode' in outcome) || outcome.retry === 'never') return false;
-  return outcome.retry === true || RETRIABLE_CODES.has(outcome.errorCode);
+  return 'errorCode' in outcome && outcome.isFinal !== true && RETRIABLE_CODES.has(outcome.errorCode);
+}
+
+function isUnknownTopic(outcome: Outcome<unknown> | KafkaError): boolean {
+  return 'errorCode' in outcome && outcome.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
 }
 
 async function refreshRouting<Item, Value>(
@@ -243,7 +247,7 @@ async function refreshRouting<Item, Value>(
     const outcome = outcomes[index]!;
     if (outcome instanceof KafkaError || !('errorCode' in outcome)) continue;
     operation.onRetry?.(operation.items[index]!, outcome.errorCode);
-    refresh ||= outcome.retry === true || STALE_METADATA_CODES.has(outcome.errorCode);
+    refresh ||= STALE_METADATA_CODES.has(outcome.errorCode);
   }
   if (!refresh) return;
   try {
@@ -305,7 +309,7 @@ export function routeToLeaders<Item>(
     return items.map((item) => {
       const { topic, partition } = getPartition(item);
       const found = topics.get(topic)?.partitions[partition];
-      if (found === undefined) return unknownTopic(context, topic);
+      if (found === undefined) return { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION };
       return found.leader < 0
         ? { errorCode: ErrorCode.LEADER_NOT_AVAILABLE, message: 'the partition has no leader' }
         : { target: found.leader };
@@ -336,11 +340,6 @@ export async function getCurrentTopicMetadata(
     );
   }
   return await getTopicMetadata(context, names, options);
-}
-
-/** Returns UNKNOWN_TOPIC_OR_PARTITION, marked for retry if this client created the topic recently. */
-export function unknownTopic(context: AdminContext, topic: string): { errorCode: number; retry: boolean } {
-  return { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, retry: context.isNewTopic(topic) };
 }
 
 /**

@@ -11,7 +11,7 @@ import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from '../core/admin-context.ts';
 import { requireInteger, requireNonEmpty, topicName, type TopicName } from '../core/arguments.ts';
 import { type CallOptions, withSharedDeadline } from '../core/call-options.ts';
-import { getCurrentTopicMetadata } from '../core/executor.ts';
+import { executeBatch, getCurrentTopicMetadata } from '../core/executor.ts';
 import type { Results } from '../core/results.ts';
 import { listOffsets, type OffsetLookup } from '../list-offsets.ts';
 import { describeGroups, type GroupDescription } from './describe-groups.ts';
@@ -154,27 +154,36 @@ async function resolvePartitions(
   selected: readonly (TopicName | TopicPartition)[],
   call: CallOptions,
 ): Promise<readonly TopicPartition[]> {
-  const isPartition = (entry: TopicName | TopicPartition): entry is TopicPartition =>
-    typeof entry === 'object' && 'partition' in entry;
-  const names = [...new Set(selected.map((entry) => (isPartition(entry) ? entry.topic : topicName(entry))))];
-  const known = names.length === 0 ? new Map() : await getCurrentTopicMetadata(context, names, call);
-  const partitions = new Map<string, TopicPartition>();
-  for (const entry of selected) {
-    const name = isPartition(entry) ? entry.topic : topicName(entry);
-    const count: number = known.get(name)?.partitions.length ?? 0;
-    if (count === 0 || (isPartition(entry) && entry.partition >= count)) {
-      throw brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, {
-        topic: name,
-        partition: isPartition(entry) ? entry.partition : undefined,
-      });
-    }
-    const numbers = isPartition(entry)
-      ? [entry.partition]
-      : Array.from({ length: count }, (_, number) => number);
-    for (const partition of numbers)
-      partitions.set(partitionKey({ topic: name, partition }), { topic: name, partition });
-  }
-  return [...partitions.values()];
+  const items = selected.map((entry): { topic: string; partition?: number } =>
+    typeof entry === 'object' && 'partition' in entry
+      ? { topic: entry.topic, partition: entry.partition }
+      : { topic: topicName(entry) },
+  );
+  const { errors, values } = await executeBatch<(typeof items)[number], TopicPartition[]>(
+    context,
+    {
+      description: 'looking up partitions',
+      items,
+      send: async (_, batch, options) => {
+        const known = await getCurrentTopicMetadata(
+          context,
+          [...new Set(batch.map(({ topic }) => topic))],
+          options,
+        );
+        return batch.map(({ topic, partition }) => {
+          const count = known.get(topic)?.partitions.length ?? 0;
+          if ((partition ?? 0) >= count) return { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION };
+          const numbers =
+            partition === undefined ? Array.from({ length: count }, (_, number) => number) : [partition];
+          return { value: numbers.map((number) => ({ topic, partition: number })) };
+        });
+      },
+      errorDetails: (item) => item,
+    },
+    call,
+  );
+  if (errors.length > 0) throw errors[0]!;
+  return [...new Map(values.flat().map((partition) => [partitionKey(partition), partition])).values()];
 }
 
 async function planSeek(

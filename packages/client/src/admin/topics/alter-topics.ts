@@ -22,7 +22,7 @@ import type { AnyTopic } from '../../topic.ts';
 import type { AdminContext } from '../core/admin-context.ts';
 import { groupBy, requireInteger, requireUuid, topicName, type TopicName } from '../core/arguments.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import { executeBatch, routeToLeaders, unknownTopic } from '../core/executor.ts';
+import { executeBatch, routeToLeaders } from '../core/executor.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import type { TopicRef } from './describe-topics.ts';
 
@@ -71,10 +71,12 @@ export function addPartitions(
           const responses = new Map(message.results.map((response) => [response.name, response]));
           return batch.map(({ name }) => {
             const response = responses.get(name);
-            if (response?.errorCode === 0) return { value: undefined };
+            if (response?.errorCode === 0) {
+              if (options.validateOnly !== true) context.onTopicCreated(name);
+              return { value: undefined };
+            }
             const errorCode = response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-            const retry = errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(name);
-            return { errorCode, message: response?.errorMessage ?? null, retry };
+            return { errorCode, message: response?.errorMessage ?? null };
           });
         },
         errorDetails: ({ name }) => ({ topic: name }),
@@ -140,9 +142,7 @@ export function deleteTopics(context: AdminContext): OneOrMany<TopicRef, void, C
               if (response.name !== null) context.onTopicDeleted(response.name);
               return { value: undefined };
             }
-            const retry =
-              response.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(name ?? '');
-            return { errorCode: response.errorCode, message: response.errorMessage, retry };
+            return { errorCode: response.errorCode, message: response.errorMessage };
           });
         },
         errorDetails: ({ name }) => ({ topic: name ?? undefined }),
@@ -208,8 +208,6 @@ export function deleteRecords(
           return batch.map(({ topic, partition }) => {
             const result = found.get(partitionKey({ topic, partition }));
             if (result?.errorCode === 0) return { value: { startOffset: result.lowWatermark } };
-            if (result?.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-              return unknownTopic(context, topic);
             return { errorCode: result?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR };
           });
         },

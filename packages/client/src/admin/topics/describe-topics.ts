@@ -97,9 +97,7 @@ export function describeTopics(
             describeById(context, target, ids, options, requestOptions),
           ]);
           return batch.map(
-            (item) =>
-              (item.byId ? outcomesById : outcomesByName).get(item.text) ??
-              unknownTopicOutcome(context, item),
+            (item) => (item.byId ? outcomesById : outcomesByName).get(item.text) ?? unknownTopicOutcome(item),
           );
         },
         errorDetails: (item) => (item.byId ? {} : { topic: item.text }),
@@ -110,13 +108,8 @@ export function describeTopics(
   });
 }
 
-function unknownTopicOutcome(
-  context: AdminContext,
-  item: { readonly text: string; readonly byId: boolean },
-): Outcome<never> {
-  return item.byId
-    ? { errorCode: ErrorCode.UNKNOWN_TOPIC_ID }
-    : { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, retry: context.isNewTopic(item.text) };
+function unknownTopicOutcome({ byId }: { readonly byId: boolean }): Outcome<never> {
+  return { errorCode: byId ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION };
 }
 
 async function describeByName(
@@ -131,7 +124,7 @@ async function describeByName(
   if ((await context.cluster.version(target, describeTopicPartitionsApi, requestOptions)) === undefined) {
     const topics = names.map((name) => newMetadataRequestTopic({ name }));
     for (const topic of await fetchMetadata(context, target, topics, options, requestOptions)) {
-      if (topic.name !== null) found.set(topic.name, metadataToOutcome(context, topic, options));
+      if (topic.name !== null) found.set(topic.name, metadataToOutcome(topic, options));
     }
     return found;
   }
@@ -149,7 +142,7 @@ async function describeByName(
       message,
       requestOptions,
     );
-    for (const topic of page.topics) addPage(context, found, topic, options);
+    for (const topic of page.topics) addPage(found, topic, options);
     cursor = advanceCursor(cursor, page.nextCursor);
   } while (cursor !== null);
   return found;
@@ -176,15 +169,13 @@ function advanceCursor(
 
 /** Merges one topic from a response page into `found`. A topic's partitions can span several pages. */
 function addPage(
-  context: AdminContext,
   found: Map<string, Outcome<TopicDescription>>,
   topic: DescribeTopicPartitionsResponseTopic,
   options: DescribeTopicsOptions,
 ): void {
   const name = topic.name ?? '';
   if (topic.errorCode !== 0) {
-    const retry = topic.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(name);
-    found.set(name, { errorCode: topic.errorCode, retry });
+    found.set(name, { errorCode: topic.errorCode });
     return;
   }
   const previous = found.get(name);
@@ -217,7 +208,7 @@ async function describeById(
   const topics = ids.map((id) => newMetadataRequestTopic({ topicId: uuidFromString(id), name: null }));
   const byIdRequestOptions = { ...requestOptions, minVersion: METADATA_BY_ID_MIN_VERSION };
   for (const topic of await fetchMetadata(context, target, topics, options, byIdRequestOptions)) {
-    found.set(uuidToString(topic.topicId), metadataToOutcome(context, topic, options));
+    found.set(uuidToString(topic.topicId), metadataToOutcome(topic, options));
   }
   return found;
 }
@@ -243,14 +234,12 @@ async function fetchMetadata(
 }
 
 function metadataToOutcome(
-  context: AdminContext,
   topic: MetadataResponseTopic,
   options: DescribeTopicsOptions,
 ): Outcome<TopicDescription> {
   const name = topic.name ?? '';
   if (topic.errorCode !== 0) {
-    const retry = topic.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(name);
-    return { errorCode: topic.errorCode, retry };
+    return { errorCode: topic.errorCode };
   }
   const partitions = topic.partitions.map((partition) => ({
     partition: partition.partitionIndex,
