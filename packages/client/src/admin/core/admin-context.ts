@@ -1,16 +1,17 @@
-// The state that all admin APIs share: the cluster connection and the recently created topics.
+// The state that all admin APIs share: the cluster connection and the new topics.
+// A topic is new if this client has just created it or added partitions to it.
 
 import type { ApiCodecs, BrokerResponse, Cluster, RequestOptions, Target } from '../../cluster/cluster.ts';
 
-/** How long UNKNOWN_TOPIC_OR_PARTITION is retried for a topic after this client tried to create it. */
+/** How long UNKNOWN_TOPIC_OR_PARTITION is retried for a new topic. */
 const NEW_TOPIC_GRACE_MS = 10_000;
-/** The maximum number of recently created topics to track. */
+/** The maximum number of new topics to track. */
 const MAX_NEW_TOPICS = 1_000;
 
 export class AdminContext {
   readonly cluster: Cluster;
-  /** The monotonic creation time, in ms, of each topic that this admin client created or tried to create. */
-  readonly #createdAt = new Map<string, number>();
+  /** The monotonic time, in ms, at which each topic was marked as new. */
+  readonly #markedAt = new Map<string, number>();
 
   constructor(cluster: Cluster) {
     this.cluster = cluster;
@@ -30,23 +31,20 @@ export class AdminContext {
     return this.cluster.request(target, api, message, options);
   }
 
-  /** Also called for added partitions, which reach the brokers in the same way. */
-  onTopicCreated(name: string): void {
-    this.#createdAt.delete(name);
-    this.#createdAt.set(name, this.cluster.clock.monotonic());
-    if (this.#createdAt.size > MAX_NEW_TOPICS) this.#createdAt.delete(this.#createdAt.keys().next().value!);
+  /** Call it after a topic was created or found to exist, and after partitions were added to it. */
+  markTopicAsNew(name: string): void {
+    this.#markedAt.delete(name);
+    this.#markedAt.set(name, this.cluster.clock.monotonic());
+    if (this.#markedAt.size > MAX_NEW_TOPICS) this.#markedAt.delete(this.#markedAt.keys().next().value!);
   }
 
   onTopicDeleted(name: string): void {
-    this.#createdAt.delete(name);
+    this.#markedAt.delete(name);
   }
 
-  /**
-   * Whether this admin client created the topic, or got TOPIC_ALREADY_EXISTS for it, so recently that its
-   * metadata might not have reached all brokers.
-   */
+  /** Whether the topic was marked so recently that its metadata might not have reached all brokers. */
   isNewTopic(name: string): boolean {
-    const createdAtMs = this.#createdAt.get(name);
-    return createdAtMs !== undefined && this.cluster.clock.monotonic() - createdAtMs < NEW_TOPIC_GRACE_MS;
+    const markedAtMs = this.#markedAt.get(name);
+    return markedAtMs !== undefined && this.cluster.clock.monotonic() - markedAtMs < NEW_TOPIC_GRACE_MS;
   }
 }

@@ -180,8 +180,8 @@ test('finds the coordinator again after a request to it has timed out', async ()
 
 test('retries an unknown topic only if this client has just created it', async () => {
   const { context, now } = createFixture();
-  context.onTopicCreated('late');
-  context.onTopicCreated('deleted');
+  context.markTopicAsNew('late');
+  context.markTopicAsNew('deleted');
   const results = await executeBatch<string, string>(context, {
     description: 'testing',
     items: ['late', 'missing', 'deleted'],
@@ -198,5 +198,5 @@ test('retries an unknown topic only if this client has just created it', async (
     results.errors.map(({ code }) => code),
     ['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_OR_PARTITION'],
   );
-  assert(now() < 12_000, 'the retries end with the grace period');
+  assert(now() >= 10_000 && now() <= 11_000, 'the retries end within one backoff of the grace period');
 });

@@ -60,7 +60,10 @@ export interface BatchOperation<Item, Value> {
    * cached coordinator. It is not called if `route` or `send` threw.
    */
   readonly onRetry?: (item: Item, errorCode: number) => void;
-  /** Returns the details to attach to the error of an item. */
+  /**
+   * Returns the details to attach to the error of an item. UNKNOWN_TOPIC_OR_PARTITION is retried only if they
+   * name a new topic.
+   */
   readonly errorDetails?: (item: Item) => Pick<KafkaErrorDetails, 'topic' | 'partition' | 'group' | 'hint'>;
 }
 

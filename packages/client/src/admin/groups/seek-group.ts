@@ -11,7 +11,7 @@ import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from '../core/admin-context.ts';
 import { requireInteger, requireNonEmpty, topicName, type TopicName } from '../core/arguments.ts';
 import { type CallOptions, withSharedDeadline } from '../core/call-options.ts';
-import { executeBatch, getCurrentTopicMetadata } from '../core/executor.ts';
+import { executeBatch, getCurrentTopicMetadata, getTopicMetadata } from '../core/executor.ts';
 import type { Results } from '../core/results.ts';
 import { listOffsets, type OffsetLookup } from '../list-offsets.ts';
 import { describeGroups, type GroupDescription } from './describe-groups.ts';
@@ -159,17 +159,16 @@ async function resolvePartitions(
       ? { topic: entry.topic, partition: entry.partition }
       : { topic: topicName(entry) },
   );
+  let getMetadata = getCurrentTopicMetadata;
   const { errors, values } = await executeBatch<(typeof items)[number], TopicPartition[]>(
     context,
     {
       description: 'looking up partitions',
       items,
       send: async (_, batch, options) => {
-        const known = await getCurrentTopicMetadata(
-          context,
-          [...new Set(batch.map(({ topic }) => topic))],
-          options,
-        );
+        const known = await getMetadata(context, [...new Set(batch.map(({ topic }) => topic))], options);
+        // The executor refreshes the metadata before it retries an unknown partition.
+        getMetadata = getTopicMetadata;
         return batch.map(({ topic, partition }) => {
           const count = known.get(topic)?.partitions.length ?? 0;
           if ((partition ?? 0) >= count) return { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION };

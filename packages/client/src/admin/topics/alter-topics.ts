@@ -72,7 +72,7 @@ export function addPartitions(
           return batch.map(({ name }) => {
             const response = responses.get(name);
             if (response?.errorCode === 0) {
-              if (options.validateOnly !== true) context.onTopicCreated(name);
+              if (options.validateOnly !== true) context.markTopicAsNew(name);
               return { value: undefined };
             }
             const errorCode = response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;

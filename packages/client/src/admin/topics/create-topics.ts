@@ -165,7 +165,7 @@ function toOutcome(
     };
   // A topic that already exists may be just as new, if another client has won a race to create it.
   const exists = response.errorCode === 0 || response.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS;
-  if (exists && !validateOnly) context.onTopicCreated(response.name);
+  if (exists && !validateOnly) context.markTopicAsNew(response.name);
   if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
   return {
     value: {
