@@ -191,7 +191,7 @@ async function openClusterStorage(
           sources,
         ),
       join: (brokers) => cluster.join(brokers),
-      ready: () => cluster.ready(),
+      ready: (whenOpened) => cluster.ready(whenOpened),
       onClusterUnreachable: (callback) => cluster.onClusterUnreachable(callback),
       holdsLease: () => cluster.holdsLease,
       confirmation: cluster.confirmation,

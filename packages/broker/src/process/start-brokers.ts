@@ -266,7 +266,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     cleanup.push(() => schemaValidation.close());
     // At shutdown, leave the cluster first, so that clients are redirected to the new leaders.
     cleanup.push(() => storage.leave().then(() => partitions.whenIdle()));
-    await storage.ready();
+    await storage.ready(() => partitions.whenIdle());
     const healer = new ReplicaHealer({
       metadata,
       clock,

@@ -48,8 +48,9 @@ export interface Storage extends StorageContext {
   /**
    * Called once the brokers are serving. In a cluster, the brokers then become leaders of a fair portion of
    * the partitions.
+   * @param whenOpened resolves when the brokers have finished opening the partitions that they lead
    */
-  ready(): Promise<void>;
+  ready(whenOpened: () => Promise<void>): Promise<void>;
   /**
    * Registers a callback for changes in cluster connectivity. The callback receives true when the process has
    * lost contact with the cluster, which means that its partitions might have failed over. The callback

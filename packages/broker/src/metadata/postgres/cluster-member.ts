@@ -12,6 +12,7 @@
 // Invariants:
 // - A broker is in the metadata only while its process has a session.
 // - Work that the heartbeat triggers runs in the background, so that it never delays a renewal.
+// - Rebalancing (leader-rebalancer.ts) is not such a task, so that it never delays an eviction.
 import { sleep } from '@moldau/primitives';
 import { DatabaseError } from '../../storage/postgres/database.ts';
 import { MIGRATIONS } from '../../storage/postgres/schema.ts';
@@ -22,17 +23,10 @@ import type { BrokerImage, MetadataImage } from '../../metadata-image/image.ts';
 import { MetadataError } from '../metadata-store.ts';
 import { brokerIdsInUseError, type Cluster, type ClusterOptions, outdatedError } from './cluster.ts';
 import { Heartbeat, RENEWALS_PER_LEASE } from './heartbeat.ts';
+import { LeaderRebalancer } from './leader-rebalancer.ts';
 import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
 import * as sessions from './sessions.ts';
 import type { EndReason, SessionInfo, SessionToEnd } from './sessions.ts';
-
-/** Delay between two steps of moving leadership to a new broker. */
-const REBALANCE_STEP_MS = 400;
-/**
- * The limit on the partitions that one rebalancing step moves. A step may move a quarter of the remaining
- * partitions if that is more.
- */
-const MOVES_PER_STEP = 6;
 
 export interface ClusterMemberDeps {
   readonly metadata: PostgresMetadataStore;
@@ -54,12 +48,12 @@ export class ClusterMember implements Cluster {
   readonly failovers = { disconnected: 0, lease_expired: 0 };
   readonly #connection: sessions.SessionConnection;
   readonly #heartbeat: Heartbeat;
+  readonly #rebalancer: LeaderRebalancer;
   /** The background task in progress, if any. */
   #task: Promise<void> | undefined;
   /** True if the session was evicted and the brokers have not rejoined yet. */
   #evicted = false;
-  /** True if the brokers are serving but leadership has not been rebalanced to them yet. */
-  #needsRebalance = false;
+  #whenOpened = (): Promise<void> => Promise.resolve();
   #unopened: () => readonly string[] = () => [];
   #ended = false;
 
@@ -80,6 +74,16 @@ export class ClusterMember implements Cluster {
       onDisconnected: (others) => this.#runInBackground(() => this.#evict(others, 'disconnected')),
     });
     this.metadata = deps.metadata;
+    this.#rebalancer = new LeaderRebalancer({
+      clock: options.clock,
+      metadata: deps.metadata,
+      getOptions: () => ({ rebalance: options.config.autoLeaderRebalanceEnable, newcomers: this.#brokerIds }),
+      isServing: () => !this.#ended && !this.#evicted && !this.#heartbeat.needsCatchUp,
+      whenOpened: () => this.#whenOpened(),
+      onError: (error) => {
+        if (!this.#ended) this.#heartbeat.handleError(error);
+      },
+    });
     // Use getters, because the id and the secret change each time the process rejoins.
     const current = () => ({ id: this.session.id, storedSecret: this.#storedSecret });
     const key = options.cipher?.derivedSecret;
@@ -124,33 +128,9 @@ export class ClusterMember implements Cluster {
     this.#brokers = brokers;
   }
 
-  async ready(): Promise<void> {
-    this.#needsRebalance = true;
-    // If this fails, the other brokers keep leading, and rebalancing is retried after the next renewal.
-    await this.#rebalanceLeaders().catch((error: unknown) => this.#heartbeat.handleError(error));
-  }
-
-  /**
-   * Moves leadership to this process gradually, starting with one partition. A process that has just started
-   * is slow. If all partitions moved in one step, clients would have to wait until it had opened all of them.
-   */
-  async #rebalanceLeaders(): Promise<void> {
-    const { clock, config } = this.#options;
-    const options = { rebalance: config.autoLeaderRebalanceEnable, newcomers: this.#brokerIds };
-    for (let step = 1, hasMoreMoves = true; hasMoreMoves && !this.#ended; step *= 2) {
-      hasMoreMoves = await this.metadata.propose((image) => {
-        const changes = planMembershipChange(image, [...image.brokers.values()], options);
-        const moves = changes.filter((change) => movesLeader(image, change));
-        const moveCount = Math.min(step, Math.max(MOVES_PER_STEP, Math.ceil(moves.length / 4)));
-        const deferred = new Set(moves.slice(moveCount));
-        return {
-          changes: changes.filter((change) => change.kind !== 'brokers-set' && !deferred.has(change)),
-          response: deferred.size > 0,
-        };
-      });
-      if (hasMoreMoves) await sleep(clock, REBALANCE_STEP_MS);
-    }
-    this.#needsRebalance = false;
+  ready(whenOpened = this.#whenOpened): Promise<void> {
+    this.#whenOpened = whenOpened;
+    return this.#rebalancer.start();
   }
 
   async leave(): Promise<void> {
@@ -201,8 +181,8 @@ export class ClusterMember implements Cluster {
   #startDueTask(hasExpiredSessions: boolean): void {
     if (this.#evicted) this.#runInBackground(() => this.#rejoin());
     else if (this.#heartbeat.needsCatchUp) this.#runInBackground(() => this.#resumeAfterOutage());
-    else if (this.#needsRebalance) this.#runInBackground(() => this.#rebalanceLeaders());
     else if (hasExpiredSessions) this.#runInBackground(() => this.#evictExpiredSessions());
+    else void this.#rebalancer.resume();
   }
 
   /**
@@ -253,12 +233,11 @@ export class ClusterMember implements Cluster {
     if (this.#brokers.length === 0) await this.#register(false);
     else {
       await this.#join(this.#brokers);
-      this.#needsRebalance = true;
+      // The steps wait until `#resumeAfterOutage` has let the process serve clients again.
+      void this.#rebalancer.start();
     }
     this.#evicted = false;
     await this.#resumeAfterOutage();
-    // Rebalance last, so that other brokers keep leading until this process serves clients again.
-    if (this.#needsRebalance) await this.#rebalanceLeaders();
   }
 
   /**
@@ -268,6 +247,7 @@ export class ClusterMember implements Cluster {
   async #resumeAfterOutage(): Promise<void> {
     await this.metadata.propose(() => ({ changes: [], response: undefined }));
     this.#heartbeat.markCaughtUp();
+    void this.#rebalancer.resume();
   }
 
   /**
@@ -392,11 +372,6 @@ export class ClusterMember implements Cluster {
     const all = [...others, ...brokers].toSorted((a, b) => a.id - b.id);
     return { changes: planMembershipChange(image, all, { rebalance: false }), response: undefined };
   }
-}
-
-function movesLeader({ topics }: MetadataImage, change: MetadataChange): boolean {
-  if (change.kind !== 'partition-changed') return false;
-  return topics.get(change.topic)?.partitions[change.partition]?.leader !== change.state.leader;
 }
 
 function ignoreDatabaseError(error: unknown): undefined {

@@ -77,8 +77,9 @@ export interface Cluster {
   /**
    * Rebalances leadership to this process's brokers. Call it once they serve requests. Until then other
    * brokers lead, so that no client waits for a starting process.
+   * @param whenOpened resolves when the process has finished opening its partitions. It paces the moves.
    */
-  ready(): Promise<void>;
+  ready(whenOpened?: () => Promise<void>): Promise<void>;
   /** Immediately moves all leadership to other brokers and leaves the cluster. */
   leave(): Promise<void>;
   /**
