@@ -18,7 +18,7 @@ export const READY_LINE = /^READY (\S+)/;
 /** Includes recovery. It is generous because a busy machine starves the process of CPU. */
 const START_TIMEOUT_MS = 120_000;
 
-/** The running programs that have the option `signalAtExit`. */
+/** The running programs. A client whose brokers are gone might otherwise never exit. */
 const signalsAtExit = new Map<ProgramProcess, NodeJS.Signals>();
 process.once('exit', () => {
   for (const [program, signal] of signalsAtExit) program.signal(signal);
@@ -33,7 +33,7 @@ export interface ProgramOptions {
   readonly env?: NodeJS.ProcessEnv | undefined;
   /** Starts a new process group, so that signals also reach the program's descendants. */
   readonly group?: boolean;
-  /** Sent to the program when this process exits, unless this process is killed by a signal. */
+  /** Sent to the program when this process exits, unless it is killed by a signal. Default: SIGTERM. */
   readonly signalAtExit?: NodeJS.Signals;
   /** Matches the line on stdout or stderr that `ready` waits for. */
   readonly readyPattern?: RegExp;
@@ -68,7 +68,7 @@ export class ProgramProcess {
     this.name = name;
     this.child = child;
     this.#isGroup = group;
-    if (options.signalAtExit !== undefined) signalsAtExit.set(this, options.signalAtExit);
+    signalsAtExit.set(this, options.signalAtExit ?? 'SIGTERM');
     for (const stream of ['stdout', 'stderr'] as const) {
       child[stream].setEncoding('utf8').on('data', (text: string) => {
         if (stream === 'stderr') this.#log = (this.#log + text).slice(-8000);
