@@ -27,7 +27,7 @@ const CLIENT_ON_CLUSTER =
 /** See docs/reference/client-kafka-versions.md. */
 const CLIENT_ON_OLDEST_KAFKA =
   '--only connection/requests --only producer/producer --only consumer/group-consumer ' +
-  '--only transactions/transactions --only admin/topics';
+  '--only transactions/transactions --only admin/topics --only group/membership --only share/';
 
 const SUITES: Readonly<Record<string, SuiteEntry>> = {
   unit: {

@@ -9,6 +9,8 @@ import { createRequire } from 'node:module';
 
 import type Kafkajs from '@moldau/kafkajs';
 
+import { installNodeClients, nodeClientsDirectory } from '../../interop/clients-node/install.ts';
+
 export type Library = typeof Kafkajs;
 
 export interface ExampleFixture {
@@ -59,16 +61,11 @@ export function createExampleFixture(
   };
 }
 
-/** Returns the real KafkaJS if the client benchmarks have installed it, otherwise undefined. */
-export function realKafkajs(): Library | undefined {
+/** Returns the real KafkaJS, after installing it if necessary. */
+export async function loadKafkajs(): Promise<Library> {
   process.env['KAFKAJS_NO_PARTITIONER_WARNING'] = '1';
-  try {
-    const require = createRequire(new URL('../../../bench/clients/package.json', import.meta.url));
-    return require('kafkajs') as Library;
-  } catch (error) {
-    if ((error as { code?: unknown }).code === 'MODULE_NOT_FOUND') return undefined;
-    throw error;
-  }
+  await installNodeClients();
+  return createRequire(`${nodeClientsDirectory}/`)('kafkajs') as Library;
 }
 
 /** Reads `count` messages from the start of the topic, sorted by partition and offset. */

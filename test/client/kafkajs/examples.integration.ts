@@ -1,5 +1,4 @@
 // Runs rewritten versions of all KafkaJS documentation examples with both libraries and compares the results.
-// If KafkaJS is not installed (`npm ci` in bench/clients), only the assertions in the examples apply.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -15,7 +14,7 @@ import * as consuming from './examples/consuming.ts';
 import * as control from './examples/consumer-control.ts';
 import * as producing from './examples/producing.ts';
 import * as transactions from './examples/transactions.ts';
-import { realKafkajs, createExampleFixture, type Example, type Library } from './example-fixture.ts';
+import { loadKafkajs, createExampleFixture, type Example, type Library } from './example-fixture.ts';
 
 const EXAMPLES: Record<string, Record<string, Example>> = {
   connecting,
@@ -35,11 +34,10 @@ const REQUIRED_APIS: Readonly<Record<string, RequiredApis>> = {
 /** Removes undefined values, in which the two libraries may differ. */
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? null));
 
+const real = await loadKafkajs();
 const cluster = await clusterForFile();
 
 describe('KafkaJS examples with only the import changed', () => {
-  const real = realKafkajs();
-
   async function runExample(example: Example, lib: Library): Promise<unknown> {
     const fixture = createExampleFixture(lib, cluster);
     const began = performance.now();
@@ -58,7 +56,7 @@ describe('KafkaJS examples with only the import changed', () => {
         if (await skipUnlessSupported(t, cluster.brokers, REQUIRED_APIS[`${area}: ${name}`] ?? {})) return;
         const result = await runExample(example, ours);
         assert.notEqual(result, null);
-        if (real !== undefined) assert.deepEqual(result, await runExample(example, real));
+        assert.deepEqual(result, await runExample(example, real));
       });
     }
   }

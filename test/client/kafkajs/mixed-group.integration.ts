@@ -11,7 +11,7 @@ import * as ours from '@moldau/kafkajs';
 import { waitUntil } from '@moldau/runtime/test-support';
 
 import { clusterForFile } from '../cluster-under-test.ts';
-import { realKafkajs, createExampleFixture, type Library, type ExampleFixture } from './example-fixture.ts';
+import { loadKafkajs, createExampleFixture, type Library, type ExampleFixture } from './example-fixture.ts';
 
 const PARTITIONS = 6;
 
@@ -22,17 +22,16 @@ interface Member {
   assigned: number[];
 }
 
+const real = await loadKafkajs();
 const cluster = await clusterForFile();
 
 describe('a group with both KafkaJS members and ours', () => {
-  const real = realKafkajs();
-
   for (const [first, second] of [
     ['kafkajs', 'ours'],
     ['ours', 'kafkajs'],
   ] as const) {
-    it(`${first} first, then ${second}`, { skip: real === undefined, timeout: 150_000 }, async () => {
-      const libraries: Record<string, Library> = { kafkajs: real!, ours };
+    it(`${first} first, then ${second}`, { timeout: 150_000 }, async () => {
+      const libraries: Record<string, Library> = { kafkajs: real, ours };
       const fixture = createExampleFixture(libraries[first]!, cluster);
       const topic = await fixture.topic(PARTITIONS);
       const groupId = fixture.uniqueName('mixed');

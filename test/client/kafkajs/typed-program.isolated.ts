@@ -8,14 +8,16 @@ import { it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
-import { realKafkajs } from './example-fixture.ts';
+import { installNodeClients, nodeClientsDirectory } from '../../interop/clients-node/install.ts';
 
 const here = fileURLToPath(new URL('.', import.meta.url));
 const root = join(here, '../../..');
 
-it('compiles against kafkajs', { skip: realKafkajs() === undefined, timeout: 120_000 }, async () => {
+await installNodeClients();
+
+it('compiles against kafkajs', { timeout: 120_000 }, async () => {
   // Compile next to kafkajs, so that the import resolves to it.
-  const directory = await mkdtemp(join(root, 'bench/clients/node_modules/.typed-program-'));
+  const directory = await mkdtemp(join(nodeClientsDirectory, 'node_modules/.typed-program-'));
   try {
     const program = await readFile(join(here, 'typed-program.ts'), 'utf8');
     await writeFile(join(directory, 'package.json'), '{"type": "commonjs"}');
