@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { connect } from '@moldau/client';
 import { CLEAN_EXIT } from '@moldau/runtime/test-support';
 import { cacheDirectory } from '../../harness/install-cache.ts';
 import { startMoldau } from '../../harness/broker-under-test.ts';
@@ -88,10 +89,10 @@ async function runScenario(scenario: string, tests: readonly Expectation[]): Pro
         selected,
       );
     const results = await run(tests, flags.parallel, out);
-    const hasFailed = (test: Expectation): boolean => mustPass(test) && !passes(test, results);
-    const failed = tests.filter((test) => hasFailed(test));
-    const retryResults =
-      failed.length > 0 && moldau?.exited() === undefined ? await run(failed, 1, join(out, 'again')) : [];
+    const failed = tests.filter((test) => mustPass(test) && !passes(test, results));
+    const shouldRetry = failed.length > 0 && moldau?.exited() === undefined;
+    if (shouldRetry) await deleteRegexTopics(bootstrap);
+    const retryResults = shouldRetry ? await run(failed, 1, join(out, 'again')) : [];
     for (const expectation of tests) {
       const retried = retryResults.find(({ test }) => test === expectation.test);
       const result = retried ?? results.find(({ test }) => test === expectation.test);
@@ -102,6 +103,13 @@ async function runScenario(scenario: string, tests: readonly Expectation[]): Pro
     if (exit !== undefined && exit !== CLEAN_EXIT)
       suite.record(`moldau in scenario ${scenario}`, 'failed', { detail: `${exit}\n${moldau?.log()}` });
   }
+}
+
+/** Tests 0033 and 0045 subscribe to patterns that also match the topics of their first attempt. */
+async function deleteRegexTopics(bootstrap: string): Promise<void> {
+  await using kafka = connect({ brokers: bootstrap.split(',') });
+  for (const { name } of await kafka.admin.topics.list())
+    if (/^rdkafkatest_.*regex/.test(name)) await kafka.admin.topics.delete(name);
 }
 
 function passes(expectation: Expectation, results: readonly TestResult[]): boolean {
