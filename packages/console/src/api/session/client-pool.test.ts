@@ -70,7 +70,8 @@ test('a full pool replaces only a client that is not leased', async () => {
   await using broker = await startWithUsers();
   const pool = new ClientPool(broker.connection, ['PLAIN'], new SimulatedClock());
   const acquire = (user: string) => pool.acquire({ scheme: 'basic', user, password: 'p' });
-  const leases = await Promise.all(users.slice(1).map(acquire));
+  // Concurrent verifications would share one real timeout, which a busy machine can exceed.
+  const leases = await Array.fromAsync(users.slice(1), acquire);
   await assert.rejects(acquire('u0'), { status: 503 });
   leases[5]!.release();
   await assert.rejects(acquire('unknown'), { status: 401 });
