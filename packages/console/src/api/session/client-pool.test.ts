@@ -5,6 +5,7 @@ import { connect } from '@moldau/client';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { startBroker } from '@moldau/testing';
 import {
+  type ClientLease,
   ClientPool,
   IDLE_TIMEOUT_MS,
   MAX_CLIENTS,
@@ -71,7 +72,8 @@ test('a full pool replaces only a client that is not leased', async () => {
   const pool = new ClientPool(broker.connection, ['PLAIN'], new SimulatedClock());
   const acquire = (user: string) => pool.acquire({ scheme: 'basic', user, password: 'p' });
   // Concurrent verifications would share one real timeout, which a busy machine can exceed.
-  const leases = await Array.fromAsync(users.slice(1), acquire);
+  const leases: ClientLease[] = [];
+  for (const user of users.slice(1)) leases.push(await acquire(user));
   await assert.rejects(acquire('u0'), { status: 503 });
   leases[5]!.release();
   await assert.rejects(acquire('unknown'), { status: 401 });
