@@ -124,3 +124,13 @@ const MAX_EXPIRED_PER_BATCH = 500;
 export const POSTPONE_MS = 60_000;
 
 const parseMemberId = (key: string): string => key.slice(key.indexOf(' ') + 1);
+
+/**
+ * Returns whether a group must keep its target assignment, because the assignment interval has not elapsed.
+ *
+ * @param assignedAtMs the stored wall-clock time of the last assignment, or 0. It is in the future after the
+ *   clock has jumped back, or if the previous coordinator's clock was ahead. The group does not wait for it.
+ */
+export function isWithinAssignmentInterval(assignedAtMs: number, intervalMs: number, nowMs: number): boolean {
+  return assignedAtMs !== 0 && nowMs >= assignedAtMs && nowMs < assignedAtMs + intervalMs;
+}

@@ -50,6 +50,16 @@ test('assigns matching topics in the join response and picks up topics created l
   assert.deepEqual(assignedTopics(fixture, later), ['orders', 'orders-2']);
 });
 
+test('picks up a new topic after the wall clock has jumped back', async () => {
+  const fixture = await GroupCoordinatorFixture.start();
+  const { memberEpoch } = await heartbeat(fixture, joining('ord.*'));
+  fixture.clock.jump(-3_600_000);
+  fixture.topics.set('orders-2', { id: 'AAAAAAAAAAAAAAAAAAAAAw', partitions: 1 });
+  await fixture.advance(11_000);
+  const later = await heartbeat(fixture, { memberEpoch, topicPartitions: [] });
+  assert.deepEqual(assignedTopics(fixture, later), ['orders', 'orders-2']);
+});
+
 test('assigns topics subscribed by name first, and regex matches shortly after', async () => {
   const fixture = await GroupCoordinatorFixture.start();
   const assignments: string[][] = [];

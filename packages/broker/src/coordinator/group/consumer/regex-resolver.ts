@@ -80,7 +80,8 @@ export class RegexResolver {
       toResolve.add(memberPattern);
     const nowMs = this.#clock.now();
     for (const [pattern, { resolvedAtMs, version }] of group?.patterns ?? []) {
-      const age = nowMs - resolvedAtMs;
+      // The stored time is in the future after the wall clock has jumped back.
+      const age = Math.abs(nowMs - resolvedAtMs);
       const isStale = age > state.config.consumer.patternRefreshIntervalMs;
       if (isStale || (age > MIN_REFRESH_INTERVAL_MS && version < this.#topics.namesVersion))
         toResolve.add(pattern);

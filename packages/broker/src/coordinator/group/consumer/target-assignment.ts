@@ -1,6 +1,7 @@
 // Computes the subscribed topics and the target assignment of a consumer group. Members subscribe by topic
 // name or by regular expression.
 import { NO_PARTITIONS } from '../member-partitions.ts';
+import { isWithinAssignmentInterval } from '../member-timers.ts';
 import { groupHash } from '../topic-hash.ts';
 import { type AssignorName, ASSIGNORS } from './assignors.ts';
 import type { ConsumerGroupTransition } from './consumer-group-transition.ts';
@@ -58,7 +59,9 @@ export function applyPatterns(
   for (const [pattern, resolved] of matched) {
     const before = transition.pattern(pattern);
     // Skip this result if another request has stored a newer one in the meantime.
-    if (before !== undefined && before.resolvedAtMs > resolved.resolvedAtMs) continue;
+    // A stored time in the future only shows that the wall clock has jumped back.
+    const storedAtMs = before?.resolvedAtMs ?? -Infinity;
+    if (storedAtMs > resolved.resolvedAtMs && storedAtMs <= transition.context.nowMs) continue;
     if (countPatternSubscribers(transition, pattern) === 0) continue;
     if (!sameTopics(before?.topics ?? [], resolved.topics)) changed = true;
     transition.putPattern(pattern, resolved);
@@ -85,8 +88,7 @@ export function maybeUpdateTargetAssignment(transition: ConsumerGroupTransition)
   const { groupEpoch, assignmentEpoch, assignedAtMs } = transition.epochs;
   if (assignmentEpoch >= groupEpoch) return;
   const { assignmentIntervalMs } = transition.config.consumer.forGroup(transition.groupId);
-  const isTooSoon = transition.context.nowMs < assignedAtMs + assignmentIntervalMs;
-  if (assignedAtMs !== 0 && assignmentIntervalMs !== 0 && isTooSoon) return;
+  if (isWithinAssignmentInterval(assignedAtMs, assignmentIntervalMs, transition.context.nowMs)) return;
   const partitionCounts = new Map<string, number>();
   const members = [...transition.members()].map((member) => ({
     memberId: member.memberId,

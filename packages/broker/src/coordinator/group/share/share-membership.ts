@@ -3,6 +3,7 @@ import { PriorityQueue } from '@moldau/primitives';
 import { sameTopics } from '../consumer/consumer-member.ts';
 import { fencedEpochError, groupError, type GroupError, unknownMemberError } from '../group-error.ts';
 import { eachPartition, hasPartition, samePartitions, type TargetPartitions } from '../member-partitions.ts';
+import { isWithinAssignmentInterval } from '../member-timers.ts';
 import { withoutMembers } from '../modern-group.ts';
 import type { TopicCatalog } from '../topic-catalog.ts';
 import { groupHash } from '../topic-hash.ts';
@@ -291,7 +292,7 @@ function maybeReassign(
   { nowMs, topics, assignmentIntervalMs }: ShareGroupContext,
 ): ShareGroup {
   if (group.assignmentEpoch === group.groupEpoch) return group;
-  const isTooSoon = group.assignedAtMs !== 0 && nowMs < group.assignedAtMs + assignmentIntervalMs;
+  const isTooSoon = isWithinAssignmentInterval(group.assignedAtMs, assignmentIntervalMs, nowMs);
   if (isTooSoon && isAllAssigned(group, topics)) return group;
   const members = [...group.members.values()].map(({ memberId, subscribedTopics }) => ({
     memberId,

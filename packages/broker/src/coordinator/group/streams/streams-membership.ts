@@ -41,6 +41,7 @@ import {
   sameOwned,
   type TargetPartitions,
 } from '../member-partitions.ts';
+import { isWithinAssignmentInterval } from '../member-timers.ts';
 import { withoutMembers } from '../modern-group.ts';
 import type { TopicCatalog } from '../topic-catalog.ts';
 import { type ConfiguredTopology, configureTopology } from './configured-topology.ts';
@@ -511,8 +512,8 @@ export function maybeReassign(
   };
   if (isDelayed) return delayed('initial rebalance delay');
   if (assignmentEpoch >= groupEpoch) return group;
-  const isTooSoon = nowMs < assignedAtMs + assignmentIntervalMs;
-  if (assignedAtMs !== 0 && assignmentIntervalMs !== 0 && isTooSoon) return delayed('assignment interval');
+  if (isWithinAssignmentInterval(assignedAtMs, assignmentIntervalMs, nowMs))
+    return delayed('assignment interval');
   const members = [...group.members.values()].map(({ memberId, processId }) => ({
     memberId,
     processId,
