@@ -1,5 +1,6 @@
-// Checks every log call of the broker, the storage tools, the CLI, the connectors and the registry. A call
-// must have the form `logger.warn({ event: 'area.what_happened', …fields }, 'constant message')`.
+// Checks every log call of the broker, the storage tools, the CLI, the connectors, the registry and the
+// scheduler. A call must have the form
+// `logger.warn({ event: 'area.what_happened', …fields }, 'constant message')`.
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,7 +28,9 @@ function findLogCalls(source: string): { level: string; text: string; event?: st
   });
 }
 
-const calls = globSync('packages/{broker,storage-tools,cli,connect,registry}/src/**/*.ts', { cwd: root })
+const calls = globSync('packages/{broker,storage-tools,cli,connect,registry,scheduler}/src/**/*.ts', {
+  cwd: root,
+})
   .filter((file) => !file.endsWith('.test.ts'))
   .flatMap((file) => findLogCalls(readFileSync(join(root, file), 'utf8')).map((call) => ({ file, ...call })));
 

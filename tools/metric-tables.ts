@@ -3,10 +3,16 @@ import { BROKER_METRICS } from '@moldau/broker/metrics';
 import { CONNECT_METRICS } from '@moldau/connect/metrics';
 import type { Catalog } from '@moldau/metrics';
 import { SCHEMA_REGISTRY_METRICS } from '@moldau/registry/metrics';
+import { SCHEDULER_METRICS } from '@moldau/scheduler/metrics';
 import { markdownTable } from './replace-section.ts';
 
 /** The catalogs of all programs. A metric that several programs export is listed once. */
-const CATALOGS: readonly Catalog[] = [BROKER_METRICS, SCHEMA_REGISTRY_METRICS, CONNECT_METRICS];
+const CATALOGS: readonly Catalog[] = [
+  BROKER_METRICS,
+  SCHEDULER_METRICS,
+  SCHEMA_REGISTRY_METRICS,
+  CONNECT_METRICS,
+];
 
 function renderMetrics(): string {
   const metrics = new Map(CATALOGS.flatMap((catalog) => Object.entries(catalog)));

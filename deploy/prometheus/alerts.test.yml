@@ -469,6 +469,35 @@ tests:
             value: 1
       - { eval_time: 12m, expr: *firing, exp_samples: [] }
 
+  - name: one topic's deliveries are late, one scheduler cannot work, and one has a short failover
+    interval: 1m
+    input_series:
+      - { series: 'moldau_scheduler_overdue_seconds{job="m",instance="a",topic="late"}', values: 0+61x5 0x3 }
+      - { series: 'moldau_scheduler_up{job="m",instance="a",topic="broken"}', values: 1 0x4 1x3 }
+      - { series: 'moldau_scheduler_up{job="m",instance="a",topic="moved"}', values: 1 1 1 0 1x5 }
+    promql_expr_test:
+      - { eval_time: 2m, expr: *firing, exp_samples: [] }
+      - eval_time: 4m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauScheduledDeliveryLate",severity="warning",job="m",topic="late"}'
+            value: 1
+          - labels: '{alertname="MoldauScheduledDeliveryLate",severity="warning",job="m",topic="broken"}'
+            value: 1
+      - { eval_time: 7m, expr: *firing, exp_samples: [] }
+
+  - name: a schedule has failed, and is canceled later
+    interval: 1m
+    input_series:
+      - { series: 'moldau_scheduler_failed_records{job="m",instance="a",topic="t"}', values: 0 1x3 0x2 }
+    promql_expr_test:
+      - eval_time: 3m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauSchedulesFailed",severity="warning",job="m",topic="t"}'
+            value: 1
+      - { eval_time: 6m, expr: *firing, exp_samples: [] }
+
   - name: one schema registry is down for five minutes, and another for one
     interval: 1m
     input_series:

@@ -215,7 +215,10 @@ groups:
 
       # Some applications never commit by design. Exclude their groups.
       - alert: MoldauConsumerGroupNeverCommitted
-        expr: max by (namespace, job, consumergroup, topic) (moldau_consumergroup_uncommitted_lag_records) > 0
+        expr: >-
+          max by (namespace, job, consumergroup, topic) (
+            moldau_consumergroup_uncommitted_lag_records{consumergroup!="moldau-scheduler.members"}
+          ) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -273,6 +276,27 @@ groups:
           summary: Records of a share group did not reach its dead-letter topic.
           description: '{{ $labels.instance }} could not write dead letters, and keeps retrying.'
           runbook_url: docs/operations/runbook.md#moldaudeadlettersfailing
+
+      # A scheduler that cannot read its schedules does not know whether any are due.
+      - alert: MoldauScheduledDeliveryLate
+        expr: >-
+          max by (job, topic) (moldau_scheduler_overdue_seconds) > 60
+          or max by (job, topic) (moldau_scheduler_up) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Scheduled records are not delivered on time.
+          description: 'The scheduler for {{ $labels.topic }} is more than a minute late, or cannot work.'
+          runbook_url: docs/operations/runbook.md#moldauscheduleddeliverylate
+
+      - alert: MoldauSchedulesFailed
+        expr: max by (job, topic) (moldau_scheduler_failed_records) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: A topic has rejected scheduled records.
+          description: '{{ $value }} scheduled records of {{ $labels.topic }} wait for an operator.'
+          runbook_url: docs/operations/runbook.md#moldauschedulesfailed
 
       - alert: MoldauSchemaRegistryDown
         expr: moldau_schema_registry_up == 0

@@ -12,6 +12,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { bytes, connect, json, type Kafka, nullable, string, topic } from '@moldau/client';
 import { formatLogEvent, runConnectors, type RunningConnectors } from '@moldau/connect';
+import { runCartReminders } from './cart-reminders.ts';
 import { startBroker } from './local-broker.ts';
 import { PageServer } from './page-server.ts';
 import { querySearchEngine } from './search-stats.ts';
@@ -28,6 +29,7 @@ const { values } = parseArgs({
     hdfs: { type: 'string' },
     'hdfs-user': { type: 'string', default: 'root' },
     visitors: { type: 'string', default: '90' },
+    'remind-after': { type: 'string', default: '120' },
   },
 });
 const PARTITIONS = 3;
@@ -71,6 +73,12 @@ if (values.search === undefined) void countClicks();
 let latestView: DashboardUpdate['view'] | undefined;
 const visitors = setInterval(sendVisitors, 1000);
 void publishUpdates();
+runCartReminders(kafka, {
+  delayMs: Number(values['remind-after']) * 1000,
+  // Anyone can post to the collector, so the text is quoted.
+  remind: ({ visitor, product }) =>
+    print(`Reminder for ${JSON.stringify(visitor)}: ${JSON.stringify(product)} is still in your cart.`),
+}).catch((error: Error) => print(`Cart reminders have stopped: ${error.message}`));
 
 process.once('SIGINT', () => void shutDown());
 process.once('SIGTERM', () => void shutDown());

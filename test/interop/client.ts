@@ -38,6 +38,8 @@ export interface ScenarioContext {
 /** A use case that every client should support. It passes by returning and fails by throwing. */
 export interface Scenario {
   readonly name: string;
+  /** Uses a feature that Apache Kafka lacks, so `--bootstrap` skips it. */
+  readonly moldauOnly?: true;
   run(context: ScenarioContext): Promise<void>;
 }
 

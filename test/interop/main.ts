@@ -6,6 +6,7 @@ import { startMoldau } from '../harness/broker-under-test.ts';
 import { flag, UsageError } from '../harness/flags.ts';
 import { print, Suite } from '../harness/suite.ts';
 import { runAdoptSuite } from './adopt/run-adopt.ts';
+import type { Scenario } from './client.ts';
 import { installNodeClients } from './clients-node/install.ts';
 import { allClients } from './clients/all-clients.ts';
 import { loadRows, type Row, writeRowsFile } from './dataset.ts';
@@ -48,7 +49,8 @@ async function runClients(rows: readonly Row[]): Promise<void> {
     `${moldau === undefined ? 'broker' : `moldau (ready in ${moldau.readyMs.toFixed(0)} ms)`} at ${bootstrap}`,
   );
   const unmatched = new Set(flags.scenario);
-  const isSelected = (name: string): boolean => {
+  const isSelected = ({ name, moldauOnly }: Scenario): boolean => {
+    if (moldauOnly && moldau === undefined) return false;
     const matches = flags.scenario.filter((part) => name.includes(part));
     for (const part of matches) unmatched.delete(part);
     return flags.scenario.length === 0 || matches.length > 0;

@@ -16,7 +16,7 @@ export interface ClientRun {
   readonly bootstrap: string;
   readonly rows: readonly Row[];
   /** Selects the scenarios to run. */
-  readonly isSelected: (scenario: string) => boolean;
+  readonly isSelected: (scenario: Scenario) => boolean;
 }
 
 /** Unique to this run, so that the suite can be repeated against the same broker. */
@@ -31,7 +31,7 @@ export async function runClient(
   if (client === undefined) return;
   print(`${client.name} is version ${client.version}`);
   try {
-    for (const scenario of [...allScenarios, ...client.extraScenarios].filter(({ name }) => isSelected(name)))
+    for (const scenario of [...allScenarios, ...client.extraScenarios].filter(isSelected))
       await suite.test(`${client.name}: ${scenario.name}`, () => runScenario(client, scenario, rows), {
         ...replay,
         scenario: scenario.name,

@@ -313,6 +313,47 @@ export const FAULTS: readonly Fault[] = [
     },
   },
   {
+    name: 'schedule-in-open-transaction',
+    on: ['small-disk'],
+    fullFormOnly: true,
+    fires: ['MoldauScheduledDeliveryLate'],
+    consequences: ['MoldauTransactionHanging'],
+    async inject(_, { kafka }) {
+      await kafka.admin.topics.create({ topic: 'reminders', partitions: 1 });
+      await kafka.producer().send('reminders', { value: 'a', delay: 1000 });
+      const producer = kafka.producer({ transactionalId: 'reminding', transactionTimeout: 900_000 });
+      const ended = Promise.withResolvers<void>();
+      const committed = producer.transaction(async (tx) => {
+        await tx.cancelSchedule('reminders', 'another');
+        await kafka.producer().send('reminders', { value: 'b', delay: 0 });
+        await ended.promise;
+      });
+      return {
+        labels: { MoldauScheduledDeliveryLate: { topic: 'reminders' } },
+        remove() {
+          ended.resolve();
+          return committed;
+        },
+      };
+    },
+  },
+  {
+    name: 'schedule-too-large',
+    on: ['small-disk'],
+    fullFormOnly: true,
+    fires: ['MoldauSchedulesFailed'],
+    consequences: ['MoldauProduceErrors'],
+    async inject(deployment, { kafka }) {
+      await kafka.admin.topics.create({ topic: 'letters', partitions: 1 });
+      await kafka.producer().send('letters', { value: 'a'.repeat(2000), delay: 10_000, scheduleId: 'a' });
+      await kafka.admin.configs.alter({ type: 'topic', name: 'letters', set: { 'max.message.bytes': 1000 } });
+      return {
+        labels: { MoldauSchedulesFailed: { topic: 'letters' } },
+        remove: () => deployment.cli('schedules', 'cancel', 'letters', 'a'),
+      };
+    },
+  },
+  {
     name: 'slow-postgres',
     on: ['cluster'],
     fullFormOnly: true,

@@ -1,8 +1,11 @@
 // The broker processes of a simulation, with one interface for both storage engines.
 //
 // Invariants: the brokers use their real defaults, apart from the configs that the caller passes.
+import type { RunningBrokers } from '@moldau/broker';
+import { internalClientOptions } from '@moldau/broker/internal-client';
 import { SimulatedCluster, SimulatedMachines } from '@moldau/broker/test-support';
 import type { Address, Disk } from '@moldau/runtime';
+import { Scheduler } from '@moldau/scheduler';
 
 export const ENGINES = ['local', 'cluster'] as const;
 export type Engine = (typeof ENGINES)[number];
@@ -16,6 +19,8 @@ export interface BrokersOptions {
   readonly brokers?: number;
   /** Broker configs as `key=value`. */
   readonly config?: readonly string[];
+  /** The memory of each process's scheduler, in bytes. Default: the scheduler's. */
+  readonly schedulerBytes?: number;
   /** Serves the JSON Web Key Set for OAUTHBEARER. */
   readonly readUrl?: (url: string) => Promise<string>;
 }
@@ -41,8 +46,21 @@ export interface Brokers {
 export function createBrokers(options: BrokersOptions): Brokers {
   const { seed = 1, engine = 'local', brokers, config = [], readUrl } = options;
   const length = brokers ?? (engine === 'local' ? 1 : 2);
+  const loadScheduler = async (running: RunningBrokers): Promise<Scheduler> => {
+    const { clock, random, logger } = running.brokers[0]!.context;
+    const { brokers: addresses, runtime } = internalClientOptions(running);
+    const connection = { brokers: addresses, runtime: { ...runtime, clock, random } };
+    return new Scheduler({ connection, logger, maxBytes: options.schedulerBytes });
+  };
   if (engine === 'local') {
-    const cluster = new SimulatedCluster({ seed, brokers: length, config, readUrl, defaults: true });
+    const cluster = new SimulatedCluster({
+      seed,
+      brokers: length,
+      config,
+      readUrl,
+      loadScheduler,
+      defaults: true,
+    });
     return {
       cluster,
       addresses: Array.from({ length }, (_, index) => cluster.address(index)),
@@ -54,7 +72,14 @@ export function createBrokers(options: BrokersOptions): Brokers {
       extendLeases: () => {},
     };
   }
-  const cluster = new SimulatedMachines({ seed, machines: length, config, readUrl, defaults: true });
+  const cluster = new SimulatedMachines({
+    seed,
+    machines: length,
+    config,
+    readUrl,
+    loadScheduler,
+    defaults: true,
+  });
   const addresses = Array.from({ length }, (_, index) => cluster.address(index));
   return {
     cluster,

@@ -135,6 +135,15 @@ export const SIMULATIONS = {
     regressions: [1_000_001],
     run: (swarm) => runApplications(swarm, 'chooseRepeatingPlan'),
   },
+  jobs: {
+    description: 'Scheduled delivery and share workers for months, with crashes, races and clock jumps',
+    weight: 2,
+    regressions: [1_000_001, 1_000_026],
+    run: async (swarm) => {
+      await (await import('./jobs/job-simulation.ts')).runJobSimulation(swarm);
+      return [];
+    },
+  },
 } satisfies Record<string, Simulation>;
 
 export type Kind = keyof typeof SIMULATIONS;

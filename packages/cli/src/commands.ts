@@ -100,6 +100,43 @@ export const COMMANDS: CommandTable = {
       },
     },
   },
+  queues: {
+    summary: 'show the jobs of share groups, and redrive dead jobs',
+    aliases: ['queue'],
+    commands: {
+      list: {
+        summary: 'show waiting, running, scheduled and dead jobs',
+        aliases: ['ls'],
+        add: async (parent) => (await import('./jobs/queues.ts')).addQueuesList(parent),
+      },
+      redrive: {
+        summary: 'give the dead jobs of a group new attempts',
+        add: async (parent) => (await import('./jobs/queues.ts')).addQueuesRedrive(parent),
+      },
+    },
+  },
+  schedules: {
+    summary: 'list, cancel and deliver scheduled records',
+    commands: {
+      list: {
+        summary: 'list scheduled records',
+        aliases: ['ls'],
+        add: async (parent) => (await import('./jobs/schedules.ts')).addSchedulesList(parent),
+      },
+      cancel: {
+        summary: 'cancel a schedule',
+        add: async (parent) => (await import('./jobs/schedules.ts')).addSchedulesCancel(parent),
+      },
+      deliver: {
+        summary: 'deliver a scheduled record now',
+        add: async (parent) => (await import('./jobs/schedules.ts')).addSchedulesDeliver(parent),
+      },
+    },
+  },
+  scheduler: {
+    summary: 'deliver scheduled records on any Kafka cluster',
+    add: async (parent) => (await import('./jobs/scheduler.ts')).addScheduler(parent),
+  },
   schemas: {
     summary: 'register, check, compare and delete schemas, and generate TypeScript types',
     aliases: ['schema'],

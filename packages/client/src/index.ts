@@ -21,6 +21,7 @@ export type {
   SaslOptions,
   SaslOAuthBearerOptions,
 } from './connection/sasl/sasl-options.ts';
+export { PermanentError } from './errors/permanent-error.ts';
 export { KafkaError, type ClientCode } from './errors/kafka-error.ts';
 
 export { topic, type AnyTopic, type RawTopic, type Topic, type TopicSerdes } from './topic.ts';
@@ -32,6 +33,7 @@ export type {
   RecordFor,
   RecordOf,
   RecordToSend,
+  ScheduleOptions,
   StoredRecord,
   TopicPartition,
 } from './record.ts';
@@ -82,11 +84,12 @@ export { DeserializationError } from './consumer/record-source.ts';
 export type { RecordBatch } from './consumer/delivery/loops.ts';
 export type { OwnedPartition, RecordSource, FetchedRecords } from './consumer/record-source.ts';
 export { deadLetter, type DeadLetter, type DeadLetterOptions } from './consumer/run/dead-letter.ts';
-export type { RetryOptions } from './consumer/run/retry-policy.ts';
+export type { RetryOptions, ScheduledRetryOptions } from './consumer/run/retry-policy.ts';
 export type { ProcessingContext, RunOptions, WatchdogOptions } from './consumer/run/run-options.ts';
 
 export type { ShareConsumer, ShareConsumerStatus } from './share/share-consumer.ts';
 export type { ShareConsumerOptions } from './share/share-options.ts';
+export type { Job, JobContext, ShareRunOptions } from './share/run/share-run-options.ts';
 export type { ShareRecord } from './share/share-record.ts';
 
 export type { Admin } from './admin/admin.ts';

@@ -56,6 +56,8 @@ interface Closable {
 /** Fraction of the close timeout that consumers may use. The rest is reserved for flushing producers. */
 const CONSUMER_TIMEOUT_FRACTION = 7 / 8;
 
+const MAX_DEAD_LETTER_BYTES = 16 * 1024 * 1024;
+
 export class Kafka {
   readonly #cluster: OpenCluster;
   /**
@@ -141,7 +143,7 @@ export class Kafka {
       'consumer',
       createConsumer(this.#cluster, options, {
         createMembership,
-        deadLetters: () => (this.#deadLetterProducer ??= this.producer()),
+        deadLetters: this.#getDeadLetterProducer,
       }),
     );
   }
@@ -154,7 +156,7 @@ export class Kafka {
    *   cluster has no share groups.
    */
   shareConsumer<const T extends AnyTopic | string>(options: ShareConsumerOptions<T>): ShareConsumer<T> {
-    return this.#track('consumer', createShareConsumer(this.#cluster, options));
+    return this.#track('consumer', createShareConsumer(this.#cluster, options, this.#getDeadLetterProducer));
   }
 
   /**
@@ -214,6 +216,10 @@ export class Kafka {
       once: true,
     });
   }
+
+  /** A dead letter or a retry is larger than its record, which can itself be as large as a topic allows. */
+  readonly #getDeadLetterProducer = (): Producer =>
+    (this.#deadLetterProducer ??= this.producer({ maxRequestSize: MAX_DEAD_LETTER_BYTES }));
 
   #beginClose(timeout = this.#cluster.closeTimeout): Promise<void> {
     return (this.#closing ??= runOutsideHandlers(() => this.#close(timeout)));

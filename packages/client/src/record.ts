@@ -27,15 +27,32 @@ export interface Headers extends Iterable<readonly [name: string, value: Uint8Ar
   has(name: string): boolean;
 }
 
+/**
+ * Delays the delivery of a record. The record waits in the topic `_schedules.TOPIC`, and consumers receive it
+ * when it is due. Moldau delivers it by itself. Any other Kafka cluster needs `moldau scheduler`.
+ */
+export interface ScheduleOptions {
+  /** When the record is due by the broker's clock: a Date, or milliseconds since the Unix epoch. */
+  readonly deliverAt?: number | Date | undefined;
+  /** Instead of `deliverAt`, the time in ms from when the broker stores the schedule. */
+  readonly delay?: number | undefined;
+  /**
+   * Identifies the schedule within its topic, in at most 512 bytes. The record replaces a pending schedule
+   * with the same id, and `cancelSchedule()` takes the id. Default: a random id.
+   */
+  readonly scheduleId?: string | undefined;
+}
+
 /** A record to send, with key type `K` and value type `V`. `key` is optional if `K` includes null. */
 export type RecordToSend<K, V> = {
   readonly value: V;
   readonly headers?: HeadersToSend;
   /** The target partition. By default the producer's partitioner chooses it. */
   readonly partition?: number;
-  /** A Date, or milliseconds since the Unix epoch. Default: the current time. */
+  /** A Date, or ms since the Unix epoch. Default: the time of the send, or of a scheduled delivery. */
   readonly timestamp?: number | Date;
-} & (null extends K ? { readonly key?: K } : { readonly key: K });
+} & ScheduleOptions &
+  (null extends K ? { readonly key?: K } : { readonly key: K });
 
 /** The type of the records that can be sent to topic `T`. */
 export type RecordFor<T extends AnyTopic> =

@@ -22,9 +22,11 @@ import { createTopic, type NewTopic } from './create-topic.ts';
 import { Faults } from './faults.ts';
 import { createTestSecurity, type TestSecurity, type TestConnection } from './test-security.ts';
 import { moveLeader } from './move-leader.ts';
+import { withSharePolling } from './share-polling.ts';
 import { TestClock, type ClockMode, type ControllableClock, type ProcessClock } from './test-clock.ts';
 import { TestNetwork } from './test-network.ts';
 import { TestRegistry } from './test-registry.ts';
+import { TestScheduler } from './test-scheduler.ts';
 
 export interface StartBrokerOptions {
   /** The number of brokers. They share their storage, so any of them can lead a partition. Default: 1. */
@@ -115,7 +117,9 @@ export class TestBroker {
   readonly #config: BrokerConfig;
   readonly #security: TestSecurity | undefined;
   readonly #count: number;
+  readonly #isClockManual: boolean;
   readonly #logger: Logger;
+  readonly #scheduler = new TestScheduler();
   #disk = new SimulatedDisk();
   #run: Run | undefined;
   #registry: TestRegistry | undefined;
@@ -126,9 +130,13 @@ export class TestBroker {
 
   /** Use `startBroker`. */
   constructor(options: StartBrokerOptions) {
-    this.#clock = new TestClock(options.clock ?? 'real');
+    this.#clock = new TestClock(
+      options.clock ?? 'real',
+      () => this.#run && this.#scheduler.whenIdle(this.#run.running),
+    );
     this.#security = options.secure === true ? createTestSecurity(HOST) : undefined;
     this.#config = parseTestConfig({ ...this.#security?.config, ...options.config });
+    this.#isClockManual = options.clock === 'manual';
     this.#count = options.brokers ?? 1;
     this.#logger = createLogger(options.log ?? 'silent', false, this.#clock);
     this.faults = new Faults({
@@ -192,7 +200,8 @@ export class TestBroker {
       onFatal: (reason) => {
         this.#fatalError ??= reason;
       },
-      interceptor: this.faults.interceptor,
+      interceptor: this.#isClockManual ? withSharePolling(this.faults.interceptor) : this.faults.interceptor,
+      loadScheduler: this.#scheduler.load,
       loadSchemaValidator: (workerThreads) => (this.#validator = this.#loadValidator(workerThreads)),
     });
     const [first] = running.brokers;
@@ -226,6 +235,7 @@ export class TestBroker {
     const validator = this.#validator;
     this.#validator = undefined;
     if (mode !== 'stop') await (await validator)?.close();
+    await this.#scheduler.close();
   }
 
   async #loadValidator(workerThreads: number): Promise<SchemaValidator> {

@@ -8,7 +8,10 @@
 // `advance` fires due timers one by one, each at its own time. After each timer, it lets promises settle and
 // pending I/O callbacks run, so that the timer's effects happen before the next timer fires. It does not wait
 // for clients. If it advances past a group member's session timeout, that member has had no chance to
-// heartbeat and is removed.
+// heartbeat and is removed. It does wait for the broker's own scheduler, which is also a client.
+//
+// The broker's periodic timers fire thousands of times in a day. After MAX_EXACT_TIMERS timers, `advance`
+// therefore covers the rest in at most MAX_STEPS steps, and a timer fires at the end of its step.
 //
 // Invariants:
 // - `monotonic` never decreases.
@@ -21,7 +24,8 @@ export interface ControllableClock {
   /** The broker's wall clock, as a Unix timestamp in ms. */
   now(): number;
   /**
-   * Advances the clock by `ms` milliseconds. Resolves after all timers due by then have fired.
+   * Advances the clock by `ms` milliseconds. Resolves after all timers due by then have fired, and all
+   * scheduled records due by then have been delivered.
    * @throws RangeError if `ms` is negative
    */
   advance(ms: number): Promise<void>;
@@ -31,6 +35,9 @@ export type ClockMode = 'real' | 'manual';
 
 /** setTimeout fires immediately for delays above the signed 32-bit maximum. */
 const MAX_TIMEOUT_MS = 0x7fffffff;
+
+const MAX_EXACT_TIMERS = 300;
+const MAX_STEPS = 50;
 
 interface PendingTimer extends Timer {
   /** When the timer is due, in `monotonic` time. */
@@ -52,8 +59,11 @@ export class TestClock implements ControllableClock {
   #realTimer: NodeJS.Timeout | undefined;
   #realTimerAtMs = Infinity;
   readonly #advancing = new Mutex();
+  readonly #whenIdle: () => Promise<void> | undefined;
 
-  constructor(mode: ClockMode) {
+  /** @param whenIdle is awaited before time moves on */
+  constructor(mode: ClockMode, whenIdle: () => Promise<void> | undefined = () => undefined) {
+    this.#whenIdle = whenIdle;
     this.#mode = mode;
   }
 
@@ -97,16 +107,24 @@ export class TestClock implements ControllableClock {
 
   async #advance(ms: number): Promise<void> {
     const end = this.monotonic() + ms;
-    await flushEventLoop();
+    await this.#settle();
+    let fired = 0;
     for (let next = this.#earliest(end); next !== undefined; next = this.#earliest(end)) {
-      this.#advancedMs += Math.max(0, next.dueMs - this.monotonic());
+      const now = this.monotonic();
+      const stepEnd = fired++ < MAX_EXACT_TIMERS ? now : Math.min(end, now + ms / MAX_STEPS);
+      if (next.dueMs > now) this.#advancedMs += Math.max(next.dueMs, stepEnd) - now;
       this.#fire(next);
-      await flushEventLoop();
+      await this.#settle();
     }
     this.#advancedMs += Math.max(0, end - this.monotonic());
     const next = this.#earliest(Infinity);
     if (next !== undefined) this.#arm(next.dueMs);
+    await this.#settle();
+  }
+
+  async #settle(): Promise<void> {
     await flushEventLoop();
+    await this.#whenIdle();
   }
 
   #earliest(untilMs: number): PendingTimer | undefined {
@@ -129,9 +147,11 @@ export class TestClock implements ControllableClock {
   #arm(dueMs: number): void {
     const waitMs = dueMs - this.monotonic();
     if (waitMs > 0 && this.#mode === 'manual') return;
-    if (this.#realTimer !== undefined && this.#realTimerAtMs <= dueMs) return;
+    // Advancing the clock does not move a real timer.
+    const realAtMs = dueMs - this.#advancedMs;
+    if (this.#realTimer !== undefined && this.#realTimerAtMs <= realAtMs) return;
     clearTimeout(this.#realTimer);
-    this.#realTimerAtMs = dueMs;
+    this.#realTimerAtMs = realAtMs;
     this.#realTimer = setTimeout(() => this.#fireDueTimers(), Math.min(Math.max(0, waitMs), MAX_TIMEOUT_MS));
     // The timer must not keep the test process alive.
     this.#realTimer.unref();

@@ -1,6 +1,7 @@
 // kcat (formerly kafkacat) from the system package, which uses an older librdkafka than the Python wheel. It
 // produces, consumes, lists metadata and queries offsets. It has no admin commands, so those go through
 // KafkaJS.
+import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { debianCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
@@ -12,9 +13,11 @@ import {
   type Member,
   type RowRange,
   type Scenario,
+  type ScenarioContext,
   SESSION_TIMEOUT_MS,
 } from '../client.ts';
 import { readRows, rowsFile, SOURCE } from '../dataset.ts';
+import { newTopic } from '../scenarios.ts';
 import { StreamingMember, type ToolEvent } from '../streaming-member.ts';
 import { kafkajs } from './libraries.ts';
 
@@ -48,7 +51,9 @@ class KcatClient implements InteropClient {
     zstd: true,
   };
   readonly unsupported: Readonly<Record<string, string>> = { 'create topic': NO_ADMIN };
-  readonly extraScenarios: readonly Scenario[] = [];
+  readonly extraScenarios: readonly Scenario[] = [
+    { name: 'schedule a record', moldauOnly: true, run: (context) => this.#schedule(context) },
+  ];
   readonly #command: string;
   readonly #bootstrap: string;
   readonly #admin: InteropClient;
@@ -129,6 +134,26 @@ class KcatClient implements InteropClient {
 
   close(): Promise<void> {
     return this.#admin.close();
+  }
+
+  /** The command of docs/guides/scheduled-delivery.md. A second schedule is canceled with a null value. */
+  async #schedule(context: ScenarioContext): Promise<void> {
+    const topic = await newTopic(context, 'scheduled');
+    const send = (line: string, ...flags: string[]) =>
+      this.#run(['-P', '-t', `_schedules.${topic}`, '-K', ':', ...flags], line);
+    await send('cart-bob:a vase', '-H', 'moldau.schedule.delay=3600000');
+    await send('cart-bob:', '-Z');
+    await assert.rejects(send('cart-eve:no time'), /validate record/i);
+    await send(
+      'cart-ada:a cup',
+      '-H',
+      'moldau.schedule.delay=200',
+      '-H',
+      'moldau.schedule.key=ada',
+      '-H',
+      'a=1',
+    );
+    assert.equal(await this.#run(['-C', '-t', topic, '-c', '1', '-f', '%k %s %h']), 'ada a cup a=1');
   }
 
   #run(args: readonly string[], input?: string): Promise<string> {

@@ -12,6 +12,7 @@ export function javaScenarios(tools: JavaTools): readonly Scenario[] {
   return [
     { name: 'kafka-configs, kafka-topics', run: (context) => configs(context, tools) },
     { name: 'kafka-consumer-groups, kafka-get-offsets', run: (context) => groups(context, tools) },
+    { name: 'release backoff', moldauOnly: true, run: (context) => releaseBackoff(context, tools) },
   ];
 }
 
@@ -96,6 +97,19 @@ async function groups(context: ScenarioContext, tools: JavaTools): Promise<void>
     !(await tools.run('groups', ['--list'])).split('\n').includes(group),
     'the group is still listed after its deletion',
   );
+}
+
+/** The console share consumer releases a record. Without a backoff, its next run would get that record. */
+async function releaseBackoff(context: ScenarioContext, tools: JavaTools): Promise<void> {
+  const [topic, group] = [await newTopic(context, 'released'), context.uniqueName('released-group')];
+  const configs =
+    'share.auto.offset.reset=earliest,share.release.backoff.mode=fixed,share.release.backoff.ms=60000';
+  await tools.run('configs', ['--alter', '--group', group, '--add-config', configs]);
+  for (const job of ['first', 'second']) {
+    await tools.run('producer', ['--topic', topic, '--reader-property', 'parse.key=true'], `key\t${job}\n`);
+    const flags = ['--topic', topic, '--group', group, '--release', '--max-messages', '1'];
+    assert.deepEqual((await tools.run('shareConsumer', flags)).match(/^(first|second)$/gm), [job]);
+  }
 }
 
 function sum(offsets: ReadonlyMap<number, number>): number {

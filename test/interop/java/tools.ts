@@ -11,6 +11,7 @@ const KAFKA_VERSION = '4.4.0';
 const TOOLS = {
   topics: 'org.apache.kafka.tools.TopicCommand',
   producer: 'org.apache.kafka.tools.ConsoleProducer',
+  shareConsumer: 'org.apache.kafka.tools.consumer.ConsoleShareConsumer',
   groups: 'org.apache.kafka.tools.consumer.group.ConsumerGroupCommand',
   shares: 'org.apache.kafka.tools.consumer.group.ShareGroupCommand',
   streams: 'org.apache.kafka.tools.streams.StreamsGroupCommand',

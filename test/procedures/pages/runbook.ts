@@ -177,6 +177,29 @@ const stuckGroups = defineProcedure({
   },
 });
 
+const schedules = defineProcedure({
+  name: 'runbook-schedules',
+  modes: EVERY_MODE,
+  blocks: {
+    late: 'runbook.md#moldauscheduleddeliverylate',
+    failed: 'runbook.md#moldauschedulesfailed schedules list',
+    deliver: 'runbook.md#moldauschedulesfailed schedules deliver',
+  },
+  async run(site, { late, failed, deliver }) {
+    const { host } = site;
+    const value = 'x'.repeat(200);
+    await site.startBroker();
+    await host.sh('moldau topics create mails');
+    await host.sh(`echo ${value} | moldau produce mails --delay 10s --schedule-id reminder-42`);
+    await host.sh('moldau configs set topic mails max.message.bytes=150');
+    await assertShows(site, late, /^mails +0 +1 /m);
+    await assertShows(site, failed, /^reminder-42 .* failed .*max.message.bytes/m);
+    await host.sh('moldau configs set topic mails max.message.bytes=1000');
+    await diagnose(site, deliver);
+    await eventually(async () => assert.deepEqual(await site.consume('mails'), [value]), POLLING);
+  },
+});
+
 const resources = defineProcedure({
   name: 'runbook-resources',
   modes: EVERY_MODE,
@@ -265,6 +288,7 @@ export const RUNBOOK_PROCEDURES: readonly Procedure[] = [
   outages,
   consumers,
   stuckGroups,
+  schedules,
   resources,
   expiringCertificate,
   connectors,

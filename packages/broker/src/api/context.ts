@@ -2,6 +2,7 @@
 import type { CooperativeScheduler } from '@moldau/primitives';
 import type { Codec } from '@moldau/protocol';
 import type {
+  ActivityAcquired,
   ActivityAuditEntry,
   ActivityClient,
   ActivityGroup,
@@ -76,6 +77,8 @@ export interface ActivitySource {
   topics(): Iterable<ActivityTopic>;
   /** The groups that the process coordinates. */
   groups(): Promise<Iterable<ActivityGroup>>;
+  /** The records that share group members hold, for each partition that the process leads. */
+  acquired(isVisible: (group: string, topic: string) => boolean): Promise<ActivityAcquired[]>;
   groupHistory(name: string): GroupHistory;
   process(): Promise<ActivityProcess>;
   clients(): Promise<ActivityClient[]>;

@@ -2,7 +2,8 @@
 // both the request and the broker config allow it.
 //
 // A topic that the client may not describe is denied if the request names it, and omitted if the request asks
-// for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic.
+// for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic. A schedule topic is part
+// of its target, so it is created even if `auto.create.topics.enable` is false.
 import { ErrorCode, isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
   type MetadataRequest,
@@ -30,6 +31,7 @@ import {
   TOPIC_OPERATIONS,
 } from './guard.ts';
 import type { RequestContext, BrokerContext } from './context.ts';
+import { canCreateScheduleTopic } from './schedule-topic-creation.ts';
 
 /**
  * The first version that can look up topics by id. Versions 10 and 11 have a `topicId` field, but brokers
@@ -158,7 +160,9 @@ async function describeRequestedTopics(
     new Set(missing),
     // Check the CREATE permission again. `metadataGuard` skips that check for an existing topic, and the
     // topic may have been deleted since the guard ran.
-    (name) => mayCreate && broker.access.canCreateTopic(context, name),
+    (name) =>
+      (mayCreate && broker.access.canCreateTopic(context, name)) ||
+      (request.allowAutoTopicCreation && canCreateScheduleTopic(broker, context, name)),
     broker.mutationQuotas.forRequest(context, true),
   );
   return requestedTopics.map((topic) => describeRequestedTopic(broker, topic, request, errors));
@@ -241,5 +245,6 @@ function isTopicRequestAllowed(
   if (!canDescribeTopic(acl, name)) return false;
   const wouldCreate =
     request.allowAutoTopicCreation && acl.broker.config.autoCreateTopicsEnable && !image.topics.has(name);
-  return !wouldCreate || acl.allowsCluster(AclOperation.CREATE) || acl.allowsTopic(AclOperation.CREATE, name);
+  if (!wouldCreate || canCreateScheduleTopic(acl.broker, acl.context, name)) return true;
+  return acl.allowsCluster(AclOperation.CREATE) || acl.allowsTopic(AclOperation.CREATE, name);
 }

@@ -10,6 +10,7 @@
 // - Sample times are multiples of the interval, so that the console can merge the samples of all processes.
 // - Requests share one lag measurement, and measurements take a bounded share of the time.
 import type {
+  ActivityAcquired,
   ActivityAuditEntry,
   ActivityClient,
   ActivityGroup,
@@ -27,6 +28,7 @@ import { appendSample, GroupHistories } from './activity-history.ts';
 import { CONSOLE_METRICS, type MetricSources, type Sampler } from './console-metrics.ts';
 import { findLocalPartition } from './leader-queries.ts';
 import type { StateMetrics } from './state-metrics.ts';
+import { describeAcquired } from './acquired-records.ts';
 
 const INTERVAL_MS = 5000;
 const WATCH_MS = 3_600_000;
@@ -139,6 +141,13 @@ export class ActivityMonitor implements ActivitySource {
 
   async groups(): Promise<Iterable<ActivityGroup>> {
     return (await this.#recentGroups()).values();
+  }
+
+  acquired(isVisible: (group: string, topic: string) => boolean): Promise<ActivityAcquired[]> {
+    return describeAcquired(
+      this.#options.brokers.map(({ context }) => context),
+      isVisible,
+    );
   }
 
   groupHistory(name: string): GroupHistory {

@@ -27,7 +27,7 @@ import { validateDynamicBrokerConfig } from './dynamic-broker-config.ts';
 import { DEAD_LETTER_GRANTOR, validateGroupConfig } from './group-config.ts';
 import { errorOutcome, type Outcome, SUCCESS } from './outcome.ts';
 import { brokerLayers } from './resolve-config.ts';
-import { findSchemasConfigError, isSchemasTopic } from './schemas-topic.ts';
+import { topicRole } from './topic-role.ts';
 import { validateTopicConfigs } from './topic-config.ts';
 
 /**
@@ -360,8 +360,8 @@ function validate(
   }
   if (!image.topics.has(name))
     return errorOutcome(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `The topic '${name}' does not exist.`);
-  const schemasError = isSchemasTopic(config, name) ? findSchemasConfigError(name, next) : undefined;
-  return schemasError === undefined ? undefined : errorOutcome(ErrorCode.INVALID_CONFIG, schemasError);
+  const roleError = topicRole(config, name)?.findConfigError(next);
+  return roleError === undefined ? undefined : errorOutcome(ErrorCode.INVALID_CONFIG, roleError);
 }
 
 function difference(

@@ -57,8 +57,8 @@ export interface ConfigDefinition {
    */
   readonly internal: boolean;
   /**
-   * True for a topic config that Apache Kafka does not have. DescribeConfigs lists it only if it is set, so
-   * that tools can still copy a topic's configs to Kafka.
+   * True for a topic or group config that Apache Kafka does not have. DescribeConfigs lists it only if it is
+   * set, so that tools can still copy the configs to Kafka.
    */
   readonly extension?: boolean;
   /** The description for users. May be empty for a config that has no effect. */

@@ -142,7 +142,8 @@ describe('parsing a config value', () => {
 
 describe('the config definitions', () => {
   it("cover all of Kafka's configs", () => {
-    const isKafkas = ({ name }: ConfigDefinition): boolean => !/^(?:moldau|confluent)\./.test(name);
+    const isKafkas = ({ name, extension }: ConfigDefinition): boolean =>
+      extension !== true && !/^(?:moldau|confluent)\./.test(name);
     assert.equal([...TOPIC_CONFIG_DEFS.values()].filter(isKafkas).length, 38);
     assert.equal([...GROUP_CONFIG_DEFS.values()].filter(isKafkas).length, 27);
     // Kafka's table of broker configs lacks the two configs of its authorizer.

@@ -148,7 +148,11 @@ describe('DescribeConfigs', () => {
 
   it('describes every config of the receiving broker, including its id', () => {
     const { configs } = describeResource('BROKER', '0');
-    assert.equal(configs.length, [...BROKER_CONFIG_DEFS.values()].filter(({ internal }) => !internal).length);
+    // An extension is listed only if it is set.
+    const listed = [...BROKER_CONFIG_DEFS.values()].filter(
+      ({ internal, extension }) => !internal && extension !== true,
+    );
+    assert.equal(configs.length, listed.length);
     assert.equal(configs.find(({ name }) => name === 'node.id')?.value, '0');
     assert.deepEqual(
       configs.map(({ name }) => name),

@@ -49,6 +49,7 @@ const BOUNDED_CONFIGS = [
   SHARE_GROUP_CONFIGS.recordLockDurationMs,
   SHARE_GROUP_CONFIGS.deliveryCountLimit,
   SHARE_GROUP_CONFIGS.maxRecordLocks,
+  SHARE_GROUP_CONFIGS.releaseBackoff.maxMs,
   STREAMS_GROUP_CONFIGS.standbyReplicas,
   OTHER_GROUP_CONFIGS.streamsNumWarmupReplicas,
   STREAMS_GROUP_CONFIGS.taskOffsetIntervalMs,
@@ -81,13 +82,16 @@ export function validateGroupConfig(
     const { name, min, max } = key.definition;
     const lowest = min === undefined ? -Infinity : (resolveBrokerConfig(min, layers)?.value as number);
     const highest = max === undefined ? Infinity : (resolveBrokerConfig(max, layers)?.value as number);
-    const value = key.read(lookup);
+    const value = lookup(key.definition) as number;
     if (value >= lowest && value <= highest) continue;
     if (min === undefined) errors.push(`${name} must be less than or equal to ${highest}`);
     else if (max === undefined) errors.push(`${name} must be greater than or equal to ${lowest}`);
     else errors.push(`${name} must be in the range ${lowest} to ${highest} inclusive.`);
   }
   errors.push(...validateStringConfigs(configs));
+  const { initialMs, maxMs } = SHARE_GROUP_CONFIGS.releaseBackoff;
+  if (configs.has(initialMs.name) && initialMs.read(lookup) > maxMs.read(lookup))
+    errors.push(`${initialMs.name} must not exceed ${maxMs.name}, which is ${maxMs.read(lookup)}`);
   for (const { sessionTimeoutMs: session, heartbeatIntervalMs: heartbeat } of GROUP_TYPES) {
     const isSet = configs.has(session.name) || configs.has(heartbeat.name);
     if (isSet && session.read(lookup) <= heartbeat.read(lookup)) {

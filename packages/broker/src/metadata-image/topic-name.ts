@@ -1,6 +1,8 @@
 // Validates topic names with Kafka's rules, so that Moldau and Kafka accept the same names. The rules exist
 // because topic names appear in file names, and because `.` and `_` collide in metric names.
 
+import { SCHEDULE_TOPIC_PREFIX } from '@moldau/protocol/records/schedule';
+
 const MAX_NAME_LENGTH = 249;
 const LEGAL_NAME = /^[a-zA-Z0-9._-]+$/;
 
@@ -40,8 +42,8 @@ export function findCollidingTopic(name: string, topics: Iterable<string>): stri
 /**
  * Returns the name with `.` replaced by `_`, as in metric names. Two topics collide if this function returns
  * the same string for both. Returns undefined if the name has neither character, because it then cannot
- * collide.
+ * collide. A schedule topic does not collide either, so that no other topic can prevent its creation.
  */
 export function unifiedName(name: string): string | undefined {
-  return /[._]/.test(name) ? name.replaceAll('.', '_') : undefined;
+  return /[._]/.test(name) && !name.startsWith(SCHEDULE_TOPIC_PREFIX) ? name.replaceAll('.', '_') : undefined;
 }

@@ -10,7 +10,10 @@ export interface BatchValidationError {
   readonly message: string;
   /** The invalid records, at most MAX_RECORD_ERRORS. Undefined if the error concerns the whole batch. */
   readonly records?: readonly InvalidRecord[] | undefined;
-  /** True if the error depends on the schema registry. An earlier copy of the batch may have been stored. */
+  /**
+   * True if the error depends on the schema registry or on a schedule's target. An earlier copy of the batch
+   * may have been stored.
+   */
   readonly isSchemaError?: true;
 }
 

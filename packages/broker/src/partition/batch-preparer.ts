@@ -89,6 +89,8 @@ export interface ProducedBatch {
   readonly owner: object;
   /** The `client.id` of the producer, for log lines. */
   readonly clientId?: string | null;
+  /** True if the producer is a part of the broker, such as its scheduler. */
+  readonly isInternal?: boolean;
 }
 
 export interface Preparer {

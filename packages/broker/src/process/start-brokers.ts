@@ -34,6 +34,7 @@ import { RequestMetrics } from '../instrumentation/metrics/request-metrics.ts';
 import { ProducerRates } from '../instrumentation/producer-rates.ts';
 import { BatchPreparer, type BatchWorkers, startBatchWorker } from '../partition/batch-preparer.ts';
 import { PartitionManager } from '../partition/partition-manager.ts';
+import { partitionPreparers } from '../partition/partition-preparers.ts';
 import { ProducerMemory } from '../partition/producer-state-manager.ts';
 import { SchemaValidation } from '../partition/schema-validation.ts';
 import { InProcessConnections } from '../peers/peers.ts';
@@ -60,6 +61,7 @@ import { localStorageEngine } from './local-storage.ts';
 import { collectMemoryMetrics, type MemoryUsers } from './memory-metrics.ts';
 import { collectPartitionMetrics } from './partition-metrics.ts';
 import { ProcessHealth } from './process-health.ts';
+import { type HostedScheduler, SchedulerHost } from './scheduler-host.ts';
 import { StepDown } from './step-down.ts';
 import type { OpenStorage, Storage } from './storage.ts';
 
@@ -111,6 +113,11 @@ export interface StartOptions {
    * function, such batches are handled as if the schema registry were unavailable.
    */
   readonly loadSchemaValidator?: ((workerThreads: number) => Promise<SchemaValidator>) | undefined;
+  /**
+   * Called when the process first leads a schedule topic. `stop` closes the scheduler. Without this function,
+   * schedules are stored but not delivered.
+   */
+  readonly loadScheduler?: ((running: RunningBrokers) => Promise<HostedScheduler>) | undefined;
   /** A test hook that sees every request before the request's handler does. */
   readonly interceptor?: RequestInterceptor;
 }
@@ -275,7 +282,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     });
     cleanup.push(async () => healer.close());
     await partitions.whenIdle();
-    return {
+    const running: RunningBrokers = {
       addresses,
       brokers,
       consoleListener: findConsoleListener(config, listeners),
@@ -288,6 +295,12 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       recordHistory: () => activity.start(),
       stop: () => cleanup.run(),
     };
+    const { loadScheduler } = options;
+    if (loadScheduler !== undefined && config.schedulerEnabled && storage.logs.readOnly !== true) {
+      const host = new SchedulerHost(shared, storage.brokerIds, () => loadScheduler(running));
+      cleanup.push(() => host.close());
+    }
+    return running;
   });
 }
 
@@ -342,8 +355,9 @@ function createProcessContext(
   const maxEventLoopBytes = runtime.threads === false ? Infinity : undefined;
   const decompression = new Decompressor(maxEventLoopBytes);
   const subscriptions = new ClientMetricsSubscriptions(image);
+  const preparer = new BatchPreparer(scheduler, maxEventLoopBytes, decompression, workers);
   const schemaValidation = new SchemaValidation({
-    preparer: new BatchPreparer(scheduler, maxEventLoopBytes, decompression, workers),
+    preparer,
     loadValidator:
       config.schemaRegistry.enabled && loadSchemaValidator !== undefined
         ? () => loadSchemaValidator(countWorkerThreads(config))
@@ -367,7 +381,7 @@ function createProcessContext(
       shared: storage.shared && { logs: storage.shared, brokerIds: new Set(storage.brokerIds) },
       config,
       clock,
-      createPreparer: (id, traffic) => schemaValidation.forPartition(id, traffic),
+      createPreparer: partitionPreparers({ image, config, preparer, schemaValidation }),
       producerMemory: new ProducerMemory(clock, memoryBudget.producers),
       logger,
     }),

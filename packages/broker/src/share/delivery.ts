@@ -50,6 +50,9 @@ export interface Acquisition {
   readonly batches: Iterable<ReadBatch>;
 }
 
+/** Returns when the backoff after a delivery ends, in monotonic time. Returns 0 if there is no backoff. */
+export type BackoffEnd = (deliveryCount: number) => number;
+
 /** A group's current `group.share.*` limits. */
 export interface DeliveryLimits {
   /** Once this many records are in flight, only records that are already in flight can be acquired. */

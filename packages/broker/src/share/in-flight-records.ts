@@ -4,6 +4,9 @@
 //   acquired ------- release or lock expiry, below the delivery limit -------------------------> available
 //   acquired ------- release or lock expiry, at the delivery limit ----------------------------> done
 //
+// A record that its member releases explicitly can be acquired only after its backoff has ended (KIP-1395).
+// It counts as in flight meanwhile.
+//
 // If the group has a dead-letter topic, a record that was not accepted is first `rejected` or `exhausted`.
 // Both are stored as ARCHIVING. The record is done once its dead letter has been written.
 //
@@ -30,6 +33,7 @@ import {
   type AcquiredRange,
   type Acquisition,
   type ArchivedRange,
+  type BackoffEnd,
   type DeliveryLimits,
   type OffsetRange,
   type StateChange,
@@ -51,7 +55,18 @@ const unaccepted = (reason: ArchivedRange['reason'], { deadLetterTopic = '' }: D
     ? ({ to: 'done', deliveryState: StoredDeliveryState.ARCHIVED } as const)
     : { to: reason, deliveryState: StoredDeliveryState.ARCHIVING };
 
-const isAvailable = ({ state, change }: Span): boolean => state === 'available' && change === undefined;
+const isAvailable = ({ state, change, lockedUntilMs }: Span): boolean =>
+  state === 'available' && change === undefined && lockedUntilMs === 0;
+
+const isBackingOff = ({ state, lockedUntilMs }: Span): boolean => state === 'available' && lockedUntilMs > 0;
+
+const NO_BACKOFF: BackoffEnd = () => 0;
+
+interface AcknowledgeContext {
+  readonly writeId: number;
+  readonly renewedUntilMs: number;
+  readonly backoffEnd?: BackoffEnd;
+}
 
 export class InFlightRecords {
   readonly #spans = new SpanList();
@@ -60,8 +75,14 @@ export class InFlightRecords {
   /**
    * @param stored the persisted state batches, sorted by offset. Offsets between the batches become available
    *   with delivery count 0.
+   * @param backoffEnd restarts the backoff of the released records, because its end is not persisted
    */
-  constructor(startOffset: number, stored: readonly StateBatch[] = [], deliveryCountLimit = Infinity) {
+  constructor(
+    startOffset: number,
+    stored: readonly StateBatch[] = [],
+    deliveryCountLimit = Infinity,
+    backoffEnd = NO_BACKOFF,
+  ) {
     this.#start = startOffset;
     for (const batch of stored) {
       const { firstOffset, lastOffset, deliveryCount } = batch;
@@ -69,7 +90,14 @@ export class InFlightRecords {
       this.#extendTo(firstOffset - 1);
       const state = settled(loadedState(batch, deliveryCountLimit), deliveryCount);
       const firstDeliverySize = lastOffset - firstOffset + 1;
-      this.#spans.add({ firstDeliverySize, ...state, firstOffset: this.endOffset, lastOffset });
+      const lockedUntilMs = state.state === 'available' && deliveryCount > 0 ? backoffEnd(deliveryCount) : 0;
+      this.#spans.add({
+        firstDeliverySize,
+        ...state,
+        lockedUntilMs,
+        firstOffset: this.endOffset,
+        lastOffset,
+      });
     }
     this.#dropDone();
   }
@@ -95,6 +123,11 @@ export class InFlightRecords {
     return this.#spans.count(({ state }) => state !== 'done');
   }
 
+  /** The number of records that members hold. */
+  get acquiredCount(): number {
+    return this.#spans.count(({ state }) => state === 'acquired');
+  }
+
   /**
    * The number of records at or after `startOffset` that are done, or will be done once pending changes are
    * persisted.
@@ -113,11 +146,12 @@ export class InFlightRecords {
     return this.inFlight < maxRecordLocks ? this.endOffset : undefined;
   }
 
-  /** When the next acquisition lock expires, or Infinity if no lock can expire. */
+  /** When the next acquisition lock or backoff ends, or Infinity if there is none. */
   get nextExpiryMs(): number {
     let earliest = Infinity;
-    for (const { state, change, lockedUntilMs } of this.#spans.all())
-      if (state === 'acquired' && change === undefined) earliest = Math.min(earliest, lockedUntilMs);
+    for (const span of this.#spans.all())
+      if ((span.state === 'acquired' && span.change === undefined) || isBackingOff(span))
+        earliest = Math.min(earliest, span.lockedUntilMs);
     return earliest;
   }
 
@@ -192,14 +226,14 @@ export class InFlightRecords {
   acknowledge(
     memberId: string,
     batches: readonly AcknowledgedBatch[],
-    { writeId, renewedUntilMs }: { readonly writeId: number; readonly renewedUntilMs: number },
+    { writeId, renewedUntilMs, backoffEnd }: AcknowledgeContext,
     limits: DeliveryLimits,
   ): StateChange | AcknowledgeError {
     for (const batch of batches) {
       const error = this.#validateAcknowledgement(memberId, batch);
       if (error !== undefined) return error;
     }
-    const changes = new StateChangeBuilder(writeId, limits);
+    const changes = new StateChangeBuilder(writeId, limits, backoffEnd);
     for (const run of batches.flatMap(splitIntoRuns)) {
       this.#spans.update(run, (span) =>
         run.type === AcknowledgeType.RENEW
@@ -242,7 +276,7 @@ export class InFlightRecords {
    */
   archive(ranges: readonly AcquiredRange[], writeId: number): StateChange {
     const stored = ranges.map(({ firstOffset, lastOffset, deliveryCount }) => {
-      const change = { writeId, to: 'done', deliveryCount } as const;
+      const change = { writeId, to: 'done', deliveryCount, lockedUntilMs: 0 } as const;
       this.#spans.update({ firstOffset, lastOffset }, (span) => ({ ...span, change }));
       return { firstOffset, lastOffset, deliveryState: StoredDeliveryState.ARCHIVED, deliveryCount };
     });
@@ -254,7 +288,7 @@ export class InFlightRecords {
     for (const span of this.#spans.all()) {
       const { change } = span;
       if (change?.writeId !== writeId) continue;
-      const state = settled(change.to, change.deliveryCount);
+      const state = { ...settled(change.to, change.deliveryCount), lockedUntilMs: change.lockedUntilMs };
       this.#spans.update(span, (part) => ({ ...part, ...(isStored ? state : { change: undefined }) }));
     }
     this.#dropDone();
@@ -263,13 +297,15 @@ export class InFlightRecords {
   /**
    * Releases the records whose locks have expired, or archives them if they have reached the delivery count
    * limit. Unlike an acknowledgement, this takes effect immediately, before the caller has persisted the
-   * returned change.
+   * returned change. Also ends the backoffs that are over.
    */
   expire(nowMs: number, limits: DeliveryLimits): StateChange {
     const stored: StateBatch[] = [];
     const archived: ArchivedRange[] = [];
     for (const span of this.#spans.all()) {
       const { firstOffset, lastOffset, deliveryCount, state, change, lockedUntilMs } = span;
+      if (isBackingOff(span) && lockedUntilMs <= nowMs)
+        this.#spans.update(span, (part) => ({ ...part, lockedUntilMs: 0 }));
       if (state !== 'acquired' || change !== undefined || lockedUntilMs > nowMs) continue;
       const isExhausted = deliveryCount >= limits.deliveryCountLimit;
       if (isExhausted) archived.push({ firstOffset, lastOffset, deliveryCount, reason: 'exhausted' });
@@ -297,7 +333,8 @@ export class InFlightRecords {
       const by = span.state === 'acquired' ? ` by ${span.memberId}` : '';
       const count = span.state === 'done' ? '' : ` x${span.deliveryCount}`;
       const change = span.change === undefined ? '' : ` -> ${span.change.to}`;
-      return `${span.firstOffset}-${span.lastOffset} ${span.state}${by}${count}${change}`;
+      const from = isBackingOff(span) ? ` at ${span.lockedUntilMs}` : '';
+      return `${span.firstOffset}-${span.lastOffset} ${span.state}${from}${by}${count}${change}`;
     });
     return [`from ${this.#start}`, ...spans].join(', ');
   }
@@ -376,8 +413,10 @@ class StateChangeBuilder implements StateChange {
   readonly archived: ArchivedRange[] = [];
   readonly #writeId: number;
   readonly #limits: DeliveryLimits;
+  readonly #backoffEnd: BackoffEnd;
 
-  constructor(writeId: number, limits: DeliveryLimits) {
+  constructor(writeId: number, limits: DeliveryLimits, backoffEnd = NO_BACKOFF) {
+    this.#backoffEnd = backoffEnd;
     this.#writeId = writeId;
     this.#limits = limits;
   }
@@ -397,7 +436,8 @@ class StateChangeBuilder implements StateChange {
     )
       this.stored[this.stored.length - 1] = { ...last, lastOffset };
     else this.stored.push({ firstOffset, lastOffset, deliveryState, deliveryCount });
-    return { ...span, change: { writeId: this.#writeId, to, deliveryCount } };
+    const lockedUntilMs = to === 'available' ? this.#backoffEnd(deliveryCount) : 0;
+    return { ...span, change: { writeId: this.#writeId, to, deliveryCount, lockedUntilMs } };
   }
 }
 

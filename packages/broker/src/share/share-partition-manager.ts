@@ -5,7 +5,7 @@
 // have reset the group's offsets in the meantime.
 import type { CooperativeScheduler } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
-import type { Clock } from '@moldau/runtime';
+import type { Clock, Random } from '@moldau/runtime';
 import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
 import { shareKey, type SharePartitionId } from '../coordinator/share/share-records.ts';
 import { EARLIEST_TIMESTAMP, findOffset, LATEST_TIMESTAMP } from '../partition/find-offset.ts';
@@ -19,6 +19,7 @@ const ISO_DURATION =
 
 export interface SharePartitionManagerOptions {
   readonly clock: Clock;
+  readonly random: Random;
   readonly store: ShareStateStore;
   readonly getConfig: (groupId: string) => ShareGroupConfig;
   readonly deadLetters: SharePartitionOptions['deadLetters'];
@@ -46,6 +47,11 @@ export class SharePartitionManager {
 
   constructor(options: SharePartitionManagerOptions) {
     this.#options = options;
+  }
+
+  /** Lists the open share partitions. */
+  all(): Iterable<SharePartition> {
+    return this.#open.values().filter(({ closed }) => !closed);
   }
 
   /** Returns the share partition if it is open. */
@@ -99,7 +105,7 @@ export class SharePartitionManager {
     id: SharePartitionId,
     { partition, leaderEpoch }: LeaderPartition,
   ): Promise<SharePartition | ErrorCode> {
-    const { clock, store, getConfig, deadLetters, onExhausted } = this.#options;
+    const { clock, random, store, getConfig, deadLetters, onExhausted } = this.#options;
     // If this share partition was open before, wait until its remaining writes have completed.
     const previous = this.#closing.get(shareKey(id));
     previous?.stopDeadLetters();
@@ -113,7 +119,7 @@ export class SharePartitionManager {
     if (this.#closed) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
     const config = (): ShareGroupConfig => getConfig(id.groupId);
     const opened = new SharePartition(
-      { id, partition, leaderEpoch, clock, store, config, deadLetters, onExhausted },
+      { id, partition, leaderEpoch, clock, random, store, config, deadLetters, onExhausted },
       { ...state, startOffset },
     );
     if (needsStartOffset) {

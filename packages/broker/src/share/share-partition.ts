@@ -14,7 +14,7 @@
 // - Only one waiting fetch is woken at a time. When that fetch is done, it wakes the next one. This avoids a
 //   thundering herd.
 import { ErrorCode } from '@moldau/protocol';
-import type { Clock, Timer } from '@moldau/runtime';
+import type { Clock, Random, Timer } from '@moldau/runtime';
 import { EarliestTimer } from '../coordinator/runtime/earliest-timer.ts';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
 import type { StateBatch } from '../coordinator/share/state-batches.ts';
@@ -27,12 +27,14 @@ import {
   type AcquiredRange,
   type Acquisition,
   type ArchivedRange,
+  type BackoffEnd,
   type DeliveryLimits,
   type OffsetRange,
   type AcknowledgeError,
   type StateChange,
 } from './delivery.ts';
 import { InFlightRecords } from './in-flight-records.ts';
+import { releaseBackoff } from './release-backoff.ts';
 import type { ShareStateStore, StateRead } from './share-state-store.ts';
 
 export interface SharePartitionOptions {
@@ -40,6 +42,7 @@ export interface SharePartitionOptions {
   readonly partition: Partition;
   readonly leaderEpoch: number;
   readonly clock: Clock;
+  readonly random: Random;
   readonly store: ShareStateStore;
   /** Returns the group's current config. */
   config(): ShareGroupConfig;
@@ -96,8 +99,10 @@ export class SharePartition implements PartitionWaiter {
     this.partition = options.partition;
     this.leaderEpoch = options.leaderEpoch;
     this.#stateEpoch = stateEpoch;
-    this.#state = new InFlightRecords(startOffset, stateBatches, options.config().deliveryCountLimit);
+    const { deliveryCountLimit } = options.config();
+    this.#state = new InFlightRecords(startOffset, stateBatches, deliveryCountLimit, this.#backoffEnd);
     this.#lockExpiryTimer = new EarliestTimer(options.clock, () => this.#expire());
+    this.#lockExpiryTimer.setTo(this.#state.nextExpiryMs);
     this.partition.addWaiter(this);
     void this.#queueDeadLetters();
   }
@@ -110,7 +115,11 @@ export class SharePartition implements PartitionWaiter {
     return this.#closed || this.partition.closed;
   }
 
-  /** The delivery state of the records. Exposed for tests and debugging. */
+  get groupId(): string {
+    return this.#options.id.groupId;
+  }
+
+  /** The delivery state of the records. Callers must only read it. */
   get state(): InFlightRecords {
     return this.#state;
   }
@@ -141,6 +150,12 @@ export class SharePartition implements PartitionWaiter {
     return this.#options.clock.monotonic() + this.#options.config().recordLockDurationMs;
   }
 
+  readonly #backoffEnd: BackoffEnd = (deliveryCount) => {
+    const { clock, random } = this.#options;
+    const delayMs = releaseBackoff(this.#options.config().releaseBackoff, deliveryCount, random);
+    return delayMs === 0 ? 0 : clock.monotonic() + delayMs;
+  };
+
   acquire(acquisition: Omit<Acquisition, 'lockedUntilMs'>): readonly AcquiredRange[] {
     if (this.closed) return [];
     const lockedUntilMs = this.#lockedUntilMs;
@@ -167,7 +182,11 @@ export class SharePartition implements PartitionWaiter {
         error: ErrorCode.INVALID_RECORD_STATE,
         message: 'Renewing acquisition locks is not enabled for the group.',
       };
-    const options = { writeId: this.#nextWriteId, renewedUntilMs: this.#lockedUntilMs };
+    const options = {
+      writeId: this.#nextWriteId,
+      renewedUntilMs: this.#lockedUntilMs,
+      backoffEnd: this.#backoffEnd,
+    };
     const change = this.#state.acknowledge(memberId, batches, options, this.#limits);
     if ('error' in change) return change;
     const error = await this.#store(change);
@@ -325,7 +344,8 @@ export class SharePartition implements PartitionWaiter {
         this.stopDeadLetters();
       }
       for (const resolve of done) resolve(error);
-      if (error !== ErrorCode.NONE) this.#lockExpiryTimer.setTo(this.#state.nextExpiryMs);
+      // A failed write leaves its records locked, and a successful one can start a backoff.
+      if (!this.closed) this.#lockExpiryTimer.setTo(this.#state.nextExpiryMs);
       this.wake();
     }
     this.#writing = false;

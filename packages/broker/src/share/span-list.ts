@@ -14,6 +14,7 @@ export interface Span extends OffsetRange {
   readonly firstDeliverySize: number;
   /** The member that holds the records. Meaningful only while the span is acquired. */
   readonly memberId: string;
+  /** When the acquisition lock expires. In an available span, when the release backoff ends, or 0. */
   readonly lockedUntilMs: number;
   /**
    * The pending state change, including the ID of the write that persists it. Undefined if no change is
@@ -26,6 +27,8 @@ interface SpanChange {
   readonly writeId: number;
   readonly to: SettledState;
   readonly deliveryCount: number;
+  /** When the release backoff ends, or 0 if there is none. */
+  readonly lockedUntilMs: number;
 }
 
 export const rangeLength = ({ firstOffset, lastOffset }: OffsetRange): number => lastOffset - firstOffset + 1;
@@ -131,6 +134,7 @@ function appendMerging(spans: Span[], span: Span): void {
     last.lockedUntilMs === span.lockedUntilMs &&
     last.change?.writeId === span.change?.writeId &&
     last.change?.to === span.change?.to &&
+    last.change?.lockedUntilMs === span.change?.lockedUntilMs &&
     last.change?.deliveryCount === span.change?.deliveryCount;
   if (canMerge) spans[spans.length - 1] = { ...last, lastOffset: span.lastOffset };
   else spans.push(span);

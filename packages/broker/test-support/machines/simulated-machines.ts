@@ -59,6 +59,7 @@ export interface MachinesOptions {
   readonly defaults?: boolean;
   /** Serves the JSON Web Key Set for OAUTHBEARER. */
   readonly readUrl?: ReadUrl | undefined;
+  readonly loadScheduler?: Parameters<typeof startBrokers>[0]['loadScheduler'];
   /** A safeguard to disable, to verify that the simulation detects its absence. */
   readonly disabledSafeguard?: DisabledChecks | undefined;
 }
@@ -167,6 +168,7 @@ export class SimulatedMachines implements SimulatedBrokers {
         durability: 'fsync',
         config,
         logger: recordingLogger(this.logged),
+        loadScheduler: this.#options.loadScheduler,
         onFatal: (reason) => {
           process.fatal ??= reason;
         },

@@ -48,6 +48,7 @@ export interface ClusterOptions {
   /** Serves the JSON Web Key Set for OAUTHBEARER. */
   readonly readUrl?: ReadUrl | undefined;
   readonly loadSchemaValidator?: Parameters<typeof startBrokers>[0]['loadSchemaValidator'];
+  readonly loadScheduler?: Parameters<typeof startBrokers>[0]['loadScheduler'];
 }
 
 /** Keeps tests short: small internal topics and no initial rebalance delay. */
@@ -135,6 +136,7 @@ export class SimulatedCluster implements SimulatedBrokers {
         config,
         logger: this.#logger,
         loadSchemaValidator: this.#options.loadSchemaValidator,
+        loadScheduler: this.#options.loadScheduler,
         onFatal: (reason) => {
           if (this.#clock === clock) this.fatal ??= reason;
         },

@@ -36,6 +36,12 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   ],
   'groups delete': ['moldau groups delete billing'],
   'groups export': ['moldau groups export billing > offsets.csv'],
+  'queues list': ['moldau queues list', 'moldau queues list mailers -o json'],
+  'queues redrive': ['moldau queues redrive mailers --to mails'],
+  'schedules list': ['moldau schedules list', 'moldau schedules list mails -n 100 -o json'],
+  'schedules cancel': ['moldau schedules cancel mails reminder-42'],
+  'schedules deliver': ['moldau schedules deliver mails reminder-42'],
+  scheduler: ["moldau scheduler -b kafka.example:9092 mails '_retries.*'"],
   'schemas list': [
     'moldau schemas list',
     "moldau schemas list 'orders-*' -r https://registry.example -o json",

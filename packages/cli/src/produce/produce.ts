@@ -1,6 +1,6 @@
 // `moldau produce`: produces records from text lines, key:value pairs, JSON lines or whole files.
 
-import { Option, type Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { ProducerOptions } from '@moldau/client';
 import { explainError, usageFailure } from '../command/command-failure.ts';
 import {
@@ -12,7 +12,7 @@ import {
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
 import { formatByteSize, formatCount } from '../output/format.ts';
 import { MAX_LINE_BYTES } from '../record-lines/text-line.ts';
-import { integerInRange, collect } from '../command/option-values.ts';
+import { integerInRange, collect, parseDuration, tryParseTime } from '../command/option-values.ts';
 import { addRegistryOptions } from '../command/registry-options.ts';
 import { RecordSender, type SendOptions } from './record-sender.ts';
 import { PRODUCE_FORMATS, type ProduceFormat, type RecordEncoder } from './record-source.ts';
@@ -52,6 +52,17 @@ export function addProduce(parent: Command): void {
     .option('--ignore-partition', 'ignore the partitions in JSON lines and partition by key')
     .option('--redrive', 'with -F json: send dead letters back to the partitions that their headers name')
     .option('--tombstones', 'send an empty value as null, which deletes the key from a compacted topic')
+    .option(
+      '--delay <duration>',
+      'deliver the records after this time, such as 30s, 10m or 7d',
+      parseDuration,
+    )
+    .addOption(
+      new Option('--deliver-at <time>', 'deliver the records at this time, such as 2027-01-31T09:00')
+        .argParser(parseDeliveryTime)
+        .conflicts('delay'),
+    )
+    .option('--schedule-id <id>', 'with --delay or --deliver-at: replace the pending schedule with this id')
     .option('-n, --count <n>', 'exit after this many records', integerInRange(1))
     .option('--rate <n>', 'maximum records per second', integerInRange(1))
     .addOption(
@@ -71,6 +82,7 @@ export function addProduce(parent: Command): void {
       'after',
       '\nExamples:\n' +
         '  echo hello | moldau produce greetings\n' +
+        '  echo reminder | moldau produce mails --delay 1d --schedule-id cart-42\n' +
         '  moldau produce users -K : users.txt\n' +
         '  moldau produce orders --schema orders-value orders.jsonl\n' +
         '  moldau consume orders --exit -o json | moldau produce copy -F json',
@@ -81,6 +93,12 @@ export function addProduce(parent: Command): void {
         return produce(context, options, operands.topic, operands.files);
       }),
     );
+}
+
+function parseDeliveryTime(text: string): number {
+  const time = tryParseTime(text, Date.now());
+  if (time !== undefined) return time;
+  throw new InvalidArgumentError('Expected 2027-01-31T09:00, 2027-01-31T09:00Z or a Unix timestamp in ms.');
 }
 
 const FILE_NAME_PATTERN = /[/\\]|\.(?:jsonl?|ndjson)$/;
@@ -107,6 +125,8 @@ async function produce(
   topic: string | undefined,
   files: readonly string[],
 ): Promise<ExitCode> {
+  if (options.scheduleId !== undefined && (options.delay ?? options.deliverAt) === undefined)
+    throw usageFailure('--schedule-id requires --delay or --deliver-at.');
   const encoder = await loadEncoder(context, options, topic);
   const kafka = await context.kafka();
   const producer = kafka.producer({
@@ -170,6 +190,6 @@ async function summarize(
   }
   const rate = ms > 1000 ? `, ${formatCount(Math.round((stored / ms) * 1000))}/s` : '';
   context.note(
-    `${formatCount(stored)} record${stored === 1 ? '' : 's'} stored${bytes === undefined ? '' : ` (${formatByteSize(bytes)})`} in ${(ms / 1000).toFixed(1)} s${rate}`,
+    `${formatCount(stored)} record${stored === 1 ? '' : 's'} ${(options.delay ?? options.deliverAt) === undefined ? 'stored' : 'scheduled'}${bytes === undefined ? '' : ` (${formatByteSize(bytes)})`} in ${(ms / 1000).toFixed(1)} s${rate}`,
   );
 }

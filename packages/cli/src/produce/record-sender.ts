@@ -9,7 +9,7 @@
 // - After Ctrl-C, the wait is bounded by the producer's close timeout, and unsent records are reported.
 
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Producer, StoredRecord } from '@moldau/client';
+import type { Producer, ScheduleOptions, StoredRecord } from '@moldau/client';
 import { encodeUtf8, type HeaderBytes, LineError, type RecordInput } from '@moldau/client/record-lines';
 import { waitOrAbort } from '../command/abort.ts';
 import type { CommandContext } from '../command/client-command.ts';
@@ -20,7 +20,7 @@ import { Progress, type ProgressDetail } from '../output/progress.ts';
 import { RateLimiter, SendWindow } from './flow-control.ts';
 import { type ProduceFormat, type RecordEncoder, RecordSource, totalFileBytes } from './record-source.ts';
 
-export interface SendOptions {
+export interface SendOptions extends ScheduleOptions {
   readonly format: ProduceFormat;
   readonly encoder?: RecordEncoder | undefined;
   readonly keySeparator?: string;
@@ -160,6 +160,11 @@ export class RecordSender {
         `${this.#source.describeLine(lineNumber)} names no topic.`,
         'Pass a topic on the command line, or include "topic" in every line.',
       );
+    if (this.#options.scheduleId !== undefined && this.#sent > 0)
+      throw usageFailure(
+        `${this.#source.describeLine(lineNumber)} is a second record, and would replace the first.`,
+        'Use --schedule-id with one record at a time.',
+      );
     const size = (record.key?.length ?? 0) + (record.value?.length ?? 0);
     const backpressure = this.#window.add(
       this.#producer.send(topic, this.#toOutgoing(record)),
@@ -186,7 +191,7 @@ export class RecordSender {
   }
 }
 
-interface OutgoingRecord {
+interface OutgoingRecord extends ScheduleOptions {
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers: readonly HeaderBytes[];
@@ -194,18 +199,22 @@ interface OutgoingRecord {
   readonly timestamp?: number;
 }
 
-/** Returns a function that applies --key, --partition and --ignore-partition to a record. */
+/** Returns a function that applies the options for the key, the partition and the schedule to a record. */
 function createRecordMapper(options: SendOptions): (record: RecordInput) => OutgoingRecord {
   const defaultKey = options.key === undefined ? null : encodeDefaultKey(options.key, options.encoder);
+  const { delay, deliverAt, scheduleId } = options;
+  const schedule = (delay ?? deliverAt) === undefined ? undefined : { delay, deliverAt, scheduleId };
   return (record) => {
     const { value, headers, timestamp } = record;
     const key = record.key ?? defaultKey;
     const partition = options.partition ?? (options.ignorePartition === true ? undefined : record.partition);
-    if (partition === undefined && timestamp === undefined) return { key, value, headers };
+    if (partition === undefined && timestamp === undefined && schedule === undefined)
+      return { key, value, headers };
     return {
       key,
       value,
       headers,
+      ...schedule,
       ...(partition === undefined ? {} : { partition }),
       ...(timestamp === undefined ? {} : { timestamp }),
     };

@@ -1,7 +1,7 @@
 // Runs brokers in this process. Both `moldau serve` and its child processes use this module.
 //
-// Invariant: the cluster engine, and the code for HTTP authentication, schema validation and the console, are
-// loaded only if they are used.
+// Invariant: the cluster engine, and the code for HTTP authentication, schema validation, the scheduler and
+// the console, are loaded only if they are used.
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
@@ -75,6 +75,13 @@ export async function prepareLocalBrokers(
           workerThreads,
           logger,
         });
+      },
+      async loadScheduler(brokers) {
+        const { internalClientOptions } = await import('@moldau/broker/internal-client');
+        const { Scheduler } = await import('@moldau/scheduler');
+        const connection = internalClientOptions(brokers);
+        // In a cluster, the brokers' clock follows PostgreSQL's.
+        return new Scheduler({ connection, clock: brokers.brokers[0]!.context.clock, logger });
       },
       onFatal: (reason) => {
         logger.fatal(

@@ -2,6 +2,7 @@
 
 import type { CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import { ensureTopic } from '../cluster/ensure-topic.ts';
 import { withTimeout } from '../cluster/wait.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
@@ -34,6 +35,9 @@ import { isInHandler } from './handler-scope.ts';
 import type { GroupMetadata } from './membership.ts';
 import { type FoundOffset, listOffsets, type OffsetQuery } from './position/list-offsets.ts';
 import type { RecordSource } from './record-source.ts';
+import { retryTopic } from './retry-topic.ts';
+import { CREATE_TOPIC_TIMEOUT_MS, FAILURE_TOPIC_CONFIGS, type RetryTarget } from './run/failure-writer.ts';
+import { isScheduledRetry } from './run/retry-policy.ts';
 import { runConsumer } from './run/run-consumer.ts';
 import type { RunContext, RunOptions } from './run/run-options.ts';
 import { StallTracker } from './run/stall-tracker.ts';
@@ -67,6 +71,7 @@ class ClusterConsumer implements Consumer {
   readonly #core: ConsumerCore;
   readonly #context: ConsumerContext;
   readonly #manual: boolean;
+  readonly #subscription: Subscription;
   readonly #signal: AbortSignal | undefined;
   /** Describes the active reader, such as a `for await` loop or `run()`. */
   #activeReader: string | undefined;
@@ -92,11 +97,12 @@ class ClusterConsumer implements Consumer {
     const subscribed: readonly Subscribable[] = topics ?? assign.map(({ topic }) => topic);
     if (topics?.length === 0) throw clientError('INVALID_ARGUMENT', '`topics` must not be empty');
     this.#context = context;
+    this.#subscription = new Subscription(subscribed);
     this.#core = new ConsumerCore({
       cluster,
       config,
       options,
-      subscription: new Subscription(subscribed),
+      subscription: this.#subscription,
       manual: this.#manual,
       createMembership: context.createMembership ?? createMembership,
       onClientClosed: () => void this.#core.close({ leave: false }, undefined).catch(() => {}),
@@ -158,6 +164,7 @@ class ClusterConsumer implements Consumer {
   }
 
   async run(options: RunOptions<ConsumerRecord>): Promise<void> {
+    const retries = this.#subscribeToRetries(options);
     this.#acquireReader('`run`');
     const { cluster, source, config, membership } = this.#core;
     const { deadLetters } = this.#context;
@@ -171,6 +178,7 @@ class ClusterConsumer implements Consumer {
         random: cluster.random,
         owner: cluster,
         ...(deadLetters === undefined ? {} : { deadLetters }),
+        retries,
         stallTracker,
         ...(membership === undefined ? {} : { leave: () => membership.leave() }),
       });
@@ -180,6 +188,25 @@ class ClusterConsumer implements Consumer {
       source.stallReason = undefined;
       this.#releaseReader();
     }
+  }
+
+  /** @throws KafkaError INVALID_ARGUMENT if the consumer cannot have scheduled retries */
+  #subscribeToRetries({ retry }: RunOptions<ConsumerRecord>): RetryTarget | undefined {
+    const { cluster, config } = this.#core;
+    if (isScheduledRetry(retry)) {
+      if (this.#manual)
+        throw clientError(
+          'INVALID_ARGUMENT',
+          'scheduled retries require a consumer with `topics` and a `group`',
+        );
+      this.#subscription.addRetryTopic(retryTopic(config.group!.groupId));
+    }
+    const topic = this.#subscription.retryTopic;
+    if (topic === undefined) return undefined;
+    const create = (): Promise<void> =>
+      ensureTopic(cluster, topic, FAILURE_TOPIC_CONFIGS, CREATE_TOPIC_TIMEOUT_MS);
+    // The group starts at the earliest offset of its retry topic.
+    return { topic, create, prepare: create, reads: (origin) => this.#subscription.reads(origin) };
   }
 
   processed(record: TopicPartition & { readonly offset: number }): void {

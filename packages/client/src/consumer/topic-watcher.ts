@@ -78,6 +78,7 @@ export class TopicWatcher {
    * consumer, `latest` would skip the records that were produced before the consumer noticed the partition.
    */
   chooseStart({ topic, partition }: TopicPartition, from: StartPoint | 'error'): StartPoint | 'error' {
+    if (topic === this.#options.subscription.retryTopic) return 'earliest';
     if (from !== 'error' && this.#wasRecreated(topic)) return 'earliest';
     if (from !== 'latest' || this.#initial === undefined) return from;
     const count = this.#initial.counts.get(topic);

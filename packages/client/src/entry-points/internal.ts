@@ -1,10 +1,14 @@
-// Internals that @moldau/connect, @moldau/console and @moldau/kafkajs need. Not a public API.
+// Internals that the packages built on the client need. Not a public API.
 
 export { CONNECT_ASSIGNOR, GROUP_STALLED_AFTER_MS, uuidToString } from '@moldau/protocol';
 export { EXTERNAL_OFFSETS_METADATA } from '../admin/groups/external-offsets.ts';
+export { acquireConnectionKey } from '../cluster/connection-keys.ts';
 export type { ScramOptions } from '../connection/sasl/scram.ts';
 export type { CommonConsumerOptions } from '../consumer/consumer-options.ts';
+export { AbortedTransactions } from '../consumer/fetch/partition-buffer.ts';
 export { createMembership, createOffsetStore } from '../consumer/group/group-membership.ts';
 export { isInHandler, runInHandlerScope, runOutsideHandlers } from '../consumer/handler-scope.ts';
 export type { GroupMetadata, Membership } from '../consumer/membership.ts';
+export { defaultDeadLetterTopic, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
 export type { RawRecord } from '../consumer/record-source.ts';
+export { withAbort } from '../producer/send-many.ts';

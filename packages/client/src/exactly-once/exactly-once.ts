@@ -24,7 +24,7 @@ import { SLOW_PROCESSING_MS } from '../consumer/consumer-status.ts';
 import { runInHandlerScope } from '../consumer/handler-scope.ts';
 import type { FetchedRecords, OwnedPartition, RawRecord, SkippedRecord } from '../consumer/record-source.ts';
 import { type DeadLetter, deadLetterRecord } from '../consumer/run/dead-letter.ts';
-import { type RetryOptions, RetryPolicy } from '../consumer/run/retry-policy.ts';
+import { isScheduledRetry, type RetryOptions, RetryPolicy } from '../consumer/run/retry-policy.ts';
 import { processingChannel, type ProcessingMessage } from '../diagnostics/channels.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { isTransactionRetriable } from '../producer/transaction/transaction-errors.ts';
@@ -241,6 +241,11 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     this.#options = options;
     this.#handler = handler;
     this.#context = context;
+    if (isScheduledRetry(options.retry))
+      throw clientError(
+        'INVALID_ARGUMENT',
+        'exactlyOnce() retries whole transactions, and takes no list of delays',
+      );
     this.#retryPolicy = new RetryPolicy(options.retry ?? {}, context.random);
     this.#transientPolicy = new RetryPolicy(TRANSIENT_RETRY, context.random);
     this.#failurePolicy = new FailurePolicy(options.onFailure ?? 'stop', consumer, context);

@@ -61,6 +61,9 @@ export interface Producer extends AsyncDisposable {
    * Records of a partition are stored in call order, so there is no need to await one before sending the
    * next.
    *
+   * With `deliverAt` or `delay`, it resolves once the schedule is stored. The result is then the position in
+   * the schedule topic.
+   *
    * @throws KafkaError SERIALIZATION_FAILED, RECORD_TOO_LARGE, BUFFER_FULL, TIMED_OUT, ABORTED, CLOSED or the
    *   broker's error
    */
@@ -69,6 +72,12 @@ export interface Producer extends AsyncDisposable {
     record: Sendable<T>,
     options?: SendOptions,
   ): Promise<StoredRecord>;
+  /**
+   * Cancels the pending schedule with this id. Has no effect if there is none, or if its delivery has begun.
+   *
+   * @throws KafkaError as `send()` does
+   */
+  cancelSchedule(topic: AnyTopic | string, scheduleId: string, options?: SendOptions): Promise<void>;
   /**
    * Sends all records of an iterable with backpressure, and resolves with a summary of where they were
    * stored. It stops at the first failure and throws that error. Earlier records may have been stored.

@@ -7,8 +7,10 @@
 // - An unused topic is evicted unless it has sequence state. If its sequences restarted at 0 under the same
 //   producer id, the broker would treat the new batches as duplicates.
 
+import { SCHEDULE_TOPIC_CONFIGS, scheduleTargetOf, scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster, ClusterImage, TopicInfo } from '../cluster/cluster.ts';
+import { ensureTopic } from '../cluster/ensure-topic.ts';
 import type { PartitionQueue } from './partition-queue.ts';
 import { type ProducerStall, STALL_MS } from './producer-api.ts';
 import { ProducerTopic, type WaitingRecord } from './record-accumulator.ts';
@@ -90,13 +92,37 @@ export class ProducerMetadata {
     topic.idle = false;
   }
 
+  /** Returns the topic that holds the schedules of `target`, and marks it as used. */
+  scheduleTopic(target: string): ProducerTopic {
+    return this.reactivate(this.get(scheduleTopicOf(target)));
+  }
+
+  /**
+   * Loads the metadata of the schedule topic of `target`, and creates that topic if it does not exist.
+   *
+   * @throws KafkaError
+   */
+  async loadScheduleTopic(target: string, timeout: number): Promise<void> {
+    await ensureTopic(this.#cluster, scheduleTopicOf(target), SCHEDULE_TOPIC_CONFIGS, timeout);
+    await this.load(this.scheduleTopic(target), timeout, false);
+  }
+
+  /** Whether records can be appended to the schedule topic of `target` without `loadScheduleTopic`. */
+  hasScheduleTopic(target: string): boolean {
+    const { name, partitions, idle } = this.scheduleTopic(target);
+    return partitions > 0 && !idle && this.#cluster.image.topics.has(name);
+  }
+
   /** Refreshes metadata, and keeps refreshing it while any batch waits for a leader. */
   refresh(): void {
     if (this.#closed) return;
-    this.#cluster.refreshMetadata().then(
-      () => this.#retryIfLeaderless(),
-      () => this.#retryIfLeaderless(),
-    );
+    this.#cluster
+      .refreshMetadata()
+      .then(() => this.#recreateScheduleTopics())
+      .then(
+        () => this.#retryIfLeaderless(),
+        () => this.#retryIfLeaderless(),
+      );
   }
 
   close(): void {
@@ -104,6 +130,17 @@ export class ProducerMetadata {
     this.#unsubscribe();
     this.#idleTimer?.cancel();
     this.#retryTimer?.cancel();
+  }
+
+  /** A schedule topic is deleted with its target. A batch for it waits until the target exists again. */
+  async #recreateScheduleTopics(): Promise<void> {
+    const cluster = this.#cluster;
+    for (const { name, queues } of this.#topics.values()) {
+      const target = scheduleTargetOf(name);
+      if (target === undefined || queues.every(({ idle }) => idle)) continue;
+      if (this.#closed || cluster.image.topics.has(name) || !cluster.image.topics.has(target)) continue;
+      await ensureTopic(cluster, name, SCHEDULE_TOPIC_CONFIGS, cluster.requestTimeout);
+    }
   }
 
   #retryIfLeaderless(): void {

@@ -52,6 +52,12 @@ import {
   topicName,
 } from './record-serialization.ts';
 import { awaitSerde, releaseSerialized } from './deferred-records.ts';
+import {
+  rejectScheduleInOptions,
+  resolveSchedule,
+  resolveScheduleId,
+  type ScheduleRequest,
+} from './scheduled-records.ts';
 import { type RecordSink, recordStream, sendAll, withAbort, withConnectionError } from './send-many.ts';
 import { ClusterTransport } from './sender/cluster-transport.ts';
 import { Sender } from './sender/sender.ts';
@@ -96,6 +102,7 @@ export class BatchingProducer implements Producer, RecordSink {
     headers: undefined,
     timestamp: 0,
     partition: -1,
+    schedule: undefined,
   };
   #lastTopic: ProducerTopic | undefined;
   #closing: Promise<void> | undefined;
@@ -145,6 +152,7 @@ export class BatchingProducer implements Producer, RecordSink {
     options?: SendOptions,
   ): Promise<StoredRecord> {
     try {
+      if (options !== undefined) rejectScheduleInOptions(options);
       const producerTopic = this.#prepare(topic, record);
       const signal = options?.signal;
       if (signal !== undefined) {
@@ -159,12 +167,23 @@ export class BatchingProducer implements Producer, RecordSink {
     }
   }
 
+  async cancelSchedule(topic: AnyTopic | string, scheduleId: string, options?: SendOptions): Promise<void> {
+    if (topic === undefined || topic === null) throw invalidSendError(topic, scheduleId);
+    const name = topicName(topic);
+    const signal = options?.signal;
+    if (signal?.aborted === true) throw abortedError(signal, 'cancelSchedule');
+    const producerTopic = this.#prepare(name, { value: null });
+    this.#setSchedule(name, { id: resolveScheduleId(name, scheduleId), due: undefined }, false);
+    await withAbort(this.#sendPrepared(producerTopic, signal), signal, 'cancelSchedule');
+  }
+
   async sendMany<T extends AnyTopic | string>(
     topic: T,
     records: Iterable<Sendable<T>> | AsyncIterable<Sendable<T>>,
     options: SendOptions = {},
   ): Promise<SendManyResult> {
     if (topic === undefined || topic === null) throw invalidSendError(topic, records);
+    rejectScheduleInOptions(options);
     const group = new RecordGroup(topicName(topic));
     const all = records as Iterable<AnyRecord>;
     await sendAll(this, topic, all, group, this.#cluster.clock, options.signal).catch(
@@ -284,6 +303,9 @@ export class BatchingProducer implements Producer, RecordSink {
     serialized.timestamp = resolveTimestamp(topic, record.timestamp, this.#time.now());
     serialized.partition = resolvePartition(topic, record.partition);
     const name = topicName(topic);
+    const schedule = resolveSchedule(name, record, serialized.headers, this.#cluster.random);
+    if (schedule === undefined) serialized.schedule = undefined;
+    else this.#setSchedule(name, schedule, record.timestamp !== undefined);
     let producerTopic = this.#lastTopic;
     if (producerTopic === undefined || producerTopic.name !== name) {
       producerTopic = this.#metadata.get(name);
@@ -292,6 +314,14 @@ export class BatchingProducer implements Producer, RecordSink {
     // The topic may have been evicted while it was idle.
     if (!producerTopic.used) producerTopic = this.#lastTopic = this.#metadata.reactivate(producerTopic);
     return producerTopic;
+  }
+
+  #setSchedule(target: string, request: ScheduleRequest, hasTimestamp: boolean): void {
+    this.#record.schedule = { ...request, hasTimestamp, topic: () => this.#metadata.scheduleTopic(target) };
+  }
+
+  #lacksScheduleTopic({ name }: ProducerTopic, { schedule }: SerializedRecord): boolean {
+    return schedule !== undefined && !this.#metadata.hasScheduleTopic(name);
   }
 
   #findStall(): ProducerStall | undefined {
@@ -315,7 +345,8 @@ export class BatchingProducer implements Producer, RecordSink {
       !topic.idle &&
       this.#record.partition < topic.partitions &&
       topic.waiting.length === 0 &&
-      this.#waitQueue.length === 0
+      this.#waitQueue.length === 0 &&
+      !this.#lacksScheduleTopic(topic, this.#record)
     );
   }
 
@@ -396,7 +427,8 @@ export class BatchingProducer implements Producer, RecordSink {
       topic.idle ||
       topic.waiting.length > 0 ||
       partition >= topic.partitions ||
-      deferred !== undefined
+      deferred !== undefined ||
+      this.#lacksScheduleTopic(topic, entry.record)
     ) {
       topic.waiting.push(entry);
       if (topic.waiting.length === 1) void this.#load(topic);
@@ -421,6 +453,12 @@ export class BatchingProducer implements Producer, RecordSink {
       } catch (error) {
         for (const entry of topic.waiting.splice(0)) rejectRecord(entry, topicError(topic.name, error));
         return;
+      }
+      if (topic.waiting.some(({ record }) => this.#lacksScheduleTopic(topic, record))) {
+        await this.#metadata.loadScheduleTopic(topic.name, this.#config.maxBlock).catch((error: unknown) => {
+          for (const entry of topic.waiting)
+            if (entry.record.schedule !== undefined) rejectRecord(entry, topicError(topic.name, error));
+        });
       }
       for (const entry of releaseSerialized(topic)) {
         if (entry.record.partition >= topic.partitions)

@@ -17,17 +17,18 @@
 //   topic is recreated with fewer partitions, because it might still hold batches.
 
 import { Fifo } from '@moldau/primitives';
-import { isTopicRecreated } from '@moldau/protocol';
+import { ErrorCode, isTopicRecreated } from '@moldau/protocol';
 import { RECORD_BATCH_OVERHEAD, type RecordHeader } from '@moldau/protocol/records';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import type { TopicInfo } from '../cluster/cluster.ts';
-import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts';
+import { abortedError, brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { BufferPool } from './batch/buffer-pool.ts';
 import { maxRecordSize, ProducerBatch } from './batch/producer-batch.ts';
 import { PartitionQueue } from './partition-queue.ts';
 import { type Partitioner, partitionForKey, StickyPartitioner } from './partitioner.ts';
 import type { ProducerConfig } from './producer-options.ts';
 import type { DeferredPart } from './record-serialization.ts';
+import { type ScheduleRequest, toScheduleRecord } from './scheduled-records.ts';
 import type { Sender } from './sender/sender.ts';
 
 /** A serialized record. One instance is reused for all records, so it must not be retained. */
@@ -43,6 +44,14 @@ export interface SerializedRecord {
   timestamp: number;
   /** The partition, or -1 to let the partitioner choose. */
   partition: number;
+  /** Set for a scheduled record or a cancellation, which is appended to the schedule topic instead. */
+  schedule?: PendingSchedule | undefined;
+}
+
+export interface PendingSchedule extends ScheduleRequest {
+  /** Returns the schedule topic. */
+  readonly topic: () => ProducerTopic;
+  readonly hasTimestamp: boolean;
 }
 
 export class RecordAccumulator {
@@ -68,6 +77,7 @@ export class RecordAccumulator {
    *   partition
    */
   append(topic: ProducerTopic, record: SerializedRecord): ProducerBatch | undefined {
+    if (record.schedule !== undefined) return this.#appendSchedule(topic, record, record.schedule);
     let { partition } = record;
     const sticky =
       partition < 0 &&
@@ -96,6 +106,26 @@ export class RecordAccumulator {
     if (batch === undefined) return undefined;
     if (sticky) topic.sticky.appended(batch.records.end, this.#config.batchSize, true);
     return batch;
+  }
+
+  #appendSchedule(
+    target: ProducerTopic,
+    record: SerializedRecord,
+    schedule: PendingSchedule,
+  ): ProducerBatch | undefined {
+    const topic = schedule.topic();
+    if (topic.partitions === 0)
+      throw brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, { topic: topic.name });
+    // The scheduler applies the default partitioner itself, with the partition count at that time.
+    const isChosenNow = record.partition < 0 && schedule.due !== undefined && this.#partitioner !== 'default';
+    const bytes = toScheduleRecord(schedule, {
+      ...record,
+      partition: isChosenNow ? this.#choose(target, record) : record.partition,
+      timestamp: schedule.hasTimestamp ? record.timestamp : -1,
+    });
+    // No batch of the target fills up, so nothing else would end the sticky partition.
+    if (isChosenNow) target.sticky.reset();
+    return this.append(topic, { ...record, ...bytes, partition: 0, schedule: undefined });
   }
 
   #choose(topic: ProducerTopic, { key, keyBytes, value, valueBytes }: SerializedRecord): number {

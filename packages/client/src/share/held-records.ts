@@ -8,6 +8,8 @@
 //   buffered, first delivery                      released, so that another member can process it
 //   buffered, later delivery                      renewed while a loop is processing a record
 //
+// A worker releases a buffered first delivery sooner, and limits the processing time itself.
+//
 // Invariants:
 // - A buffered record is dropped only on its first delivery. On a later delivery it reaches the application
 //   even if its lock has expired. Otherwise the broker could archive a record that no application has seen.
@@ -58,6 +60,16 @@ export interface HeldRecord {
   state: 'buffered' | 'processing' | 'delivered' | 'dropped';
   /** Monotonic time at which the record was handed to the application, in ms. */
   deliveredAt: number;
+  /** Called if the lock ends before the record is acknowledged. */
+  onLost?: (() => void) | undefined;
+}
+
+/** How long a consumer keeps the locks of its records. */
+export interface LockLimits {
+  /** For how long the lock of a record that is being processed is renewed, in ms. */
+  readonly maxProcessingTime: number;
+  /** After how many ms a buffered first delivery is released. It is at most half of the lock duration. */
+  readonly maxBufferedTime: number;
 }
 
 /**
@@ -94,6 +106,7 @@ export class HeldRecords {
       const key = recordKey(held.partition, held.raw.offset);
       const previous = this.#held.get(key);
       if (previous?.state === 'buffered') previous.state = 'dropped';
+      previous?.onLost?.();
       this.#held.set(key, held);
       this.#undelivered.push(held);
     }
@@ -137,7 +150,7 @@ export class HeldRecords {
    */
   expiring(
     now: number,
-    maxProcessingTime: number,
+    { maxProcessingTime, maxBufferedTime }: LockLimits,
     keepBuffered: boolean,
   ): { readonly renew: readonly HeldRecord[]; readonly release: readonly HeldRecord[] } {
     const isActive = ({ state, deliveredAt }: HeldRecord): boolean =>
@@ -146,11 +159,14 @@ export class HeldRecords {
     const renew: HeldRecord[] = [];
     const release: HeldRecord[] = [];
     for (const held of this.#held.values()) {
-      if (held.lockedUntil <= now || held.lockedUntil - now > this.lockMs / 2) continue;
+      if (held.lockedUntil <= now) continue;
+      const remaining = held.lockedUntil - now;
+      const isExpiring = remaining <= this.lockMs / 2;
       if (held.state !== 'buffered') {
-        if (isActive(held)) renew.push(held);
-      } else if (!keepBuffered && held.raw.deliveryCount === 1) release.push(held);
-      else if (keepBuffered || isLoopActive) renew.push(held);
+        if (isExpiring && isActive(held)) renew.push(held);
+      } else if (!keepBuffered && held.raw.deliveryCount === 1) {
+        if (isExpiring || this.lockMs * (1 - LOCK_MARGIN) - remaining >= maxBufferedTime) release.push(held);
+      } else if (isExpiring && (keepBuffered || isLoopActive)) renew.push(held);
     }
     return { renew, release };
   }
@@ -164,7 +180,11 @@ export class HeldRecords {
 
   /** Ends the locks from a broker whose share session was lost, because the broker releases those records. */
   sessionLost(broker: ShareBrokerSession): void {
-    for (const held of this.#held.values()) if (held.broker === broker) held.lockedUntil = -Infinity;
+    for (const held of this.#held.values()) {
+      if (held.broker !== broker) continue;
+      held.lockedUntil = -Infinity;
+      held.onLost?.();
+    }
   }
 
   /** Stops counting the records whose locks have expired, unless they are still buffered. */
@@ -173,6 +193,7 @@ export class HeldRecords {
       if (held.lockedUntil > now || held.state === 'buffered') continue;
       if (held.state === 'processing') this.#overdue = held;
       this.#held.delete(key);
+      held.onLost?.();
     }
   }
 

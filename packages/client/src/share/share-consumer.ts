@@ -4,7 +4,7 @@
 //   ShareMembership ──assignment──> ShareFetcher
 //                                        │
 //                                        v
-//   ShareBrokerSession (one per leader) ──fetched──> HeldRecords ──> for await / batches()
+//   ShareBrokerSession (one per leader) ──fetched──> HeldRecords ──> for await, batches(), run()
 //        ^                                                                 │
 //        └──────────────────── accept, release, reject, renew ─────────────┘
 //
@@ -16,23 +16,26 @@
 //   is always reported.
 // - While a serde loads what a record needs, the consumer acquires no records and renews the locks of the
 //   undelivered ones. Otherwise a long outage would use up their delivery attempts.
-// - If a topic id cannot be resolved, for example because the topic is new or was recreated, the lookup is
-//   retried. The partition is never dropped. Only the latest assignment is used.
 
-import { uuidToString } from '@moldau/protocol';
-import type { Timer } from '@moldau/runtime';
 import { type CloseOptions, waitAtMost } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { loadSerde } from '../cluster/load-serde.ts';
-import { asKafkaError } from '../consumer/group/group-requests.ts';
+import { isInHandler } from '../consumer/handler-scope.ts';
 import { DeserializationError } from '../consumer/record-source.ts';
-import { missingTopicError, Subscription } from '../consumer/subscription.ts';
+import type { DeadLetterProducer } from '../consumer/run/dead-letter.ts';
+import { isScheduledRetry } from '../consumer/run/retry-policy.ts';
+import { Subscription } from '../consumer/subscription.ts';
 import { processChannel, type ProcessContext } from '../diagnostics/channels.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
+import { createProducer } from '../producer/producer.ts';
 import type { TopicPartition } from '../record.ts';
 import { type Serde, SerdeNotReadyError } from '../serde/serde.ts';
 import type { AnyTopic } from '../topic.ts';
+import { AssignmentResolver } from './assignment-resolver.ts';
 import { type HeldRecord, HeldRecords } from './held-records.ts';
+import { ShareRetryTarget } from './run/share-retry-target.ts';
+import { type Job, resolveShareRunLimits, type ShareRunOptions } from './run/share-run-options.ts';
+import { type AcquiredJob, type JobSource, ShareRun } from './run/share-run.ts';
 import { type NamedPartition, ShareFetcher } from './share-fetcher.ts';
 import { ShareMembership } from './share-membership.ts';
 import {
@@ -42,11 +45,7 @@ import {
   type ShareConsumerOptions,
   type ShareRecordsOf,
 } from './share-options.ts';
-import { type Acknowledge, AcquiredRecord } from './share-record.ts';
-import type { SharePartition } from './share-session.ts';
-
-/** Retry interval while a topic is unknown. */
-const RETRY_INTERVAL_MS = 2_000;
+import { AcquiredRecord } from './share-record.ts';
 
 export type ShareConsumerStatus =
   | { readonly state: 'idle' | 'joining' | 'running' | 'closed' }
@@ -66,6 +65,16 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
    */
   batches(): AsyncIterableIterator<readonly ShareRecordsOf<T>[], undefined>;
   /**
+   * Runs a worker: calls a handler for each job, renews its lock meanwhile, and acknowledges the result.
+   * Resolves when `options.signal` is aborted or the consumer is closed. The consumer is closed afterwards.
+   *
+   *     await consumer.run({ handler: sendMail, concurrency: 8 });
+   *
+   * @throws KafkaError INVALID_ARGUMENT for an invalid option, INVALID_STATE if the consumer has already been
+   *   read from, the consumer's fatal error, or the handler's error with `onFailure: 'stop'`
+   */
+  run(options: ShareRunOptions<ShareRecordsOf<T>>): Promise<void>;
+  /**
    * Sends all pending acknowledgements now and resolves with their results. Even with implicit
    * acknowledgement, this call does not accept the current record. Call `accept()` on the record first to
    * include it.
@@ -73,7 +82,7 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
   commit(): Promise<readonly AcknowledgeResult[]>;
   /**
    * Sends pending acknowledgements, releases unacknowledged records and leaves the group, within `timeout`
-   * ms.
+   * ms. The running jobs of a worker get two thirds of that time to finish.
    */
   close(options?: CloseOptions): Promise<void>;
 }
@@ -83,79 +92,30 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
  * for leaving the group.
  */
 const ACKNOWLEDGE_TIMEOUT_FRACTION = 3 / 4;
+/** Fraction of the close timeout that a worker's running jobs may use. */
+const DRAIN_TIMEOUT_FRACTION = 2 / 3;
+/** A worker releases a job that it could not start in this time, because another worker may be idle. */
+const MAX_BUFFERED_JOB_MS = 2000;
 
 /**
  * Creates a share consumer. It joins the group on the first read.
  *
+ * @param getProducer returns the producer for a worker's retries and dead letters
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
 export function createShareConsumer<T extends AnyTopic | string>(
   cluster: Cluster,
   options: ShareConsumerOptions<T>,
+  getProducer?: () => DeadLetterProducer,
 ): ShareConsumer<T> {
-  return new ShareGroupConsumer(cluster, options, resolveShareConfig(options)) as unknown as ShareConsumer<T>;
-}
-
-interface AssignmentResolverEvents {
-  /** Called with the assigned partitions whose topic names are known. */
-  onResolved(partitions: readonly NamedPartition[]): void;
-  failed(error: KafkaError): void;
-}
-
-/** Resolves the topic ids of a share group assignment to names, retrying until all are known. */
-class AssignmentResolver {
-  readonly #cluster: Cluster;
-  readonly #topics: readonly string[];
-  readonly #events: AssignmentResolverEvents;
-  #lookupCount = 0;
-  #closed = false;
-  #timer: Timer | undefined;
-  /** The missing-topic error or the last lookup error, if any. */
-  lastError: KafkaError | undefined;
-
-  constructor(cluster: Cluster, topics: readonly string[], events: AssignmentResolverEvents) {
-    this.#cluster = cluster;
-    this.#topics = topics;
-    this.#events = events;
-  }
-
-  assigned(partitions: readonly SharePartition[]): void {
-    // Heartbeats continue while the consumer sends its last acknowledgements.
-    if (!this.#closed) void this.#resolve(partitions);
-  }
-
-  close(): void {
-    this.#closed = true;
-    this.#lookupCount++;
-    this.#timer?.cancel();
-  }
-
-  async #resolve(partitions: readonly SharePartition[]): Promise<void> {
-    const lookupId = ++this.#lookupCount;
-    this.#timer?.cancel();
-    let complete = false;
-    try {
-      // A new assignment often means that a topic was created or deleted, so the cache may be stale.
-      if (lookupId > 1) await this.#cluster.refreshMetadata();
-      const known = await this.#cluster.topics(this.#topics, { allowMissing: true });
-      if (lookupId !== this.#lookupCount) return;
-      const names = new Map([...known.values()].map(({ id, name }) => [uuidToString(id), name]));
-      const named = partitions.flatMap((partition) => {
-        const topic = names.get(uuidToString(partition.topicId));
-        return topic === undefined ? [] : [{ topic, partition }];
-      });
-      const missing = this.#topics.find((topic) => !known.has(topic));
-      this.lastError = missing === undefined ? undefined : missingTopicError(missing);
-      complete = missing === undefined && named.length === partitions.length;
-      this.#events.onResolved(named);
-    } catch (error) {
-      if (lookupId !== this.#lookupCount) return;
-      this.lastError = asKafkaError(error);
-      if (!this.lastError.retriable) return this.#events.failed(this.lastError);
-    }
-    if (!complete && lookupId === this.#lookupCount)
-      this.#timer = this.#cluster.clock.setTimer(RETRY_INTERVAL_MS, () => void this.#resolve(partitions));
-  }
+  let own: DeadLetterProducer | undefined;
+  const deadLetters = getProducer ?? (() => (own ??= createProducer(cluster)));
+  return new ShareGroupConsumer(
+    cluster,
+    options,
+    resolveShareConfig(options),
+    deadLetters,
+  ) as unknown as ShareConsumer<T>;
 }
 
 /**
@@ -166,8 +126,7 @@ class AssignmentResolver {
 function deserializeHeld(
   held: HeldRecord,
   serdes: { readonly key: Serde<unknown>; readonly value: Serde<unknown> },
-  acknowledge: Acknowledge,
-): AcquiredRecord {
+): Job {
   const { topic, raw } = held;
   const { partition } = held.partition;
   const decode = (part: 'key' | 'value', serde: Serde<unknown>): unknown => {
@@ -180,7 +139,8 @@ function deserializeHeld(
   };
   const key = decode('key', serdes.key);
   const value = decode('value', serdes.value);
-  return new AcquiredRecord({ ...raw, topic, partition, key, value }, acknowledge);
+  const { offset, timestamp, headers, leaderEpoch, deliveryCount } = raw;
+  return { topic, partition, offset, timestamp, key, value, headers, leaderEpoch, deliveryCount };
 }
 
 /**
@@ -232,13 +192,21 @@ class ShareGroupConsumer {
   readonly #resolver: AssignmentResolver;
   readonly #fetcher: ShareFetcher;
   readonly #tracer: RecordTracer;
+  readonly #deadLetters: () => DeadLetterProducer;
+  #worker: { readonly run: ShareRun; readonly ended: Promise<void> } | undefined;
   #waiters: (() => void)[] = [];
   /** The load that the next record waits for, with its last retried error. */
   #serdeLoad: { readonly cancel: AbortController; error?: KafkaError } | undefined;
   #closing: Promise<void> | undefined;
   readonly #signal: AbortSignal | undefined;
 
-  constructor(cluster: Cluster, options: ShareConsumerOptions, config: ShareConsumerConfig) {
+  constructor(
+    cluster: Cluster,
+    options: ShareConsumerOptions,
+    config: ShareConsumerConfig,
+    deadLetters: () => DeadLetterProducer,
+  ) {
+    this.#deadLetters = deadLetters;
     this.#cluster = cluster;
     this.#config = config;
     this.#subscription = new Subscription(options.topics);
@@ -280,8 +248,14 @@ class ShareGroupConsumer {
       this.#resolver.lastError ??
       this.#fetcher.stallError ??
       this.#serdeLoad?.error ??
+      this.#workerError() ??
       this.#overdueError();
     return error === undefined ? this.#state : { state: 'stalled', reason: error.message, error };
+  }
+
+  #workerError(): KafkaError | undefined {
+    const reason = this.#worker?.run.stallReason;
+    return reason === undefined ? undefined : clientError('TIMED_OUT', reason, { retriable: true });
   }
 
   /** Describes a record that a loop is still processing although its lock could not be kept. */
@@ -317,11 +291,86 @@ class ShareGroupConsumer {
     return this.#iterate((_, records) => records, this.#config.maxRecords);
   }
 
+  async run(options: ShareRunOptions): Promise<void> {
+    const [cluster, deadLetters] = [this.#cluster, this.#deadLetters];
+    const { group } = this.#config;
+    const limits = resolveShareRunLimits(options, this.#config);
+    if (this.#state.state === 'closed') throw clientError('CLOSED', 'the share consumer is closed');
+    if (this.#state.state !== 'idle')
+      throw clientError('INVALID_STATE', 'this share consumer has already been read from', {
+        hint: 'Create another share consumer for run().',
+      });
+    const retries = isScheduledRetry(options.retry)
+      ? new ShareRetryTarget(cluster, group, deadLetters, (topic) => this.#subscription.reads(topic))
+      : undefined;
+    const { clientId, clock } = cluster;
+    const context = { deadLetters, cluster, clientId, clock, group, retries, owners: [this, cluster] };
+    const run = new ShareRun(this.#createJobSource(), options, limits, context);
+    if (retries !== undefined) this.#subscription.addRetryTopic(retries.topic);
+    this.#fetcher.lockLimits = { maxProcessingTime: Infinity, maxBufferedTime: MAX_BUFFERED_JOB_MS };
+    this.#resolver.includeAll();
+    this.#start();
+    this.#worker = { run, ended: run.run() };
+    try {
+      await this.#worker.ended;
+    } finally {
+      await this.#beginClose(cluster.closeTimeout);
+    }
+  }
+
+  #createJobSource(): JobSource {
+    const { clock } = this.#cluster;
+    const fetcher = this.#fetcher;
+    return {
+      take: () => this.#takeJob(),
+      demand: (count) => {
+        fetcher.window.demand = count;
+        fetcher.onPolled(clock.monotonic());
+      },
+      finished: (startedAt) => fetcher.window.finished(1, startedAt, clock.monotonic()),
+      acknowledge: (held, type) => fetcher.acknowledge(held, type),
+      stop: () => {
+        this.#serdeLoad?.cancel.abort();
+        fetcher.setPaused(true);
+        this.#releaseBuffered();
+      },
+    };
+  }
+
+  #takeJob(): AcquiredJob | undefined {
+    const now = this.#cluster.clock.monotonic();
+    const held = this.#serdeLoad === undefined ? this.#held.poll(now) : undefined;
+    if (held === undefined) return undefined;
+    this.#fetcher.window.delivered(held.raw.deliveryCount);
+    try {
+      return { held, record: deserializeHeld(held, this.#subscription.getSerdes(held.topic)) };
+    } catch (error) {
+      if (!(error instanceof SerdeNotReadyError)) return { held, error: error as DeserializationError };
+      this.#held.unpoll();
+      void this.#awaitSerde(error, held.topic);
+      return undefined;
+    }
+  }
+
+  #releaseBuffered(): void {
+    const now = this.#cluster.clock.monotonic();
+    for (let held = this.#held.poll(now); held !== undefined; held = this.#held.poll(now)) {
+      if (held.lockedUntil > now) this.#fetcher.acknowledge(held, 'release');
+      else this.#held.remove(held);
+    }
+  }
+
   commit(): Promise<readonly AcknowledgeResult[]> {
     return this.#fetcher.commit();
   }
 
   close({ timeout = this.#cluster.closeTimeout }: CloseOptions = {}): Promise<void> {
+    const closing = this.#beginClose(timeout);
+    // Closing waits for the handlers, so a handler must not wait for it.
+    return isInHandler(this) ? Promise.resolve() : closing;
+  }
+
+  #beginClose(timeout: number): Promise<void> {
     return (this.#closing ??= this.#close(timeout));
   }
 
@@ -336,6 +385,7 @@ class ShareGroupConsumer {
       waitAtMost(clock, startedAt + timeout * fraction - clock.monotonic(), work);
     const started = this.#state.state !== 'idle';
     if (this.#state.state !== 'failed') this.#state = { state: 'closed' };
+    this.#worker?.run.stop(this.#state.state === 'failed' ? { error: this.#state.error } : undefined);
     this.#wakeAll();
     this.#resolver.close();
     this.#serdeLoad?.cancel.abort();
@@ -343,6 +393,10 @@ class ShareGroupConsumer {
     // Remove the listeners, because both signals can outlive this consumer.
     this.#signal?.removeEventListener('abort', this.#end);
     this.#cluster.closed.removeEventListener('abort', this.#end);
+    if (this.#worker !== undefined) {
+      await within(DRAIN_TIMEOUT_FRACTION, this.#worker.ended);
+      this.#worker.run.abandon();
+    }
     await within(ACKNOWLEDGE_TIMEOUT_FRACTION, this.#fetcher.close());
     if (!started) return;
     await within(1, this.#membership.leave());
@@ -396,6 +450,8 @@ class ShareGroupConsumer {
    * @throws KafkaError if the consumer has failed, or DESERIALIZATION_FAILED
    */
   async #poll(max: number): Promise<Polled> {
+    if (this.#worker !== undefined)
+      throw clientError('INVALID_STATE', '`run` is already reading from this consumer');
     this.#start();
     for (;;) {
       if (this.#state.state === 'failed') throw this.#state.error;
@@ -422,7 +478,7 @@ class ShareGroupConsumer {
       try {
         const serdes = this.#subscription.getSerdes(held.topic);
         let endTrace: (() => void) | undefined;
-        const record = deserializeHeld(held, serdes, (_, acknowledgement) => {
+        const record = new AcquiredRecord(deserializeHeld(held, serdes), (_, acknowledgement) => {
           this.#fetcher.acknowledge(held, acknowledgement);
           if (acknowledgement !== 'renew') endTrace?.();
         });
@@ -471,7 +527,9 @@ class ShareGroupConsumer {
   #assigned(partitions: readonly NamedPartition[]): void {
     if (this.#closing !== undefined) return;
     if (this.#state.state === 'joining') this.#state = { state: 'running' };
-    this.assignment = partitions.map(({ topic, partition }) => ({ topic, partition: partition.partition }));
+    this.assignment = partitions
+      .filter(({ isExtra }) => isExtra !== true)
+      .map(({ topic, partition }) => ({ topic, partition: partition.partition }));
     this.#fetcher.assign(partitions);
   }
 
@@ -487,5 +545,6 @@ class ShareGroupConsumer {
     this.#waiters = [];
     this.#fetcher.window.demand = 0;
     for (const wake of waiting) wake();
+    this.#worker?.run.startJobs();
   }
 }

@@ -13,7 +13,7 @@ const PREFETCH_MS = 1_000;
  * From this delivery on, no records are acquired while the application processes the record. The record might
  * crash the application, and the records next to it are near the delivery limit too.
  */
-const SUSPECT_DELIVERY_COUNT = 3;
+export const SUSPECT_DELIVERY_COUNT = 3;
 
 export class ShareFetchWindow {
   /** The number of records that the application's loops are waiting for. */
@@ -29,7 +29,12 @@ export class ShareFetchWindow {
 
   /** Called when a record is handed to the application. */
   delivered(deliveryCount: number): void {
-    if (deliveryCount >= SUSPECT_DELIVERY_COUNT) this.#finished = 0;
+    if (deliveryCount >= SUSPECT_DELIVERY_COUNT) this.reset();
+  }
+
+  /** Stops acquiring ahead until the application has finished more records. */
+  reset(): void {
+    this.#finished = 0;
   }
 
   /** Called when a loop asks for more after it has processed `count` records since `deliveredAt`. */

@@ -16,7 +16,7 @@ import { acquireConnectionKey, type ConnectionKeyLease } from '../cluster/connec
 import { fetchChannel } from '../diagnostics/channels.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { AcknowledgeType } from './acknowledgements.ts';
-import { type HeldRecord, type HeldRecords, readAcquiredRecords } from './held-records.ts';
+import { type HeldRecord, type HeldRecords, type LockLimits, readAcquiredRecords } from './held-records.ts';
 import {
   type ShareAcknowledgeOutcome,
   ShareBrokerSession,
@@ -40,6 +40,11 @@ export interface ShareFetcherEvents {
 export interface NamedPartition {
   readonly topic: string;
   readonly partition: SharePartition;
+  /**
+   * True if the partition is not assigned to this member. The coordinator may not have initialized it yet, so
+   * its errors are transient.
+   */
+  readonly isExtra?: boolean;
 }
 
 /** How often to check the locks while the consumer holds records. */
@@ -67,6 +72,7 @@ const STALE_METADATA_ERRORS: ReadonlySet<number> = new Set([
 
 export class ShareFetcher {
   readonly window = new ShareFetchWindow();
+  lockLimits: LockLimits;
   readonly #cluster: Cluster;
   readonly #config: ShareConsumerConfig;
   readonly #memberId: string;
@@ -102,6 +108,7 @@ export class ShareFetcher {
   ) {
     this.#cluster = cluster;
     this.#config = config;
+    this.lockLimits = { maxProcessingTime: config.maxProcessingTime, maxBufferedTime: Infinity };
     this.#memberId = memberId;
     this.#held = held;
     this.#events = events;
@@ -331,7 +338,8 @@ export class ShareFetcher {
           partition: partitionIndex,
           broker: String(broker.id),
         });
-        if (FATAL_ERRORS.has(error.code)) return this.#events.failed(error);
+        if (FATAL_ERRORS.has(error.code) && !this.#isTransient(partition, error))
+          return this.#events.failed(error);
         isMetadataStale ||= STALE_METADATA_ERRORS.has(data.errorCode);
         healthy.delete(sharePartitionKey(partition));
         this.#wakeAfter(this.#partitionBackoff.recordFailure(sharePartitionKey(partition), error));
@@ -349,6 +357,7 @@ export class ShareFetcher {
           lockedUntil: 0,
           state: 'buffered',
           deliveredAt: 0,
+          onLost: undefined,
         })),
         now,
         lockMs,
@@ -368,6 +377,14 @@ export class ShareFetcher {
     if (isMetadataStale) void this.#refresh();
     this.#scheduleLockCheck();
     this.#events.received();
+  }
+
+  #isTransient(partition: SharePartition, { code }: KafkaError): boolean {
+    const key = sharePartitionKey(partition);
+    const isExtra = this.#assigned.some(
+      (each) => each.isExtra === true && sharePartitionKey(each.partition) === key,
+    );
+    return isExtra && code === 'INVALID_REQUEST';
   }
 
   #reportResults(results: readonly ShareAcknowledgeOutcome[]): void {
@@ -407,6 +424,7 @@ export class ShareFetcher {
       this.#lockCheckScheduled = false;
       const now = this.#cluster.clock.monotonic();
       const { renew, release } = this.#expiring(now);
+      if (release.length > 0) this.window.reset();
       for (const held of release) this.acknowledge(held, 'release');
       for (const { broker } of renew) this.#renewalsDue.add(broker);
       this.#held.expire(now);
@@ -415,7 +433,7 @@ export class ShareFetcher {
   }
 
   #expiring(now: number): ReturnType<HeldRecords['expiring']> {
-    return this.#held.expiring(now, this.#config.maxProcessingTime, this.#paused);
+    return this.#held.expiring(now, this.lockLimits, this.#paused);
   }
 
   #wakeAfter(delay: number, callback: () => void = () => {}): void {

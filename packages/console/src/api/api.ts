@@ -14,7 +14,9 @@ import { connectorEndpoints } from './connectors/connector-endpoints.ts';
 import { createEndpoints, type Endpoints } from './endpoint.ts';
 import { flowEndpoints } from './flow/flow-endpoints.ts';
 import { groupEndpoints } from './groups/group-endpoints.ts';
+import { jobEndpoints } from './jobs/job-endpoints.ts';
 import { overviewEndpoints } from './overview/overview-endpoints.ts';
+import { ReadLimiter } from './records/read-limiter.ts';
 import { recordEndpoints } from './records/record-endpoints.ts';
 import type { RegistryOptions } from './schemas/registry-access.ts';
 import { schemaEndpoints } from './schemas/schema-endpoints.ts';
@@ -60,6 +62,7 @@ export function createApi({
 }: ApiOptions): Endpoints {
   const worker = connectUrl === undefined ? undefined : new ConnectWorker(connectUrl, clock);
   const bodies = createBodyBudget();
+  const limiter = new ReadLimiter();
   const api = createEndpoints();
   api.use(async (c, next) => {
     await next();
@@ -77,9 +80,10 @@ export function createApi({
   api.route('/', overviewEndpoints(worker));
   api.route('/', flowEndpoints(worker));
   api.route('/', topicEndpoints());
-  api.route('/', recordEndpoints({ schemaRegistry, onError }));
+  api.route('/', recordEndpoints({ schemaRegistry, limiter, onError }));
   api.route('/', schemaEndpoints(schemaRegistry));
   api.route('/', groupEndpoints());
+  api.route('/', jobEndpoints(limiter));
   api.route('/', clusterEndpoints());
   api.route('/', transactionEndpoints());
   api.route('/', securityEndpoints());

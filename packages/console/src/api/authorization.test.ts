@@ -95,6 +95,13 @@ const ENDPOINTS: Readonly<Record<string, Row>> = {
   'GET /groups/{group}/offsets/preview': { query: 'to=earliest' },
   'PUT /groups/{group}/offsets': { body: { offsets: [{ ...PARTITION, offset: 0 }] } },
 
+  'GET /queues': { filtered: true },
+  'POST /queues/redrive': { body: { group: PARAMETERS['group'] } },
+  'GET /schedules': { filtered: true },
+  'GET /topics/{topic}/schedules': {},
+  'POST /topics/{topic}/schedules/cancel': { body: { id: SECRET } },
+  'POST /topics/{topic}/schedules/deliver': { body: { id: SECRET } },
+
   'GET /cluster': { filtered: true },
   'GET /cluster/clients': {},
   'GET /quotas': {},
@@ -162,6 +169,7 @@ async function describeState({ admin }: Kafka): Promise<unknown> {
     admin.acls.list({}),
     admin.users.list(),
     admin.quotas.describe({}),
+    admin.offsets.list({ topic: `_schedules.${PARTITION.topic}`, partition: 0, at: 'latest' }),
     admin.offsets.list({ topic: '_schemas', partition: 0, at: 'latest' }),
   ]);
 }
@@ -174,6 +182,7 @@ test('every endpoint needs authentication and ACLs, and rejects other sites', as
   const producer = kafka.producer({ transactionalId: TRANSACTIONAL_ID });
   await producer.transaction((transaction) => transaction.send(PARTITION.topic, { value: SECRET }));
   await kafka.admin.groups.alterOffsets(PARAMETERS['group']!, [{ ...PARTITION, offset: 1 }]);
+  await kafka.producer().send(PARTITION.topic, { value: SECRET, delay: 3_600_000, scheduleId: SECRET });
   await kafka.admin.acls.create(ACL);
   await api.createUser(PARAMETERS['name']!);
   assert.match(await send(api, 'POST /subjects/{subject}/versions'), /^200/);

@@ -4,6 +4,7 @@ import {
   Cable,
   Layers,
   LayoutDashboard,
+  ListChecks,
   type LucideIcon,
   Server,
   Shield,
@@ -51,6 +52,13 @@ export const SECTIONS: readonly Section[] = [
     icon: Users,
     shortcut: 'g',
     load: () => import('../views/groups/groups.tsx'),
+  },
+  {
+    segment: 'jobs',
+    title: defineMessages({ en: 'Jobs', ko: '작업 큐' }),
+    icon: ListChecks,
+    shortcut: 'j',
+    load: () => import('../views/jobs/jobs.tsx'),
   },
   {
     segment: 'schemas',

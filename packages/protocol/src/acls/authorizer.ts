@@ -23,6 +23,7 @@ import {
   WILDCARD,
   type AclBinding,
 } from './acl-binding.ts';
+import { scheduleAccessChecks } from './schedule-access.ts';
 
 /** The principal and host being authorized. */
 export interface Subject {
@@ -38,6 +39,8 @@ export interface AuthorizerConfig {
   /** The principals that bypass ACLs (`super.users`), each in the form `User:name`. */
   readonly superUsers: ReadonlySet<string>;
   readonly allowEveryoneIfNoAclFound: boolean;
+  /** Whether the rules of schedule-access.ts apply, as in a Moldau broker. */
+  readonly protectsSchedules?: boolean;
 }
 
 const IMPLIES_DESCRIBE: ReadonlySet<number> = new Set([
@@ -132,6 +135,16 @@ export class Authorizer {
   /** Like `isAllowed`, but also returns the reason. */
   decide(subject: Subject, operation: number, resourceType: number, name: string): AuthorizationDecision {
     if (this.#config.superUsers.has(subject.principal)) return SUPER_USER;
+    const checks =
+      this.#config.protectsSchedules === true
+        ? scheduleAccessChecks(operation, resourceType, name)
+        : undefined;
+    if (checks === undefined) return this.#match(subject, operation, resourceType, name);
+    const decisions = checks.map((check) => this.#match(subject, ...check));
+    return decisions.find(({ allowed }) => !allowed) ?? decisions[0]!;
+  }
+
+  #match(subject: Subject, operation: number, resourceType: number, name: string): AuthorizationDecision {
     let hasAcl = false;
     let allowingAcl: AclBinding | undefined;
     for (const acl of this.#byType.get(resourceType)?.matching(name) ?? []) {

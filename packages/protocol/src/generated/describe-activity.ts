@@ -18,6 +18,7 @@ export interface DescribeActivityRequest {
   includeClients: boolean;
   includeAudit: boolean;
   historyOfGroup: string | null;
+  includeAcquired: boolean;
   /** Tagged fields that are not in this schema. Absent if there are none. */
   unknownTaggedFields?: UnknownTaggedField[];
 }
@@ -33,6 +34,7 @@ export function newDescribeActivityRequest(
     includeClients: init.includeClients ?? false,
     includeAudit: init.includeAudit ?? false,
     historyOfGroup: init.historyOfGroup ?? null,
+    includeAcquired: init.includeAcquired ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -56,9 +58,20 @@ function readDescribeActivityRequest(r: Reader, _v: number): DescribeActivityReq
     includeClients: r.bool('includeClients'),
     includeAudit: r.bool('includeAudit'),
     historyOfGroup: r.compactNullableString('historyOfGroup'),
+    includeAcquired: false,
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 0:
+        m.includeAcquired = r.bool('includeAcquired');
+        r.expectTagEnd(end, 'includeAcquired');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -69,7 +82,18 @@ function writeDescribeActivityRequest(w: Writer, m: DescribeActivityRequest, _v:
   w.bool(m.includeClients, 'includeClients');
   w.bool(m.includeAudit, 'includeAudit');
   w.compactNullableString(m.historyOfGroup, 'historyOfGroup');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0]);
+  const has0 = m.includeAcquired;
+  if (has0) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
+  if (has0) {
+    const tag = w.beginTag(0);
+    w.bool(m.includeAcquired, 'includeAcquired');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
 }
 
 /** DescribeActivityResponse, version 0. */
@@ -85,6 +109,7 @@ export interface DescribeActivityResponse {
   clients: ActivityClient[];
   producers: ActivityProducer[];
   audit: ActivityAuditEntry[];
+  acquired: ActivityAcquired[];
   /** Tagged fields that are not in this schema. Absent if there are none. */
   unknownTaggedFields?: UnknownTaggedField[];
 }
@@ -199,6 +224,15 @@ export interface ActivityAuditEntry {
   unknownTaggedFields?: UnknownTaggedField[];
 }
 
+export interface ActivityAcquired {
+  group: string;
+  topic: string;
+  records: number;
+  oldestMs: number;
+  /** Tagged fields that are not in this schema. Absent if there are none. */
+  unknownTaggedFields?: UnknownTaggedField[];
+}
+
 /** Creates a DescribeActivityResponse from `init`, with schema defaults for omitted fields. */
 export function newDescribeActivityResponse(
   init: Partial<DescribeActivityResponse> = {},
@@ -215,6 +249,7 @@ export function newDescribeActivityResponse(
     clients: init.clients ?? [],
     producers: init.producers ?? [],
     audit: init.audit ?? [],
+    acquired: init.acquired ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -363,6 +398,18 @@ export function newActivityAuditEntry(init: Partial<ActivityAuditEntry> = {}): A
   return m;
 }
 
+/** Creates a ActivityAcquired from `init`, with schema defaults for omitted fields. */
+export function newActivityAcquired(init: Partial<ActivityAcquired> = {}): ActivityAcquired {
+  const m: ActivityAcquired = {
+    group: init.group ?? '',
+    topic: init.topic ?? '',
+    records: init.records ?? 0,
+    oldestMs: init.oldestMs ?? 0,
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
 export const describeActivityResponse: Codec<DescribeActivityResponse> = defineCodec(
   'DescribeActivityResponse',
   21000,
@@ -386,9 +433,20 @@ function readDescribeActivityResponse(r: Reader, v: number): DescribeActivityRes
     clients: readActivityClientArray(r, v, r.compactArrayLength('clients', 14), 'clients'),
     producers: readActivityProducerArray(r, v, r.compactArrayLength('producers', 19), 'producers'),
     audit: readActivityAuditEntryArray(r, v, r.compactArrayLength('audit', 18), 'audit'),
+    acquired: [],
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 0:
+        m.acquired = readActivityAcquiredArray(r, v, r.compactArrayLength('acquired', 15), 'acquired');
+        r.expectTagEnd(end, 'acquired');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -416,7 +474,19 @@ function writeDescribeActivityResponse(w: Writer, m: DescribeActivityResponse, v
   writeActivityProducerArray(w, m.producers, v, 'producers');
   w.compactArrayLength(m.audit, 'audit');
   writeActivityAuditEntryArray(w, m.audit, v, 'audit');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0]);
+  const has0 = m.acquired.length > 0;
+  if (has0) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
+  if (has0) {
+    const tag = w.beginTag(0);
+    w.compactArrayLength(m.acquired, 'acquired');
+    writeActivityAcquiredArray(w, m.acquired, v, 'acquired');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
 }
 
 function readActivityTopic(r: Reader, _v: number): ActivityTopic {
@@ -938,6 +1008,50 @@ function writeActivityAuditEntryArray(
   let i = 0;
   try {
     for (; i < array.length; i++) writeActivityAuditEntry(w, array[i]!, v);
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
+function readActivityAcquired(r: Reader, _v: number): ActivityAcquired {
+  const m: ActivityAcquired = {
+    group: r.compactString('group'),
+    topic: r.compactString('topic'),
+    records: r.int32('records'),
+    oldestMs: r.int64('oldestMs'),
+  };
+  const unknown = r.unknownTags();
+  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  return m;
+}
+
+function readActivityAcquiredArray(r: Reader, v: number, n: number, field: string): ActivityAcquired[] {
+  const array: ActivityAcquired[] = [];
+  try {
+    for (let i = 0; i < n; i++) array.push(readActivityAcquired(r, v));
+  } catch (error) {
+    throw within(error, field, array.length);
+  }
+  return array;
+}
+
+function writeActivityAcquired(w: Writer, m: ActivityAcquired, _v: number): void {
+  w.compactString(m.group, 'group');
+  w.compactString(m.topic, 'topic');
+  w.int32(m.records, 'records');
+  w.int64(m.oldestMs, 'oldestMs');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function writeActivityAcquiredArray(
+  w: Writer,
+  array: readonly ActivityAcquired[],
+  v: number,
+  field: string,
+): void {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) writeActivityAcquired(w, array[i]!, v);
   } catch (error) {
     throw within(error, field, i);
   }

@@ -223,6 +223,39 @@ export class RecordCursor {
     return foundSize < 0 ? null : this.#view(foundAt, foundSize);
   }
 
+  /** Calls `read` with the position of the key. It allocates no view. A null key has the size -1. */
+  readKey<T>(read: (bytes: Uint8Array, at: number, size: number) => T): T {
+    return read(this.#bytes, this.#keyAt, this.#keySize);
+  }
+
+  /**
+   * Folds the positions of the headers into a number. It allocates no view. A null value has the size -1.
+   */
+  foldHeaders(
+    initial: number,
+    visit: (
+      result: number,
+      bytes: Uint8Array,
+      keyAt: number,
+      keySize: number,
+      valueAt: number,
+      valueSize: number,
+    ) => number,
+  ): number {
+    const end = this.#recordEnd;
+    let result = initial;
+    this.#at = this.#headersAt;
+    for (let index = 0; index < this.headerCount; index++) {
+      const keySize = this.#varint(end);
+      const keyAt = this.#at;
+      this.#at += keySize;
+      const valueSize = this.#varint(end);
+      result = visit(result, this.#bytes, keyAt, keySize, this.#at, valueSize);
+      if (valueSize > 0) this.#at += valueSize;
+    }
+    return result;
+  }
+
   /** Returns true if the key or value starts with `prefix`. It allocates no view. */
   startsWith(part: 'key' | 'value', prefix: Uint8Array): boolean {
     const start = part === 'key' ? this.#keyAt : this.#valueAt;

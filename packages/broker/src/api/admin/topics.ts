@@ -45,6 +45,7 @@ import {
 import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { type Guard, splitByAccess, TOPIC_DENIAL } from '../guard.ts';
 import { propose } from '../propose.ts';
+import { canCreateScheduleTopic } from '../schedule-topic-creation.ts';
 
 /** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
 const CREATE_TOPICS_STRICT_QUOTA_VERSION = 6;
@@ -56,7 +57,10 @@ export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>
     const canCreateAny = acl.allowsCluster(AclOperation.CREATE);
     const { allowed, denied } = splitByAccess(
       request.topics,
-      ({ name }) => canCreateAny || acl.allowsTopic(AclOperation.CREATE, name),
+      ({ name, configs }) =>
+        canCreateAny ||
+        canCreateScheduleTopic(acl.broker, acl.context, name, configs) ||
+        acl.allowsTopic(AclOperation.CREATE, name),
     );
     return {
       allowed: { ...request, topics: allowed },

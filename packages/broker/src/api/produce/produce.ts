@@ -34,6 +34,7 @@ import {
 import { batchRecordCount, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import { AclOperation, ResourceType } from '@moldau/protocol/acls';
 import { appendError, type AppendResult, type InvalidRecord } from '../../partition/append-result.ts';
+import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { defineApi } from '../define-api.ts';
 import { MAX_RECORDED_DENIALS, TOPIC_DENIED_MESSAGE, TRANSACTIONAL_ID_DENIED_MESSAGE } from '../guard.ts';
 import { addCurrentLeader, findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
@@ -148,7 +149,7 @@ class ProduceOperation {
     result: PartitionProduceResponse,
   ): void {
     const broker = this.#broker;
-    const { apiVersion, memory, connection, clientId } = this.#context;
+    const { apiVersion, memory, connection, clientId, principal } = this.#context;
     const { acks, transactionalId } = this.#request;
     const { index } = data;
     const records = data.records ?? new Uint8Array(0);
@@ -188,8 +189,9 @@ class ProduceOperation {
       partition.traffic.recordProduce(outcome.error, records.length);
       complete(outcome);
     };
+    const isInternal = principal === BROKER_PRINCIPAL;
     partition.append(
-      { records, memory, leaderEpoch: image.leaderEpoch, owner: connection, clientId, done },
+      { records, memory, leaderEpoch: image.leaderEpoch, owner: connection, clientId, isInternal, done },
       gate,
     );
   }

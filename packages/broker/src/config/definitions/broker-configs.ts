@@ -253,6 +253,11 @@ export const GENERAL_CONFIGS = {
       doc: 'The compacted topic in which the built-in schema registry stores its state.',
     }),
   },
+  schedulerEnabled: boolean('moldau.scheduler.enable', true, {
+    doc:
+      'Whether the broker delivers scheduled records. With false, it only stores the schedules, and ' +
+      '`moldau scheduler` can deliver them.',
+  }),
   console: {
     niceness: int('moldau.console.niceness', 10, {
       valid: '[0,...,19]',

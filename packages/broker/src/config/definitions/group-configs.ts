@@ -1,5 +1,5 @@
 // The group configs, and the broker configs that hold their defaults and bounds.
-import { boolean, type ConfigOf, int, list, long, oneOf, string } from '../config-definition.ts';
+import { boolean, ConfigKey, type ConfigOf, int, list, long, oneOf, string } from '../config-definition.ts';
 
 /**
  * The only supported task assignor of streams groups. Kafka's custom assignors are Java classes, which Moldau
@@ -35,6 +35,19 @@ export const CONSUMER_GROUP_CONFIGS = {
 };
 
 export type ConsumerGroupConfig = ConfigOf<typeof CONSUMER_GROUP_CONFIGS>;
+
+const { definition: MAX_RELEASE_BACKOFF } = int('share.release.backoff.max.ms', null, {
+  valid: '[1,...]',
+  extension: true,
+  doc:
+    'The maximum delay before a released record is delivered again, in ms (KIP-1395). Default: the value ' +
+    'of group.share.max.release.backoff.ms.',
+  max: {
+    name: 'group.share.max.release.backoff.ms',
+    default: 60_000,
+    doc: 'The maximum delay before any share group receives a released record again, in ms (KIP-1395).',
+  },
+});
 
 /** The configs of share groups (KIP-932). */
 export const SHARE_GROUP_CONFIGS = {
@@ -80,6 +93,26 @@ export const SHARE_GROUP_CONFIGS = {
     min: { name: 'group.share.min.partition.max.record.locks', default: 100, valid: '[100,...,2000]' },
     max: { name: 'group.share.max.partition.max.record.locks', default: 4000, valid: '[2000,...,10000]' },
   }),
+  releaseBackoff: {
+    mode: oneOf('share.release.backoff.mode', 'off', {
+      choices: ['off', 'fixed', 'exponential'],
+      extension: true,
+      doc:
+        'Whether the broker waits before it delivers a released record again (KIP-1395). With exponential, ' +
+        'the delay doubles with each delivery. The delay varies by up to 20 %.',
+    }),
+    initialMs: int('share.release.backoff.ms', 2000, {
+      valid: '[1,...]',
+      extension: true,
+      doc: 'The delay after the first release of a record, in ms (KIP-1395).',
+    }),
+    // The cap also applies to a value that was set before the cap was lowered.
+    maxMs: new ConfigKey(MAX_RELEASE_BACKOFF, (lookup) => {
+      const cap = MAX_RELEASE_BACKOFF.max!;
+      const capMs = lookup({ ...cap, synonyms: [cap] }) as number;
+      return Math.min((lookup(MAX_RELEASE_BACKOFF) as number | undefined) ?? capMs, capMs);
+    }),
+  },
   autoOffsetReset: string('share.auto.offset.reset', 'latest', {
     valid: '[latest, earliest, by_duration:PnDTnHnMn.nS]',
     doc:

@@ -2,6 +2,11 @@
 // change or an error. Topics succeed or fail independently. Error codes, messages and the order of the checks
 // match Kafka's. Internal topics and auto-created topics are also created through this code.
 import { ErrorCode, errorMessage } from '@moldau/protocol';
+import {
+  findScheduleTargetError,
+  scheduleTargetOf,
+  scheduleTopicOf,
+} from '@moldau/protocol/records/schedule';
 import type { Random } from '@moldau/runtime';
 import type { BrokerConfig } from '../../config/broker-config.ts';
 import { MAX_CONFIGS_PER_RESOURCE, type DescribedConfig } from '../../config/config-resource.ts';
@@ -9,15 +14,10 @@ import { describeTopic } from '../../config/describe-configs.ts';
 import { INTERNAL_TOPICS, METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
 import { brokerLayers } from '../../config/resolve-config.ts';
-import {
-  findSchemasConfigError,
-  isSchemasTopic,
-  SCHEMAS_TOPIC_DEFAULTS,
-  schemasDeletionError,
-  schemasPartitionsError,
-} from '../../config/schemas-topic.ts';
+import { isSchemasTopic, schemasDeletionError } from '../../config/schemas-topic.ts';
 import { isInternalTarget } from '../../config/schema-rules.ts';
 import { validateTopicConfigs } from '../../config/topic-config.ts';
+import { topicRole } from '../../config/topic-role.ts';
 import type { MutationQuota } from '../../security/quotas/mutation-quotas.ts';
 import { newTopicId } from '../ids.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
@@ -91,7 +91,7 @@ export function createTopics(
 
 /**
  * Returns the number of partitions requested for a topic. Without manual assignments or a positive
- * `numPartitions`, this is the broker's `num.partitions`, or 1 for the schema registry's topic.
+ * `numPartitions`, this is the broker's `num.partitions`, or 1 for a topic that has a `TopicRole`.
  */
 export function countRequestedPartitions(
   { name, assignments, numPartitions }: Pick<TopicToCreate, 'name' | 'assignments' | 'numPartitions'>,
@@ -101,7 +101,7 @@ export function countRequestedPartitions(
     return assignments.length;
   }
   if (numPartitions > 0) return numPartitions;
-  return isSchemasTopic(config, name) ? 1 : config.numPartitions;
+  return topicRole(config, name) === undefined ? config.numPartitions : 1;
 }
 
 const configsKey = (entries: readonly (readonly [string, string])[]): string => JSON.stringify(entries);
@@ -147,12 +147,13 @@ class TopicCreation {
       return error;
     }
     const configs = Object.fromEntries(topic.configs.map(({ name, value }) => [name, value as string]));
-    if (isSchemasTopic(this.#context.config, topic.name)) {
-      for (const [name, value] of Object.entries(SCHEMAS_TOPIC_DEFAULTS)) configs[name] ??= value;
-      const configError = findSchemasConfigError(topic.name, new Map(Object.entries(configs)));
+    const role = topicRole(this.#context.config, topic.name);
+    if (role !== undefined) {
+      for (const [name, value] of Object.entries(role.defaults)) configs[name] ??= value;
+      const configError = role.findConfigError(new Map(Object.entries(configs)));
       if (configError !== undefined) return errorOutcome(ErrorCode.INVALID_CONFIG, configError);
       if (this.#partitionCount(topic) > 1)
-        return errorOutcome(ErrorCode.INVALID_PARTITIONS, schemasPartitionsError(topic.name));
+        return errorOutcome(ErrorCode.INVALID_PARTITIONS, role.partitionsError);
     }
     const partitions =
       topic.assignments.length > 0 ? this.#placeManually(topic) : this.#placeAutomatically(topic);
@@ -197,7 +198,9 @@ class TopicCreation {
     if (this.#image.topics.has(name)) {
       return errorOutcome(ErrorCode.TOPIC_ALREADY_EXISTS, `Topic '${name}' already exists.`);
     }
-    const nameError = validateTopicName(name);
+    const target = scheduleTargetOf(name);
+    const nameError =
+      validateTopicName(name) ?? (target === undefined ? undefined : findScheduleTargetError(target));
     if (nameError !== undefined) {
       return errorOutcome(ErrorCode.INVALID_TOPIC_EXCEPTION, nameError);
     }
@@ -362,8 +365,9 @@ export function addPartitions(
     if ((entriesByName.get(name) as unknown[]).length > 1) {
       return { name, ...errorOutcome(ErrorCode.INVALID_REQUEST, 'Duplicate topic name.') };
     }
-    if (isSchemasTopic(config, name))
-      return { name, ...errorOutcome(ErrorCode.INVALID_PARTITIONS, schemasPartitionsError(name)) };
+    const role = topicRole(config, name);
+    if (role !== undefined)
+      return { name, ...errorOutcome(ErrorCode.INVALID_PARTITIONS, role.partitionsError) };
     const partitions = requestError ?? planNewPartitions(image, topic, placer, limits);
     if ('errorCode' in partitions) {
       return { name, ...partitions };
@@ -511,6 +515,15 @@ export function deleteTopics(
     changes.push({ kind: 'topic-deleted', name: topic.name, id: topic.id });
     return { ...named, ...SUCCESS };
   });
+  // Scheduled records are data of their target, and must not reach a later topic with its name.
+  const deleted = new Set(
+    response.filter(({ errorCode }) => errorCode === ErrorCode.NONE).map(({ name }) => name!),
+  );
+  for (const name of deleted) {
+    const schedules = image.topics.get(scheduleTopicOf(name));
+    if (schedules !== undefined && !deleted.has(schedules.name))
+      changes.push({ kind: 'topic-deleted', name: schedules.name, id: schedules.id });
+  }
   return { changes, response };
 }
 

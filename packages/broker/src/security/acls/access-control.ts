@@ -74,7 +74,12 @@ export class AccessControl {
   get #current(): Authorizer {
     const acls = this.#acls();
     const { superUsers, allowEveryoneIfNoAclFound } = this.#config;
-    this.#authorizer ??= new Authorizer({ acls, superUsers, allowEveryoneIfNoAclFound });
+    this.#authorizer ??= new Authorizer({
+      acls,
+      superUsers,
+      allowEveryoneIfNoAclFound,
+      protectsSchedules: true,
+    });
     this.#authorizer.update(acls);
     return this.#authorizer;
   }

@@ -43,6 +43,11 @@ export class KeyMap {
     return this.#digests.byteLength + this.#offsetsPlusOne.byteLength;
   }
 
+  /** Frees the memory. An idle broker may not collect it for a long time. The map is unusable afterwards. */
+  [Symbol.dispose](): void {
+    for (const { buffer } of [this.#digests, this.#offsetsPlusOne]) (buffer as ArrayBuffer).transfer(0);
+  }
+
   /**
    * Sets the latest offset of `key`. Offsets must be added in order. Returns false if the key is new and the
    * map is full.

@@ -39,6 +39,8 @@ export interface AuthorizerPolicy {
   readonly allowEveryoneIfNoAclFound: boolean;
   /** True if the broker sets one of these configs but withholds its value, as Apache Kafka does. */
   readonly isHidden?: boolean;
+  /** True for Moldau, in which a schedule topic has the ACLs of its target. */
+  readonly protectsSchedules?: boolean;
 }
 
 export interface AccessDecision {
@@ -93,6 +95,7 @@ export async function fetchAuthorizerPolicy(admin: Admin, options: CallOptions):
   return {
     superUsers: new Set(principals.filter((each) => each !== '')),
     allowEveryoneIfNoAclFound: allowEveryone?.value?.toLowerCase() === 'true',
+    protectsSchedules: config.get('moldau.scheduler.enable') !== undefined,
     isHidden: [superUsers, allowEveryone].some((entry) => entry?.sensitive === true),
   };
 }

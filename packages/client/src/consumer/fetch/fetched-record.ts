@@ -69,6 +69,13 @@ export class LazyHeaders implements Headers {
     this.size = count;
   }
 
+  /** Returns headers that are already decoded. */
+  static of(pairs: readonly Pair[]): Headers {
+    const headers = new LazyHeaders(new Uint8Array(0), pairs.length);
+    headers.#pairs = pairs;
+    return headers;
+  }
+
   get(name: string): Uint8Array | null | undefined {
     return this.#decoded().findLast((pair) => pair[0] === name)?.[1];
   }

@@ -13,6 +13,7 @@
 //   moldau.dlt.error.name         kafka_dlt-exception-fqcn           __connect.errors.exception.class.name
 //   moldau.dlt.error.message      kafka_dlt-exception-message        __connect.errors.exception.message
 //   moldau.dlt.error.stack        kafka_dlt-exception-stacktrace     __connect.errors.exception.stacktrace
+//   moldau.dlt.error.cause        kafka_dlt-exception-cause-fqcn     -
 //   moldau.dlt.attempts           -                                  -
 //
 // A replayed dead letter that fails again keeps its earlier headers. The last header of each name is the
@@ -94,7 +95,7 @@ export function deadLetterRecord(
 }
 
 function failureHeaders(record: RawRecord, failure: ProcessingFailure): (readonly [string, HeaderValue])[] {
-  const { name, code, message, stack } = describeError(failure.error);
+  const { name, code, message, stack, cause } = describeError(failure.error);
   const all: (readonly [string, string | undefined])[] = [
     ['topic', record.topic],
     ['partition', String(record.partition)],
@@ -105,19 +106,27 @@ function failureHeaders(record: RawRecord, failure: ProcessingFailure): (readonl
     ['error.name', name],
     ['error.message', truncate(message, MAX_MESSAGE_LENGTH)],
     ['error.stack', truncate(stack, MAX_STACK_LENGTH)],
+    ['error.cause', truncate(cause, MAX_MESSAGE_LENGTH)],
     ['attempts', String(failure.attempts)],
   ];
   return all.flatMap(([key, value]) => (value === undefined ? [] : [[`moldau.dlt.${key}`, value] as const]));
 }
 
 /** Extracts the values of the `moldau.dlt.error.*` headers from any thrown value. */
-function describeError(error: unknown): { name?: string; code?: string; message: string; stack?: string } {
+export function describeError(error: unknown): {
+  name?: string;
+  code?: string;
+  message: string;
+  stack?: string;
+  cause?: string;
+} {
   if (!(error instanceof Error)) return { message: safeString(error) };
   const code: unknown = 'code' in error ? error.code : undefined;
   return {
     name: error.name,
     ...(typeof code === 'string' || typeof code === 'number' ? { code: String(code) } : {}),
-    message: error.message,
+    message: safeString(error.message),
+    ...(error.cause === undefined ? {} : { cause: safeString(error.cause) }),
     ...(error.stack === undefined ? {} : { stack: error.stack }),
   };
 }

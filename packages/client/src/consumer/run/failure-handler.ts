@@ -1,68 +1,114 @@
-// Applies the `onFailure` policy to a record that has exhausted its attempts: dead-letter it, skip it or stop
-// the run.
+// Decides what happens to a record that this process does not retry: a scheduled retry if the policy allows
+// one, and otherwise `onFailure`, which dead-letters it, skips it or stops the run.
 
-import { sleep } from '@moldau/primitives';
 import { isSerdeLoadError } from '../../cluster/load-serde.ts';
 import { processingChannel, type ProcessingMessage } from '../../diagnostics/channels.ts';
-import { clientError, KafkaError } from '../../errors/kafka-error.ts';
-import type { ConsumerRecord } from '../../record.ts';
-import type { RawRecord, RecordSource } from '../record-source.ts';
-import { deadLetterRecord, type DeadLetter, type DeadLetterProducer } from './dead-letter.ts';
+import type { RawRecord } from '../record-source.ts';
+import { restoreRetry, RETRY_FORWARDS_HEADER, retryHeaders } from '../retry-topic.ts';
+import { type DeadLetter, describeError } from './dead-letter.ts';
+import { FailureWriter, type FailureWriterContext, type WriteOwner } from './failure-writer.ts';
 import type { RetryPolicy } from './retry-policy.ts';
-import type { RunContext } from './run-options.ts';
-import { diagnosticFields, UndecodableRecord, type RunRecord } from './run-record.ts';
-import type { Task } from './task-scheduler.ts';
 
-export class FailureHandler<R extends ConsumerRecord> {
-  readonly #source: RecordSource<R>;
+const MAX_FORWARDS = 100;
+const FORWARD_DELAY_MS = 1000;
+
+export interface FailureContext extends FailureWriterContext {
+  readonly clientId: string;
+  readonly group: string | undefined;
+}
+
+/** The fields of a record that `moldau.processing` events contain. */
+type EventRecord = Pick<ProcessingMessage, 'topic' | 'partition' | 'offset' | 'key'>;
+
+export interface FailedRecord extends WriteOwner {
+  readonly record: EventRecord;
+  /** Returns the record's bytes. Called only if they are needed. */
+  raw(): RawRecord;
+  readonly error: unknown;
+  /** The number of handler calls in this process. It is 0 if deserialization failed. */
+  readonly attempts: number;
+}
+
+export class FailureHandler {
+  readonly writer: FailureWriter;
   readonly #onFailure: DeadLetter | 'skip' | 'stop';
   readonly #retryPolicy: RetryPolicy;
-  readonly #context: RunContext;
-  #producer: DeadLetterProducer | undefined;
+  readonly #context: FailureContext;
 
-  constructor(
-    source: RecordSource<R>,
-    onFailure: DeadLetter | 'skip' | 'stop',
-    policy: RetryPolicy,
-    context: RunContext,
-  ) {
-    this.#source = source;
+  constructor(onFailure: DeadLetter | 'skip' | 'stop', policy: RetryPolicy, context: FailureContext) {
+    this.writer = new FailureWriter(context, policy);
     this.#onFailure = onFailure;
     this.#retryPolicy = policy;
     this.#context = context;
   }
 
   /**
-   * Applies the policy to a record. Returns true if the record now counts as processed. Returns false if the
-   * run must stop at the record, or if the task has ended or its partition's position has changed.
+   * Returns what became of the record. After `stopped` and `obsolete`, it does not count as processed.
    *
-   * @throws KafkaError if sending the dead letter fails with a non-retriable error
+   * @throws KafkaError if writing the retry or the dead letter fails with an error that is not transient
    */
   async recover(
-    task: Task<RunRecord<R>>,
-    record: RunRecord<R>,
-    error: unknown,
-    attempts: number,
-  ): Promise<boolean> {
-    if (this.#onFailure === 'stop' || isSerdeLoadError(error)) {
-      this.publish('stopped', record, attempts, { error });
-      return false;
+    failed: FailedRecord,
+  ): Promise<'retry' | 'dead-lettered' | 'skipped' | 'stopped' | 'obsolete'> {
+    const { error } = failed;
+    const { group, retries } = this.#context;
+    const restored = failed.record.topic === retries?.topic ? restoreRetry(failed.raw()) : undefined;
+    const retried = restored !== undefined && retries!.reads(restored.record.topic) ? restored : undefined;
+    if (restored !== retried && restored!.record.topic !== retries!.topic) {
+      const forwarded = await this.#forward(failed);
+      if (forwarded !== 'rejected') return forwarded === 'stored' ? 'retry' : forwarded;
     }
-    if (this.#onFailure !== 'skip' && !(await this.#send(this.#onFailure, task, record, error, attempts)))
-      return false;
-    this.publish(this.#onFailure === 'skip' ? 'skipped' : 'dead-lettered', record, attempts, { error });
-    return true;
+    const raw = (): RawRecord => retried?.record ?? failed.raw();
+    const attempts = (retried?.attempts ?? 0) + failed.attempts;
+    const failure = { error, attempts, group };
+    const report = <Event extends ProcessingMessage['event']>(event: Event, delay?: number): Event => {
+      const record = retried === undefined ? failed.record : { ...retried.record, key: failed.record.key };
+      this.publish(event, record, attempts, delay === undefined ? { error } : { error, delay });
+      return event;
+    };
+    if (isSerdeLoadError(error)) return report('stopped');
+    const delay = failed.attempts === 0 ? undefined : this.#retryPolicy.scheduledDelay(error, attempts);
+    const scheduled =
+      delay === undefined
+        ? undefined
+        : await this.writer.scheduleRetry(
+            raw(),
+            retryHeaders(raw(), attempts, describeError(error).message),
+            delay,
+            failed,
+          );
+    if (scheduled === 'obsolete') return scheduled;
+    if (scheduled === 'stored') return report('retry', delay);
+    if (this.#onFailure === 'stop') return report('stopped');
+    if (this.#onFailure === 'skip') return report('skipped');
+    const isSent = await this.writer.sendDeadLetter(this.#onFailure, raw(), failure, failed);
+    return isSent ? report('dead-lettered') : 'obsolete';
+  }
+
+  /**
+   * Passes on the retry of a topic that only other members read. If none takes it, its origin may be forged,
+   * so it fails as a record of the retry topic.
+   */
+  async #forward(failed: FailedRecord): ReturnType<FailureWriter['scheduleRetry']> {
+    const raw = failed.raw();
+    const forwards = Number(raw.headers.text(RETRY_FORWARDS_HEADER) ?? 0);
+    if (!(forwards >= 0 && forwards < MAX_FORWARDS)) return 'rejected';
+    return await this.writer.scheduleRetry(
+      raw,
+      [[RETRY_FORWARDS_HEADER, String(forwards + 1)]],
+      FORWARD_DELAY_MS,
+      failed,
+    );
   }
 
   /** Publishes an event on the `moldau.processing` channel. */
   publish(
     event: ProcessingMessage['event'],
-    record: RunRecord<R>,
+    { topic, partition, offset, key }: EventRecord,
     attempts: number,
     details: { readonly delay?: number; readonly error?: unknown },
   ): void {
     if (!processingChannel.hasSubscribers) return;
-    const { topic, partition, offset, key } = diagnosticFields(record);
     const { clientId, group } = this.#context;
     processingChannel.publish({
       clientId,
@@ -76,68 +122,4 @@ export class FailureHandler<R extends ConsumerRecord> {
       ...details,
     });
   }
-
-  /**
-   * Sends the dead letter, retrying retriable errors indefinitely. Returns false if the task ends or its
-   * partition's position changes before the send succeeds.
-   */
-  async #send(
-    policy: DeadLetter,
-    task: Task<RunRecord<R>>,
-    record: RunRecord<R>,
-    error: unknown,
-    attempts: number,
-  ): Promise<boolean> {
-    const raw = record instanceof UndecodableRecord ? record.raw : this.#source.raw(record);
-    const topic = typeof policy.topic === 'string' ? policy.topic : policy.topic(raw);
-    const message = deadLetterRecord(policy, raw, { error, attempts, group: this.#context.group });
-    for (let failures = 1; ; failures++) {
-      try {
-        await this.#getProducer(policy).send(topic, message);
-        this.#context.stallTracker.clear(task);
-        return true;
-      } catch (cause) {
-        if (isObsolete(task)) return false;
-        if (!(cause instanceof KafkaError && cause.retriable && !cause.fatal))
-          throw deadLetterError(topic, raw, cause);
-        this.#context.stallTracker.report(
-          task,
-          `a dead letter for ${describeRecord(raw)} cannot be sent to ${topic}: ${cause.message}`,
-        );
-        await sleep(this.#context.clock, this.#retryPolicy.backoffMs(failures));
-        if (isObsolete(task)) return false;
-      }
-    }
-  }
-
-  #getProducer(deadLetter: DeadLetter): DeadLetterProducer {
-    this.#producer ??= deadLetter.producer ?? this.#context.deadLetters?.();
-    if (this.#producer === undefined)
-      throw clientError(
-        'INVALID_ARGUMENT',
-        'this consumer has no producer for dead letters; pass `producer` to deadLetter()',
-      );
-    return this.#producer;
-  }
-}
-
-/** Whether the task has ended or its partition's position has changed. */
-function isObsolete({ state, queue }: Task<unknown>): boolean {
-  return state === 'ended' || queue.partition.moved;
-}
-
-function describeRecord(raw: RawRecord): string {
-  return `${raw.topic}-${raw.partition} offset ${raw.offset}`;
-}
-
-function deadLetterError(topic: string, raw: RawRecord, cause: unknown): KafkaError {
-  const code = cause instanceof KafkaError ? cause.code : 'INVALID_STATE';
-  const reason = cause instanceof Error ? cause.message : String(cause);
-  return new KafkaError(code, {
-    message: `the run stopped at this record because its dead letter cannot be sent to ${topic}: ${reason}`,
-    topic: raw.topic,
-    partition: raw.partition,
-    offset: raw.offset,
-    cause,
-  });
 }

@@ -7,6 +7,8 @@ import { clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord } from '../../record.ts';
 import { runInHandlerScope } from '../handler-scope.ts';
 import type { OwnedPartition } from '../record-source.ts';
+import { restoreRetry } from '../retry-topic.ts';
+import { describeError } from './dead-letter.ts';
 import type { FailureHandler } from './failure-handler.ts';
 import type { ProcessingContext, RunContext, RunOptions } from './run-options.ts';
 import { diagnosticFields, type RunRecord } from './run-record.ts';
@@ -27,7 +29,7 @@ export interface CallFailure {
 export class HandlerInvoker<R extends ConsumerRecord> {
   readonly #options: RunOptions<R>;
   readonly #context: RunContext;
-  readonly #failureHandler: FailureHandler<R>;
+  readonly #failureHandler: FailureHandler;
   readonly #leave: (task: Task<RunRecord<R>>, error: KafkaError) => void;
   readonly #watchdog: ProcessingWatchdog<Task<RunRecord<R>>>;
   readonly #calls = new Map<Task<RunRecord<R>>, HandlerCall>();
@@ -36,6 +38,7 @@ export class HandlerInvoker<R extends ConsumerRecord> {
    * that `close()` can detect a call from a handler and avoid waiting for that handler.
    */
   readonly #owners: readonly object[];
+  readonly #lastErrors = new WeakMap<Task<RunRecord<R>>, string>();
   #stopRequest: { readonly reason: unknown } | undefined;
 
   /** @param leave called when the watchdog decides that the member must leave its group */
@@ -44,7 +47,7 @@ export class HandlerInvoker<R extends ConsumerRecord> {
     source: object,
     options: RunOptions<R>,
     context: RunContext,
-    failureHandler: FailureHandler<R>,
+    failureHandler: FailureHandler,
     leave: (task: Task<RunRecord<R>>, error: KafkaError) => void,
   ) {
     this.#options = options;
@@ -62,11 +65,16 @@ export class HandlerInvoker<R extends ConsumerRecord> {
     task: Task<RunRecord<R>>,
     entries: readonly TaskEntry<RunRecord<R>>[],
   ): Promise<CallFailure | undefined> {
-    const call = new HandlerCall(task.attempt);
+    let records = entries.map((entry) => entry.record as R);
+    let call = new HandlerCall(task.attempt, this.#lastErrors.get(task));
+    if (records[0]!.topic === this.#context.retries?.topic) {
+      const { record, attempts, lastError } = restoreRetry(records[0]!);
+      records = [record];
+      call = new HandlerCall(attempts + task.attempt, call.lastError ?? lastError);
+    }
     if (this.#stopRequest !== undefined) call.requestStop(this.#stopRequest.reason);
     this.#calls.set(task, call);
     this.#watchdog.begin(task);
-    const records = entries.map((entry) => entry.record as R);
     const { handler, batch } = this.#options;
     const invoke = async (): Promise<void> => {
       await (batch === undefined
@@ -87,6 +95,7 @@ export class HandlerInvoker<R extends ConsumerRecord> {
       );
       return undefined;
     } catch (error) {
+      this.#lastErrors.set(task, describeError(error).message);
       return { error, interrupted: call.interrupted };
     } finally {
       this.#calls.delete(task);
@@ -128,7 +137,7 @@ export class HandlerInvoker<R extends ConsumerRecord> {
   #onOverdue(task: Task<RunRecord<R>>, elapsed: number): void {
     const { record, offset } = task.entries[0]!;
     const { topic, partition } = task.queue.partition.partition;
-    this.#failureHandler.publish('stalled', record, task.attempt, { delay: elapsed });
+    this.#failureHandler.publish('stalled', diagnosticFields(record), task.attempt, { delay: elapsed });
     this.#context.stallTracker.report(
       task,
       `the handler has been processing ${topic}-${partition} offset ${offset} for more than ${this.#watchdogMs} ms`,
@@ -153,11 +162,13 @@ export class HandlerInvoker<R extends ConsumerRecord> {
 /** The context of one handler call. Its signals are created lazily because most handlers never use them. */
 export class HandlerCall implements ProcessingContext {
   readonly attempt: number;
+  readonly lastError: string | undefined;
   readonly #signal = new LazySignal();
   readonly #stopSignal = new LazySignal();
 
-  constructor(attempt: number) {
+  constructor(attempt: number, lastError?: string) {
     this.attempt = attempt;
+    this.lastError = lastError;
   }
 
   get signal(): AbortSignal {

@@ -1,10 +1,14 @@
 // The retry policy for failed handler calls.
 
 import { backoff, type BackoffPolicy } from '@moldau/primitives';
+import { MAX_SCHEDULE_MS } from '@moldau/protocol/records/schedule';
 import type { Random } from '@moldau/runtime';
 
 import { isSerdeLoadError } from '../../cluster/load-serde.ts';
 import { clientError } from '../../errors/kafka-error.ts';
+import { PermanentError } from '../../errors/permanent-error.ts';
+
+const CONSUMER_DEFAULTS = { attempts: 3, initial: 200, max: 30_000 };
 
 /** Controls how a failed handler call is retried. Durations are in milliseconds. */
 export interface RetryOptions {
@@ -25,8 +29,22 @@ export interface RetryOptions {
      */
     readonly jitter?: number;
   };
-  /** Returns whether an error should be retried. Default: all errors are retried. */
+  /** Returns whether an error should be retried. Default: every error except a `PermanentError`. */
   readonly retryIf?: (error: unknown, attempt: number) => boolean;
+}
+
+/**
+ * Retries a failed record through the scheduler, so that it blocks neither its partition nor a worker. The
+ * record waits in the topic `_retries.GROUP`, which only the failing group reads. It loses its order.
+ */
+export interface ScheduledRetryOptions extends Omit<RetryOptions, 'backoff' | 'attempts'> {
+  /** The delay before each retry, in ms, such as `[10_000, 600_000, 21_600_000]`. */
+  readonly backoff: readonly number[];
+  /**
+   * Maximum number of handler calls per record, including the first. The last delay is repeated as needed.
+   * Default: one more than the number of delays.
+   */
+  readonly attempts?: number;
 }
 
 export class RetryPolicy {
@@ -34,33 +52,82 @@ export class RetryPolicy {
   readonly #backoff: BackoffPolicy;
   readonly #retryIf: (error: unknown, attempt: number) => boolean;
   readonly #random: Random;
+  /** The delays of scheduled retries. Empty if retries wait in this process. */
+  readonly #delays: readonly number[];
 
   /** @throws KafkaError INVALID_ARGUMENT if an option is out of range */
-  constructor(options: RetryOptions, random: Random) {
-    this.#attempts = checkMinimum(options.attempts ?? 3, 1, 'retry.attempts');
+  constructor(options: RetryOptions | ScheduledRetryOptions, random: Random, defaults = CONSUMER_DEFAULTS) {
+    rejectUnknownOptions(options, ['attempts', 'backoff', 'retryIf'], 'retry');
+    const isScheduled = isScheduledRetry(options);
+    this.#delays = isScheduled ? checkDelays(options.backoff) : [];
+    const attempts = options.attempts ?? (isScheduled ? this.#delays.length + 1 : defaults.attempts);
+    this.#attempts = checkMinimum(attempts, 1, 'retry.attempts');
+    const policy = isScheduled ? undefined : options.backoff;
+    if (policy !== undefined && typeof policy !== 'object')
+      throw clientError(
+        'INVALID_ARGUMENT',
+        `retry.backoff must be an object or an array, got ${String(policy)}`,
+      );
+    rejectUnknownOptions(policy ?? {}, ['initial', 'max', 'factor', 'jitter'], 'retry.backoff');
     this.#backoff = {
-      initial: checkMinimum(options.backoff?.initial ?? 200, 0, 'retry.backoff.initial'),
-      max: checkMinimum(options.backoff?.max ?? 30_000, 0, 'retry.backoff.max'),
-      factor: checkMinimum(options.backoff?.factor ?? 2, 1, 'retry.backoff.factor'),
-      jitter: checkMinimum(options.backoff?.jitter ?? 0.2, 0, 'retry.backoff.jitter'),
+      initial: checkMinimum(policy?.initial ?? defaults.initial, 0, 'retry.backoff.initial'),
+      max: checkMinimum(policy?.max ?? defaults.max, 0, 'retry.backoff.max'),
+      factor: checkMinimum(policy?.factor ?? 2, 1, 'retry.backoff.factor'),
+      jitter: checkMinimum(policy?.jitter ?? 0.2, 0, 'retry.backoff.jitter'),
     };
     this.#retryIf = options.retryIf ?? (() => true);
     this.#random = random;
   }
 
-  /** Returns the delay in ms before the next attempt, or undefined if the call must not be retried. */
+  /** Returns the delay in ms before the next attempt, or undefined if this process must not retry. */
   nextDelay(error: unknown, attempt: number): number | undefined {
     // The handler could not send a record, for example because a schema registry is down. That says nothing
     // about the handler's record, so it must not use up the attempts.
     if (isSerdeLoadError(error) && error.retriable) return this.backoffMs(attempt);
-    if (attempt >= this.#attempts || !this.#retryIf(error, attempt)) return undefined;
-    return this.backoffMs(attempt);
+    return this.#delays.length === 0 && this.#allows(error, attempt) ? this.backoffMs(attempt) : undefined;
+  }
+
+  /** Returns the delay in ms of a scheduled retry, or undefined if there must be none. */
+  scheduledDelay(error: unknown, attempt: number): number | undefined {
+    if (this.#delays.length === 0 || !this.#allows(error, attempt)) return undefined;
+    return this.#delays[Math.min(attempt, this.#delays.length) - 1];
+  }
+
+  #allows(error: unknown, attempt: number): boolean {
+    return attempt < this.#attempts && !(error instanceof PermanentError) && this.#retryIf(error, attempt);
   }
 
   /** Returns the backoff in ms after `failures` failures, ignoring the attempt limit. */
   backoffMs(failures: number): number {
     return backoff(this.#backoff, failures, this.#random);
   }
+}
+
+export function isScheduledRetry(
+  options: RetryOptions | ScheduledRetryOptions | undefined,
+): options is ScheduledRetryOptions {
+  return Array.isArray(options?.backoff);
+}
+
+/**
+ * @throws KafkaError INVALID_ARGUMENT, because a misplaced option would silently leave a default in effect
+ */
+export function rejectUnknownOptions(options: object, known: readonly string[], owner: string): void {
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined)
+    throw clientError(
+      'INVALID_ARGUMENT',
+      `${owner} has no option \`${unknown}\`; its options are ${known.join(', ')}`,
+    );
+}
+
+function checkDelays(delays: readonly number[]): readonly number[] {
+  if (delays.length > 0 && delays.every((ms) => typeof ms === 'number' && ms >= 0 && ms <= MAX_SCHEDULE_MS))
+    return [...delays];
+  throw clientError(
+    'INVALID_ARGUMENT',
+    `retry.backoff must list at least one delay in ms, got [${delays.join()}]`,
+  );
 }
 
 function checkMinimum(value: number, min: number, name: string): number {

@@ -12,7 +12,7 @@
 //
 // Invariants:
 // - A record counts as processed only if its handler returned, it was skipped by policy, or its dead letter
-//   was acknowledged.
+//   or scheduled retry was acknowledged.
 // - A failing record affects only its own partition, unless the policy is `stop`.
 
 import type { Timer } from '@moldau/runtime';
@@ -24,7 +24,7 @@ import { FailureHandler } from './failure-handler.ts';
 import { HandlerInvoker } from './handler-invoker.ts';
 import { RetryPolicy } from './retry-policy.ts';
 import { resolveLimits, type RunContext, type RunOptions } from './run-options.ts';
-import { type RunRecord, runRecordTraits, UndecodableRecord } from './run-record.ts';
+import { diagnosticFields, type RunRecord, runRecordTraits, UndecodableRecord } from './run-record.ts';
 import { type Task, type TaskEntry, TaskScheduler } from './task-scheduler.ts';
 
 const DEFAULT_DRAIN_TIMEOUT_MS = 30_000;
@@ -51,7 +51,7 @@ class ConsumerRun<R extends ConsumerRecord> {
   readonly #context: RunContext;
   readonly #scheduler: TaskScheduler<RunRecord<R>>;
   readonly #retryPolicy: RetryPolicy;
-  readonly #failureHandler: FailureHandler<R>;
+  readonly #failureHandler: FailureHandler;
   readonly #invoker: HandlerInvoker<R>;
   readonly #backoffs = new Map<Task<RunRecord<R>>, Timer>();
   /** The partitions whose abort signal the run listens to, each with a function that removes the listener. */
@@ -71,12 +71,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     this.#context = context;
     this.#scheduler = new TaskScheduler(resolveLimits(options), runRecordTraits(source));
     this.#retryPolicy = new RetryPolicy(options.retry ?? {}, context.random);
-    this.#failureHandler = new FailureHandler(
-      source,
-      options.onFailure ?? 'stop',
-      this.#retryPolicy,
-      context,
-    );
+    this.#failureHandler = new FailureHandler(options.onFailure ?? 'stop', this.#retryPolicy, context);
     this.#invoker = new HandlerInvoker(source, options, context, this.#failureHandler, (task, error) => {
       this.#shouldLeave = true;
       this.#scheduler.abandon(task);
@@ -90,6 +85,9 @@ class ConsumerRun<R extends ConsumerRecord> {
     signal?.addEventListener('abort', stop);
     if (signal?.aborted === true) this.#end();
     const unsubscribe = this.#source.onRevoke((partitions, deadline) => this.#revoke(partitions, deadline));
+    this.#failureHandler.writer
+      .createRetryTopic(this.#stopping.signal)
+      .catch((error: unknown) => this.#end({ error }));
     try {
       await this.#pollLoop();
       await this.#drain();
@@ -176,7 +174,12 @@ class ConsumerRun<R extends ConsumerRecord> {
 
   async #attempt(task: Task<RunRecord<R>>): Promise<void> {
     if (this.#finishIfOutdated(task)) return;
-    if (task.entries.some((entry) => entry.record instanceof UndecodableRecord))
+    // Each retry has its own attempt count, so it is not part of a batch.
+    const isRetry = task.queue.partition.partition.topic === this.#context.retries?.topic;
+    if (
+      (isRetry && task.entries.length > 1) ||
+      task.entries.some(({ record }) => record instanceof UndecodableRecord)
+    )
       return this.#processIndividually(task);
     const outcome = await this.#invoker.call(task, task.entries);
     if (task.state !== 'running' || this.#finishIfOutdated(task)) return;
@@ -194,7 +197,10 @@ class ConsumerRun<R extends ConsumerRecord> {
     if (delay === undefined) return false;
     if (task.attempt >= STALL_THRESHOLD)
       this.#context.stallTracker.report(task, describeFailure(task, error));
-    this.#failureHandler.publish('retry', task.entries[0]!.record, task.attempt, { delay, error });
+    this.#failureHandler.publish('retry', diagnosticFields(task.entries[0]!.record), task.attempt, {
+      delay,
+      error,
+    });
     this.#scheduler.backOff(task);
     if (task.state !== 'waiting') return true;
     const retry = (): void => {
@@ -214,7 +220,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     for (const entry of task.entries) {
       if (task.state !== 'running' || this.#finishIfOutdated(task)) return;
       if (entry.record instanceof UndecodableRecord) {
-        if (!(await this.#failureHandler.recover(task, entry.record, entry.record.error, 0)))
+        if (!(await this.#applyFailurePolicy(task, entry.record, entry.record.error, 0)))
           return this.#stopAt(task, entry.record.error);
       } else {
         const outcome = await this.#invoker.call(task, [entry]);
@@ -222,7 +228,7 @@ class ConsumerRun<R extends ConsumerRecord> {
         if (outcome?.interrupted === true) return this.#scheduler.abandon(task);
         if (
           outcome !== undefined &&
-          !(await this.#failureHandler.recover(task, entry.record, outcome.error, task.attempt))
+          !(await this.#applyFailurePolicy(task, entry.record, outcome.error, task.attempt))
         )
           return this.#stopAt(task, outcome.error);
       }
@@ -240,8 +246,28 @@ class ConsumerRun<R extends ConsumerRecord> {
   ): Promise<void> {
     this.#scheduler.startRecovery(task);
     this.#applyEffects();
-    if (await this.#failureHandler.recover(task, entry.record, error, attempts)) this.#scheduler.finish(task);
+    if (await this.#applyFailurePolicy(task, entry.record, error, attempts)) this.#scheduler.finish(task);
     else this.#stopAt(task, error);
+  }
+
+  /** Returns true if the record now counts as processed. */
+  async #applyFailurePolicy(
+    task: Task<RunRecord<R>>,
+    record: RunRecord<R>,
+    error: unknown,
+    attempts: number,
+  ): Promise<boolean> {
+    const { stallTracker } = this.#context;
+    const outcome = await this.#failureHandler.recover({
+      record: diagnosticFields(record),
+      raw: () => (record instanceof UndecodableRecord ? record.raw : this.#source.raw(record)),
+      error,
+      attempts,
+      isObsolete: () => task.state === 'ended' || task.queue.partition.moved,
+      onStall: (reason) =>
+        reason === undefined ? stallTracker.clear(task) : stallTracker.report(task, reason),
+    });
+    return outcome !== 'stopped' && outcome !== 'obsolete';
   }
 
   #stopAt(task: Task<RunRecord<R>>, error: unknown): void {

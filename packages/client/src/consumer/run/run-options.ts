@@ -3,7 +3,8 @@
 import type { Clock, Random } from '@moldau/runtime';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { DeadLetter, DeadLetterProducer } from './dead-letter.ts';
-import type { RetryOptions } from './retry-policy.ts';
+import type { RetryTarget } from './failure-writer.ts';
+import type { RetryOptions, ScheduledRetryOptions } from './retry-policy.ts';
 import type { StallTracker } from './stall-tracker.ts';
 import type { ProcessingOrder, SchedulerLimits } from './task-scheduler.ts';
 
@@ -23,6 +24,8 @@ export interface ProcessingContext {
   readonly stopSignal: AbortSignal;
   /** The attempt number, starting at 1. */
   readonly attempt: number;
+  /** The message of the previous attempt's error, or undefined in the first attempt. */
+  readonly lastError: string | undefined;
 }
 
 /**
@@ -52,7 +55,11 @@ interface CommonRunOptions {
    * - `none`: no ordering.
    */
   readonly order?: ProcessingOrder;
-  readonly retry?: RetryOptions;
+  /**
+   * By default, a failed record is retried in this process, and holds back the records after it. With a list
+   * of delays as `backoff`, it is retried through the scheduler, and the partition continues.
+   */
+  readonly retry?: RetryOptions | ScheduledRetryOptions;
   /**
    * What to do with a record that fails all attempts or cannot be deserialized: send a `deadLetter()`, `skip`
    * it or `stop`. Default: `stop`, which makes `run()` throw the error.
@@ -103,6 +110,8 @@ export interface RunContext {
   readonly owner?: object;
   /** Returns the default dead-letter producer. Called when the first dead letter is sent. */
   readonly deadLetters?: () => DeadLetterProducer;
+  /** Set if the run has scheduled retries. */
+  readonly retries?: RetryTarget | undefined;
   /** Collects stall reasons for `consumer.status`. */
   readonly stallTracker: StallTracker;
   /** Leaves the group, for the watchdog's `leave` action. */

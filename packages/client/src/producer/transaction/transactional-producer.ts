@@ -49,6 +49,8 @@ export interface Transaction {
     topic: T,
     records: Iterable<RecordInTransaction<T>> | AsyncIterable<RecordInTransaction<T>>,
   ): Promise<unknown>;
+  /** Cancels the pending schedule with this id if the transaction commits. */
+  cancelSchedule(topic: AnyTopic | string, scheduleId: string): Promise<void>;
   /**
    * Commits consumer offsets as part of the transaction, like `sendOffsetsToTransaction()` in Java. Pass the
    * consumer or its `groupMetadata`, so that the coordinator can fence a stale member (KIP-447).
@@ -174,6 +176,7 @@ export function createTransactionalProducer(
 interface TransactionSender {
   send(topic: never, record: never): Promise<StoredRecord>;
   sendMany(topic: never, records: never): Promise<unknown>;
+  cancelSchedule(topic: AnyTopic | string, scheduleId: string): Promise<void>;
   /** Resolves when all earlier records have been acknowledged or have failed. */
   flush(): Promise<unknown>;
   /** Fails the records that were never sent. */
@@ -360,6 +363,10 @@ class OpenTransaction implements Transaction {
 
   sendMany(topic: AnyTopic | string, records: unknown): Promise<unknown> {
     return this.#tracked(() => this.#producer.sendMany(topic as never, records as never));
+  }
+
+  cancelSchedule(topic: AnyTopic | string, scheduleId: string): Promise<void> {
+    return this.#tracked(() => this.#producer.cancelSchedule(topic, scheduleId));
   }
 
   sendOffsets(

@@ -37,18 +37,41 @@ const BytesToSend = z
   .unknown()
   .describe('A string, {"base64":"..."} or null. Any other JSON value is sent as its JSON text.');
 
+/** The limits of the producer. The page imports this module, so it cannot import them. */
+const [MAX_SCHEDULE_MS, MAX_SCHEDULE_ID_BYTES] = [8_640_000_000_000_000, 512];
+const scheduleMs = int.min(0).max(MAX_SCHEDULE_MS);
+
+export const ScheduleIdText = z
+  .string()
+  .min(1)
+  .refine(
+    (id) => id.isWellFormed() && new TextEncoder().encode(id).length <= MAX_SCHEDULE_ID_BYTES,
+    `At most ${MAX_SCHEDULE_ID_BYTES} bytes of UTF-8`,
+  );
+
 export const RecordsToProduce = z.strictObject({
   records: z
     .array(
-      z.strictObject({
-        key: BytesToSend.optional(),
-        value: BytesToSend.refine((value) => value !== undefined, 'Required. Use null for a tombstone'),
-        headers: z
-          .union([z.array(z.tuple([z.string(), BytesToSend])), z.record(z.string(), BytesToSend)])
-          .optional(),
-        partition: int.min(0).optional().describe("Default: by the key's hash, as in the Java producer."),
-        timestamp: int.min(0).optional().describe('Milliseconds since the Unix epoch. Default: now.'),
-      }),
+      z
+        .strictObject({
+          key: BytesToSend.optional(),
+          value: BytesToSend.refine((value) => value !== undefined, 'Required. Use null for a tombstone'),
+          headers: z
+            .union([z.array(z.tuple([z.string(), BytesToSend])), z.record(z.string(), BytesToSend)])
+            .optional(),
+          partition: int.min(0).optional().describe("Default: by the key's hash, as in the Java producer."),
+          timestamp: int.min(0).optional().describe('Milliseconds since the Unix epoch. Default: now.'),
+          deliverAt: scheduleMs
+            .optional()
+            .describe('Schedules the record for this time, in ms since the Unix epoch.'),
+          delay: scheduleMs.optional().describe('Instead of `deliverAt`, the delay in ms.'),
+          scheduleId: ScheduleIdText.optional().describe('Replaces the pending schedule with this id.'),
+        })
+        .refine(
+          ({ deliverAt, delay, scheduleId }) =>
+            (deliverAt === undefined) !== (delay === undefined) || (deliverAt ?? scheduleId) === undefined,
+          'A scheduled record needs either deliverAt or delay',
+        ),
     )
     .min(1)
     .max(10_000),

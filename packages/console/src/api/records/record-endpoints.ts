@@ -9,7 +9,7 @@ import { ApiError } from '../api-error.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
 import { createRegistryClient, type RegistryOptions } from '../schemas/registry-access.ts';
 import { DecoderCache, PayloadDecoder } from './payload-decoder.ts';
-import { type ReadKind, ReadLimiter } from './read-limiter.ts';
+import type { ReadKind, ReadLimiter } from './read-limiter.ts';
 import {
   DecodeQuery,
   EncodedValue,
@@ -66,13 +66,13 @@ const returnsStream = (description: string, types: readonly string[], schema: z.
 });
 
 interface RecordOptions {
+  readonly limiter: ReadLimiter;
   readonly schemaRegistry?: RegistryOptions | undefined;
   readonly onError: (error: unknown) => void;
 }
 
-export function recordEndpoints({ schemaRegistry, onError }: RecordOptions): Endpoints {
+export function recordEndpoints({ schemaRegistry, limiter, onError }: RecordOptions): Endpoints {
   const endpoints = createEndpoints();
-  const limiter = new ReadLimiter();
   const decoders = new DecoderCache();
   /** A user who may read a topic may decode its records, so an external registry needs no further ACL. */
   const createDecoder = (context: ApiEnv['Variables'], query: DecodeQuery) => {

@@ -5,7 +5,7 @@
 // - Nothing is sent until every record of the request has been validated. No topic is created.
 // - Any producer can forge dead-letter headers, so they never choose the destination. The request names it.
 import { createRoute } from '@hono/zod-openapi';
-import type { Kafka, Producer } from '@moldau/client';
+import type { Kafka, Producer, ScheduleOptions } from '@moldau/client';
 import {
   findOrigin,
   fromJsonRecord,
@@ -46,7 +46,12 @@ export function writeEndpoints(limiter: ReadLimiter): Endpoints {
     async (c) => {
       const { topic } = c.req.valid('param');
       const { length: partitionCount } = await describeTopic(c.var, topic, 'write');
-      return c.json(await send(c.var, topic, partitionCount, parseRecords(await c.req.text())), 200);
+      const validated = c.req.valid('json').records;
+      const records = parseRecords(await c.req.text()).map((record, index) => {
+        const { deliverAt, delay, scheduleId } = validated[index]!;
+        return { ...record, deliverAt, delay, scheduleId };
+      });
+      return c.json(await send(c.var, topic, partitionCount, records), 200);
     },
   );
 
@@ -101,7 +106,10 @@ export function writeEndpoints(limiter: ReadLimiter): Endpoints {
 /** Parses the body again, because the validated body has lost the digits of large numbers. */
 function parseRecords(body: string): RecordInput[] {
   try {
-    return (parseExactJson(body) as { records: unknown[] }).records.map(fromJsonRecord);
+    const { records } = parseExactJson(body) as { records: Record<string, unknown>[] };
+    return records.map(({ deliverAt: _at, delay: _delay, scheduleId: _id, ...record }) =>
+      fromJsonRecord(record),
+    );
   } catch (error) {
     if (!(error instanceof LineError || error instanceof RangeError || error instanceof SyntaxError))
       throw error;
@@ -120,7 +128,7 @@ async function send(
   { kafka }: ApiEnv['Variables'],
   topic: string,
   partitionCount: number,
-  records: readonly RecordInput[],
+  records: readonly (RecordInput & ScheduleOptions)[],
 ): Promise<StoredRecords> {
   for (const { partition = 0 } of records) requirePartition(topic, partition, partitionCount);
   const producer =
@@ -134,11 +142,14 @@ async function send(
     });
   producers.set(kafka, producer);
   const results = await Promise.allSettled(
-    records.map(({ key, value, headers, partition, timestamp }) =>
+    records.map(({ key, value, headers, partition, timestamp, deliverAt, delay, scheduleId }) =>
       producer.send(topic, {
         key,
         value,
         headers,
+        deliverAt,
+        delay,
+        scheduleId,
         ...(partition === undefined ? {} : { partition }),
         ...(timestamp === undefined ? {} : { timestamp }),
       }),

@@ -194,7 +194,7 @@ function addAclEndpoints(endpoints: Endpoints): void {
     async (c) => {
       const { principal, resourceType, resourceName, host } = c.req.valid('query');
       const { admin } = c.var.kafka;
-      const acls = await admin.acls.list({ resourceType }, c.var.call);
+      const acls = await admin.acls.list({}, c.var.call);
       const policy = (await ifAvailable(fetchAuthorizerPolicy(admin, c.var.call))) ?? {
         superUsers: new Set<string>(),
         allowEveryoneIfNoAclFound: false,

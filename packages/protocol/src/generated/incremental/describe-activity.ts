@@ -17,6 +17,7 @@ import {
   type ActivityClient,
   type ActivityProducer,
   type ActivityAuditEntry,
+  type ActivityAcquired,
 } from '../describe-activity.ts';
 import type { Writer } from '../../writer.ts';
 import { countUnknownTags } from '../../codec.ts';
@@ -56,7 +57,19 @@ function* writeDescribeActivityResponse(
   yield* writeActivityProducerArray(w, m.producers, v, 'producers');
   w.compactArrayLength(m.audit, 'audit');
   yield* writeActivityAuditEntryArray(w, m.audit, v, 'audit');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0]);
+  const has0 = m.acquired.length > 0;
+  if (has0) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
+  if (has0) {
+    const tag = w.beginTag(0);
+    w.compactArrayLength(m.acquired, 'acquired');
+    yield* writeActivityAcquiredArray(w, m.acquired, v, 'acquired');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
 }
 
 function writeActivityTopic(w: Writer, m: ActivityTopic, _v: number): void {
@@ -356,6 +369,31 @@ function* writeActivityAuditEntryArray(
   try {
     for (; i < array.length; i++) {
       writeActivityAuditEntry(w, array[i]!, v);
+      if (w.shouldYield()) yield;
+    }
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
+function writeActivityAcquired(w: Writer, m: ActivityAcquired, _v: number): void {
+  w.compactString(m.group, 'group');
+  w.compactString(m.topic, 'topic');
+  w.int32(m.records, 'records');
+  w.int64(m.oldestMs, 'oldestMs');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function* writeActivityAcquiredArray(
+  w: Writer,
+  array: readonly ActivityAcquired[],
+  v: number,
+  field: string,
+): Generator<undefined, void> {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) {
+      writeActivityAcquired(w, array[i]!, v);
       if (w.shouldYield()) yield;
     }
   } catch (error) {

@@ -264,7 +264,8 @@ class RowCompaction {
   /** Runs the compaction. Returns false if a background merge replaced the rows in the meantime. */
   async run({ spans, firstDirty, endOffset }: CleanableRows): Promise<boolean> {
     if (firstDirty >= endOffset) return true;
-    const { keys, upTo } = await this.#buildKeyMap(spans, firstDirty, endOffset);
+    const { keys: built, upTo } = await this.#buildKeyMap(spans, firstDirty, endOffset);
+    using keys = built;
     const rules = {
       keys,
       mappedTo: upTo,

@@ -355,7 +355,7 @@ class LogCompaction {
     // An earlier attempt can have completed some passes.
     let cleanedTo = Math.max(firstDirty, log.compaction.cleanedTo);
     while (cleanedTo < endOffset) {
-      const keys = this.#newKeyMap(endOffset - cleanedTo);
+      using keys = this.#newKeyMap(endOffset - cleanedTo);
       const mappedTo = await this.#fillKeyMap(keys, cleanedTo, endOffset);
       const before = this.#bytesBefore;
       const complete = await this.#rewrite({

@@ -1,0 +1,83 @@
+// The retry topic of a share group. A share group starts at the end of a new partition by default, and only
+// an administrator can change that. A retry that became due before the group's first fetch would be skipped.
+// The worker therefore sends empty probe records until the group has a stored start offset.
+//
+// Invariant: `prepare` resolves only after the share coordinator has reported that start offset.
+
+import { createAdmin } from '../../admin/admin.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { ensureTopic } from '../../cluster/ensure-topic.ts';
+import { cancellableSleep } from '../../cluster/wait.ts';
+import { retryTopic } from '../../consumer/retry-topic.ts';
+import type { DeadLetterProducer } from '../../consumer/run/dead-letter.ts';
+import {
+  CREATE_TOPIC_TIMEOUT_MS,
+  FAILURE_TOPIC_CONFIGS,
+  type RetryTarget,
+} from '../../consumer/run/failure-writer.ts';
+import { clientError } from '../../errors/kafka-error.ts';
+
+const PROBE_INTERVAL_MS = 500;
+const MAX_PROBES = 20;
+/** How long a start offset is trusted. An administrator can delete the group's offsets, or the topic. */
+const CONFIRMED_MS = 60_000;
+
+export class ShareRetryTarget implements RetryTarget {
+  readonly topic: string;
+  readonly reads: RetryTarget['reads'];
+  readonly #cluster: Cluster;
+  readonly #group: string;
+  readonly #getProducer: () => DeadLetterProducer;
+  #isStopped = false;
+  #preparing: Promise<void> | undefined;
+  #confirmedUntil = -Infinity;
+
+  constructor(
+    cluster: Cluster,
+    group: string,
+    getProducer: () => DeadLetterProducer,
+    reads: RetryTarget['reads'],
+  ) {
+    this.reads = reads;
+    this.topic = retryTopic(group);
+    this.#cluster = cluster;
+    this.#group = group;
+    this.#getProducer = getProducer;
+  }
+
+  /** Called when the worker stops fetching. Its probes would then have no effect. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  create(): Promise<void> {
+    return ensureTopic(this.#cluster, this.topic, FAILURE_TOPIC_CONFIGS, CREATE_TOPIC_TIMEOUT_MS);
+  }
+
+  async prepare(): Promise<void> {
+    if (this.#cluster.clock.monotonic() < this.#confirmedUntil) return;
+    await (this.#preparing ??= this.#confirm().finally(() => (this.#preparing = undefined)));
+  }
+
+  async #confirm(): Promise<void> {
+    const [cluster, topic] = [this.#cluster, this.topic];
+    await this.create();
+    const { partitions } = (await cluster.topics([topic])).get(topic)!;
+    for (let probes = 0; probes < MAX_PROBES; probes++) {
+      const offsets = await createAdmin(cluster).shareGroups.offsets(this.#group);
+      const started = new Set(
+        offsets.filter((each) => each.topic === topic).map(({ partition }) => partition),
+      );
+      const missing = partitions.filter(({ partition }) => !started.has(partition));
+      if (missing.length === 0) return void (this.#confirmedUntil = cluster.clock.monotonic() + CONFIRMED_MS);
+      if (this.#isStopped)
+        throw clientError('CLOSED', 'the worker is stopping, and no longer reads the topic', { topic });
+      for (const { partition } of missing) await this.#getProducer().send(topic, { value: null, partition });
+      await cancellableSleep(cluster, PROBE_INTERVAL_MS, undefined, 'preparing the retry topic');
+    }
+    throw clientError('TIMED_OUT', 'the group has not started to read its retry topic', {
+      topic,
+      retriable: true,
+    });
+  }
+}

@@ -1,0 +1,105 @@
+// Options of `shareConsumer.run()`. Durations are in milliseconds.
+
+import type { DeadLetter } from '../../consumer/run/dead-letter.ts';
+import {
+  rejectUnknownOptions,
+  type RetryOptions,
+  type ScheduledRetryOptions,
+} from '../../consumer/run/retry-policy.ts';
+import type { ProcessingContext } from '../../consumer/run/run-options.ts';
+import { clientError } from '../../errors/kafka-error.ts';
+import type { ShareConsumerConfig } from '../share-options.ts';
+import type { ShareRecord } from '../share-record.ts';
+
+/**
+ * A record that a worker processes. The handler's result acknowledges it. A retried job has the topic,
+ * partition and offset of its first delivery.
+ */
+export type Job<R = ShareRecord> = R extends unknown
+  ? Omit<R, 'accept' | 'release' | 'reject' | 'renew'>
+  : never;
+
+/** The context of one handler call. */
+export interface JobContext extends ProcessingContext {
+  /**
+   * Aborted when the handler's result will be ignored: the call has exceeded `timeout`, the job's lock was
+   * lost, or a shutdown has stopped waiting. Pass it to cancellable operations.
+   */
+  readonly signal: AbortSignal;
+  /**
+   * Aborted when the worker starts to shut down. The handler is still allowed to finish. If it has accessed
+   * this signal and then throws, the job is released to another worker. That counts as a delivery.
+   */
+  readonly stopSignal: AbortSignal;
+}
+
+export interface ShareRunOptions<R = ShareRecord> {
+  /**
+   * Processes a job. Returning accepts the job, and throwing retries it. A `PermanentError` sends it to
+   * `onFailure` immediately.
+   */
+  readonly handler: (job: Job<R>, context: JobContext) => unknown;
+  /** Maximum number of concurrent handler calls, at most the consumer's `maxRecords`. Default: 1. */
+  readonly concurrency?: number;
+  /**
+   * By default, a job has 10 attempts with a backoff from 1 s to 60 s, which spans about four minutes. It
+   * waits in this worker and keeps its lock, but other jobs run meanwhile. With a list of delays as
+   * `backoff`, it waits in the scheduler instead, and survives a restart with its attempt count.
+   */
+  readonly retry?: RetryOptions | ScheduledRetryOptions;
+  /**
+   * Maximum duration of one handler call. The call then counts as failed, and its `signal` is aborted.
+   * `Infinity` disables the limit. Default: the consumer's `maxProcessingTime`, which is 30 minutes.
+   */
+  readonly timeout?: number;
+  /**
+   * What to do with a job that fails all attempts or cannot be deserialized: send a `deadLetter()`, `skip`
+   * it, which rejects it, or `stop`, which makes `run()` throw. Default: a dead letter to the topic
+   * `dlq.GROUP`. The worker creates that topic, without a retention limit.
+   */
+  readonly onFailure?: DeadLetter | 'skip' | 'stop';
+  /** Stops the run gracefully: running jobs finish, and the others are released. */
+  readonly signal?: AbortSignal;
+  /** Maximum time that a stopping run waits for handlers. Default: 30,000. */
+  readonly drainTimeout?: number;
+}
+
+export interface ShareRunLimits {
+  readonly concurrency: number;
+  readonly timeout: number;
+  readonly drainTimeout: number;
+  /** The number of jobs at which the consumer stops acquiring. */
+  readonly maxJobs: number;
+}
+
+/**
+ * Validates the options and applies their defaults.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ */
+export function resolveShareRunLimits(options: ShareRunOptions, config: ShareConsumerConfig): ShareRunLimits {
+  const invalid = (message: string): Error => clientError('INVALID_ARGUMENT', message);
+  if (typeof options?.handler !== 'function') throw invalid('run() requires a `handler` function');
+  rejectUnknownOptions(
+    options,
+    ['handler', 'concurrency', 'retry', 'timeout', 'onFailure', 'signal', 'drainTimeout'],
+    'run()',
+  );
+  const {
+    concurrency = 1,
+    timeout = config.maxProcessingTime,
+    drainTimeout = 30_000,
+    onFailure = 'stop',
+  } = options;
+  if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > config.maxRecords)
+    throw invalid(
+      `concurrency must be an integer from 1 to the consumer's maxRecords (${config.maxRecords}), got ${concurrency}`,
+    );
+  if (typeof timeout !== 'number' || !(timeout > 0))
+    throw invalid(`timeout must be a positive number, got ${timeout}`);
+  if (typeof drainTimeout !== 'number' || !(drainTimeout >= 0))
+    throw invalid(`drainTimeout must be a number of at least 0, got ${drainTimeout}`);
+  if (onFailure !== 'skip' && onFailure !== 'stop' && onFailure?.kind !== 'dead-letter')
+    throw invalid("onFailure must be 'skip', 'stop' or the result of deadLetter()");
+  return { concurrency, timeout, drainTimeout, maxJobs: config.maxRecords };
+}

@@ -1,0 +1,62 @@
+// The requests and responses of the endpoints for queues and schedules.
+import { z } from '@hono/zod-openapi';
+import { ScheduleIdText } from '../records/record-contract.ts';
+
+const count = z.number().int().nullable();
+
+export const Queue = z
+  .object({
+    group: z.string(),
+    topics: z.array(z.string()).readonly(),
+    hasRetryTopic: z.boolean(),
+    workers: z.number().int(),
+    waiting: count.describe('An upper bound. Any count is null if it is not available to the user.'),
+    running: count.describe('The jobs that workers hold. Apache Kafka does not report it.'),
+    scheduled: count.describe("Pending schedules of the group's topics, and its scheduled retries."),
+    dead: count,
+    oldestMs: z.number().nullable().describe('The age of the oldest waiting or running job.'),
+    deadLetterTopic: z.string(),
+  })
+  .openapi('Queue');
+export type Queue = z.infer<typeof Queue>;
+
+export const QueueToRedrive = z.strictObject({
+  group: z.string().min(1),
+  to: z
+    .array(z.string().min(1))
+    .default([])
+    .describe('The topics to which jobs may be sent back. Required unless the group has a retry topic.'),
+});
+
+export const RedrivenJobs = z.object({
+  redriven: z.number().int(),
+  kept: z.number().int().describe("Dead letters that are not a complete copy of one of the group's jobs."),
+});
+export type RedrivenJobs = z.infer<typeof RedrivenJobs>;
+
+export const ScheduledTopic = z
+  .object({
+    topic: z.string(),
+    pending: count.describe('Null until a scheduler has reported on the topic.'),
+    isExact: z.boolean().describe('False if `pending` is an estimate.'),
+    failed: count,
+    nextDueMs: z.number().nullable().describe('Milliseconds since the Unix epoch.'),
+    problem: z.string().nullable().describe('Why the scheduler cannot deliver.'),
+  })
+  .openapi('ScheduledTopic');
+export type ScheduledTopic = z.infer<typeof ScheduledTopic>;
+
+export const Schedule = z
+  .object({
+    id: z.string(),
+    dueMs: z.number().describe('Milliseconds since the Unix epoch.'),
+    key: z.string().nullable().describe('The first 200 bytes, as UTF-8.'),
+    value: z.string().nullable().describe('The first 200 bytes, as UTF-8.'),
+    error: z.string().nullable().describe('Why the record was not delivered. Null if it is pending.'),
+  })
+  .openapi('Schedule');
+export type Schedule = z.infer<typeof Schedule>;
+
+export const ScheduleListQuery = z.object({ limit: z.coerce.number().int().min(1).max(1000).default(50) });
+
+export const ScheduleId = z.strictObject({ id: ScheduleIdText });

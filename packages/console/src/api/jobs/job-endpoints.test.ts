@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { PermanentError } from '@moldau/client';
+import { eventually } from '@moldau/runtime/test-support';
+import { startTestConsole } from '../../../test-support/test-console.ts';
+import type { Queue, Schedule, ScheduledTopic } from './job-contract.ts';
+
+const HOUR_MS = 3_600_000;
+
+test('schedules records, lists them by time, cancels one and delivers another now', async () => {
+  await using api = await startTestConsole({ topics: { mails: 1 } });
+  const produce = (...records: object[]) => api.request('POST', '/topics/mails/records', { records });
+  const list = async () =>
+    (await api.request<Schedule[]>('GET', '/topics/mails/schedules')).body.map(({ id, key, value }) => [
+      id,
+      key,
+      value,
+    ]);
+  const act = async (action: string, id: string) =>
+    (await api.request('POST', `/topics/mails/schedules/${action}`, { id })).status;
+  assert.deepEqual(await list(), []);
+  const stored = await produce(
+    { value: 'third', delay: 3 * HOUR_MS, scheduleId: 'ç' },
+    { key: 'k', value: 'first', deliverAt: Date.now() + HOUR_MS, scheduleId: 'a' },
+    { value: 'second', delay: 2 * HOUR_MS, scheduleId: 'b' },
+  );
+  assert.equal(stored.status, 200);
+  for (const invalid of [
+    { scheduleId: 'a' },
+    { delay: 1, deliverAt: 1 },
+    { delay: -1 },
+    { delay: 2 ** 53 - 1 },
+    { delay: 1, scheduleId: 'é'.repeat(300) },
+  ])
+    assert.equal(
+      (await produce({ value: 'valid' }, { value: 'x', ...invalid })).status,
+      400,
+      JSON.stringify(invalid),
+    );
+  assert.deepEqual(await list(), [
+    ['a', 'k', 'first'],
+    ['b', null, 'second'],
+    ['ç', null, 'third'],
+  ]);
+
+  assert.deepEqual(
+    [await act('cancel', 'b'), await act('deliver', 'b'), await act('deliver', 'ç')],
+    [200, 404, 200],
+  );
+  for await (const { value } of api.kafka.consumer({
+    assign: [{ topic: 'mails', partition: 0, offset: 0 }],
+  })) {
+    assert.equal(Buffer.from(value!).toString(), 'third');
+    break;
+  }
+  await eventually(async () => {
+    const { body } = await api.request<ScheduledTopic[]>('GET', '/schedules');
+    assert.partialDeepStrictEqual(body, [{ topic: 'mails', pending: 1, failed: 0, problem: null }]);
+  });
+});
+
+test('counts the jobs of a queue, and redrives only the complete dead letters of the named topics', async () => {
+  await using api = await startTestConsole({ topics: { mails: 1, payments: 1 } });
+  const { kafka } = api;
+  await kafka.admin.configs.alter({
+    type: 'group',
+    name: 'mailers',
+    set: { 'share.auto.offset.reset': 'earliest' },
+  });
+  const producer = kafka.producer();
+  const [done, unblock] = [[] as string[], Promise.withResolvers<void>()];
+  let isBroken = true;
+  const running = kafka.shareConsumer({ group: 'mailers', topics: ['mails'], maxRecords: 1 }).run({
+    async handler({ value }) {
+      const text = Buffer.from(value!).toString();
+      if (text === 'dead' && isBroken) throw new PermanentError('no such address');
+      if (text === 'slow') await unblock.promise;
+      done.push(text);
+    },
+  });
+  const expectCounts = (expected: Partial<Queue>) =>
+    eventually(async () =>
+      assert.partialDeepStrictEqual((await api.request<Queue[]>('GET', '/queues')).body, [expected]),
+    );
+  for (const value of ['dead', 'slow', 'a', 'b']) await producer.send('mails', { value });
+  await producer.send('mails', { value: 'tomorrow', delay: 24 * HOUR_MS });
+  await expectCounts({ topics: ['mails'], workers: 1, waiting: 2, running: 1, scheduled: 1, dead: 1 });
+
+  for await (const { value, headers } of kafka.consumer({
+    assign: [{ topic: 'dlq.mailers', partition: 0, offset: 0 }],
+  })) {
+    const forged = Array.from(
+      headers,
+      ([name, bytes]) => [name, name === 'moldau.dlt.topic' ? 'payments' : bytes] as const,
+    );
+    await producer.send('dlq.mailers', { value, headers: forged });
+    break;
+  }
+  assert.equal((await api.request('POST', '/queues/redrive', { group: 'mailers' })).status, 400);
+  isBroken = false;
+  unblock.resolve();
+  assert.deepEqual((await api.request('POST', '/queues/redrive', { group: 'mailers', to: ['mails'] })).body, {
+    redriven: 1,
+    kept: 1,
+  });
+  await expectCounts({ waiting: 0, running: 0, dead: 1, oldestMs: null });
+  assert.deepEqual(done, ['slow', 'a', 'b', 'dead']);
+  assert.equal((await kafka.admin.offsets.list({ topic: 'payments', partition: 0, at: 'latest' })).offset, 0);
+  await kafka.close();
+  await running;
+});

@@ -1,0 +1,155 @@
+// Shows share groups as job queues, redrives their dead jobs, and lists, cancels and advances schedules.
+//
+// Invariant: a request that reads a schedule topic uses the same budget as a search of records.
+import { createRoute, z } from '@hono/zod-openapi';
+import {
+  cancelSchedule,
+  deliverNow,
+  describeQueues,
+  describeScheduledTopics,
+  listSchedules,
+  redriveDeadJobs,
+  type ScanOptions,
+} from '@moldau/scheduler/admin';
+import { ApiError } from '../api-error.ts';
+import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
+import type { ReadLimiter } from '../records/read-limiter.ts';
+import { TopicPath } from '../records/record-contract.ts';
+import {
+  Queue,
+  QueueToRedrive,
+  RedrivenJobs,
+  Schedule,
+  ScheduledTopic,
+  ScheduleId,
+  ScheduleListQuery,
+} from './job-contract.ts';
+
+const tags = ['Jobs'];
+
+const PREVIEW_BYTES = 200;
+
+export function jobEndpoints(limiter: ReadLimiter): Endpoints {
+  return createEndpoints().route('/', queueEndpoints()).route('/', scheduleEndpoints(limiter));
+}
+
+function queueEndpoints(): Endpoints {
+  const endpoints = createEndpoints();
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/queues',
+      tags,
+      summary: 'Count the waiting, running, scheduled and dead jobs of each share group',
+      responses: returnsJson('The share groups, sorted by name.', z.array(Queue)),
+    }),
+    async (c) => c.json(await describeQueues(c.var.kafka, c.var.call), 200),
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/queues/redrive',
+      tags,
+      summary: "Give a share group's dead jobs new attempts, and remove them from its dead-letter topic",
+      request: { body: jsonBody(QueueToRedrive) },
+      responses: returnsJson('The jobs are durable.', RedrivenJobs),
+    }),
+    async (c) => {
+      const { group, to } = c.req.valid('json');
+      return c.json(await redriveDeadJobs(c.var.kafka, group, to, c.var.call), 200);
+    },
+  );
+
+  return endpoints;
+}
+
+function scheduleEndpoints(limiter: ReadLimiter): Endpoints {
+  const endpoints = createEndpoints();
+  const scan = async <T>(
+    { kafka, user, call, clock }: ApiEnv['Variables'],
+    read: (options: ScanOptions) => Promise<T>,
+  ) => {
+    const ended = new AbortController();
+    limiter.admit('scan', user ?? kafka, ended.signal);
+    const pace = (bytes: number) => limiter.pace(clock, { bytes, records: 0, cpuMs: 0 }, call.signal);
+    return await read({ ...call, pace }).finally(() => ended.abort());
+  };
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/schedules',
+      tags,
+      summary: 'Count the scheduled records of each topic',
+      responses: returnsJson('The topics that have had schedules, sorted by name.', z.array(ScheduledTopic)),
+    }),
+    async (c) => c.json(await describeScheduledTopics(c.var.kafka, c.var.call), 200),
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/topics/{topic}/schedules',
+      tags,
+      summary: "List a topic's failed schedules, and those that are due first",
+      description: 'This reads all schedules of the topic, so do not poll it.',
+      request: { params: TopicPath, query: ScheduleListQuery },
+      responses: returnsJson('At most `limit` failed and `limit` pending schedules.', z.array(Schedule)),
+    }),
+    async (c) => {
+      const [{ topic }, { limit }] = [c.req.valid('param'), c.req.valid('query')];
+      const schedules = await scan(c.var, (options) => listSchedules(c.var.kafka, topic, limit, options));
+      const preview = (bytes: Uint8Array | null) =>
+        bytes && Buffer.from(bytes.subarray(0, PREVIEW_BYTES)).toString();
+      return c.json(
+        schedules.map(({ id, dueMs, key, value, error }) => ({
+          id,
+          dueMs,
+          key: preview(key),
+          value: preview(value),
+          error,
+        })),
+        200,
+      );
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/topics/{topic}/schedules/cancel',
+      tags,
+      summary: 'Cancel a schedule',
+      request: { params: TopicPath, body: jsonBody(ScheduleId) },
+      responses: returnsJson('The topic has no schedule with this id now.', z.object({})),
+    }),
+    async (c) => {
+      await cancelSchedule(c.var.kafka, c.req.valid('param').topic, c.req.valid('json').id, c.var.call);
+      return c.json({}, 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/topics/{topic}/schedules/deliver',
+      tags,
+      summary: 'Make a pending or failed schedule due now',
+      request: { params: TopicPath, body: jsonBody(ScheduleId) },
+      responses: returnsJson('The schedule is due.', z.object({})),
+    }),
+    async (c) => {
+      const [{ topic }, { id }] = [c.req.valid('param'), c.req.valid('json')];
+      if (await scan(c.var, (options) => deliverNow(c.var.kafka, topic, id, options))) return c.json({}, 200);
+      throw new ApiError(
+        404,
+        'SCHEDULE_NOT_FOUND',
+        `${topic} has no schedule ${id}. It may have been delivered.`,
+      );
+    },
+  );
+
+  return endpoints;
+}

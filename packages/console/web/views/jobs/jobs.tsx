@@ -1,0 +1,205 @@
+// The job queues and the topics with scheduled records.
+import { Anchor, Badge, Group, Text } from '@mantine/core';
+import { Link } from 'wouter';
+import type { Queue, RedrivenJobs, ScheduledTopic } from '../../../src/api/jobs/job-contract.ts';
+import { moldauCommand, operands } from '../../../src/command-line.ts';
+import { ActionButton, ActionDialog } from '../../components/action.tsx';
+import { type Column, DataTable } from '../../components/data-table.tsx';
+import { GroupLink, TopicLink } from '../../components/links.tsx';
+import { Page, Section } from '../../components/page.tsx';
+import { EmptyState, Loaded } from '../../components/states.tsx';
+import { path, request, useApi } from '../../data/api.ts';
+import { usePathSegments } from '../../data/url-state.ts';
+import { formatCount, formatDuration, formatTime } from '../../i18n/format.ts';
+import { defineMessages } from '../../i18n/locale.ts';
+import { TopicSchedules } from './topic-schedules.tsx';
+
+const t = defineMessages({
+  en: {
+    title: 'Jobs',
+    queues: 'Queues',
+    queuesDetail: 'Each share group is a queue. Its running jobs include those that wait in a worker.',
+    noQueues: 'There are no share groups',
+    noQueuesDetail: 'A queue appears when its first worker starts.',
+    group: 'Group',
+    topics: 'Topics',
+    workers: 'Workers',
+    waiting: 'Waiting',
+    running: 'Running',
+    scheduled: 'Scheduled',
+    dead: 'Dead',
+    oldest: 'Oldest',
+    redrive: 'Redrive',
+    redriveTitle: 'Redrive dead jobs',
+    redriveWarning: (topic: string, to: string) => `Every job in ${topic} is moved to ${to}, and runs again.`,
+    redriven: ({ redriven, kept }: RedrivenJobs) => `Redriven: ${redriven}. Kept as dead letters: ${kept}.`,
+    schedules: 'Scheduled records',
+    noSchedules: 'No topic has scheduled records',
+    noSchedulesDetail: 'Send a record with a delay or a delivery time to schedule it.',
+    topic: 'Topic',
+    pending: 'Pending',
+    about: (count: string) => `about ${count}`,
+    failed: 'Failed',
+    next: 'Next due',
+    state: 'Scheduler',
+    working: 'Working',
+    unknown: 'No scheduler has reported',
+    late: (duration: string) => `${duration} late`,
+  },
+  ko: {
+    title: '작업 큐',
+    queues: '큐',
+    queuesDetail: '공유 그룹 하나가 큐 하나입니다. 실행 중인 작업에는 워커에서 대기하는 작업도 포함됩니다.',
+    noQueues: '공유 그룹이 없습니다',
+    noQueuesDetail: '첫 워커가 시작되면 큐가 나타납니다.',
+    group: '그룹',
+    topics: '토픽',
+    workers: '워커',
+    waiting: '대기',
+    running: '실행 중',
+    scheduled: '예약',
+    dead: '데드 레터',
+    oldest: '최장 대기',
+    redrive: '다시 실행',
+    redriveTitle: '실패한 작업 다시 실행',
+    redriveWarning: (topic, to) => `${topic}의 모든 작업을 다음 토픽으로 옮겨 다시 실행합니다: ${to}`,
+    redriven: ({ redriven, kept }) => `다시 실행: ${redriven}개. 데드 레터로 유지: ${kept}개.`,
+    schedules: '예약된 레코드',
+    noSchedules: '예약된 레코드가 있는 토픽이 없습니다',
+    noSchedulesDetail: '지연 시간이나 전달 시각을 지정해 레코드를 보내면 예약됩니다.',
+    topic: '토픽',
+    pending: '예약됨',
+    about: (count) => `약 ${count}`,
+    failed: '실패',
+    next: '다음 전달',
+    state: '스케줄러',
+    working: '정상',
+    unknown: '스케줄러의 보고가 없습니다',
+    late: (duration) => `${duration} 지연`,
+  },
+});
+
+/** The scheduler reports once per second, and the browser's clock can differ from the broker's. */
+const LATE_AFTER_MS = 60_000;
+
+const QUEUE_COLUMNS: readonly Column<Queue>[] = [
+  { title: t.group, cell: ({ group }) => <GroupLink name={group} /> },
+  {
+    title: t.topics,
+    secondary: true,
+    cell: ({ topics }) => (
+      <Group gap="xs">
+        {topics.map((name) => (
+          <TopicLink key={name} name={name} />
+        ))}
+      </Group>
+    ),
+  },
+  { title: t.workers, numeric: true, secondary: true, cell: ({ workers }) => formatCount(workers) },
+  { title: t.waiting, numeric: true, cell: ({ waiting }) => formatCount(waiting) },
+  { title: t.running, numeric: true, secondary: true, cell: ({ running }) => formatCount(running) },
+  { title: t.scheduled, numeric: true, secondary: true, cell: ({ scheduled }) => formatCount(scheduled) },
+  {
+    title: t.dead,
+    numeric: true,
+    cell: ({ dead, deadLetterTopic }) =>
+      dead ? (
+        <Anchor component={Link} href={path`/topics/${deadLetterTopic}`} fz="inherit" fw={500}>
+          {formatCount(dead)}
+        </Anchor>
+      ) : (
+        formatCount(dead)
+      ),
+  },
+  { title: t.oldest, numeric: true, secondary: true, cell: ({ oldestMs }) => formatDuration(oldestMs) },
+  { title: '', cell: (queue) => <Redrive {...queue} /> },
+];
+
+const SCHEDULE_COLUMNS: readonly Column<ScheduledTopic>[] = [
+  {
+    title: t.topic,
+    cell: ({ topic }) => (
+      <Anchor component={Link} href={path`/jobs/${topic}`} fz="inherit" fw={500} className="name">
+        {topic}
+      </Anchor>
+    ),
+  },
+  {
+    title: t.pending,
+    numeric: true,
+    cell: ({ pending, isExact }) => (isExact ? formatCount(pending) : t.about(formatCount(pending))),
+  },
+  { title: t.failed, numeric: true, cell: ({ failed }) => formatCount(failed) },
+  { title: t.next, secondary: true, cell: ({ nextDueMs }) => formatTime(nextDueMs) },
+  { title: t.state, cell: (topic) => <SchedulerState {...topic} /> },
+];
+
+export default function Jobs() {
+  const [, topic] = usePathSegments();
+  return topic ? <TopicSchedules topic={topic} parent={{ title: t.title, href: '/jobs' }} /> : <Overview />;
+}
+
+function Overview() {
+  const queues = useApi<Queue[]>('/queues');
+  const schedules = useApi<ScheduledTopic[]>('/schedules');
+  return (
+    <Page title={t.title}>
+      <Section title={t.queues} description={t.queuesDetail} flush>
+        <Loaded query={queues}>
+          {(rows) =>
+            rows.length === 0 ? (
+              <EmptyState title={t.noQueues} description={t.noQueuesDetail} />
+            ) : (
+              <DataTable label={t.queues} columns={QUEUE_COLUMNS} rows={rows} rowKey={({ group }) => group} />
+            )
+          }
+        </Loaded>
+      </Section>
+      <Section title={t.schedules} flush>
+        <Loaded query={schedules}>
+          {(rows) =>
+            rows.length === 0 ? (
+              <EmptyState title={t.noSchedules} description={t.noSchedulesDetail} />
+            ) : (
+              <DataTable
+                label={t.schedules}
+                columns={SCHEDULE_COLUMNS}
+                rows={rows}
+                rowKey={({ topic }) => topic}
+              />
+            )
+          }
+        </Loaded>
+      </Section>
+    </Page>
+  );
+}
+
+function SchedulerState({ pending, nextDueMs, problem }: ScheduledTopic) {
+  const lateMs = Date.now() - (nextDueMs ?? Infinity);
+  if (problem !== null || pending === null) return <Text size="sm">{problem ?? t.unknown}</Text>;
+  if (lateMs > LATE_AFTER_MS) return <Badge color="red">{t.late(formatDuration(lateMs))}</Badge>;
+  return <Badge color="green">{t.working}</Badge>;
+}
+
+function Redrive({ group, topics, hasRetryTopic, dead, deadLetterTopic }: Queue) {
+  const to = hasRetryTopic ? [] : topics;
+  return (
+    <ActionButton
+      label={t.redrive}
+      size="compact-xs"
+      disabled={!dead}
+      dialog={(close) => (
+        <ActionDialog
+          title={t.redriveTitle}
+          submit={t.redriveTitle}
+          warning={t.redriveWarning(deadLetterTopic, hasRetryTopic ? `_retries.${group}` : topics.join(', '))}
+          cli={moldauCommand('queues', 'redrive', ...to.map((topic) => `--to=${topic}`), operands(group))}
+          run={() => request<RedrivenJobs>('POST', '/queues/redrive', { group, to })}
+          done={t.redriven}
+          close={close}
+        />
+      )}
+    />
+  );
+}

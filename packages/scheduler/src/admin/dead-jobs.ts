@@ -1,0 +1,115 @@
+// Gives the dead jobs of a share group new attempts, and removes them from its dead-letter topic.
+//
+//   dlq.GROUP ──> the group's retry topic, if the group reads it, so that no other group sees the job again
+//             ──> otherwise the job's original topic, if the caller has named it
+//             ──> the end of dlq.GROUP, if the dead letter is not a complete copy of one of the group's jobs
+//
+// Invariants:
+// - A dead letter is deleted only after its copy is acknowledged. An interruption can duplicate a job.
+// - A worker can forge dead-letter headers and its subscription, so neither chooses a destination.
+
+import { type ConsumerRecord, type Kafka, KafkaError, type Producer } from '@moldau/client';
+import { defaultDeadLetterTopic, retryHeaders, retryTopic } from '@moldau/client/internal';
+import { findOrigin, toRedriven } from '@moldau/client/record-lines';
+import { readsRetryTopic, topicsOf } from './queues.ts';
+import type { CallOptions } from './schedules.ts';
+
+const MAX_RECORD_BYTES = 16 * 1024 * 1024;
+/** After this time without a record, the rest of a partition holds only markers or an open transaction. */
+const IDLE_MS = 5000;
+
+type DeadLetter = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
+
+interface Destination {
+  readonly group: string;
+  readonly topics: readonly string[];
+  readonly readsRetries: boolean;
+}
+
+/**
+ * Redrives the jobs that are dead at the time of the call. Requires READ, WRITE and DELETE on the dead-letter
+ * topic.
+ *
+ * @param to the topics to which jobs may be sent back. A group with a retry topic needs none.
+ * @returns how many jobs were redriven, and how many dead letters were kept
+ * @throws KafkaError, with code INVALID_ARGUMENT if the group needs `to`
+ */
+export async function redriveDeadJobs(
+  kafka: Kafka,
+  group: string,
+  to: readonly string[],
+  call: CallOptions,
+): Promise<{ readonly redriven: number; readonly kept: number }> {
+  const { admin, cluster } = kafka;
+  const topic = defaultDeadLetterTopic(group);
+  const [description, offsets] = [
+    await admin.groups.describe(group, call),
+    await admin.shareGroups.offsets(group, call),
+  ];
+  const destination = {
+    group,
+    topics: to,
+    readsRetries: readsRetryTopic(description, offsets),
+  };
+  if (!destination.readsRetries && to.length === 0)
+    throw new KafkaError('INVALID_ARGUMENT', {
+      message: `name the topics to which the jobs may be sent back. The group reads ${topicsOf(description, offsets).join(', ')}`,
+      group,
+    });
+  const result = { redriven: 0, kept: 0 };
+  const partitions =
+    (await cluster.topics([topic], { ...call, allowMissing: true })).get(topic)?.partitions ?? [];
+  await using producer = kafka.producer({ autoCreateTopics: false, maxRequestSize: MAX_RECORD_BYTES });
+  for (const { partition } of partitions) {
+    const offsetAt = async (at: 'earliest' | 'latest'): Promise<number> =>
+      (await admin.offsets.list({ topic, partition, at }, { ...call, isolation: 'read_committed' })).offset;
+    const [start, end] = [await offsetAt('earliest'), await offsetAt('latest')];
+    if (start >= end) continue;
+    // Deleting nothing checks the permission before any job is duplicated.
+    await admin.topics.deleteRecords({ topic, partition, before: start }, call);
+    await using consumer = kafka.consumer({
+      assign: [{ topic, partition, offset: start }],
+      from: 'earliest',
+    });
+    for (let position = start; position < end;) {
+      const idle = new AbortController();
+      const timer = cluster.clock.setTimer(IDLE_MS, () => idle.abort());
+      const polled = await consumer.source
+        .poll(1000, AbortSignal.any([call.signal, idle.signal]))
+        .catch((error: unknown) => {
+          if (!idle.signal.aborted || (consumer.position({ topic, partition }) ?? 0) < end) throw error;
+        })
+        .finally(() => timer.cancel());
+      const letters = polled?.records.filter(({ offset }) => offset < end) ?? [];
+      const outcomes = await Promise.all(letters.map((letter) => redrive(producer, letter, destination)));
+      for (const outcome of outcomes) result[outcome]++;
+      position = Math.min(end, polled?.nextOffset ?? end);
+      if (polled !== undefined) consumer.source.done(polled.partition, polled.nextOffset);
+      await admin.topics.deleteRecords({ topic, partition, before: position }, call);
+    }
+  }
+  return result;
+}
+
+async function redrive(
+  producer: Producer,
+  letter: DeadLetter,
+  { group, topics, readsRetries }: Destination,
+): Promise<'redriven' | 'kept'> {
+  const content = { key: letter.key, value: letter.value, headers: [...letter.headers] };
+  const origin = findOrigin(content);
+  // A worker checks the origin of a retry against its own subscription.
+  const isAllowed = topics.length === 0 || topics.includes(origin?.topic ?? '');
+  if (origin?.isComplete !== true || origin.consumer !== group || !isAllowed) {
+    await producer.send(letter.topic, { ...content, partition: letter.partition });
+    return 'kept';
+  }
+  const { key, value, headers } = toRedriven(content);
+  if (readsRetries) {
+    const timestamp =
+      Number(letter.headers.text('moldau.dlt.timestamp') ?? letter.timestamp) || letter.timestamp;
+    const added = retryHeaders({ ...origin, timestamp }, 0, undefined);
+    await producer.send(retryTopic(group), { key, value, headers: [...headers, ...added] });
+  } else await producer.send(origin.topic, { key, value, headers });
+  return 'redriven';
+}

@@ -1,0 +1,13 @@
+// What the CLI and the console need to show and operate queues and schedules. Not a public API.
+
+export { redriveDeadJobs } from './dead-jobs.ts';
+export { describeQueues, type Queue } from './queues.ts';
+export {
+  cancelSchedule,
+  deliverNow,
+  describeScheduledTopics,
+  type ListedSchedule,
+  listSchedules,
+  type ScanOptions,
+  type ScheduledTopic,
+} from './schedules.ts';

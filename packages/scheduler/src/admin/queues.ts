@@ -1,0 +1,141 @@
+// Describes share groups as job queues. Each count has its own source:
+//
+//   waiting     the group's lag, without the running jobs
+//   running     the records that workers hold, which only Moldau reports
+//   scheduled   the scheduler's checkpoints for the group's topics and for its retry topic
+//   dead        the offsets of the group's default dead-letter topic
+//
+// Invariant: a count that the cluster does not report, or that the caller may not see, is null and never 0.
+
+import type { Kafka } from '@moldau/client';
+import { describeActivity, type DescribeActivityResponse, type GroupDescription } from '@moldau/client/admin';
+import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/internal';
+import { type CallOptions, describeScheduledTopics, ignoreDenial } from './schedules.ts';
+
+export interface Queue {
+  readonly group: string;
+  /** The topics that the group reads, without its retry topic. */
+  readonly topics: readonly string[];
+  /** True if the group reads its retry topic. */
+  readonly hasRetryTopic: boolean;
+  readonly workers: number;
+  /** An upper bound, because it includes transaction markers that no worker has skipped yet. */
+  readonly waiting: number | null;
+  /** Includes the jobs that a worker has acquired ahead, or holds for a retry. */
+  readonly running: number | null;
+  /** Includes the scheduled retries. */
+  readonly scheduled: number | null;
+  readonly dead: number | null;
+  /** The age of the oldest waiting or running job, in ms. */
+  readonly oldestMs: number | null;
+  readonly deadLetterTopic: string;
+}
+
+/**
+ * Describes the share groups that the caller may describe, sorted by name.
+ *
+ * @throws KafkaError
+ */
+export async function describeQueues(kafka: Kafka, call: CallOptions): Promise<Queue[]> {
+  const { admin } = kafka;
+  const groups = (await admin.groups.list(call)).flatMap(({ group, type }) =>
+    type === 'share' ? [group] : [],
+  );
+  if (groups.length === 0) return [];
+  const [described, offsets, scheduled, activity, dead] = await Promise.all([
+    admin.groups.describe(groups, call),
+    admin.shareGroups.offsets(groups, call),
+    describeScheduledTopics(kafka, call),
+    describeActivity(kafka.cluster, { includeGroups: true, includeAcquired: true }, call),
+    countRecords(kafka, groups.map(defaultDeadLetterTopic), call),
+  ]);
+  const reports =
+    activity.errors.length === 0 && activity.values.every(Boolean) ? activity.values : undefined;
+  const held = reports && summarize(reports as readonly DescribeActivityResponse[]);
+  const offsetsByGroup = new Map(Array.from(offsets, ({ item, value }) => [item, value]));
+  const pending = new Map(scheduled.map(({ topic, pending: count }) => [topic, count]));
+  const toQueue = (description: GroupDescription): Queue => {
+    const { group, members } = description;
+    const partitions = offsetsByGroup.get(group);
+    const topics = topicsOf(description, partitions ?? []);
+    const lag = sum(partitions?.map((each) => each.lag ?? null) ?? [null]);
+    const running = held === undefined ? null : (held.running.get(group) ?? 0);
+    const deadLetterTopic = defaultDeadLetterTopic(group);
+    return {
+      group,
+      topics,
+      hasRetryTopic: readsRetryTopic(description, partitions ?? []),
+      workers: members.length,
+      waiting: lag === null ? null : Math.max(0, lag - (running ?? 0)),
+      running,
+      scheduled: sum(
+        [...topics, retryTopic(group)].map((topic) => (pending.has(topic) ? pending.get(topic)! : 0)),
+      ),
+      dead: dead.get(deadLetterTopic) ?? null,
+      oldestMs: lag === 0 ? null : (held?.oldestMs.get(group) ?? null),
+      deadLetterTopic,
+    };
+  };
+  return described.values.map(toQueue).toSorted((a, b) => (a.group < b.group ? -1 : 1));
+}
+
+/** Returns the topics that a group has read or subscribes to, without its retry topic. */
+export function topicsOf(
+  { group, members }: GroupDescription,
+  offsets: readonly { topic: string }[],
+): string[] {
+  const all = [
+    ...offsets.map(({ topic }) => topic),
+    ...members.flatMap(({ subscribedTopics }) => subscribedTopics),
+  ];
+  return [...new Set(all)].filter((topic) => topic !== retryTopic(group)).toSorted();
+}
+
+export function readsRetryTopic(
+  { group, members }: GroupDescription,
+  offsets: readonly { topic: string }[],
+): boolean {
+  return [...offsets, ...members.flatMap(({ assignment }) => assignment)].some(
+    ({ topic }) => topic === retryTopic(group),
+  );
+}
+
+function summarize(reports: readonly DescribeActivityResponse[]) {
+  const [running, oldestMs] = [new Map<string, number>(), new Map<string, number>()];
+  for (const { acquired, groups } of reports) {
+    for (const { group, records, oldestMs: ageMs } of acquired) {
+      running.set(group, (running.get(group) ?? 0) + records);
+      if (ageMs >= (oldestMs.get(group) ?? 0)) oldestMs.set(group, ageMs);
+    }
+    for (const { name, topics } of groups)
+      for (const { lagMs } of topics) if (lagMs >= (oldestMs.get(name) ?? 0)) oldestMs.set(name, lagMs);
+  }
+  return { running, oldestMs };
+}
+
+/** A topic that does not exist has no records. A topic that the caller may not describe is omitted. */
+async function countRecords(
+  { admin }: Kafka,
+  topics: string[],
+  call: CallOptions,
+): Promise<Map<string, number>> {
+  const counts = new Map<string, number>();
+  for (const { item: topic, value, error } of await admin.topics.describe(topics, call)) {
+    if (error?.code === 'UNKNOWN_TOPIC_OR_PARTITION') counts.set(topic, 0);
+    if (value === undefined) continue;
+    const total = async (at: 'earliest' | 'latest'): Promise<number> => {
+      const found = await admin.offsets.list(
+        value.partitions.map(({ partition }) => ({ topic, partition, at })),
+        call,
+      );
+      return found.orThrow().reduce((all, { offset }) => all + offset, 0);
+    };
+    const range = await Promise.all([total('earliest'), total('latest')]).catch(ignoreDenial);
+    if (range !== undefined) counts.set(topic, range[1] - range[0]);
+  }
+  return counts;
+}
+
+function sum(counts: readonly (number | null)[]): number | null {
+  return counts.includes(null) ? null : (counts as number[]).reduce((total, count) => total + count, 0);
+}

@@ -1,0 +1,270 @@
+// Lists, cancels and advances schedules. Everything goes through the schedule topic with the caller's own
+// permissions, so it works against any Kafka, and whether or not a scheduler is running.
+//
+// Invariant: `deliverNow` never revives a schedule that was delivered, canceled or replaced meanwhile. It
+// checks its write as a delivery does (see delivery/deliver.ts).
+
+import { type Kafka, KafkaError } from '@moldau/client';
+import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
+import {
+  decodeSchedule,
+  encodeSchedule,
+  SCHEDULE_ERROR_HEADER,
+  SCHEDULER_GROUP,
+  type ScheduleRecord,
+  scheduleTargetOf,
+  scheduleTopicOf,
+} from '@moldau/protocol/records/schedule';
+import { toPairs } from '../delivery/deliver.ts';
+import { readCheckpoints } from '../log/checkpoint.ts';
+import { toText } from '../log/schedule-counter.ts';
+import { ScheduleLog, type ScheduleVisitor } from '../log/schedule-log.ts';
+import type { Schedule } from '../log/schedule-store.ts';
+import {
+  copySchedule,
+  END_OF_TIME,
+  type Floor,
+  headersOf,
+  NO_FLOOR,
+  ScheduleWindow,
+  viewSchedule,
+} from '../log/schedule-window.ts';
+
+const MAX_LIST_BYTES = 8 * 1024 * 1024;
+const MAX_ERROR_BYTES = 1000;
+const ERROR_HEADER = Buffer.from(SCHEDULE_ERROR_HEADER);
+/** A schedule that no scheduler has read in this time is reported as a problem. */
+const MAX_UNREAD_MS = 60_000;
+const FETCH_WAIT_MS = 500;
+/** How many empty fetches a call waits for an earlier transaction to end. */
+const MAX_BLOCKED_FETCHES = 20;
+const MAX_RECORD_BYTES = 65 * 1024 * 1024;
+
+export interface CallOptions {
+  readonly signal: AbortSignal;
+  /** The timeout of each request, in ms. */
+  readonly timeout: number;
+}
+
+export interface ScanOptions extends CallOptions {
+  /** Awaited after each fetch, with the number of fetched bytes. It can slow the scan down. */
+  readonly pace?: (bytes: number) => Promise<void>;
+}
+
+/** A topic that has a schedule topic. The counts are null until a scheduler has reported them. */
+export interface ScheduledTopic {
+  readonly topic: string;
+  readonly pending: number | null;
+  /** False if `pending` is an estimate. */
+  readonly isExact: boolean;
+  readonly failed: number | null;
+  /** When the first pending schedule is due, in ms since the Unix epoch. Null if there is none. */
+  readonly nextDueMs: number | null;
+  /** Why the scheduler cannot deliver. */
+  readonly problem: string | null;
+}
+
+export interface ListedSchedule {
+  readonly id: string;
+  /** Milliseconds since the Unix epoch. */
+  readonly dueMs: number;
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  /** True for a large record, which is listed with the start of its value and without its key. */
+  readonly isTruncated: boolean;
+  /** Why the schedule could not be delivered, or null if it is pending. */
+  readonly error: string | null;
+}
+
+/**
+ * Returns the scheduler's latest report for each topic that the caller may describe.
+ *
+ * @throws KafkaError
+ */
+export async function describeScheduledTopics(kafka: Kafka, call: CallOptions): Promise<ScheduledTopic[]> {
+  const topics = (await kafka.admin.topics.list(call)).filter(
+    ({ name }) => scheduleTargetOf(name) !== undefined,
+  );
+  const names = topics.map(({ name }) => name);
+  const checkpoints = await readCheckpoints(kafka, names, call.signal).catch(ignoreDenial);
+  const offsetsAt = async (at: 'latest' | { time: number }): Promise<Map<string, number>> => {
+    const queries = names.map((topic) => ({ topic, partition: 0, at }));
+    const results = [...(await kafka.admin.offsets.list(queries, call))];
+    return new Map(
+      results.flatMap(({ item, value }) =>
+        value !== undefined && value.offset >= 0 ? [[item.topic, value.offset]] : [],
+      ),
+    );
+  };
+  const ends = await offsetsAt('latest');
+  const recent = await offsetsAt({ time: Math.floor(kafka.cluster.clock.now()) - MAX_UNREAD_MS });
+  return topics.map(({ name, id }) => {
+    const found = checkpoints?.get(name);
+    const checkpoint = id === undefined || found?.topicId === id ? found : undefined;
+    const dueMs = checkpoint?.floor.point.dueMs ?? END_OF_TIME.dueMs;
+    const isBehind =
+      (checkpoint?.floor.endOffset ?? Infinity) < Math.min(recent.get(name) ?? Infinity, ends.get(name) ?? 0);
+    return {
+      topic: scheduleTargetOf(name)!,
+      pending: checkpoint?.pending ?? null,
+      isExact: checkpoint?.isExact ?? true,
+      failed: checkpoint?.failed ?? null,
+      nextDueMs: dueMs === END_OF_TIME.dueMs ? null : dueMs,
+      problem:
+        checkpoint?.problem ??
+        (isBehind ? 'No scheduler has read the latest schedules. Start one, or see its log.' : null),
+    };
+  });
+}
+
+/**
+ * Returns the failed schedules of a topic, and then those that are due first: at most `limit` of each. It
+ * reads the whole schedule topic.
+ *
+ * @throws KafkaError
+ */
+export async function listSchedules(
+  kafka: Kafka,
+  target: string,
+  limit: number,
+  options: ScanOptions,
+): Promise<ListedSchedule[]> {
+  const topic = scheduleTopicOf(target);
+  if (!(await hasSchedules(kafka, target, options))) return [];
+  const checkpoint = (await readCheckpoints(kafka, [topic], options.signal).catch(ignoreDenial))?.get(topic);
+  const failed = new Map<string, ListedSchedule>();
+  let floor: Floor | undefined;
+  for (;;) {
+    const log = await ScheduleLog.open(kafka, topic, options.signal);
+    floor ??= checkpoint?.topicId === log.topicId ? checkpoint.floor : NO_FLOOR;
+    const window: ScheduleWindow = new ScheduleWindow(floor, () => MAX_LIST_BYTES);
+    await readToEnd(log, options, (record) => {
+      if (failed.size > 0) failed.delete(toText(record.key!));
+      if (window.apply(record) !== 'failed' || failed.size >= limit) return;
+      const schedule = copySchedule(viewSchedule(record, record.sizeInBytes > MAX_LIST_BYTES / limit));
+      const error = record.findHeader(ERROR_HEADER)?.subarray(0, MAX_ERROR_BYTES);
+      failed.set(toText(record.key!), toListed(schedule, Buffer.from(error ?? []).toString()));
+    });
+    if (window.size > 0 || window.isComplete)
+      return [...failed.values(), ...window.findDue(Infinity, limit).map((each) => toListed(each, null))];
+    // Every schedule that fitted into the window was canceled later in the log.
+    floor = { point: window.horizon, endOffset: Infinity };
+  }
+}
+
+/**
+ * Cancels a pending or failed schedule, even if its topic no longer exists. An unknown id has no effect.
+ *
+ * @throws KafkaError, with code UNKNOWN_TOPIC_OR_PARTITION if the topic has never had a schedule
+ */
+export async function cancelSchedule(
+  kafka: Kafka,
+  target: string,
+  id: string,
+  call: CallOptions,
+): Promise<void> {
+  const topic = scheduleTopicOf(target);
+  if (!(await hasSchedules(kafka, target, call)))
+    throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', {
+      message: 'the topic has no schedules',
+      topic: target,
+    });
+  await using producer = kafka.producer({ autoCreateTopics: false, maxBlock: call.timeout });
+  await producer.send(topic, { key: id, value: null }, call);
+}
+
+/**
+ * Makes a pending or failed schedule due now. Resolves to false if there is no schedule with this id. It
+ * reads the whole schedule topic, and uses a transactional id that starts with `moldau-scheduler-admin.`.
+ *
+ * @throws KafkaError
+ */
+export async function deliverNow(
+  kafka: Kafka,
+  target: string,
+  id: string,
+  options: ScanOptions,
+): Promise<boolean> {
+  if (!(await hasSchedules(kafka, target, options))) return false;
+  const topic = scheduleTopicOf(target);
+  const wanted = Buffer.from(id);
+  let current: Schedule | undefined;
+  const visit: ScheduleVisitor = (record) => {
+    if (wanted.equals(record.key!))
+      current = record.hasValue ? copySchedule(viewSchedule(record, false)) : undefined;
+  };
+  const log = await ScheduleLog.open(kafka, topic, options.signal);
+  await readToEnd(log, options, visit);
+  const found = current;
+  if (found === undefined) return false;
+  const schedule = decode(found);
+  if (typeof schedule === 'string') throw new KafkaError('INVALID_RECORD', { message: schedule, topic });
+  const { value, headers } = encodeSchedule({ ...schedule, due: { delayMs: 0 } });
+  await using producer = kafka.producer({
+    transactionalId: `${SCHEDULER_GROUP}-admin.${target}`,
+    autoCreateTopics: false,
+    maxRequestSize: MAX_RECORD_BYTES,
+    bufferMemory: MAX_RECORD_BYTES,
+  });
+  const changed = new KafkaError('INVALID_STATE', {
+    message: `the schedule ${id} has just changed`,
+    topic: target,
+  });
+  try {
+    await producer.transaction(
+      async (tx) => {
+        const { offset } = await tx.send(topic, { key: id, value, headers: toPairs(headers) });
+        for (let blocked = 0; log.position < offset && blocked < MAX_BLOCKED_FETCHES;)
+          if ((await log.read(visit, FETCH_WAIT_MS)) === 0) blocked++;
+        if (log.position !== offset) throw new KafkaError('TIMED_OUT', { message: log.describeBlock() });
+        if (current !== found) throw changed;
+      },
+      { retries: 0, signal: options.signal },
+    );
+    return true;
+  } catch (error) {
+    if (error === changed && current === undefined) return false;
+    throw error;
+  }
+}
+
+/** Resolves to undefined if the caller may not see an optional part of a result. */
+export function ignoreDenial(error: unknown): undefined {
+  if (error instanceof KafkaError && error.code.endsWith('_AUTHORIZATION_FAILED')) return undefined;
+  throw error;
+}
+
+async function hasSchedules({ cluster }: Kafka, target: string, call: CallOptions): Promise<boolean> {
+  const topic = scheduleTopicOf(target);
+  return (await cluster.topics([topic], { ...call, allowMissing: true })).has(topic);
+}
+
+/** Reads up to the end that the log had at the start. */
+async function readToEnd(log: ScheduleLog, { pace }: ScanOptions, visit: ScheduleVisitor): Promise<void> {
+  let endOffset: number | undefined;
+  for (let blocked = 0; endOffset === undefined || log.position < endOffset;) {
+    if (blocked === MAX_BLOCKED_FETCHES) throw new KafkaError('TIMED_OUT', { message: log.describeBlock() });
+    const bytes = await log.read(visit, endOffset === undefined ? 0 : FETCH_WAIT_MS);
+    endOffset ??= log.highWatermark!;
+    blocked = log.isBlocked && bytes === 0 ? blocked + 1 : 0;
+    await pace?.(bytes);
+  }
+}
+
+function decode(schedule: Schedule): ScheduleRecord | string {
+  if (schedule.headerCount > MAX_RECORD_HEADERS) return 'The schedule has too many headers.';
+  return decodeSchedule(schedule.value, headersOf(schedule));
+}
+
+function toListed(schedule: Schedule, error: string | null): ListedSchedule {
+  const decoded = decode(schedule);
+  const { key, value } = typeof decoded === 'string' ? { key: null, value: schedule.value } : decoded;
+  return {
+    id: Buffer.from(schedule.id).toString(),
+    dueMs: schedule.dueMs,
+    key,
+    value,
+    isTruncated: schedule.isStub,
+    error,
+  };
+}

@@ -1,0 +1,82 @@
+// Bounds what the readers of one client use together, however many topics have schedules.
+//
+//   a reader with a backlog     fetches in one of a few lanes per broker
+//   a reader at the end         has its own long poll, or shares one periodic ListOffsets with the others
+//
+// Invariant: a client has at most MAX_LONG_POLLS + LANES fetch connections to a broker, and holds at most
+// LANES decompressed batches.
+
+import { type Kafka, murmur2 } from '@moldau/client';
+import { KeyedMutex, sleep } from '@moldau/primitives';
+
+const MAX_LONG_POLLS = 16;
+const LANES = 4;
+const WATCH_INTERVAL_MS = 250;
+const WATCH_TIMEOUT_MS = 2000;
+
+const limitsByClient = new WeakMap<Kafka, FetchLimits>();
+
+export class FetchLimits {
+  readonly #kafka: Kafka;
+  readonly #lanes = new KeyedMutex<string>();
+  readonly #watches = new Set<Watch>();
+  #longPolls = 0;
+  #isWatching = false;
+
+  private constructor(kafka: Kafka) {
+    this.#kafka = kafka;
+  }
+
+  static of(kafka: Kafka): FetchLimits {
+    const limits = limitsByClient.get(kafka) ?? new FetchLimits(kafka);
+    limitsByClient.set(kafka, limits);
+    return limits;
+  }
+
+  /** Runs `work` after the earlier work of the same kind in the topic's lane. */
+  inLane<T>(kind: string, topic: string, work: () => Promise<T>): Promise<T> {
+    return this.#lanes.run(`${kind} ${(murmur2(Buffer.from(topic)) >>> 0) % LANES}`, work);
+  }
+
+  /** Returns undefined, without calling `fetch`, if too many long polls are in flight. */
+  tryLongPoll<T>(fetch: () => Promise<T>): Promise<T> | undefined {
+    if (this.#longPolls >= MAX_LONG_POLLS) return undefined;
+    this.#longPolls++;
+    return fetch().finally(() => this.#longPolls--);
+  }
+
+  /** Resolves when the topic may have committed records at `position`, after `waitMs`, or on an abort. */
+  async watch(topic: string, position: number, waitMs: number, signal: AbortSignal): Promise<void> {
+    const watch = { topic, position, found: new AbortController() };
+    this.#watches.add(watch);
+    if (!this.#isWatching) void this.#poll();
+    await sleep(this.#kafka.cluster.clock, waitMs, AbortSignal.any([signal, watch.found.signal]));
+    this.#watches.delete(watch);
+  }
+
+  async #poll(): Promise<void> {
+    const { admin, cluster } = this.#kafka;
+    for (this.#isWatching = true; this.#watches.size > 0 && !cluster.closed.aborted;) {
+      const watches = [...this.#watches];
+      const queries = [...new Set(watches.map(({ topic }) => topic))].map((topic) => ({
+        topic,
+        partition: 0,
+        at: 'latest' as const,
+      }));
+      const results = await admin.offsets
+        .list(queries, { isolation: 'read_committed', timeout: WATCH_TIMEOUT_MS })
+        .catch(() => undefined);
+      const ends = new Map(Array.from(results ?? [], ({ item, value }) => [item.topic, value?.offset]));
+      // After an error, the reader's own fetch reports the cause.
+      for (const { topic, position, found } of watches) if (ends.get(topic) !== position) found.abort();
+      await sleep(cluster.clock, WATCH_INTERVAL_MS, cluster.closed);
+    }
+    this.#isWatching = false;
+  }
+}
+
+interface Watch {
+  readonly topic: string;
+  readonly position: number;
+  readonly found: AbortController;
+}

@@ -1,0 +1,254 @@
+// Reads the committed records of a schedule topic in order. It sends Fetch requests itself, because it needs
+// two things that the consumer hides: the exact position after transaction markers, and records that it can
+// skip without allocating them.
+//
+// Invariants:
+// - `position` is never beyond the first record of an open transaction.
+// - Every committed record before `position` was visited once, unless compaction had removed it.
+
+import { type Kafka, KafkaError } from '@moldau/client';
+import { AbortedTransactions, acquireConnectionKey, withAbort } from '@moldau/client/internal';
+import { backoff, sleep } from '@moldau/primitives';
+import { codecName, type CodecName } from '@moldau/protocol/compression';
+import { ErrorCode, errorMessage, errorName, isTopicRecreated, uuidToString } from '@moldau/protocol';
+import {
+  fetchRequest,
+  fetchResponse,
+  newFetchPartition,
+  newFetchRequest,
+  type PartitionData,
+} from '@moldau/protocol/messages/fetch';
+import {
+  batchCodecId,
+  batchIsControl,
+  batchIsTransactional,
+  batchLastOffset,
+  batchPositions,
+  batchProducerId,
+  checkBatch,
+  concatRecords,
+  openBatch,
+  openBatchAsync,
+  type RecordCursor,
+} from '@moldau/protocol/records';
+import { SCHEDULE_TOMBSTONE_RETENTION_MS } from '@moldau/protocol/records/schedule';
+import { FetchLimits } from './fetch-limits.ts';
+
+const FETCH = { request: fetchRequest, response: fetchResponse };
+const READ_COMMITTED = 1;
+/** Visiting this many bytes of records blocks the event loop for a few milliseconds. */
+const FETCH_BYTES = 1024 * 1024;
+/** After this time without a response, the reader looks for a new leader. */
+const ATTEMPT_TIMEOUT_MS = 10_000;
+/** A response of this size has its own buffer. */
+const MIN_FREED_BYTES = 16 * 1024;
+const MAX_ATTEMPTS = 10;
+const RETRY_BACKOFF = { initial: 20, max: 1000 };
+/** A reader that has not reached the end for this long could miss a tombstone. */
+const MAX_BEHIND_MS = SCHEDULE_TOMBSTONE_RETENTION_MS / 2;
+
+const BY_COMPRESSION_RATIO: readonly (CodecName | undefined)[] = ['none', 'snappy', 'lz4', 'gzip', 'zstd'];
+
+/** Receives a record that has a key. Its bytes are valid only during the call. */
+export type ScheduleVisitor = (record: RecordCursor) => void;
+
+export class ScheduleLog {
+  readonly topic: string;
+  /** The next offset to read. */
+  position: number;
+  /** The high watermark in the latest response, or undefined before the first. */
+  highWatermark: number | undefined;
+  /** The last stable offset in the latest response. */
+  lastStableOffset = 0;
+  /** The strongest codec of the batches that were visited. */
+  codec: CodecName = 'none';
+  readonly #cluster: Kafka['cluster'];
+  readonly #topicId: Uint8Array;
+  readonly #signal: AbortSignal;
+  readonly #limits: FetchLimits;
+  #woken = new AbortController();
+  #reachedEndAt: { readonly wallMs: number; readonly monotonicMs: number };
+
+  private constructor(kafka: Kafka, topic: string, topicId: Uint8Array, start: number, signal: AbortSignal) {
+    this.topic = topic;
+    this.position = start;
+    this.#cluster = kafka.cluster;
+    this.#topicId = topicId;
+    this.#signal = signal;
+    this.#limits = FetchLimits.of(kafka);
+    this.#reachedEndAt = this.#now();
+  }
+
+  /**
+   * Opens a reader at the start of the topic.
+   *
+   * @throws KafkaError
+   */
+  static async open(kafka: Kafka, topic: string, signal: AbortSignal): Promise<ScheduleLog> {
+    const { id } = (await kafka.cluster.topics([topic], { signal })).get(topic)!;
+    const { offset } = await kafka.admin.offsets.list({ topic, partition: 0, at: 'earliest' }, { signal });
+    return new ScheduleLog(kafka, topic, id, offset, signal);
+  }
+
+  /** Whether an open transaction hid records in the latest response. */
+  get isBlocked(): boolean {
+    return this.position >= this.lastStableOffset && this.position < (this.highWatermark ?? 0);
+  }
+
+  /** Says why the reader cannot continue. */
+  describeBlock(): string {
+    return (
+      `The topic ${this.topic} cannot be read beyond offset ${this.position}, ` +
+      'because a producer has an open transaction there.'
+    );
+  }
+
+  get topicId(): string {
+    return uuidToString(this.#topicId);
+  }
+
+  /**
+   * Fetches once, and visits the records. Returns the number of fetched bytes.
+   *
+   * @param waitMs how long the broker waits for records
+   * @param endOffset returns the offset at which to stop. It can increase during the call.
+   * @throws KafkaError after several attempts, or StalePositionError
+   */
+  async read(visit: ScheduleVisitor, waitMs: number, endOffset = (): number => Infinity): Promise<number> {
+    const data = await this.#fetchWithRetries(waitMs);
+    const now = this.#now();
+    const { wallMs, monotonicMs } = this.#reachedEndAt;
+    // The monotonic clock stops while a machine is suspended.
+    if (Math.max(now.wallMs - wallMs, now.monotonicMs - monotonicMs) > MAX_BEHIND_MS)
+      throw new StalePositionError(`The reader of ${this.topic} could have missed a cancellation.`);
+    this.highWatermark = data.highWatermark;
+    this.lastStableOffset = data.lastStableOffset;
+    const bytes = concatRecords(data.records);
+    const size = bytes.length;
+    await this.#visitBatches(bytes, data, visit, endOffset);
+    // A scan would otherwise keep tens of megabytes of responses until the next garbage collection.
+    if (size >= MIN_FREED_BYTES) (bytes.buffer as ArrayBuffer).transfer(0);
+    if (this.position >= data.lastStableOffset) this.#reachedEndAt = now;
+    return size;
+  }
+
+  /** Makes a read that shares the periodic check with other readers fetch now. */
+  wake(): void {
+    this.#woken.abort();
+  }
+
+  #now(): { wallMs: number; monotonicMs: number } {
+    const { clock } = this.#cluster;
+    return { wallMs: clock.now(), monotonicMs: clock.monotonic() };
+  }
+
+  async #visitBatches(
+    bytes: Uint8Array,
+    data: PartitionData,
+    visit: ScheduleVisitor,
+    endOffset: () => number,
+  ): Promise<void> {
+    const aborted = new AbortedTransactions(data.abortedTransactions ?? []);
+    for (const at of batchPositions(bytes)) {
+      if (this.position >= endOffset()) return;
+      const failure = checkBatch(bytes, at, bytes.length, 'log');
+      if (failure !== undefined)
+        throw this.#error(ErrorCode.CORRUPT_MESSAGE, `a batch is corrupt: ${failure}`);
+      const [producerId, lastOffset] = [batchProducerId(bytes, at), batchLastOffset(bytes, at)];
+      if (batchIsControl(bytes, at)) aborted.onControlBatch(producerId, lastOffset, openBatch(bytes, at));
+      const isSkipped =
+        batchIsControl(bytes, at) ||
+        (batchIsTransactional(bytes, at) && aborted.isAborted(producerId, lastOffset));
+      const codec = codecName(batchCodecId(bytes, at));
+      if (isSkipped) this.position = Math.max(this.position, Math.min(lastOffset + 1, endOffset()));
+      else if (codec === 'none')
+        this.#visitRecords(openBatch(bytes, at), visit, Math.min(lastOffset + 1, endOffset()));
+      else {
+        if (BY_COMPRESSION_RATIO.indexOf(codec) > BY_COMPRESSION_RATIO.indexOf(this.codec))
+          this.codec = codec!;
+        await this.#limits.inLane('decompress', this.topic, async () => {
+          this.#signal.throwIfAborted();
+          const records = await openBatchAsync(bytes, at);
+          this.#visitRecords(records, visit, Math.min(lastOffset + 1, endOffset()));
+        });
+      }
+      // The rest of this batch is read by the next call.
+      if (this.position <= lastOffset) return;
+    }
+  }
+
+  #visitRecords(record: RecordCursor, visit: ScheduleVisitor, endOffset: number): void {
+    while (record.next() && record.offset < endOffset) {
+      if (record.hasKey && record.offset >= this.position) visit(record);
+    }
+    this.position = Math.max(this.position, endOffset);
+  }
+
+  async #fetchWithRetries(waitMs: number): Promise<PartitionData> {
+    const { clock, random } = this.#cluster;
+    for (let failures = 1; ; failures++) {
+      try {
+        return await this.#fetch(waitMs);
+      } catch (error) {
+        this.#cluster.refreshMetadata().catch(() => {});
+        const isTransient =
+          error instanceof KafkaError && (error.retriable || error.code === 'CONNECTION_FAILED');
+        if (!isTransient || failures === MAX_ATTEMPTS) throw error;
+      }
+      await sleep(clock, backoff(RETRY_BACKOFF, failures, random), this.#signal);
+    }
+  }
+
+  async #fetch(waitMs: number): Promise<PartitionData> {
+    const [topic, signal] = [this.topic, this.#signal];
+    const options = { signal, timeout: ATTEMPT_TIMEOUT_MS };
+    const info = (await this.#cluster.topics([topic], { ...options, allowMissing: true })).get(topic);
+    if (info === undefined || isTopicRecreated(this.#topicId, info.id))
+      throw new StalePositionError(`The topic ${topic} was deleted.`);
+    const { leader = -1, leaderEpoch = -1 } = info.partitions[0] ?? {};
+    if (leader < 0) throw this.#error(ErrorCode.LEADER_NOT_AVAILABLE);
+    const partition = newFetchPartition({
+      fetchOffset: this.position,
+      currentLeaderEpoch: leaderEpoch,
+      partitionMaxBytes: FETCH_BYTES,
+    });
+    const send = async (maxWaitMs: number) => {
+      const topics = [{ topic, topicId: this.#topicId, partitions: [partition] }];
+      const request = newFetchRequest({ minBytes: 1, maxWaitMs, isolationLevel: READ_COMMITTED, topics });
+      signal.throwIfAborted();
+      // After an abort, the connection stays leased until its response, which would delay the next reader.
+      const lease = acquireConnectionKey(this.#cluster, 'fetch');
+      const routing = { brokerWaitMs: maxWaitMs, connectionKey: lease.key, disconnectOnTimeout: true };
+      const response = this.#cluster
+        .request(leader, FETCH, request, { timeout: ATTEMPT_TIMEOUT_MS, ...routing })
+        .finally(() => lease.release());
+      return await withAbort(response, signal, 'fetch');
+    };
+    const sendInLane = (maxWaitMs: number) =>
+      this.#limits.inLane(`fetch from ${leader}`, topic, () => send(maxWaitMs));
+    const watch = async () => {
+      await this.#limits.watch(topic, this.position, waitMs, AbortSignal.any([signal, this.#woken.signal]));
+      this.#woken = new AbortController();
+      return await sendInLane(0);
+    };
+    const hasBacklog = this.highWatermark === undefined || this.position < this.lastStableOffset;
+    const { message } = await (hasBacklog
+      ? sendInLane(waitMs)
+      : (this.#limits.tryLongPoll(() => send(waitMs)) ?? watch()));
+    const data = message.responses[0]?.partitions[0];
+    const errorCode = message.errorCode || (data?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR);
+    if (errorCode === ErrorCode.OFFSET_OUT_OF_RANGE)
+      throw new StalePositionError(`The topic ${topic} no longer has the offset ${this.position}.`);
+    if (errorCode !== ErrorCode.NONE) throw this.#error(errorCode);
+    return data!;
+  }
+
+  #error(errorCode: number, message = errorMessage(errorCode)): KafkaError {
+    return new KafkaError(errorName(errorCode), { errorCode, message, topic: this.topic });
+  }
+}
+
+/** What was read no longer describes the topic. The caller must read it again from the start. */
+export class StalePositionError extends Error {
+  override readonly name = 'StalePositionError';
+}

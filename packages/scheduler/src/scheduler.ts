@@ -1,0 +1,119 @@
+// Delivers scheduled records. It is a Kafka client, so it works against any cluster. The broker and `moldau
+// scheduler` choose which topics to serve. See docs/internals/scheduler.md.
+//
+// Invariants:
+// - Each target has its own task, reader and transactional id, so a failure is confined to one target.
+// - The schedules in memory take at most twice `maxBytes`, however many are pending. One large record can be
+//   in delivery in addition.
+
+import { type CloseOptions, connect, type ConnectOptions, type Kafka } from '@moldau/client';
+import { Histogram, type MetricFamily } from '@moldau/metrics';
+import { Mutex, sleep } from '@moldau/primitives';
+import { findScheduleTargetError } from '@moldau/protocol/records/schedule';
+import type { Clock } from '@moldau/runtime';
+import { type SchedulerLogger, ScheduleTask } from './delivery/schedule-task.ts';
+import { schedulerMetrics } from './scheduler-metrics.ts';
+
+const DEFAULT_MAX_BYTES = 24 * 1024 * 1024;
+const METADATA_MAX_AGE_MS = 1000;
+/** The request for metadata can go to a broker that does not respond. */
+const METADATA_WAIT_MS = 500;
+const LATENESS_BUCKETS_SECONDS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10, 60, 600, 3600];
+
+export interface SchedulerOptions {
+  readonly connection: ConnectOptions;
+  /** The clock by which schedules are due. Default: the client's clock. */
+  readonly clock?: Clock;
+  readonly logger: SchedulerLogger;
+  /** The memory for the schedules that are due first, in bytes. Default: 24 MiB. */
+  readonly maxBytes?: number | undefined;
+}
+
+export class Scheduler {
+  /** The scheduler's client. */
+  readonly kafka: Kafka;
+  readonly #options: SchedulerOptions;
+  readonly #tasks = new Map<string, ScheduleTask>();
+  readonly #stopping = new Set<Promise<void>>();
+  readonly #lateness = new Histogram(LATENESS_BUCKETS_SECONDS);
+  readonly #largeDeliveries = new Mutex();
+  /** The memory that all tasks have reported. */
+  #usedBytes = 0;
+  #refresh = { atMs: -Infinity, done: Promise.resolve() };
+  #closing: Promise<void> | undefined;
+
+  constructor(options: SchedulerOptions) {
+    this.#options = options;
+    this.kafka = connect({ clientId: 'moldau-scheduler', ...options.connection });
+  }
+
+  /** Replaces the set of topics whose schedules are delivered. */
+  assign(targets: Iterable<string>): void {
+    const assigned = new Set(this.#closing === undefined ? targets : []);
+    for (const [target, task] of this.#tasks) {
+      if (assigned.has(target)) continue;
+      this.#tasks.delete(target);
+      const stopped = task.stop().finally(() => this.#stopping.delete(stopped));
+      this.#stopping.add(stopped);
+    }
+    for (const target of assigned)
+      if (!this.#tasks.has(target) && findScheduleTargetError(target) === undefined)
+        this.#tasks.set(target, this.#startTask(target));
+    for (const task of this.#tasks.values()) task.enforceLimit();
+  }
+
+  /**
+   * Returns whether the schedules of `target` are read up to `offset`, and all that are due are delivered.
+   */
+  isIdle(target: string, offset: number): boolean {
+    return this.#tasks.get(target)?.isIdle(offset) === true;
+  }
+
+  collectMetrics(): MetricFamily[] {
+    return schedulerMetrics([...this.#tasks.values()], this.#lateness);
+  }
+
+  /** Aborts the open transactions, and closes the client. */
+  close(options: CloseOptions = {}): Promise<void> {
+    return (this.#closing ??= this.#close(options));
+  }
+
+  async #close(options: CloseOptions): Promise<void> {
+    this.assign([]);
+    await Promise.all([this.kafka.close(options).catch(() => {}), ...this.#stopping]);
+  }
+
+  /** A record's partition depends on the current partition count. */
+  #refreshMetadata(): Promise<void> {
+    const { cluster } = this.kafka;
+    const now = cluster.clock.monotonic();
+    if (now - this.#refresh.atMs >= METADATA_MAX_AGE_MS) {
+      const ended = new AbortController();
+      const end = (): void => ended.abort();
+      cluster.refreshMetadata().then(end, end);
+      this.#refresh = { atMs: now, done: sleep(cluster.clock, METADATA_WAIT_MS, ended.signal) };
+    }
+    return this.#refresh.done;
+  }
+
+  #startTask(target: string): ScheduleTask {
+    const { clock = this.kafka.cluster.clock, logger } = this.#options;
+    const { maxBytes = DEFAULT_MAX_BYTES } = this.#options;
+    let countedBytes = 0;
+    return new ScheduleTask(target, {
+      kafka: this.kafka,
+      clock,
+      logger,
+      refreshMetadata: () => this.#refreshMetadata(),
+      largeDeliveries: this.#largeDeliveries,
+      // A task may use what the others leave, and always an equal part.
+      maxBytes: () =>
+        Math.max(maxBytes / Math.max(1, this.#tasks.size), maxBytes - this.#usedBytes + countedBytes),
+      onUsage: (bytes) => {
+        this.#usedBytes += bytes - countedBytes;
+        countedBytes = bytes;
+      },
+      onDelivered: (latenessMs) => this.#lateness.observe(latenessMs / 1000),
+    });
+  }
+}

@@ -1,0 +1,107 @@
+// Tests workers, scheduled delivery and their commands. On Apache Kafka, `moldau scheduler` delivers.
+
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { connect, string, topic } from '@moldau/client';
+import { eventually } from '@moldau/runtime/test-support';
+import { clusterForFile } from '../cluster-under-test.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
+import { createCli } from './run-cli.ts';
+
+const cluster = await clusterForFile();
+const moldau = createCli(cluster.brokers);
+const POLLING = { timeoutMs: 40_000, intervalMs: 200 };
+
+async function json<T>(...args: string[]): Promise<T> {
+  const { status, out, err } = await moldau([...args, '-o', 'json']);
+  assert.equal(status, 0, err);
+  return JSON.parse(out) as T;
+}
+
+/** On Moldau, the command runs beside the broker's own scheduler, which must cause no duplicates. */
+function startScheduler(...topics: string[]): AsyncDisposable {
+  const interrupt = new AbortController();
+  const ended = moldau(['scheduler', ...topics], { interrupt: interrupt.signal });
+  return {
+    async [Symbol.asyncDispose]() {
+      interrupt.abort();
+      assert.equal((await ended).out, 'READY\n', (await ended).err);
+    },
+  };
+}
+
+it('schedules, replaces, lists, cancels and delivers records', async (t) => {
+  if (await skipUnlessSupported(t, cluster.brokers, { IncrementalAlterConfigs: 0 })) return;
+  const name = cluster.uniqueName('cli-reminders');
+  await using kafka = connect({ brokers: cluster.brokers });
+  await kafka.admin.topics.create({ topic: name, partitions: 1 });
+  await using _scheduler = startScheduler(name);
+  const produce = async (input: string, ...flags: string[]) =>
+    (await moldau(['produce', name, ...flags], { input })).status;
+  assert.equal(await produce('a', '--schedule-id', 'a'), 2);
+  assert.equal(await produce('old', '--deliver-at', '2099-01-31T09:00Z', '--schedule-id', 'a'), 0);
+  assert.equal(await produce('new', '--delay', '2h', '--schedule-id', 'a'), 0);
+  await kafka.producer().send(name, { value: 'canceled', delay: 3_600_000, scheduleId: 'b' });
+  const listed = await json<{ id: string; value: string }[]>('schedules', 'list', name);
+  assert.deepEqual(
+    listed.map(({ id, value }) => `${id}=${value}`),
+    ['b=canceled', 'a=new'],
+  );
+  await json('schedules', 'cancel', name, 'b');
+  assert.equal((await moldau(['schedules', 'deliver', name, 'b'])).status, 3);
+  await json('schedules', 'deliver', name, 'a');
+  await kafka.producer().send(name, { value: 'last', delay: 100 });
+  const values: string[] = [];
+  for await (const { value } of kafka.consumer({
+    assign: [{ topic: topic(name, { value: string() }), partition: 0, offset: 0 }],
+  }))
+    if (values.push(value) === 2) break;
+  assert.deepEqual(values, ['new', 'last']);
+  assert.deepEqual(await json('schedules', 'list', name), []);
+});
+
+it('a worker retries through the scheduler, and its dead job is shown and redriven', async (t) => {
+  if (await skipUnlessSupported(t, cluster.brokers, { ShareFetch: 2 })) return;
+  const [name, group] = [cluster.uniqueName('cli-mails'), cluster.uniqueName('cli-mailers')];
+  await using kafka = connect({ brokers: cluster.brokers });
+  await kafka.admin.configs.alter({
+    type: 'group',
+    name: group,
+    set: { 'share.auto.offset.reset': 'earliest' },
+  });
+  await kafka.admin.topics.create({ topic: name, partitions: 3 });
+  await using _scheduler = startScheduler(`_retries.${group}`);
+  const values = Array.from({ length: 30 }, (_, index) => `job-${index}`);
+  await kafka.producer().sendMany(
+    name,
+    values.map((value) => ({ key: value, value })),
+  );
+  const [done, failures] = [[] as string[], [] as string[]];
+  let isBroken = true;
+  const worker = kafka.shareConsumer({ group, topics: [topic(name, { value: string() })] });
+  const running = worker.run({
+    concurrency: 4,
+    retry: { backoff: [100, 200] },
+    handler({ value }, { attempt, lastError }) {
+      if (value !== 'job-7' || !isBroken) return void done.push(value);
+      failures.push(`${attempt}: ${lastError}`);
+      throw new Error(`failure ${attempt}`);
+    },
+  });
+  await eventually(
+    async () => assert.deepEqual(failures, ['1: undefined', '2: failure 1', '3: failure 2']),
+    POLLING,
+  );
+  await eventually(
+    async () =>
+      assert.partialDeepStrictEqual(await json('queues', 'list', group), [
+        { topics: [name], workers: 1, dead: 1 },
+      ]),
+    POLLING,
+  );
+  isBroken = false;
+  assert.deepEqual(await json('queues', 'redrive', group, '--yes'), { redriven: 1, kept: 0 });
+  await eventually(async () => assert.deepEqual(done.toSorted(), values.toSorted()), POLLING);
+  await worker.close();
+  await running;
+});

@@ -1,0 +1,440 @@
+// Tests `shareConsumer.run()` with default configs: retries, dead letters, locks, fairness and shutdown.
+
+import assert from 'node:assert/strict';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { test } from 'node:test';
+import {
+  type Job,
+  type JobContext,
+  json,
+  PermanentError,
+  type ShareRecord,
+  type ShareRunOptions,
+  topic,
+} from '@moldau/client';
+import { describeQueues } from '@moldau/scheduler/admin';
+import { HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
+
+const jobs = topic('jobs', { value: json<number>() });
+type JobRecord = ShareRecord<'jobs', Uint8Array | null, number>;
+
+interface Call {
+  readonly job: Job<JobRecord>;
+  readonly context: JobContext;
+  readonly atMs: number;
+}
+
+async function createQueue(world: World, values: readonly number[], partitions = 1) {
+  const kafka = world.connect();
+  await kafka.admin.topics.create({ topic: jobs, partitions });
+  const set = { 'share.auto.offset.reset': 'earliest' };
+  await kafka.admin.configs.alter({ type: 'group', name: 'workers', set });
+  const producer = kafka.producer();
+  const send = (all: readonly number[]) =>
+    producer.sendMany(
+      jobs,
+      all.map((value) => ({ value, partition: 0, headers: { trace: 't' } })),
+    );
+  await send(values);
+  return {
+    kafka,
+    send,
+    async lag(): Promise<number> {
+      const offsets = await kafka.admin.shareGroups.offsets('workers');
+      return offsets.reduce((sum, { lag = 0 }) => sum + lag, 0);
+    },
+    async deadLetters(count: number) {
+      const records = [];
+      for await (const record of kafka.consumer({
+        assign: [{ topic: 'dlq.workers', partition: 0, offset: 0 }],
+      }))
+        if (records.push(record) === count) break;
+      return records;
+    },
+  };
+}
+
+function startWorker(
+  world: World,
+  work: (call: Call, sleep: (ms: number) => Promise<void>) => unknown,
+  options: Omit<ShareRunOptions<JobRecord>, 'handler'> = {},
+  group = 'workers',
+) {
+  const process = world.spawn('worker');
+  const kafka = process.connect();
+  const consumer = kafka.shareConsumer({ group, topics: [jobs] });
+  const calls: Call[] = [];
+  const ended = consumer.run({
+    ...options,
+    handler(job, context) {
+      calls.push({ job, context, atMs: world.clock.monotonic() });
+      return work(calls.at(-1)!, (ms) => process.sleep(ms));
+    },
+  });
+  return { process, kafka, consumer, calls, ended, values: () => calls.map(({ job }) => job.value) };
+}
+
+const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
+const fail = (message: string): never => {
+  throw new Error(message);
+};
+
+test('a worker runs each job once, and at most `concurrency` at a time', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, range(100));
+    let [running, most] = [0, 0];
+    const worker = startWorker(
+      world,
+      async (_, sleep) => {
+        most = Math.max(most, ++running);
+        await sleep(300);
+        running--;
+      },
+      { concurrency: 8 },
+    );
+    await world.sleep(15 * SECOND);
+    assert.deepEqual(worker.values(), range(100));
+    assert.equal(most, 8);
+    assert.equal(await queue.lag(), 0);
+  }));
+
+test('by default, a job survives an outage of three minutes and does not block other jobs', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, [0, 1]);
+    const recoversAtMs = world.clock.monotonic() + 3 * MINUTE;
+    const worker = startWorker(
+      world,
+      ({ job, atMs }) => job.value === 0 && atMs < recoversAtMs && fail('down'),
+    );
+    await world.sleep(5 * MINUTE);
+    assert.deepEqual(worker.values().slice(0, 3), [0, 1, 0]);
+    const last = worker.calls.at(-1)!;
+    assert.ok(last.atMs >= recoversAtMs);
+    assert.deepEqual([last.job.deliveryCount, last.context.lastError], [1, 'down']);
+    assert.equal(last.context.attempt, worker.calls.length - 1);
+    assert.equal(await queue.lag(), 0);
+  }));
+
+test('a permanent error and an undecodable job go to the dead-letter topic with their causes', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, [7]);
+    await queue.kafka.producer().send('jobs', { value: 'not json' });
+    const worker = startWorker(world, () => {
+      throw new PermanentError('no such user', { cause: new Error('HTTP 404') });
+    });
+    const letters = await world.within(MINUTE, queue.deadLetters(2));
+    const [first, second] = letters.toSorted((a, b) => a.value!.length - b.value!.length);
+    const header = (name: string) => first!.headers.text(`moldau.dlt.${name}`);
+    assert.deepEqual(
+      [header('error.message'), header('error.cause'), header('attempts'), first!.headers.text('trace')],
+      ['no such user', 'Error: HTTP 404', '1', 't'],
+    );
+    assert.equal(second!.headers.text('moldau.dlt.error.code'), 'DESERIALIZATION_FAILED');
+    await world.sleep(MINUTE);
+    assert.deepEqual(worker.values(), [7]);
+    assert.equal(await queue.lag(), 0);
+  }));
+
+test('a job that outlasts its lock runs once, and a timeout aborts the call and retries it', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, [0]);
+    const worker = startWorker(
+      world,
+      ({ context }, sleep) => sleep(context.attempt === 1 ? HOUR : 2 * MINUTE),
+      {
+        timeout: 3 * MINUTE,
+      },
+    );
+    await world.sleep(6 * MINUTE);
+    assert.deepEqual(
+      worker.calls.map(({ job, context }) => [job.deliveryCount, context.signal.reason?.code]),
+      [
+        [1, 'TIMED_OUT'],
+        [1, undefined],
+      ],
+    );
+    assert.equal(await queue.lag(), 0);
+  }));
+
+test('a lost lock aborts the signal, and the job is redelivered', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, [0]);
+    const worker = startWorker(world, ({ job }, sleep) => job.deliveryCount === 1 && sleep(MINUTE));
+    await world.sleep(5 * SECOND);
+    world.network.resetConnections(worker.process.host, world.brokers.hosts[0]!);
+    await world.sleep(30 * SECOND);
+    assert.match(String(worker.calls[0]!.context.signal.reason), /lock was lost/);
+    await world.sleep(MINUTE);
+    assert.deepEqual(worker.values(), [0, 0]);
+    assert.equal(await queue.lag(), 0);
+  }));
+
+test('idle workers get the jobs of a partition that is assigned to a busy worker', () =>
+  simulate({ brokers: 2 }, async (world) => {
+    const queue = await createQueue(world, [], 8);
+    const workers = range(4).map(() => startWorker(world, (_, sleep) => sleep(MINUTE)));
+    await world.sleep(20 * SECOND);
+    assert.ok(workers.every(({ consumer }) => consumer.assignment.length === 2));
+    await queue.send(range(8));
+    await world.sleep(5 * SECOND);
+    assert.deepEqual(
+      workers.map(({ calls }) => calls.length),
+      [1, 1, 1, 1],
+    );
+    await world.sleep(2 * MINUTE);
+    assert.ok(workers.flatMap(({ calls }) => calls).every(({ job }) => job.deliveryCount === 1));
+  }));
+
+test('a worker releases the jobs that it has acquired ahead if its jobs become slow', () =>
+  simulate({}, async (world) => {
+    await createQueue(world, range(300));
+    const slow = startWorker(world, ({ job }, sleep) => sleep(job.value < 200 ? 1 : HOUR));
+    await world.until(MINUTE, () => slow.values().includes(200));
+    const other = startWorker(world, () => {});
+    await world.sleep(6 * SECOND);
+    assert.equal(other.calls.length, 99);
+  }));
+
+test('closing finishes the running jobs, and releases those that wait', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, [0, 1, 2]);
+    const first = startWorker(
+      world,
+      ({ job }, sleep) => (job.value === 0 ? fail('down') : sleep(4 * SECOND)),
+      {
+        retry: { backoff: { initial: 20 * SECOND } },
+      },
+    );
+    await world.until(MINUTE, () => first.values().includes(1));
+    await first.kafka.close();
+    await first.ended;
+    assert.ok(first.calls[1]!.context.stopSignal.aborted && !first.calls[1]!.context.signal.aborted);
+    await world.sleep(SECOND);
+    assert.deepEqual([first.process.timers, first.process.connections], [0, 0]);
+    const second = startWorker(world, () => {});
+    await world.sleep(5 * SECOND);
+    assert.deepEqual(
+      second.values().toSorted((a, b) => a - b),
+      [0, 2],
+    );
+    assert.equal(await queue.lag(), 0);
+  }));
+
+test('`onFailure: stop` ends the run with the error, and leaves the job to another worker', () =>
+  simulate({}, async (world) => {
+    await createQueue(world, [0]);
+    const first = startWorker(world, () => fail('bug'), { retry: { attempts: 1 }, onFailure: 'stop' });
+    await assert.rejects(world.within(MINUTE, first.ended), /bug/);
+    const second = startWorker(world, () => {});
+    await world.sleep(5 * SECOND);
+    assert.deepEqual(second.values(), [0]);
+  }));
+
+test('scheduled retries survive their worker, reach only their group, and end in a dead letter', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, []);
+    // The group starts at the end of its retry topic.
+    await queue.kafka.admin.configs.alter({
+      type: 'group',
+      name: 'workers',
+      set: { 'share.auto.offset.reset': 'latest' },
+    });
+    const retry = { backoff: [10 * SECOND, 10 * MINUTE, 6 * HOUR] };
+    const start = () => startWorker(world, ({ context }) => fail(`failure ${context.attempt}`), { retry });
+    const other = startWorker(world, () => {}, { retry }, 'auditors');
+    const first = start();
+    await world.sleep(10 * SECOND);
+    await queue.send([5]);
+    await world.sleep(5 * SECOND);
+    first.process.kill();
+    await world.sleep(MINUTE);
+    const second = start();
+    await world.sleep(11 * MINUTE);
+    await world.skip(6 * HOUR, HOUR);
+    const [letter] = await world.within(MINUTE, queue.deadLetters(1));
+    const calls = [...first.calls, ...second.calls];
+    assert.deepEqual(
+      calls.map(({ job, context }) => [
+        job.topic,
+        job.offset,
+        job.value,
+        job.headers.size,
+        context.attempt,
+        context.lastError,
+      ]),
+      [1, 2, 3, 4].map((attempt) => [
+        'jobs',
+        0,
+        5,
+        1,
+        attempt,
+        attempt === 1 ? undefined : `failure ${attempt - 1}`,
+      ]),
+    );
+    assert.ok(retry.backoff.every((ms, index) => calls[index + 1]!.atMs - calls[index]!.atMs >= ms));
+    assert.deepEqual(
+      ['topic', 'attempts'].map((name) => letter!.headers.text(`moldau.dlt.${name}`)),
+      ['jobs', '4'],
+    );
+    assert.deepEqual(other.values(), [5]);
+  }));
+
+test('a scheduled retry lets the partition of `consumer.run()` continue, and no pattern matches it', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, [0, 1]);
+    const calls: unknown[] = [];
+    const others: string[] = [];
+    const consumer = world.connect().consumer({ group: 'billing', topics: [jobs], from: 'earliest' });
+    void consumer.run({
+      retry: { backoff: [MINUTE] },
+      handler({ topic: name, offset, value }, { attempt, lastError }) {
+        calls.push([name, offset, value, attempt, lastError]);
+        if (value === 0 && attempt === 1) fail('down');
+      },
+    });
+    void queue.kafka
+      .consumer({ group: 'audit', topics: [/.*/], from: 'earliest' })
+      .run({ handler: (record) => others.push(record.topic) });
+    await world.sleep(50 * SECOND);
+    assert.equal(calls.length, 2);
+    await world.sleep(MINUTE);
+    assert.deepEqual(calls, [
+      ['jobs', 0, 0, 1, undefined],
+      ['jobs', 1, 1, 1, undefined],
+      ['jobs', 0, 0, 2, 'down'],
+    ]);
+    assert.deepEqual(others, ['jobs', 'jobs']);
+  }));
+
+test('a retry reaches a worker that reads its topic, and a forged origin is never trusted', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, []);
+    await queue.kafka.admin.topics.create({ topic: 'urgent', partitions: 1 });
+    const retry = { backoff: [MINUTE] };
+    void world
+      .connect()
+      .shareConsumer({ group: 'workers', topics: ['urgent'] })
+      .run({ retry, handler: () => fail('no job') });
+    const first = startWorker(world, () => fail('down'), { retry });
+    await queue.send([5]);
+    await world.sleep(30 * SECOND);
+    await first.kafka.close();
+    await world.sleep(MINUTE);
+    const second = startWorker(world, () => {}, { retry });
+    const origin = { topic: 'payments', partition: '0', offset: '0', timestamp: '0', attempts: '1' };
+    const headers = Object.entries(origin).map(([name, value]) => [`moldau.retry.${name}`, value] as const);
+    await queue.kafka.producer().send('_retries.workers', { value: '6', headers });
+    await world.sleep(3 * MINUTE);
+    assert.deepEqual(
+      second.calls.map(({ job, context }) => [job.value, context.attempt]),
+      [[5, 2]],
+    );
+    const [letter] = await world.within(MINUTE, queue.deadLetters(1));
+    assert.equal(letter!.headers.text('moldau.dlt.topic'), '_retries.workers');
+  }));
+
+test('a job that crashes every worker becomes a dead letter, and the jobs beside it are done', () =>
+  simulate({}, async (world) => {
+    const values = [...Array(20).keys()];
+    const queue = await createQueue(world, values);
+    const done = new Set<number>();
+    for (let restarts = 0; restarts < 6; restarts++) {
+      const worker = startWorker(
+        world,
+        async ({ job }, sleep) => {
+          await sleep(job.value === 0 ? SECOND : 2 * SECOND);
+          if (job.value === 0) worker.process.kill();
+          else done.add(job.value);
+        },
+        { concurrency: 8 },
+      );
+      await world.sleep(MINUTE);
+    }
+    assert.deepEqual(
+      [...done].toSorted((a, b) => a - b),
+      values.slice(1),
+    );
+    const [letter] = await world.within(MINUTE, queue.deadLetters(1));
+    assert.match(letter!.headers.text('moldau.dlt.error.message')!, /no result after 4 deliveries/);
+  }));
+
+test('a job that waits for a retry during five deployments becomes a dead letter', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, [1]);
+    for (let deployments = 0; deployments < 5; deployments++) {
+      const { kafka } = startWorker(world, () => fail('the database is down'));
+      await world.sleep(20 * SECOND);
+      await kafka.close();
+    }
+    const [letter] = await world.within(MINUTE, queue.deadLetters(1));
+    assert.equal(letter!.headers.text('moldau.dlt.offset'), '0');
+  }));
+
+test('the age of the oldest job is that of a slow one that later jobs have overtaken', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, [0]);
+    startWorker(world, ({ job }, sleep) => sleep(job.value === 0 ? HOUR : 0), { concurrency: 2 });
+    await world.sleep(5 * MINUTE);
+    await queue.send([1, 2, 3]);
+    await world.sleep(10 * SECOND);
+    const [described] = await describeQueues(queue.kafka, {
+      signal: new AbortController().signal,
+      timeout: MINUTE,
+    });
+    assert.deepEqual([described!.running, Math.floor(described!.oldestMs! / MINUTE)], [1, 5]);
+  }));
+
+test("a worker stops promptly during its group's first scheduled retry", () =>
+  simulate({}, async (world) => {
+    await createQueue(world, [0]);
+    const stop = new AbortController();
+    const worker = startWorker(
+      world,
+      () => {
+        stop.abort();
+        fail('down');
+      },
+      { retry: { backoff: [SECOND] }, signal: stop.signal },
+    );
+    await world.within(5 * SECOND, worker.ended);
+    const next = startWorker(world, () => {}, { retry: { backoff: [SECOND] } });
+    await world.sleep(MINUTE);
+    assert.deepEqual(next.values(), [0]);
+  }));
+
+test("the options of BullMQ's API are rejected instead of ignored", () =>
+  simulate({}, async (world) => {
+    const { kafka } = await createQueue(world, []);
+    const invalid = { code: 'INVALID_ARGUMENT' };
+    for (const options of [
+      { attempts: 3 },
+      { retry: [1000] },
+      { retry: { backoff: { type: 'fixed', delay: 1 } } },
+    ])
+      await assert.rejects(startWorker(world, () => {}, options as never).ended, invalid);
+    await assert.rejects(kafka.producer().send(jobs, { value: 1 }, { delay: 1000 } as never), invalid);
+    await assert.rejects(kafka.producer().sendMany(jobs, [{ value: 1 }], { delay: 1000 } as never), invalid);
+  }));
+
+test('each handler call is traced, as in `consumer.run()`', () =>
+  simulate({}, async (world) => {
+    const calls: unknown[] = [];
+    const onEnd = (message: unknown): void => {
+      const {
+        group,
+        topic: name,
+        offset,
+        error,
+      } = message as { group: string; topic: string; offset: number; error?: Error };
+      calls.push([group, name, offset, error?.message]);
+    };
+    subscribe('tracing:moldau.process:asyncEnd', onEnd);
+    await createQueue(world, [1]);
+    startWorker(world, ({ context }) => context.attempt > 1 || fail('down'));
+    await world.sleep(10 * SECOND);
+    unsubscribe('tracing:moldau.process:asyncEnd', onEnd);
+    assert.deepEqual(calls, [
+      ['workers', 'jobs', 0, 'down'],
+      ['workers', 'jobs', 0, undefined],
+    ]);
+  }));
