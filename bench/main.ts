@@ -8,6 +8,8 @@ import { cleanUpAtExit, CommandFailed, run } from './child.ts';
 import { clientBench } from './clients/client-bench.ts';
 import { compressedBench } from './compressed/compressed-bench.ts';
 import { connectorBench } from './connectors/connector-bench.ts';
+import { queuesBench } from './jobs/queues-bench.ts';
+import { schedulesBench } from './jobs/schedules-bench.ts';
 import { JavaLoad } from './load/java.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
 import { checkDataDir, coresInUse, machine, UnsuitableDisk } from './machine.ts';
@@ -202,7 +204,9 @@ const SUBCOMMANDS = new Map<string, Benchmark>([
   ['paired', pairedBench],
   ['postgres', postgresBench],
   ['processes', processesBench],
+  ['queues', queuesBench],
   ['registry', registryBench],
+  ['schedules', schedulesBench],
   ['scrape', scrapeBench],
   ['soak', soakBench],
   ['targets', targetsBench],
