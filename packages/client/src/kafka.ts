@@ -17,6 +17,7 @@ import type { ConsumerOptions, RecordsOf, Subscribable } from './consumer/consum
 import { createConsumer } from './consumer/consumer.ts';
 import { createMembership } from './consumer/group/group-membership.ts';
 import { isInHandler, runOutsideHandlers } from './consumer/handler-scope.ts';
+import { MAX_FAILED_RECORD_BYTES } from './consumer/run/failure-writer.ts';
 import {
   exactlyOnce,
   type ExactlyOnceConsumer,
@@ -55,8 +56,6 @@ interface Closable {
 
 /** Fraction of the close timeout that consumers may use. The rest is reserved for flushing producers. */
 const CONSUMER_TIMEOUT_FRACTION = 7 / 8;
-
-const MAX_DEAD_LETTER_BYTES = 16 * 1024 * 1024;
 
 export class Kafka {
   readonly #cluster: OpenCluster;
@@ -217,9 +216,8 @@ export class Kafka {
     });
   }
 
-  /** A dead letter or a retry is larger than its record, which can itself be as large as a topic allows. */
   readonly #getDeadLetterProducer = (): Producer =>
-    (this.#deadLetterProducer ??= this.producer({ maxRequestSize: MAX_DEAD_LETTER_BYTES }));
+    (this.#deadLetterProducer ??= this.producer({ maxRequestSize: MAX_FAILED_RECORD_BYTES }));
 
   #beginClose(timeout = this.#cluster.closeTimeout): Promise<void> {
     return (this.#closing ??= runOutsideHandlers(() => this.#close(timeout)));

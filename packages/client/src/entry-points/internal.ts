@@ -11,4 +11,6 @@ export { isInHandler, runInHandlerScope, runOutsideHandlers } from '../consumer/
 export type { GroupMetadata, Membership } from '../consumer/membership.ts';
 export { defaultDeadLetterTopic, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
 export type { RawRecord } from '../consumer/record-source.ts';
+export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
+export { partitionForKey } from '../producer/partitioner.ts';
 export { withAbort } from '../producer/send-many.ts';

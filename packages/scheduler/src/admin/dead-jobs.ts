@@ -9,12 +9,16 @@
 // - A worker can forge dead-letter headers and its subscription, so neither chooses a destination.
 
 import { type ConsumerRecord, type Kafka, KafkaError, type Producer } from '@moldau/client';
-import { defaultDeadLetterTopic, retryHeaders, retryTopic } from '@moldau/client/internal';
+import {
+  defaultDeadLetterTopic,
+  MAX_FAILED_RECORD_BYTES,
+  retryHeaders,
+  retryTopic,
+} from '@moldau/client/internal';
 import { findOrigin, toRedriven } from '@moldau/client/record-lines';
 import { readsRetryTopic, topicsOf } from './queues.ts';
 import type { CallOptions } from './schedules.ts';
 
-const MAX_RECORD_BYTES = 16 * 1024 * 1024;
 /** After this time without a record, the rest of a partition holds only markers or an open transaction. */
 const IDLE_MS = 5000;
 
@@ -59,7 +63,7 @@ export async function redriveDeadJobs(
   const result = { redriven: 0, kept: 0 };
   const partitions =
     (await cluster.topics([topic], { ...call, allowMissing: true })).get(topic)?.partitions ?? [];
-  await using producer = kafka.producer({ autoCreateTopics: false, maxRequestSize: MAX_RECORD_BYTES });
+  await using producer = kafka.producer({ autoCreateTopics: false, maxRequestSize: MAX_FAILED_RECORD_BYTES });
   for (const { partition } of partitions) {
     const offsetAt = async (at: 'earliest' | 'latest'): Promise<number> =>
       (await admin.offsets.list({ topic, partition, at }, { ...call, isolation: 'read_committed' })).offset;

@@ -15,7 +15,7 @@ import {
   scheduleTargetOf,
   scheduleTopicOf,
 } from '@moldau/protocol/records/schedule';
-import { toPairs } from '../delivery/deliver.ts';
+import { MAX_RECORD_BYTES, toPairs } from '../delivery/deliver.ts';
 import { readCheckpoints } from '../log/checkpoint.ts';
 import { toText } from '../log/schedule-counter.ts';
 import { ScheduleLog, type ScheduleVisitor } from '../log/schedule-log.ts';
@@ -38,7 +38,6 @@ const MAX_UNREAD_MS = 60_000;
 const FETCH_WAIT_MS = 500;
 /** How many empty fetches a call waits for an earlier transaction to end. */
 const MAX_BLOCKED_FETCHES = 20;
-const MAX_RECORD_BYTES = 65 * 1024 * 1024;
 
 export interface CallOptions {
   readonly signal: AbortSignal;

@@ -15,14 +15,8 @@
 // - The target receives nothing before the check, so even a `read_uncommitted` consumer never sees a record
 //   that is canceled, replaced or early.
 
-import {
-  KafkaError,
-  murmur2,
-  type StoredRecord,
-  type Transaction,
-  type TransactionalProducer,
-} from '@moldau/client';
-import { MAX_INT32 } from '@moldau/protocol';
+import { KafkaError, type StoredRecord, type Transaction, type TransactionalProducer } from '@moldau/client';
+import { partitionForKey } from '@moldau/client/internal';
 import { MAX_RECORD_HEADERS, type RecordHeader } from '@moldau/protocol/records';
 import {
   decodeSchedule,
@@ -35,6 +29,8 @@ import type { Schedule } from '../log/schedule-store.ts';
 import { headersOf } from '../log/schedule-window.ts';
 import type { TargetState } from './target-monitor.ts';
 
+/** A producer must accept the largest record that a schedule topic does. It allocates on demand. */
+export const MAX_RECORD_BYTES = 65 * 1024 * 1024;
 const MAX_ERROR_LENGTH = 1000;
 /** The errors that one record causes. Any other error would also fail the records after it. */
 const RECORD_ERRORS: ReadonlySet<string> = new Set([
@@ -130,7 +126,7 @@ export function markAsFailed(
 export function isDeliverable(schedule: Schedule, target: TargetState): boolean {
   const record = toRecord(schedule, target);
   if (typeof record === 'string') return true;
-  const partition = record.partition ?? (murmur2(record.key!) & MAX_INT32) % target.partitions;
+  const partition = record.partition ?? partitionForKey(record.key!, target.partitions);
   return !target.unavailable.has(partition);
 }
 

@@ -20,7 +20,7 @@ import { type Checkpoint, readCheckpoints, writeCheckpoint } from '../log/checkp
 import { ScheduleLog, StalePositionError } from '../log/schedule-log.ts';
 import { END_OF_TIME, type Floor, NO_FLOOR } from '../log/schedule-window.ts';
 import type { Schedule } from '../log/schedule-store.ts';
-import { deliver, type DeliveryContext, isDeliverable, markAsFailed } from './deliver.ts';
+import { deliver, type DeliveryContext, isDeliverable, markAsFailed, MAX_RECORD_BYTES } from './deliver.ts';
 import { ScheduleReader, WrongFloorError } from './schedule-reader.ts';
 import { TargetMonitor } from './target-monitor.ts';
 
@@ -35,8 +35,6 @@ const CHECKPOINT_INTERVAL_MS = 1000;
 const CHECKPOINT_RENEWAL_MS = 3_600_000;
 /** A problem is logged after this many consecutive failures. A failover causes fewer. */
 const LOGGED_FAILURES = 5;
-/** The producer must accept the largest record that a schedule topic does. It allocates on demand. */
-const MAX_RECORD_BYTES = 65 * 1024 * 1024;
 
 export interface SchedulerLogger {
   info(fields: object, message: string): void;

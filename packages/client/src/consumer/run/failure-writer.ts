@@ -18,8 +18,10 @@ import {
 } from './dead-letter.ts';
 import type { RetryPolicy } from './retry-policy.ts';
 
-/** The configs of the topics that the client creates. Their records are larger than the originals. */
-export const FAILURE_TOPIC_CONFIGS = { 'max.message.bytes': String(16 * 1024 * 1024) };
+/** A dead letter or a retry is larger than its record, which can itself be as large as a topic allows. */
+export const MAX_FAILED_RECORD_BYTES = 16 * 1024 * 1024;
+/** The configs of the topics that the client creates. */
+export const FAILURE_TOPIC_CONFIGS = { 'max.message.bytes': String(MAX_FAILED_RECORD_BYTES) };
 export const CREATE_TOPIC_TIMEOUT_MS = 60_000;
 /** The errors with which one record cannot be scheduled. It goes to `onFailure` instead. */
 const RECORD_ERRORS: ReadonlySet<string> = new Set([
