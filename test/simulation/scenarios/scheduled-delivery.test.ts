@@ -301,25 +301,86 @@ test('the schedules of many topics are on time within a small connection limit',
 
 test('a partition without a leader delays only its own records', () =>
   simulate({}, async (world) => {
-    const { cluster } = world.brokers;
-    assert(cluster instanceof SimulatedCluster);
     const { kafka, producer, values } = await setUp(world, 2);
     for (const partition of [0, 1])
       await producer.send('mails', { value: `${partition}`, partition, delay: MINUTE });
     await producer.send('mails', { value: 'direct', partition: 0 });
     await world.sleep(10 * SECOND);
-    cluster.processCrash();
-    cluster.disk.faults.deny('/mails-0');
-    await world.brokers.start(0);
+    const repair = await losePartition(world);
     await world.sleep(MINUTE);
     const query = { topic: 'mails', partition: 1, at: 'latest' } as const;
     assert.equal((await kafka.admin.offsets.list(query, { isolation: 'read_committed' })).offset, 2);
-    cluster.disk.faults.clear();
+    repair();
     await world.sleep(3 * MINUTE);
     assert.deepEqual(
       values().toSorted((a, b) => a!.localeCompare(b!)),
       ['0', '1', 'direct'],
     );
+  }));
+
+/** Restarts the broker without access to partition 0 of `mails`. Returns a function that repairs it. */
+async function losePartition(world: World): Promise<() => void> {
+  const { cluster } = world.brokers;
+  assert(cluster instanceof SimulatedCluster);
+  cluster.processCrash();
+  cluster.disk.faults.deny('/mails-0');
+  await world.brokers.start(0);
+  return () => cluster.disk.faults.clear();
+}
+
+test('the due records of an unavailable partition do not hold back the others, and keep their order', () =>
+  simulate({}, async (world) => {
+    const { kafka, producer, values } = await setUp(world, 2);
+    const blocked = Array.from({ length: 4500 }, (_, index) => `${index}`);
+    const deliverAt = world.clock.now() + MINUTE;
+    await producer.sendMany('mails', [
+      ...blocked.map((value, index) => ({ value, partition: 0, deliverAt: deliverAt + index })),
+      { value: 'other', partition: 1, deliverAt: deliverAt + 5 * SECOND },
+      { value: 'last', partition: 0, deliverAt: deliverAt + 3 * MINUTE },
+    ]);
+    await producer.send('mails', { value: 'direct', partition: 0 });
+    await world.sleep(10 * SECOND);
+    const repair = await losePartition(world);
+    await world.sleep(2 * MINUTE);
+    const query = { topic: 'mails', partition: 1, at: 'latest' } as const;
+    assert.equal((await kafka.admin.offsets.list(query, { isolation: 'read_committed' })).offset, 2);
+    const [described] = await describeScheduledTopics(kafka, { signal: new AbortController().signal });
+    assert.match(described!.problem!, /unavailable: 0/);
+    repair();
+    await world.sleep(5 * MINUTE);
+    assert.deepEqual(
+      values().filter((value) => value !== 'other'),
+      ['direct', ...blocked, 'last'],
+    );
+  }));
+
+test('a partition that fails during a delivery does not hold back the others', () =>
+  simulate({}, async (world) => {
+    const { kafka, producer, values } = await setUp(world, 2);
+    await producer.send('mails', { value: 'blocked', partition: 0, delay: MINUTE });
+    await producer.send('mails', { value: 'other', partition: 1, delay: MINUTE });
+    // This is the state that a scheduler leaves if the partition fails between its write and its commit.
+    const written = Promise.withResolvers<void>();
+    const crashed = world.spawn();
+    void crashed
+      .connect()
+      .producer({ transactionalId: 'moldau-scheduler.mails' })
+      .transaction(async (tx) => {
+        await world.sleep(5 * SECOND);
+        await tx.send('mails', { value: 'aborted', partition: 0 });
+        written.resolve();
+        await new Promise(() => {});
+      });
+    await world.within(MINUTE, written.promise);
+    crashed.kill();
+    const repair = await losePartition(world);
+    await world.sleep(2 * MINUTE);
+    const query = { topic: 'mails', partition: 1, at: 'latest' } as const;
+    assert.equal((await kafka.admin.offsets.list(query, { isolation: 'read_committed' })).offset, 2);
+    repair();
+    await world.sleep(3 * MINUTE);
+    assert.deepEqual(new Set(values()), new Set(['blocked', 'other']));
+    assert.equal(values().length, 2);
   }));
 
 test('a replacement that commits after the due time is neither overtaken nor lost', () =>

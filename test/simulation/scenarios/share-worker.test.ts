@@ -12,7 +12,7 @@ import {
   type ShareRunOptions,
   topic,
 } from '@moldau/client';
-import { describeQueues } from '@moldau/scheduler/admin';
+import { describeQueues, redriveDeadJobs } from '@moldau/scheduler/admin';
 import { HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 const jobs = topic('jobs', { value: json<number>() });
@@ -356,6 +356,27 @@ test('a job that crashes every worker becomes a dead letter, and the jobs beside
     );
     const [letter] = await world.within(MINUTE, queue.deadLetters(1));
     assert.match(letter!.headers.text('moldau.dlt.error.message')!, /no result after 4 deliveries/);
+  }));
+
+test('a job whose worker dies during its last delivery becomes a dead letter, and can be redriven', () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, [1]);
+    const first = startWorker(world, () => first.process.kill());
+    await world.sleep(MINUTE);
+    // These workers die as soon as they have acquired the job.
+    for (let deliveries = 1; deliveries < 5; deliveries++) {
+      const process = world.spawn();
+      const options = { group: 'workers', topics: [jobs], acknowledge: 'explicit' } as const;
+      await world.within(MINUTE, process.connect().shareConsumer(options)[Symbol.asyncIterator]().next());
+      process.kill();
+      await world.sleep(MINUTE);
+    }
+    const last = startWorker(world, () => {});
+    const [letter] = await world.within(MINUTE, queue.deadLetters(1));
+    assert.equal(letter!.headers.text('__dlq.errors.delivery.count'), '5');
+    await redriveDeadJobs(queue.kafka, 'workers', ['jobs'], { signal: new AbortController().signal });
+    await world.sleep(MINUTE);
+    assert.deepEqual(last.values(), [1]);
   }));
 
 test('a job that waits for a retry during five deployments becomes a dead letter', () =>

@@ -2,7 +2,7 @@
 // broker, so each resource that controls it must need a permission on that target, or on the cluster.
 //
 //   topic _schedules.T                                          the ACLs of T, instead of its own
-//   transactional ids moldau-scheduler.T and ...-admin.T        its own ACLs, and those of T
+//   transactional ids moldau-scheduler.T[/N], ...-admin.T       its own ACLs, and those of T
 //   groups moldau-scheduler and moldau-scheduler.*              its own ACLs, and CLUSTER_ACTION to change it
 //
 // Invariant: a wildcard ACL for groups or transactional ids gives no control over the schedules of a topic.
@@ -11,7 +11,7 @@ import { AclOperation, CLUSTER_NAME, ResourceType } from './acl-binding.ts';
 
 export type AclCheck = readonly [operation: number, resourceType: number, name: string];
 
-const TRANSACTIONAL_ID = new RegExp(String.raw`^${SCHEDULER_GROUP}(?:-admin)?\.(.+)$`);
+const TRANSACTIONAL_ID = new RegExp(String.raw`^${SCHEDULER_GROUP}(?:-admin)?\.([^/]+)`);
 
 /** Returns the checks that replace this one, all of which must pass. Undefined for any other resource. */
 export function scheduleAccessChecks(

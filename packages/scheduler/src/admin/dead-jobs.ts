@@ -102,14 +102,16 @@ async function redrive(
 ): Promise<'redriven' | 'kept'> {
   const content = { key: letter.key, value: letter.value, headers: [...letter.headers] };
   const origin = findOrigin(content);
+  // The broker's dead letter of a retry names the retry topic. It still has the headers of the retry.
+  const isRetry = readsRetries && origin?.topic === retryTopic(group);
   // A worker checks the origin of a retry against its own subscription.
-  const isAllowed = topics.length === 0 || topics.includes(origin?.topic ?? '');
+  const isAllowed = isRetry || topics.length === 0 || topics.includes(origin?.topic ?? '');
   if (origin?.isComplete !== true || origin.consumer !== group || !isAllowed) {
     await producer.send(letter.topic, { ...content, partition: letter.partition });
     return 'kept';
   }
   const { key, value, headers } = toRedriven(content);
-  if (readsRetries) {
+  if (readsRetries && !isRetry) {
     const timestamp =
       Number(letter.headers.text('moldau.dlt.timestamp') ?? letter.timestamp) || letter.timestamp;
     const added = retryHeaders({ ...origin, timestamp }, 0, undefined);

@@ -12,7 +12,7 @@ import type { Kafka } from '@moldau/client';
 import type { Checkpoint } from '../log/checkpoint.ts';
 import { ScheduleCounter } from '../log/schedule-counter.ts';
 import { ScheduleLog, StalePositionError } from '../log/schedule-log.ts';
-import { hashId, type Schedule } from '../log/schedule-store.ts';
+import { type DuePoint, hashId, isBefore, type Schedule } from '../log/schedule-store.ts';
 import { copySchedule, type Floor, NO_FLOOR, ScheduleWindow, viewSchedule } from '../log/schedule-window.ts';
 
 /** How long a fetch waits for new records. */
@@ -36,6 +36,8 @@ export class ScheduleReader {
   #isLoaded = false;
   #passMs = 0;
   #refill: ScheduleWindow | undefined;
+  /** The first schedule that `setAside` has dropped. */
+  #setAside: DuePoint | undefined;
 
   /** @param maxBytes returns the memory limit of the two windows together */
   constructor(kafka: Kafka, log: ScheduleLog, floor: Floor, maxBytes: () => number) {
@@ -71,13 +73,29 @@ export class ScheduleReader {
 
   /** No pending schedule is due before this time, in ms since the Unix epoch. */
   get nextDueMs(): number {
-    return (this.window.first ?? this.window.horizon).dueMs;
+    return this.#firstPoint.dueMs;
+  }
+
+  get #firstPoint(): DuePoint {
+    const point = this.window.first ?? this.window.horizon;
+    return this.#setAside === undefined || isBefore(point.dueMs, point.offset, this.#setAside)
+      ? point
+      : this.#setAside;
+  }
+
+  /** Drops a pending schedule from memory. It stays above the floor, so the next reader finds it again. */
+  setAside(schedule: Schedule): void {
+    const { dueMs, offset } = schedule;
+    if (this.#setAside === undefined || isBefore(dueMs, offset, this.#setAside))
+      this.#setAside = { dueMs, offset };
+    this.window.remove(schedule);
   }
 
   /** Describes what has been read. Requires `isLoaded`. */
   describe(): Omit<Checkpoint, 'problem'> {
-    const { first, horizon, isComplete, size } = this.window;
-    const { dueMs, offset } = first ?? horizon;
+    const { size } = this.window;
+    const isComplete = this.window.isComplete && this.#setAside === undefined;
+    const { dueMs, offset } = this.#firstPoint;
     return {
       topicId: this.#log.topicId,
       floor: { point: { dueMs, offset }, endOffset: this.position },

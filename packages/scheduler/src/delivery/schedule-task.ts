@@ -1,8 +1,9 @@
-// Delivers the schedules of one target, until it is stopped. A session runs four loops on one reader:
+// Delivers the schedules of one target, until it is stopped. A session runs five loops on one reader:
 //
 //   follow       applies the log to the window
 //   refill       extends the window before its horizon is due
 //   deliver      waits for the first schedule, and delivers everything that is due
+//   watch        waits for the partitions whose schedules are set aside
 //   checkpoint   publishes the floor, the counts and the current problem
 //
 // Each loop retries its own errors with a backoff. If the topic must be read again, a new session starts.
@@ -10,19 +11,21 @@
 // Invariants:
 // - The task never ends by itself. While it cannot work, `status.problem` says why.
 // - A record that the target rejects is marked as failed, and does not delay the records after it.
+// - An unavailable partition delays the other partitions for a bounded time.
 // - No timer is longer than MAX_SLEEP_MS, so a jump of the wall clock is noticed in that time.
 
-import type { Kafka, TransactionalProducer } from '@moldau/client';
+import type { Kafka } from '@moldau/client';
 import { backoff, type Mutex, sleep } from '@moldau/primitives';
-import { findScheduleConfigError, SCHEDULER_GROUP, scheduleTopicOf } from '@moldau/protocol/records/schedule';
+import { findScheduleConfigError, scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { Clock } from '@moldau/runtime';
 import { type Checkpoint, readCheckpoints, writeCheckpoint } from '../log/checkpoint.ts';
 import { ScheduleLog, StalePositionError } from '../log/schedule-log.ts';
 import { END_OF_TIME, type Floor, NO_FLOOR } from '../log/schedule-window.ts';
 import type { Schedule } from '../log/schedule-store.ts';
-import { deliver, type DeliveryContext, isDeliverable, markAsFailed, MAX_RECORD_BYTES } from './deliver.ts';
+import { deliver, type DeliveryContext, isDeliverable, markAsFailed } from './deliver.ts';
+import { DeliveryProducer } from './delivery-producer.ts';
 import { ScheduleReader, WrongFloorError } from './schedule-reader.ts';
-import { TargetMonitor } from './target-monitor.ts';
+import { TargetMonitor, type TargetState } from './target-monitor.ts';
 
 const MAX_SLEEP_MS = 5000;
 const MAX_BATCH_RECORDS = 2000;
@@ -70,9 +73,11 @@ export interface TaskStatus {
 interface Session {
   readonly reader: ScheduleReader;
   readonly signal: AbortSignal;
+  /** The partitions whose schedules are set aside, each with the target's partition count at that time. */
+  readonly awaited: Map<number, number>;
 }
 
-type Loop = 'session' | 'follow' | 'refill' | 'deliver' | 'checkpoint';
+type Loop = 'session' | 'follow' | 'refill' | 'deliver' | 'watch' | 'checkpoint';
 
 export class ScheduleTask {
   readonly target: string;
@@ -81,14 +86,13 @@ export class ScheduleTask {
   readonly #topic: string;
   readonly #context: TaskContext;
   readonly #monitor: TargetMonitor;
+  readonly #producer: DeliveryProducer;
   readonly #stopping = new AbortController();
   readonly #problems = new Map<Loop, string>();
   /** Each is called after every change of the window, the position or the problems. */
   readonly #watchers = new Set<() => void>();
   readonly #ended: Promise<void>;
   #reader: ScheduleReader | undefined;
-  #producer: TransactionalProducer | undefined;
-  #codec: ScheduleReader['codec'] = 'none';
   #usesCheckpoint = true;
   #batchRecords = MAX_BATCH_RECORDS;
 
@@ -97,6 +101,7 @@ export class ScheduleTask {
     this.#topic = scheduleTopicOf(target);
     this.#context = context;
     this.#monitor = new TargetMonitor(context.kafka, target);
+    this.#producer = new DeliveryProducer(context.kafka, target, this.#monitor);
     this.#ended = this.#run();
   }
 
@@ -136,7 +141,7 @@ export class ScheduleTask {
 
   async #run(): Promise<void> {
     await this.#repeat('session', this.#stopping.signal, () => this.#runSession());
-    await this.#producer?.close();
+    await this.#producer.close();
   }
 
   async #runSession(): Promise<void> {
@@ -145,17 +150,18 @@ export class ScheduleTask {
     const signal = AbortSignal.any([this.#stopping.signal, ended.signal]);
     await this.#checkTopic(signal);
     // This aborts the open transaction of a scheduler that has crashed, which would block the reader.
-    await this.#withProducer((producer) => producer.transaction(() => {}, { signal }));
+    await this.#producer.use('none', signal, (producer) => producer.transaction(() => {}, { signal }));
     const log = await ScheduleLog.open(kafka, this.#topic, signal);
     const floor = await this.#readFloor(log, signal);
     const reader = (this.#reader = new ScheduleReader(kafka, log, floor, () => this.#context.maxBytes()));
-    const session = { reader, signal };
+    const session: Session = { reader, signal, awaited: new Map() };
     let written: { readonly text: string; readonly atMs: number } | undefined;
     this.#problems.clear();
     const steps: [Loop, () => Promise<void>][] = [
       ['follow', () => reader.follow()],
       ['refill', () => this.#refill(session)],
       ['deliver', () => this.#deliverNext(session)],
+      ['watch', () => this.#watchTarget(session)],
       ['checkpoint', async () => void (written = await this.#checkpoint(session, written))],
     ];
     await Promise.all(
@@ -226,31 +232,6 @@ export class ScheduleTask {
     return checkpoint?.topicId === log.topicId ? checkpoint.floor : NO_FLOOR;
   }
 
-  async #withProducer<T>(use: (producer: TransactionalProducer) => Promise<T>): Promise<T> {
-    const codec = this.#reader?.codec ?? this.#codec;
-    if (codec !== this.#codec) {
-      await this.#producer?.close();
-      [this.#producer, this.#codec] = [undefined, codec];
-    }
-    const producer = (this.#producer ??= this.#context.kafka.producer({
-      compression: codec,
-      transactionalId: `${SCHEDULER_GROUP}.${this.target}`,
-      autoCreateTopics: false,
-      maxRequestSize: MAX_RECORD_BYTES,
-      bufferMemory: MAX_RECORD_BYTES,
-      // The transaction must not outlive its timeout of 60 s while a leader is missing.
-      maxBlock: CLAIM_TIMEOUT_MS,
-      deliveryTimeout: 2 * CLAIM_TIMEOUT_MS,
-    }));
-    try {
-      return await use(producer);
-    } catch (error) {
-      this.#producer = undefined;
-      await producer.close();
-      throw error;
-    }
-  }
-
   async #refill({ reader, signal }: Session): Promise<void> {
     if (await this.#waitForTime(() => reader.refillAtMs, signal)) await reader.refill(signal);
   }
@@ -267,25 +248,62 @@ export class ScheduleTask {
     const stubAt = batch.findIndex(({ isStub }) => isStub);
     if (stubAt !== 0) {
       const due = stubAt < 0 ? batch : batch.slice(0, stubAt);
-      return await this.#withProducer((producer) => this.#deliverBatch(session, producer, due));
+      return await this.#deliverBatch(session, due);
     }
     await this.#context.largeDeliveries.run(async () => {
       if (signal.aborted || !reader.window.holds(first)) return;
       const loaded = await reader.load(first, signal);
-      await this.#withProducer((producer) => this.#deliverBatch(session, producer, [loaded]));
+      await this.#deliverBatch(session, [loaded]);
     });
   }
 
-  async #deliverBatch(session: Session, producer: TransactionalProducer, due: Schedule[]): Promise<void> {
+  /** Reports the partitions whose schedules are set aside, and ends the session when one is back. */
+  async #watchTarget(session: Session): Promise<void> {
+    const { signal, awaited } = session;
+    await this.#waitUntil(() => awaited.size > 0, undefined, signal);
+    if (!signal.aborted) throw this.#toUnavailableError(await this.#describeTarget(session));
+  }
+
+  /** @throws StalePositionError if a schedule that is set aside can be delivered, which must come first */
+  async #describeTarget({ signal, awaited }: Session): Promise<TargetState> {
+    const target = await this.#monitor.describe(signal);
+    for (const [partition, count] of awaited)
+      if (!target.unavailable.has(partition) || count !== target.partitions)
+        throw new StalePositionError(`The partitions of ${this.target} have changed.`);
+    return target;
+  }
+
+  #toUnavailableError({ unavailable }: TargetState): Error {
+    const partitions = [...unavailable].slice(0, 20).join(', ');
+    return new Error(`These partitions of ${this.target} are unavailable: ${partitions}.`);
+  }
+
+  /** Omits the schedules for unavailable partitions. In time, they would fill every batch and the window. */
+  #selectDeliverable(session: Session, batch: readonly Schedule[], target: TargetState): readonly Schedule[] {
+    if (target.unavailable.size === 0) return batch;
+    const { yes = [], no = [] } = Object.groupBy(batch, (each) =>
+      isDeliverable(each, target) ? 'yes' : 'no',
+    );
+    if (target.isLasting && no.length > 0) {
+      for (const schedule of no) session.reader.setAside(schedule);
+      for (const partition of target.unavailable) session.awaited.set(partition, target.partitions);
+    } else if (yes.length === 0) throw this.#toUnavailableError(target);
+    return yes;
+  }
+
+  async #deliverBatch(session: Session, due: Schedule[]): Promise<void> {
     const { reader, signal } = session;
     const { kafka, clock, logger } = this.#context;
-    const context: DeliveryContext = {
-      producer,
-      target: this.target,
-      signal,
-      reach: (offset) => this.#reach(session, offset),
-      isPending: (schedule) => reader.window.holds(schedule),
-    };
+    const transact = <T>(work: (context: DeliveryContext) => Promise<T>): Promise<T> =>
+      this.#producer.use(reader.codec, signal, (producer) =>
+        work({
+          producer,
+          target: this.target,
+          signal,
+          reach: (offset) => this.#reach(session, offset),
+          isPending: (schedule) => reader.window.holds(schedule),
+        }),
+      );
     await this.#context.refreshMetadata();
     // A conflict only removes schedules from the batch, so an id that changes constantly starves no other.
     for (
@@ -293,13 +311,11 @@ export class ScheduleTask {
       batch.length > 0;
       batch = batch.filter((each) => reader.window.holds(each))
     ) {
-      const target = await this.#monitor.describe(signal);
-      if (target.unavailable.size > 0) batch = batch.filter((each) => isDeliverable(each, target));
-      if (batch.length === 0)
-        throw new Error(
-          `These partitions of ${this.target} are unavailable: ${[...target.unavailable].slice(0, 20).join(', ')}.`,
-        );
-      const outcome = await deliver(context, batch, target);
+      const target = await this.#describeTarget(session);
+      batch = this.#selectDeliverable(session, batch, target);
+      // Setting schedules aside needs no I/O, so it must yield to the event loop.
+      if (batch.length === 0) return await sleep(kafka.cluster.clock, 1, signal);
+      const outcome = await transact((context) => deliver(context, batch, target));
       if (outcome.kind === 'conflict') continue;
       if (outcome.kind === 'early')
         return await sleep(kafka.cluster.clock, Math.min(outcome.byMs, MAX_SLEEP_MS), signal);
@@ -324,7 +340,8 @@ export class ScheduleTask {
       // The partition count can be outdated.
       await kafka.cluster.refreshMetadata();
       if (target.partitions !== (await this.#monitor.describe(signal)).partitions) return;
-      if ((await markAsFailed(context, batch[0]!, outcome.reason)).kind !== 'committed') return;
+      const marked = await transact((context) => markAsFailed(context, batch[0]!, outcome.reason));
+      if (marked.kind !== 'committed') return;
       reader.window.remove(batch[0]!);
       const id = Buffer.from(batch[0]!.id).toString();
       logger.warn(

@@ -1,5 +1,5 @@
 // Finds out which partitions of a target accept records. A transaction that has added an unavailable
-// partition can neither commit nor abort until that partition is back. It would stop the target's other
+// partition can neither commit nor abort until that partition is back. It would delay the target's other
 // deliveries.
 //
 // Invariant: the result is at most MAX_AGE_MS old, or RECHECK_MS while a partition is unavailable.
@@ -10,10 +10,14 @@ import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
 const MAX_AGE_MS = 1000;
 const RECHECK_MS = 5000;
 const TIMEOUT_MS = 2000;
+/** A failover ends within this time. */
+const LASTING_MS = 10_000;
 
 export interface TargetState {
   readonly partitions: number;
   readonly unavailable: ReadonlySet<number>;
+  /** True if some partition has been unavailable for longer than a failover takes. */
+  readonly isLasting: boolean;
 }
 
 export class TargetMonitor {
@@ -21,6 +25,7 @@ export class TargetMonitor {
   readonly #target: string;
   #unavailable: ReadonlySet<number> = new Set();
   #checkAtMs = -Infinity;
+  #unavailableAtMs: number | undefined;
 
   constructor(kafka: Kafka, target: string) {
     this.#kafka = kafka;
@@ -44,7 +49,13 @@ export class TargetMonitor {
         results.flatMap(({ item, error }) => (error === undefined ? [] : [item.partition])),
       );
       this.#checkAtMs = cluster.clock.monotonic() + (this.#unavailable.size === 0 ? MAX_AGE_MS : RECHECK_MS);
+      if (this.#unavailable.size === 0) this.#unavailableAtMs = undefined;
+      else this.#unavailableAtMs ??= cluster.clock.monotonic();
     }
-    return { partitions: found.partitions.length, unavailable: this.#unavailable };
+    return {
+      partitions: found.partitions.length,
+      unavailable: this.#unavailable,
+      isLasting: cluster.clock.monotonic() - (this.#unavailableAtMs ?? Infinity) >= LASTING_MS,
+    };
   }
 }

@@ -56,6 +56,9 @@ export interface ShareRunOptions<R = ShareRecord> {
    * What to do with a job that fails all attempts or cannot be deserialized: send a `deadLetter()`, `skip`
    * it, which rejects it, or `stop`, which makes `run()` throw. Default: a dead letter to the topic
    * `dlq.GROUP`. The worker creates that topic, without a retention limit.
+   *
+   * Except with `skip`, the worker also makes `dlq.GROUP` the group's dead-letter topic in the broker
+   * (KIP-1191), unless the group has one. It receives the jobs whose workers die during their last delivery.
    */
   readonly onFailure?: DeadLetter | 'skip' | 'stop';
   /** Stops the run gracefully: running jobs finish, and the others are released. */

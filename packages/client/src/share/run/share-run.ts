@@ -18,20 +18,18 @@ import { Fifo } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { waitAtMost } from '../../cluster/close-options.ts';
-import { ensureTopic } from '../../cluster/ensure-topic.ts';
 import { runInHandlerScope } from '../../consumer/handler-scope.ts';
 import type { DeserializationError } from '../../consumer/record-source.ts';
-import { defaultDeadLetterTopic, restoreRetry, RETRY_TOPIC_HEADER } from '../../consumer/retry-topic.ts';
+import { restoreRetry, RETRY_TOPIC_HEADER } from '../../consumer/retry-topic.ts';
 import { type DeadLetter, deadLetter, describeError } from '../../consumer/run/dead-letter.ts';
 import { type FailureContext, FailureHandler } from '../../consumer/run/failure-handler.ts';
-import { CREATE_TOPIC_TIMEOUT_MS, FAILURE_TOPIC_CONFIGS } from '../../consumer/run/failure-writer.ts';
 import { HandlerCall, ProcessingWatchdog } from '../../consumer/run/handler-invoker.ts';
 import { RetryPolicy } from '../../consumer/run/retry-policy.ts';
 import { processChannel } from '../../diagnostics/channels.ts';
 import { abortedError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { HeldRecord } from '../held-records.ts';
 import { SUSPECT_DELIVERY_COUNT } from '../share-fetch-window.ts';
-import { DeliveryLimit } from './delivery-limit.ts';
+import { LastDelivery } from './last-delivery.ts';
 import type { ShareRetryTarget } from './share-retry-target.ts';
 import type { Job, ShareRunLimits, ShareRunOptions } from './share-run-options.ts';
 
@@ -93,7 +91,8 @@ export class ShareRun {
   readonly #stopping = new AbortController();
   readonly #stopped = Promise.withResolvers<void>();
   readonly #drained = Promise.withResolvers<void>();
-  readonly #deliveryLimit: DeliveryLimit;
+  readonly #lastDelivery: LastDelivery;
+  #isPrepared = false;
   /**
    * The first job is acquired alone, and a suspect one also runs alone. A job that crashes each new process
    * then does not use up the deliveries of other jobs.
@@ -108,9 +107,9 @@ export class ShareRun {
     this.#options = options;
     this.#limits = limits;
     this.#context = context;
-    this.#deliveryLimit = new DeliveryLimit(context.cluster, context.group);
+    this.#lastDelivery = new LastDelivery(context.cluster, context.group, options.onFailure !== 'skip');
     this.#retryPolicy = new RetryPolicy(options.retry ?? {}, context.cluster.random, RETRY_DEFAULTS);
-    const onFailure = options.onFailure ?? defaultDeadLetter(context);
+    const onFailure = options.onFailure ?? defaultDeadLetter(this.#lastDelivery, context);
     this.#failureHandler = new FailureHandler(onFailure, this.#retryPolicy, context);
     this.#watchdog = new ProcessingWatchdog(context.clock, limits.timeout, (job) => this.#timeOut(job));
   }
@@ -137,6 +136,10 @@ export class ShareRun {
       .createRetryTopic(this.#stopping.signal)
       .catch((error: unknown) => this.stop({ error }));
     this.startJobs();
+    void this.#lastDelivery.prepare().then(() => {
+      this.#isPrepared = true;
+      if (!this.#stopping.signal.aborted) this.startJobs();
+    });
     await this.#stopped.promise;
     signal?.removeEventListener('abort', stop);
     const { drainTimeout } = this.#limits;
@@ -163,7 +166,7 @@ export class ShareRun {
     // A fetch that was in flight can still bring records after the stop.
     if (this.#stopping.signal.aborted) this.#stopSource();
     else if (this.#first === 'passed') this.#source.demand(concurrency - this.#running);
-    else this.#source.demand(Number(this.#first === 'awaited'));
+    else this.#source.demand(Number(this.#first === 'awaited' && this.#isPrepared));
   }
 
   #stopSource(): void {
@@ -229,7 +232,7 @@ export class ShareRun {
 
   async #admitSuspect(job: ActiveJob): Promise<void> {
     const { deliveryCount } = job.held.raw;
-    const isLast = deliveryCount >= (await this.#deliveryLimit.get());
+    const isLast = deliveryCount >= (await this.#lastDelivery.prepare());
     if (!this.#jobs.has(job)) return this.startJobs();
     if (isLast) {
       const message = `the job has no result after ${deliveryCount - 1} deliveries, because its workers crashed, stopped or lost its lock`;
@@ -361,13 +364,11 @@ export class ShareRun {
   }
 }
 
-/** Dead jobs stay until an operator redrives or deletes them. */
-function defaultDeadLetter({ cluster, group, deadLetters }: ShareRunContext): DeadLetter {
-  const configs = { ...FAILURE_TOPIC_CONFIGS, 'retention.ms': '-1' };
-  return deadLetter(defaultDeadLetterTopic(group), {
+function defaultDeadLetter(lastDelivery: LastDelivery, { deadLetters }: ShareRunContext): DeadLetter {
+  return deadLetter(lastDelivery.topic, {
     producer: {
       async send(topic, record) {
-        await ensureTopic(cluster, topic, configs, CREATE_TOPIC_TIMEOUT_MS);
+        await lastDelivery.createTopic();
         return await deadLetters!().send(topic, record);
       },
     },

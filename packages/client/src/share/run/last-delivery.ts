@@ -1,0 +1,93 @@
+// Keeps a job from being discarded at its last delivery. The broker archives such a job if it is released, or
+// if its worker dies. There are two defenses:
+//
+//   the worker   uses that delivery to write the dead letter, so it must know the delivery limit
+//   the broker   writes the dead letter if the worker dies even then, once the group names a topic (KIP-1191)
+//
+// Invariants:
+// - A dead-letter topic that the group already names is never replaced.
+// - The group names the topic only after the topic accepts the broker's dead letters.
+
+import { type Admin, createAdmin } from '../../admin/admin.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { ensureTopic } from '../../cluster/ensure-topic.ts';
+import { defaultDeadLetterTopic } from '../../consumer/retry-topic.ts';
+import { CREATE_TOPIC_TIMEOUT_MS, FAILURE_TOPIC_CONFIGS } from '../../consumer/run/failure-writer.ts';
+import { KafkaError } from '../../errors/kafka-error.ts';
+
+/** Kafka's default. It applies if the worker may not read the group's configs. */
+const DEFAULT_LIMIT = 5;
+const MAX_AGE_MS = 60_000;
+const CALL = { timeout: 3000 };
+const TOPIC_NAME = 'errors.deadletterqueue.topic.name';
+const COPIES_RECORDS = 'errors.deadletterqueue.copy.record.enable';
+const ACCEPTS_DEAD_LETTERS = 'errors.deadletterqueue.group.enable';
+
+export class LastDelivery {
+  /** The group's default dead-letter topic. */
+  readonly topic: string;
+  readonly #cluster: Cluster;
+  readonly #admin: Admin;
+  readonly #group: string;
+  #configuresBroker: boolean;
+  #brokerHasDeadLetters = false;
+  #limit = DEFAULT_LIMIT;
+  #loading: { readonly atMs: number; readonly done: Promise<void> } | undefined;
+
+  /** @param configuresBroker false if the worker rejects jobs that must not become dead letters */
+  constructor(cluster: Cluster, group: string, configuresBroker: boolean) {
+    this.topic = defaultDeadLetterTopic(group);
+    this.#cluster = cluster;
+    this.#admin = createAdmin(cluster);
+    this.#group = group;
+    this.#configuresBroker = configuresBroker;
+  }
+
+  /** Sets up the broker's dead letters if necessary, and returns the delivery limit. Never rejects. */
+  async prepare(): Promise<number> {
+    const atMs = this.#cluster.clock.monotonic();
+    if (this.#loading === undefined || atMs - this.#loading.atMs > MAX_AGE_MS)
+      this.#loading = { atMs, done: this.#load().catch((error: unknown) => this.#handleFailure(error)) };
+    await this.#loading.done;
+    return this.#limit;
+  }
+
+  /**
+   * Creates the topic unless it exists. Dead jobs stay until an operator redrives or deletes them.
+   *
+   * @throws KafkaError
+   */
+  createTopic(timeout = CREATE_TOPIC_TIMEOUT_MS): Promise<void> {
+    const accepts = this.#brokerHasDeadLetters && { [ACCEPTS_DEAD_LETTERS]: 'true' };
+    const configs = { ...FAILURE_TOPIC_CONFIGS, 'retention.ms': '-1', ...accepts };
+    return ensureTopic(this.#cluster, this.topic, configs, timeout);
+  }
+
+  async #load(): Promise<void> {
+    const { configs } = this.#admin;
+    const group = { type: 'group', name: this.#group } as const;
+    const current = await configs.describe(group, CALL);
+    this.#limit = Number(current.get('share.delivery.count.limit')?.value ?? DEFAULT_LIMIT);
+    this.#brokerHasDeadLetters = current.has(TOPIC_NAME);
+    const named = current.get(TOPIC_NAME)?.value ?? '';
+    if (!this.#configuresBroker || !this.#brokerHasDeadLetters || ![this.topic, ''].includes(named)) return;
+    // An operator can have deleted the topic since the group was configured.
+    await this.createTopic(CALL.timeout);
+    if (named !== '') return;
+    await configs.alter({ type: 'topic', name: this.topic, set: { [ACCEPTS_DEAD_LETTERS]: 'true' } }, CALL);
+    await configs.alter({ ...group, set: { [TOPIC_NAME]: this.topic, [COPIES_RECORDS]: 'true' } }, CALL);
+  }
+
+  #handleFailure(error: unknown): void {
+    if (!(error instanceof KafkaError) || error.retriable || ['CLOSED', 'TIMED_OUT'].includes(error.code))
+      return void (this.#loading = undefined);
+    if (!this.#configuresBroker) return;
+    this.#configuresBroker = false;
+    process.emitWarning(
+      `The worker cannot set up the broker's dead letters for the group ${this.#group}: ${error.message} ` +
+        'A job is discarded if its worker dies during its last delivery. To prevent that, run a worker once ' +
+        `with ALTER_CONFIGS on the group and on the topic ${this.topic}.`,
+      { code: 'MOLDAU_NO_BROKER_DEAD_LETTERS' },
+    );
+  }
+}
