@@ -299,6 +299,24 @@ test('the schedules of many topics are on time within a small connection limit',
     }
   }));
 
+for (const engine of ENGINES)
+  test(`default quotas do not throttle the broker's scheduler (${engine})`, () =>
+    simulate({ engine }, async (world) => {
+      const kafka = world.connect();
+      await kafka.admin.topics.create({ topic: 'mails', partitions: 1 });
+      const records = Array.from({ length: 100 }, () => ({ value: new Uint8Array(5000), delay: MINUTE }));
+      await kafka.producer().sendMany('mails', records);
+      await kafka.producer().send('mails', { value: 'last', delay: MINUTE + 10 * SECOND });
+      const set = { producer_byte_rate: 1024, consumer_byte_rate: 1024 };
+      await kafka.admin.quotas.alter({ entity: { user: null }, set });
+      await world.sleep(MINUTE + 20 * SECOND);
+      const [described] = await describeScheduledTopics(kafka, {
+        signal: new AbortController().signal,
+        timeout: MINUTE,
+      });
+      assert.partialDeepStrictEqual(described, { pending: 0, failed: 0, problem: null });
+    }));
+
 test('a partition without a leader delays only its own records', () =>
   simulate({}, async (world) => {
     const { kafka, producer, values } = await setUp(world, 2);
@@ -344,7 +362,10 @@ test('the due records of an unavailable partition do not hold back the others, a
     await world.sleep(2 * MINUTE);
     const query = { topic: 'mails', partition: 1, at: 'latest' } as const;
     assert.equal((await kafka.admin.offsets.list(query, { isolation: 'read_committed' })).offset, 2);
-    const [described] = await describeScheduledTopics(kafka, { signal: new AbortController().signal });
+    const [described] = await describeScheduledTopics(kafka, {
+      signal: new AbortController().signal,
+      timeout: MINUTE,
+    });
     assert.match(described!.problem!, /unavailable: 0/);
     repair();
     await world.sleep(5 * MINUTE);

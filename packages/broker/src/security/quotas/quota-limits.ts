@@ -10,10 +10,12 @@
 //   7. client ID                          client ID
 //   8. default client ID                  client ID
 //
-// For a connection without a client ID, only rows 3 and 6 apply.
+// For a connection without a client ID, only rows 3 and 6 apply. No row applies to a broker, or to its
+// internal clients, such as the scheduler.
 import { normalizeAddress } from '@moldau/protocol/acls';
 import type { QuotaEntity } from '../../metadata-image/client-quota-entity.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
+import { BROKER_PRINCIPAL } from '../acls/access-control.ts';
 
 /** Bytes per second that a client may produce. */
 export const PRODUCER_BYTE_RATE = 'producer_byte_rate';
@@ -90,7 +92,7 @@ export class QuotaLimits {
 
   /** Returns the limit that applies to the client, or undefined if there is none. */
   find(key: ClientQuotaKey, client: QuotaClient): ResolvedLimit | undefined {
-    return this.#keys.get(key)?.find(client);
+    return client.principal === BROKER_PRINCIPAL ? undefined : this.#keys.get(key)?.find(client);
   }
 
   /** Returns the address's limit in connections per second, or undefined if there is none. */
