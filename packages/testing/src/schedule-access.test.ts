@@ -76,7 +76,11 @@ test("wildcard ACLs for groups and transactional ids give no control over anothe
   for (const topic of ['mails', 'payments']) await root.producer().send(topic, { value: 'a', delay: 1 });
   await broker.clock.advance(HOUR_MS);
   await using ada = connect({ ...broker.connection, sasl });
-  for (const transactionalId of ['moldau-scheduler.payments', 'moldau-scheduler-admin.payments'])
+  for (const transactionalId of [
+    'moldau-scheduler.payments',
+    'moldau-scheduler.payments/1',
+    'moldau-scheduler-admin.payments',
+  ])
     await assert.rejects(
       ada.producer({ transactionalId }).transaction(() => {}),
       { code: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED' },

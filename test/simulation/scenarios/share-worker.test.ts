@@ -7,6 +7,7 @@ import {
   type Job,
   type JobContext,
   json,
+  type Kafka,
   PermanentError,
   type ShareRecord,
   type ShareRunOptions,
@@ -16,6 +17,7 @@ import { describeQueues, redriveDeadJobs } from '@moldau/scheduler/admin';
 import { HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 const jobs = topic('jobs', { value: json<number>() });
+const CALL = { signal: new AbortController().signal, timeout: 10 * SECOND };
 type JobRecord = ShareRecord<'jobs', Uint8Array | null, number>;
 
 interface Call {
@@ -374,9 +376,82 @@ test('a job whose worker dies during its last delivery becomes a dead letter, an
     const last = startWorker(world, () => {});
     const [letter] = await world.within(MINUTE, queue.deadLetters(1));
     assert.equal(letter!.headers.text('__dlq.errors.delivery.count'), '5');
-    await redriveDeadJobs(queue.kafka, 'workers', ['jobs'], { signal: new AbortController().signal });
+    await redriveDeadJobs(queue.kafka, 'workers', ['jobs'], CALL);
     await world.sleep(MINUTE);
     assert.deepEqual(last.values(), [1]);
+  }));
+
+test("a redrive gives the broker's dead letter of a retry new attempts, and obeys the named topics", () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, [1]);
+    const retry = { backoff: [MINUTE] };
+    const first = startWorker(world, () => fail('down'), { retry });
+    await world.sleep(30 * SECOND);
+    await first.kafka.close();
+    // The broker writes the dead letter of a record that a consumer rejects.
+    const other = world.connect();
+    const consumer = other.shareConsumer({
+      group: 'workers',
+      topics: ['_retries.workers'],
+      acknowledge: 'explicit',
+    });
+    for await (const record of consumer) {
+      if (record.value === null) {
+        record.accept();
+        continue;
+      }
+      record.reject();
+      await consumer.commit();
+      break;
+    }
+    await other.close();
+    await world.within(MINUTE, queue.deadLetters(1));
+    const redrive = (to: string[]) => redriveDeadJobs(queue.kafka, 'workers', to, CALL);
+    assert.deepEqual(await redrive(['payments']), { redriven: 0, kept: 1 });
+    assert.deepEqual(await redrive(['jobs']), { redriven: 1, kept: 0 });
+    const last = startWorker(world, () => fail('still down'), { retry });
+    await world.sleep(5 * MINUTE);
+    assert.deepEqual(
+      last.calls.map(({ job, context }) => [
+        job.topic,
+        job.offset,
+        job.headers.text('trace'),
+        context.attempt,
+        context.lastError,
+      ]),
+      [
+        ['jobs', 0, 't', 1, undefined],
+        ['jobs', 0, 't', 2, 'still down'],
+      ],
+    );
+  }));
+
+async function findBrokerDeadLetterTopic({ admin }: Kafka): Promise<string | null | undefined> {
+  const configs = await admin.configs.describe({ type: 'group', name: 'workers' });
+  return configs.get('errors.deadletterqueue.topic.name')?.value;
+}
+
+test("a worker that starts during an outage sets up the broker's dead letters afterwards", () =>
+  simulate({}, async (world) => {
+    const queue = await createQueue(world, [1]);
+    await world.brokers.stop(0);
+    const worker = startWorker(world, () => {});
+    await world.sleep(20 * SECOND);
+    await world.brokers.start(0);
+    await world.sleep(MINUTE);
+    assert.deepEqual(worker.values(), [1]);
+    assert.equal(await findBrokerDeadLetterTopic(queue.kafka), 'dlq.workers');
+  }));
+
+test('a worker warns instead of naming a dead-letter topic to which the broker cannot write', (t) =>
+  simulate({ config: ['errors.deadletterqueue.topic.name.prefix=dead.'] }, async (world) => {
+    const emitWarning = t.mock.method(process, 'emitWarning', () => {});
+    const queue = await createQueue(world, [1]);
+    const worker = startWorker(world, () => {});
+    await world.sleep(MINUTE);
+    assert.deepEqual(worker.values(), [1]);
+    assert.equal(await findBrokerDeadLetterTopic(queue.kafka), '');
+    assert.match(String(emitWarning.mock.calls[0]?.arguments[0]), /only to topics that start with "dead\."/);
   }));
 
 test('a job that waits for a retry during five deployments becomes a dead letter', () =>

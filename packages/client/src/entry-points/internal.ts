@@ -9,7 +9,7 @@ export { AbortedTransactions } from '../consumer/fetch/partition-buffer.ts';
 export { createMembership, createOffsetStore } from '../consumer/group/group-membership.ts';
 export { isInHandler, runInHandlerScope, runOutsideHandlers } from '../consumer/handler-scope.ts';
 export type { GroupMetadata, Membership } from '../consumer/membership.ts';
-export { defaultDeadLetterTopic, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
+export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
 export type { RawRecord } from '../consumer/record-source.ts';
 export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
 export { partitionForKey } from '../producer/partitioner.ts';

@@ -12,6 +12,7 @@ import { type ConsumerRecord, type Kafka, KafkaError, type Producer } from '@mol
 import {
   defaultDeadLetterTopic,
   MAX_FAILED_RECORD_BYTES,
+  restoreRetry,
   retryHeaders,
   retryTopic,
 } from '@moldau/client/internal';
@@ -101,21 +102,23 @@ async function redrive(
   { group, topics, readsRetries }: Destination,
 ): Promise<'redriven' | 'kept'> {
   const content = { key: letter.key, value: letter.value, headers: [...letter.headers] };
-  const origin = findOrigin(content);
-  // The broker's dead letter of a retry names the retry topic. It still has the headers of the retry.
-  const isRetry = readsRetries && origin?.topic === retryTopic(group);
-  // A worker checks the origin of a retry against its own subscription.
-  const isAllowed = isRetry || topics.length === 0 || topics.includes(origin?.topic ?? '');
-  if (origin?.isComplete !== true || origin.consumer !== group || !isAllowed) {
+  const keep = async (): Promise<'kept'> => {
     await producer.send(letter.topic, { ...content, partition: letter.partition });
     return 'kept';
-  }
-  const { key, value, headers } = toRedriven(content);
-  if (readsRetries && !isRetry) {
-    const timestamp =
-      Number(letter.headers.text('moldau.dlt.timestamp') ?? letter.timestamp) || letter.timestamp;
-    const added = retryHeaders({ ...origin, timestamp }, 0, undefined);
+  };
+  const origin = findOrigin(content);
+  if (origin?.isComplete !== true || origin.consumer !== group) return await keep();
+  const timestamp =
+    Number(letter.headers.text('moldau.dlt.timestamp') ?? letter.timestamp) || letter.timestamp;
+  const failed = { ...origin, timestamp, headers: letter.headers };
+  // The broker's dead letter of a retry names the retry topic. The retry's headers have the job's origin.
+  const job = readsRetries && origin.topic === retryTopic(group) ? restoreRetry(failed).record : failed;
+  // A worker checks the origin of a retry against its own subscription.
+  if (topics.length > 0 && !topics.includes(job.topic)) return await keep();
+  const { key, value, headers } = toRedriven({ ...content, headers: [...job.headers] });
+  if (readsRetries) {
+    const added = retryHeaders(job, 0, undefined);
     await producer.send(retryTopic(group), { key, value, headers: [...headers, ...added] });
-  } else await producer.send(origin.topic, { key, value, headers });
+  } else await producer.send(job.topic, { key, value, headers });
   return 'redriven';
 }

@@ -13,7 +13,7 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import { ensureTopic } from '../../cluster/ensure-topic.ts';
 import { defaultDeadLetterTopic } from '../../consumer/retry-topic.ts';
 import { CREATE_TOPIC_TIMEOUT_MS, FAILURE_TOPIC_CONFIGS } from '../../consumer/run/failure-writer.ts';
-import { KafkaError } from '../../errors/kafka-error.ts';
+import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 
 /** Kafka's default. It applies if the worker may not read the group's configs. */
 const DEFAULT_LIMIT = 5;
@@ -22,6 +22,7 @@ const CALL = { timeout: 3000 };
 const TOPIC_NAME = 'errors.deadletterqueue.topic.name';
 const COPIES_RECORDS = 'errors.deadletterqueue.copy.record.enable';
 const ACCEPTS_DEAD_LETTERS = 'errors.deadletterqueue.group.enable';
+const TOPIC_PREFIX = 'errors.deadletterqueue.topic.name.prefix';
 
 export class LastDelivery {
   /** The group's default dead-letter topic. */
@@ -71,11 +72,28 @@ export class LastDelivery {
     this.#brokerHasDeadLetters = current.has(TOPIC_NAME);
     const named = current.get(TOPIC_NAME)?.value ?? '';
     if (!this.#configuresBroker || !this.#brokerHasDeadLetters || ![this.topic, ''].includes(named)) return;
-    // An operator can have deleted the topic since the group was configured.
+    // An operator can have deleted the topic. If the worker may not create it, the broker keeps the jobs.
+    if (named !== '') return await this.createTopic(CALL.timeout).catch(ignoreDenial);
+    await this.#checkPrefix();
     await this.createTopic(CALL.timeout);
-    if (named !== '') return;
     await configs.alter({ type: 'topic', name: this.topic, set: { [ACCEPTS_DEAD_LETTERS]: 'true' } }, CALL);
     await configs.alter({ ...group, set: { [TOPIC_NAME]: this.topic, [COPIES_RECORDS]: 'true' } }, CALL);
+  }
+
+  /** The broker accepts any topic name in the group's config, but then fails to write each dead letter. */
+  async #checkPrefix(): Promise<void> {
+    // This loads the metadata, which lists the brokers.
+    await this.#cluster.topics([this.topic], { ...CALL, allowMissing: true });
+    const [broker] = this.#cluster.image.brokers.keys();
+    const configs = await this.#admin.configs
+      .describe({ type: 'broker', name: String(broker) }, { ...CALL, names: [TOPIC_PREFIX] })
+      .catch(ignoreDenial);
+    const prefix = configs?.get(TOPIC_PREFIX)?.value ?? '';
+    if (!this.topic.startsWith(prefix))
+      throw clientError(
+        'INVALID_STATE',
+        `the broker writes them only to topics that start with "${prefix}".`,
+      );
   }
 
   #handleFailure(error: unknown): void {
@@ -85,9 +103,15 @@ export class LastDelivery {
     this.#configuresBroker = false;
     process.emitWarning(
       `The worker cannot set up the broker's dead letters for the group ${this.#group}: ${error.message} ` +
-        'A job is discarded if its worker dies during its last delivery. To prevent that, run a worker once ' +
-        `with ALTER_CONFIGS on the group and on the topic ${this.topic}.`,
+        'Unless the group has a dead-letter topic, a job is discarded if its worker dies during its last ' +
+        `delivery. Set the group's ${TOPIC_NAME}, or give the worker DESCRIBE_CONFIGS and ALTER_CONFIGS on the ` +
+        `group, and WRITE, CREATE and ALTER_CONFIGS on the topic ${this.topic}.`,
       { code: 'MOLDAU_NO_BROKER_DEAD_LETTERS' },
     );
   }
+}
+
+function ignoreDenial(error: unknown): undefined {
+  if (error instanceof KafkaError && error.code.endsWith('_AUTHORIZATION_FAILED')) return undefined;
+  throw error;
 }

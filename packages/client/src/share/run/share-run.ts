@@ -224,7 +224,11 @@ export class ShareRun {
     this.#jobs.add(job);
     held.onLost = () => this.#lose(job);
     const isSuspect = held.raw.deliveryCount >= SUSPECT_DELIVERY_COUNT;
-    if (this.#first === 'awaited') this.#first = isSuspect && error === undefined ? job : 'passed';
+    if (this.#first === 'awaited') {
+      this.#first = isSuspect && error === undefined ? job : 'passed';
+      // The setup has failed if the brokers were unreachable when the run started.
+      void this.#lastDelivery.prepare();
+    }
     if (error !== undefined) void this.#recover(job, error);
     else if (isSuspect) void this.#admitSuspect(job);
     else this.#start(job);
