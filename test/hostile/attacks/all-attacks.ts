@@ -8,6 +8,7 @@ import { abruptDisconnects } from './abrupt-disconnects.ts';
 import { slowloris } from './slowloris.ts';
 import { handshakes } from './handshakes.ts';
 import { http } from './http.ts';
+import { schedules } from './schedules.ts';
 import { slowReaders } from './slow-readers.ts';
 import { unauthenticatedClients } from './unauthenticated.ts';
 import { values } from './values.ts';
@@ -17,6 +18,7 @@ export const allAttacks: readonly Attack[] = [
   arrays,
   abruptDisconnects,
   batches,
+  schedules,
   concurrentRequests,
   http,
   slowloris,

@@ -317,6 +317,50 @@ for (const engine of ENGINES)
       assert.partialDeepStrictEqual(described, { pending: 0, failed: 0, problem: null });
     }));
 
+test('delivers each schedule of a batch once if the reader pauses within that batch', () =>
+  simulate({ schedulerBytes: 400_000 }, async (world) => {
+    const kafka = world.connect();
+    await kafka.admin.topics.create({ topic: 'mails', partitions: 1 });
+    const all = Array.from({ length: 9000 }, (_, index) => `${index}`);
+    const deliverAt = world.clock.now();
+    await kafka.producer({ batchSize: 1_000_000, linger: SECOND, eager: false }).sendMany(
+      'mails',
+      all.map((value) => ({ value, deliverAt, scheduleId: value })),
+    );
+    const values: (string | null)[] = [];
+    void kafka
+      .consumer({ group: 'reader', topics: ['mails'], from: 'earliest' })
+      .run({ handler: ({ value }) => values.push(text(value)) });
+    await world.sleep(MINUTE);
+    assert.deepEqual(values, all);
+  }));
+
+test('a schedule with 1,000 headers is delivered or marked as failed, and one with more is rejected', () =>
+  simulate({}, async (world) => {
+    const { kafka, producer, received } = await setUp(world);
+    const send = (count: number, timestamp: number) =>
+      producer.send('mails', {
+        value: 'a',
+        delay: 1,
+        timestamp,
+        headers: Array.from({ length: count }, () => ['h', ''] as const),
+      });
+    // The delay and the timestamp take two headers.
+    await assert.rejects(send(999, 1), { code: 'INVALID_RECORD', message: /at most 1000 headers/ });
+    await send(998, 2 ** 52);
+    await send(998, 1);
+    await world.sleep(MINUTE);
+    assert.deepEqual(
+      received.map(({ headers }) => [...headers].length),
+      [998],
+    );
+    const [described] = await describeScheduledTopics(kafka, {
+      signal: new AbortController().signal,
+      timeout: MINUTE,
+    });
+    assert.partialDeepStrictEqual(described, { pending: 0, failed: 1 });
+  }));
+
 test('a partition without a leader delays only its own records', () =>
   simulate({}, async (world) => {
     const { kafka, producer, values } = await setUp(world, 2);

@@ -335,3 +335,33 @@ describe('a visitor', () => {
       }
   });
 });
+
+describe('a visitor', () => {
+  const headers = Array.from({ length: 1000 }, () => ({ key: '', value: null }));
+  const offsets = Array.from({ length: 30 }, (_, index) => index);
+
+  for (const codec of ['none', 'lz4'] as const)
+    it(`receives each record once, and not synchronously, if a batch has many headers (${codec})`, async () => {
+      const visited: string[] = [];
+      const prepare = (name: string, visit: (value: string) => void) => {
+        const records = offsets.map((offset) => ({
+          timestamp: NOW,
+          value: Buffer.from(name + offset),
+          headers,
+        }));
+        const batch = { records: buildBatch({ codec, records }), nowMs: NOW, owner: scheduler };
+        return syncPreparer.prepare(batch, topicConfig('producer'), ({ value }) =>
+          visit(Buffer.from(value!).toString()),
+        );
+      };
+      const first = prepare('a', (value) => visited.push(value));
+      assert.ok(visited.length < offsets.length);
+      // This batch reuses the buffer for decompression.
+      const second = prepare('b', () => {});
+      for (const prepared of [await first, await second]) assert.ok(prepared instanceof Uint8Array);
+      assert.deepEqual(
+        visited,
+        offsets.map((offset) => `a${offset}`),
+      );
+    });
+});

@@ -73,6 +73,8 @@ const RECOMPRESSION_COST_FACTOR = 8;
 const MAX_WORKER_BATCH_BYTES = 8 * 1024 * 1024;
 /** A batch with up to this many records is shown to a visitor synchronously. That takes about 1 ms. */
 const MAX_SYNC_VISITS = 10_000;
+/** After this many headers, the rest of a batch is visited in slices. A visitor can decode each header. */
+const MAX_SYNC_HEADERS = 10_000;
 
 /** The batch to append, or the reason for rejecting it. */
 export type PreparedBatch = Uint8Array | BatchValidationError;
@@ -205,9 +207,9 @@ export class BatchPreparer {
       if (outcome === undefined) return inspectLarge();
       if (typeof outcome === 'number' || !('recompressed' in outcome)) return outcome;
       const plain = outcome.recompressed;
-      const cursor = new RecordCursor(plain, 0, plain, RECORD_BATCH_OVERHEAD, plain.length);
-      while (cursor.next()) visit(cursor);
-      return batchMaxTimestamp(plain, 0);
+      const maxTimestamp = batchMaxTimestamp(plain, 0);
+      const visiting = this.#visit(plain, plain.subarray(RECORD_BATCH_OVERHEAD), owner, visit);
+      return visiting?.then(() => maxTimestamp) ?? maxTimestamp;
     });
   }
 
@@ -237,25 +239,46 @@ export class BatchPreparer {
     visit: RecordVisitor,
   ): BatchOutcome | Promise<BatchOutcome> {
     const validator = newValidator(job);
-    const cursor = new RecordCursor(job.records, 0, payload, 0, payload.length);
-    if (payload.length > this.#maxSyncScanBytes || batchRecordCount(job.records, 0) > MAX_SYNC_VISITS)
+    if (payload.length > this.#maxSyncScanBytes || batchRecordCount(job.records, 0) > MAX_SYNC_VISITS) {
+      const cursor = new RecordCursor(job.records, 0, payload, 0, payload.length);
       return this.#scan(validator, payload, 0, owner).then(
         () =>
           validator.finish() ?? this.#visitInSlices(cursor, owner, visit).then(() => validator.maxTimestamp),
       );
+    }
     validator.push(payload, 0, payload.length);
     const error = validator.finish();
     if (error !== undefined) return error;
-    while (cursor.next()) visit(cursor);
-    return validator.maxTimestamp;
+    const visiting = this.#visit(job.records, payload, owner, visit);
+    return visiting?.then(() => validator.maxTimestamp) ?? validator.maxTimestamp;
+  }
+
+  /** Returns undefined if it has visited all records synchronously. */
+  #visit(
+    batch: Uint8Array,
+    payload: Uint8Array,
+    owner: object,
+    visit: RecordVisitor,
+  ): Promise<void> | undefined {
+    const cursor = new RecordCursor(batch, 0, payload, 0, payload.length);
+    for (let visited = 1, headers = 0; cursor.next(); visited++) {
+      visit(cursor);
+      headers += cursor.headerCount;
+      if (headers <= MAX_SYNC_HEADERS) continue;
+      // The payload can be the scratch buffer, which the next batch overwrites.
+      const rest = new RecordCursor(batch, 0, new Uint8Array(payload), 0, payload.length);
+      for (let skipped = 0; skipped < visited; skipped++) rest.next();
+      return this.#visitInSlices(rest, owner, visit);
+    }
+    return undefined;
   }
 
   async #visitInSlices(cursor: RecordCursor, owner: object, visit: RecordVisitor): Promise<void> {
-    // A visit costs about as much as scanning this many bytes.
+    // A visit, and each header that it decodes, costs about as much as scanning this many bytes.
     const visitCostBytes = 256;
     while (cursor.next()) {
       visit(cursor);
-      this.#bytesSinceYield += cursor.sizeInBytes + visitCostBytes;
+      this.#bytesSinceYield += cursor.sizeInBytes + (1 + cursor.headerCount) * visitCostBytes;
       if (this.#bytesSinceYield >= BYTES_PER_YIELD) await this.#maybeYield(owner);
     }
   }

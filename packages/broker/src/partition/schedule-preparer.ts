@@ -13,11 +13,15 @@ import {
   BatchBuilder,
   fieldSize,
   headersSize,
-  MAX_RECORD_HEADERS,
   RECORD_BATCH_OVERHEAD,
   type RecordCursor,
 } from '@moldau/protocol/records';
-import { decodeSchedule, isFailedSchedule, MAX_SCHEDULE_ID_BYTES } from '@moldau/protocol/records/schedule';
+import {
+  decodeSchedule,
+  isFailedSchedule,
+  MAX_SCHEDULE_HEADERS,
+  MAX_SCHEDULE_ID_BYTES,
+} from '@moldau/protocol/records/schedule';
 import type { TopicConfig } from '../config/topic-config.ts';
 import type { BatchValidationError } from './append-result.ts';
 import type { BatchPreparer, PreparedBatch, Preparer, ProducedBatch } from './batch-preparer.ts';
@@ -29,6 +33,7 @@ const EXTRA_BATCH_BYTES = 4 * 1024 * 1024;
  * An upper bound on the size of a record apart from its key, value and headers, if it is alone in a batch.
  */
 const RECORD_OVERHEAD = 8;
+const TOO_MANY_HEADERS = `A schedule may have at most ${MAX_SCHEDULE_HEADERS} headers.`;
 
 export interface ScheduleTarget {
   readonly name: string;
@@ -105,10 +110,11 @@ class ScheduleCheck {
       const message = `A batch of schedules may have at most ${maxBytes} bytes before compression.`;
       return { error: ErrorCode.MESSAGE_TOO_LARGE, message };
     }
+    // A failed schedule has one more header, with the reason.
+    if (record.headerCount > MAX_SCHEDULE_HEADERS + 1) return TOO_MANY_HEADERS;
     if (value === null || isFailedSchedule(record)) return undefined;
+    if (record.headerCount > MAX_SCHEDULE_HEADERS) return TOO_MANY_HEADERS;
     if (typeof target === 'string') return target;
-    if (record.headerCount >= MAX_RECORD_HEADERS)
-      return `A schedule must have fewer than ${MAX_RECORD_HEADERS} headers.`;
     const schedule = decodeSchedule(value, record.headers);
     if (typeof schedule === 'string') return schedule;
     const { key, headers, partition = 0 } = schedule;

@@ -28,6 +28,8 @@ export const SCHEDULER_GROUP = 'moldau-scheduler';
 export const SCHEDULE_HEADER_PREFIX = 'moldau.schedule.';
 export const SCHEDULE_ERROR_HEADER = `${SCHEDULE_HEADER_PREFIX}error`;
 export const MAX_SCHEDULE_ID_BYTES = 512;
+/** Includes the schedule's own headers. The broker and its scheduler decode each header on the event loop. */
+export const MAX_SCHEDULE_HEADERS = 1000;
 /** The largest due time, delay or timestamp. It is the largest time of a JavaScript Date. */
 export const MAX_SCHEDULE_MS = 8_640_000_000_000_000;
 /** A reader that falls further behind than this can miss a cancellation, because compaction removes it. */

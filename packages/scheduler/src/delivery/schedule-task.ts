@@ -30,6 +30,8 @@ import { TargetMonitor, type TargetState } from './target-monitor.ts';
 const MAX_SLEEP_MS = 5000;
 const MAX_BATCH_RECORDS = 2000;
 const MAX_BATCH_BYTES = 2 * 1024 * 1024;
+/** A delivery creates several objects for each header, although a header can have only two bytes. */
+const MAX_BATCH_HEADERS = 8192;
 /** How long a delivery waits for an earlier transaction on the schedule topic before it starts over. */
 const CLAIM_TIMEOUT_MS = 20_000;
 const RETRY_BACKOFF = { initial: 50, max: 5000 };
@@ -245,11 +247,7 @@ export class ScheduleTask {
     const batch = reader.window.findDue(this.#context.clock.now(), this.#batchRecords, MAX_BATCH_BYTES);
     const [first] = batch;
     if (first === undefined) return;
-    const stubAt = batch.findIndex(({ isStub }) => isStub);
-    if (stubAt !== 0) {
-      const due = stubAt < 0 ? batch : batch.slice(0, stubAt);
-      return await this.#deliverBatch(session, due);
-    }
+    if (!first.isStub) return await this.#deliverBatch(session, limitBatch(batch));
     await this.#context.largeDeliveries.run(async () => {
       if (signal.aborted || !reader.window.holds(first)) return;
       const loaded = await reader.load(first, signal);
@@ -418,4 +416,13 @@ export class ScheduleTask {
     this.#context.onUsage(this.#reader?.bytes ?? 0);
     for (const watcher of this.#watchers) watcher();
   }
+}
+
+/** Returns the schedules before the first stub that fit into MAX_BATCH_HEADERS, and always the first one. */
+function limitBatch(due: Schedule[]): Schedule[] {
+  let headers = 0;
+  const end = due.findIndex(
+    ({ isStub, headerCount }) => isStub || (headers += headerCount) > MAX_BATCH_HEADERS,
+  );
+  return end < 0 ? due : due.slice(0, Math.max(1, end));
 }

@@ -38,6 +38,11 @@ const FETCH = { request: fetchRequest, response: fetchResponse };
 const READ_COMMITTED = 1;
 /** Visiting this many bytes of records blocks the event loop for a few milliseconds. */
 const FETCH_BYTES = 1024 * 1024;
+/**
+ * The reader pauses within a batch after this much work, in bytes, because it shares the broker's event loop.
+ * A record and a header each count as a number of additional bytes.
+ */
+const VISIT_COST = { perPause: 1024 * 1024, record: 192, header: 32 };
 /** After this time without a response, the reader looks for a new leader. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
 /** A response of this size has its own buffer. */
@@ -162,14 +167,14 @@ export class ScheduleLog {
       const codec = codecName(batchCodecId(bytes, at));
       if (isSkipped) this.position = Math.max(this.position, Math.min(lastOffset + 1, endOffset()));
       else if (codec === 'none')
-        this.#visitRecords(openBatch(bytes, at), visit, Math.min(lastOffset + 1, endOffset()));
+        await this.#visitRecords(openBatch(bytes, at), visit, Math.min(lastOffset + 1, endOffset()));
       else {
         if (BY_COMPRESSION_RATIO.indexOf(codec) > BY_COMPRESSION_RATIO.indexOf(this.codec))
           this.codec = codec!;
         await this.#limits.inLane('decompress', this.topic, async () => {
           this.#signal.throwIfAborted();
           const records = await openBatchAsync(bytes, at);
-          this.#visitRecords(records, visit, Math.min(lastOffset + 1, endOffset()));
+          await this.#visitRecords(records, visit, Math.min(lastOffset + 1, endOffset()));
         });
       }
       // The rest of this batch is read by the next call.
@@ -177,9 +182,16 @@ export class ScheduleLog {
     }
   }
 
-  #visitRecords(record: RecordCursor, visit: ScheduleVisitor, endOffset: number): void {
-    while (record.next() && record.offset < endOffset) {
-      if (record.hasKey && record.offset >= this.position) visit(record);
+  async #visitRecords(record: RecordCursor, visit: ScheduleVisitor, endOffset: number): Promise<void> {
+    for (let cost = 0; record.next() && record.offset < endOffset;) {
+      if (!record.hasKey || record.offset < this.position) continue;
+      visit(record);
+      cost += record.sizeInBytes + VISIT_COST.record + record.headerCount * VISIT_COST.header;
+      if (cost < VISIT_COST.perPause) continue;
+      cost = 0;
+      // The other loops run meanwhile, so the position must match what was visited.
+      this.position = record.offset + 1;
+      await sleep(this.#cluster.clock, 1, this.#signal);
     }
     this.position = Math.max(this.position, endOffset);
   }
