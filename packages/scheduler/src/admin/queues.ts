@@ -10,7 +10,7 @@
 import type { Kafka } from '@moldau/client';
 import { describeActivity, type DescribeActivityResponse, type GroupDescription } from '@moldau/client/admin';
 import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/internal';
-import { type CallOptions, describeScheduledTopics, ignoreDenial } from './schedules.ts';
+import { type CallOptions, ignoreDenial, readReports } from './schedules.ts';
 
 export interface Queue {
   readonly group: string;
@@ -45,7 +45,7 @@ export async function describeQueues(kafka: Kafka, call: CallOptions): Promise<Q
   const [described, offsets, scheduled, activity, dead] = await Promise.all([
     admin.groups.describe(groups, call),
     admin.shareGroups.offsets(groups, call),
-    describeScheduledTopics(kafka, call),
+    readReports(kafka, call),
     describeActivity(kafka.cluster, { includeGroups: true, includeAcquired: true }, call),
     countRecords(kafka, groups.map(defaultDeadLetterTopic), call),
   ]);
@@ -53,7 +53,7 @@ export async function describeQueues(kafka: Kafka, call: CallOptions): Promise<Q
     activity.errors.length === 0 && activity.values.every(Boolean) ? activity.values : undefined;
   const held = reports && summarize(reports as readonly DescribeActivityResponse[]);
   const offsetsByGroup = new Map(Array.from(offsets, ({ item, value }) => [item, value]));
-  const pending = new Map(scheduled.map(({ topic, pending: count }) => [topic, count]));
+  const pending = new Map(scheduled.map(({ topic, checkpoint }) => [topic, checkpoint?.pending ?? null]));
   const toQueue = (description: GroupDescription): Queue => {
     const { group, members } = description;
     const partitions = offsetsByGroup.get(group);
@@ -120,18 +120,21 @@ async function countRecords(
   call: CallOptions,
 ): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
+  const queries: { topic: string; partition: number; at: 'earliest' | 'latest' }[] = [];
   for (const { item: topic, value, error } of await admin.topics.describe(topics, call)) {
-    if (error?.code === 'UNKNOWN_TOPIC_OR_PARTITION') counts.set(topic, 0);
-    if (value === undefined) continue;
-    const total = async (at: 'earliest' | 'latest'): Promise<number> => {
-      const found = await admin.offsets.list(
-        value.partitions.map(({ partition }) => ({ topic, partition, at })),
-        call,
-      );
-      return found.orThrow().reduce((all, { offset }) => all + offset, 0);
-    };
-    const range = await Promise.all([total('earliest'), total('latest')]).catch(ignoreDenial);
-    if (range !== undefined) counts.set(topic, range[1] - range[0]);
+    if (value !== undefined || error.code === 'UNKNOWN_TOPIC_OR_PARTITION') counts.set(topic, 0);
+    for (const { partition } of value?.partitions ?? [])
+      queries.push({ topic, partition, at: 'earliest' }, { topic, partition, at: 'latest' });
+  }
+  const results = [...(await admin.offsets.list(queries, call))];
+  for (const [index, { topic, at }] of queries.entries()) {
+    const { value, error } = results[index]!;
+    const count = counts.get(topic);
+    if (error !== undefined) {
+      ignoreDenial(error);
+      counts.delete(topic);
+    } else if (count !== undefined)
+      counts.set(topic, count + (at === 'latest' ? value.offset : -value.offset));
   }
   return counts;
 }

@@ -16,7 +16,7 @@ import {
   scheduleTopicOf,
 } from '@moldau/protocol/records/schedule';
 import { MAX_RECORD_BYTES, toPairs } from '../delivery/deliver.ts';
-import { readCheckpoints } from '../log/checkpoint.ts';
+import { type Checkpoint, readCheckpoints } from '../log/checkpoint.ts';
 import { toText } from '../log/schedule-counter.ts';
 import { ScheduleLog, type ScheduleVisitor } from '../log/schedule-log.ts';
 import type { Schedule } from '../log/schedule-store.ts';
@@ -81,11 +81,8 @@ export interface ListedSchedule {
  * @throws KafkaError
  */
 export async function describeScheduledTopics(kafka: Kafka, call: CallOptions): Promise<ScheduledTopic[]> {
-  const topics = (await kafka.admin.topics.list(call)).filter(
-    ({ name }) => scheduleTargetOf(name) !== undefined,
-  );
-  const names = topics.map(({ name }) => name);
-  const checkpoints = await readCheckpoints(kafka, names, call.signal).catch(ignoreDenial);
+  const reports = await readReports(kafka, call);
+  const names = reports.map(({ topic }) => scheduleTopicOf(topic));
   const offsetsAt = async (at: 'latest' | { time: number }): Promise<Map<string, number>> => {
     const queries = names.map((topic) => ({ topic, partition: 0, at }));
     const results = [...(await kafka.admin.offsets.list(queries, call))];
@@ -97,14 +94,13 @@ export async function describeScheduledTopics(kafka: Kafka, call: CallOptions): 
   };
   const ends = await offsetsAt('latest');
   const recent = await offsetsAt({ time: Math.floor(kafka.cluster.clock.now()) - MAX_UNREAD_MS });
-  return topics.map(({ name, id }) => {
-    const found = checkpoints?.get(name);
-    const checkpoint = id === undefined || found?.topicId === id ? found : undefined;
+  return reports.map(({ topic, checkpoint }) => {
+    const name = scheduleTopicOf(topic);
     const dueMs = checkpoint?.floor.point.dueMs ?? END_OF_TIME.dueMs;
     const isBehind =
       (checkpoint?.floor.endOffset ?? Infinity) < Math.min(recent.get(name) ?? Infinity, ends.get(name) ?? 0);
     return {
-      topic: scheduleTargetOf(name)!,
+      topic,
       pending: checkpoint?.pending ?? null,
       isExact: checkpoint?.isExact ?? true,
       failed: checkpoint?.failed ?? null,
@@ -113,6 +109,27 @@ export async function describeScheduledTopics(kafka: Kafka, call: CallOptions): 
         checkpoint?.problem ??
         (isBehind ? 'No scheduler has read the latest schedules. Start one, or see its log.' : null),
     };
+  });
+}
+
+/**
+ * Returns each topic that has a schedule topic, with the scheduler's checkpoint if the caller may see one.
+ *
+ * @throws KafkaError
+ */
+export async function readReports(
+  kafka: Kafka,
+  call: CallOptions,
+): Promise<{ readonly topic: string; readonly checkpoint: Checkpoint | undefined }[]> {
+  const topics = (await kafka.admin.topics.list(call)).filter(
+    ({ name }) => scheduleTargetOf(name) !== undefined,
+  );
+  const names = topics.map(({ name }) => name);
+  const checkpoints = await readCheckpoints(kafka, names, call.signal).catch(ignoreDenial);
+  return topics.map(({ name, id }) => {
+    const found = checkpoints?.get(name);
+    const checkpoint = id === undefined || found?.topicId === id ? found : undefined;
+    return { topic: scheduleTargetOf(name)!, checkpoint };
   });
 }
 
