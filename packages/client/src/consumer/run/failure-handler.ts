@@ -4,7 +4,7 @@
 import { isSerdeLoadError } from '../../cluster/load-serde.ts';
 import { processingChannel, type ProcessingMessage } from '../../diagnostics/channels.ts';
 import type { RawRecord } from '../record-source.ts';
-import { restoreRetry, RETRY_FORWARDS_HEADER, retryHeaders } from '../retry-topic.ts';
+import { restoreRetry, type RetriedRecord, RETRY_FORWARDS_HEADER, retryHeaders } from '../retry-topic.ts';
 import { type DeadLetter, describeError } from './dead-letter.ts';
 import { FailureWriter, type FailureWriterContext, type WriteOwner } from './failure-writer.ts';
 import type { RetryPolicy } from './retry-policy.ts';
@@ -29,6 +29,15 @@ export interface FailedRecord extends WriteOwner {
   readonly attempts: number;
 }
 
+type Outcome = 'retry' | 'dead-lettered' | 'skipped' | 'stopped' | 'obsolete';
+
+/** A failed record as it was first read, with the attempts of all its retries. */
+interface OriginalRecord {
+  readonly record: EventRecord;
+  raw(): RawRecord;
+  readonly attempts: number;
+}
+
 export class FailureHandler {
   readonly writer: FailureWriter;
   readonly #onFailure: DeadLetter | 'skip' | 'stop';
@@ -47,42 +56,48 @@ export class FailureHandler {
    *
    * @throws KafkaError if writing the retry or the dead letter fails with an error that is not transient
    */
-  async recover(
-    failed: FailedRecord,
-  ): Promise<'retry' | 'dead-lettered' | 'skipped' | 'stopped' | 'obsolete'> {
-    const { error } = failed;
-    const { group, retries } = this.#context;
-    const restored = failed.record.topic === retries?.topic ? restoreRetry(failed.raw()) : undefined;
-    const retried = restored !== undefined && retries!.reads(restored.record.topic) ? restored : undefined;
-    if (restored !== retried && restored!.record.topic !== retries!.topic) {
+  async recover(failed: FailedRecord): Promise<Outcome> {
+    const { retries } = this.#context;
+    if (retries === undefined || failed.record.topic !== retries.topic)
+      return await this.#decide(failed, failed);
+    const retried = restoreRetry(failed.raw());
+    if (retries.reads(retried.record.topic)) return await this.#decide(failed, toOriginal(failed, retried));
+    if (retried.record.topic !== retries.topic) {
       const forwarded = await this.#forward(failed);
       if (forwarded !== 'rejected') return forwarded === 'stored' ? 'retry' : forwarded;
     }
-    const raw = (): RawRecord => retried?.record ?? failed.raw();
-    const attempts = (retried?.attempts ?? 0) + failed.attempts;
-    const failure = { error, attempts, group };
-    const report = <Event extends ProcessingMessage['event']>(event: Event, delay?: number): Event => {
-      const record = retried === undefined ? failed.record : { ...retried.record, key: failed.record.key };
-      this.publish(event, record, attempts, delay === undefined ? { error } : { error, delay });
-      return event;
-    };
-    if (isSerdeLoadError(error)) return report('stopped');
-    const delay = failed.attempts === 0 ? undefined : this.#retryPolicy.scheduledDelay(error, attempts);
-    const scheduled =
-      delay === undefined
+    return await this.#decide(failed, failed);
+  }
+
+  /** Schedules a retry if the policy allows one, and otherwise applies `onFailure`. Publishes the outcome. */
+  async #decide(failed: FailedRecord, original: OriginalRecord): Promise<Outcome> {
+    const { error } = failed;
+    const { record, attempts } = original;
+    const delay =
+      isSerdeLoadError(error) || failed.attempts === 0
         ? undefined
-        : await this.writer.scheduleRetry(
-            raw(),
-            retryHeaders(raw(), attempts, describeError(error).message),
-            delay,
-            failed,
-          );
-    if (scheduled === 'obsolete') return scheduled;
-    if (scheduled === 'stored') return report('retry', delay);
-    if (this.#onFailure === 'stop') return report('stopped');
-    if (this.#onFailure === 'skip') return report('skipped');
-    const isSent = await this.writer.sendDeadLetter(this.#onFailure, raw(), failure, failed);
-    return isSent ? report('dead-lettered') : 'obsolete';
+        : this.#retryPolicy.scheduledDelay(error, attempts);
+    if (delay !== undefined) {
+      const headers = retryHeaders(original.raw(), attempts, describeError(error).message);
+      const scheduled = await this.writer.scheduleRetry(original.raw(), headers, delay, failed);
+      if (scheduled === 'obsolete') return scheduled;
+      if (scheduled === 'stored') {
+        this.publish('retry', record, attempts, { error, delay });
+        return 'retry';
+      }
+    }
+    const outcome = await this.#applyOnFailure(failed, original);
+    if (outcome !== 'obsolete') this.publish(outcome, record, attempts, { error });
+    return outcome;
+  }
+
+  async #applyOnFailure(failed: FailedRecord, original: OriginalRecord): Promise<Exclude<Outcome, 'retry'>> {
+    const { error } = failed;
+    if (this.#onFailure === 'stop' || isSerdeLoadError(error)) return 'stopped';
+    if (this.#onFailure === 'skip') return 'skipped';
+    const failure = { error, attempts: original.attempts, group: this.#context.group };
+    const isSent = await this.writer.sendDeadLetter(this.#onFailure, original.raw(), failure, failed);
+    return isSent ? 'dead-lettered' : 'obsolete';
   }
 
   /**
@@ -122,4 +137,13 @@ export class FailureHandler {
       ...details,
     });
   }
+}
+
+function toOriginal(failed: FailedRecord, { record, attempts }: RetriedRecord<RawRecord>): OriginalRecord {
+  // Events have the deserialized key.
+  return {
+    record: { ...record, key: failed.record.key },
+    raw: () => record,
+    attempts: attempts + failed.attempts,
+  };
 }
