@@ -31,6 +31,8 @@ import type { TargetState } from './target-monitor.ts';
 
 /** A producer must accept the largest record that a schedule topic does. It allocates on demand. */
 export const MAX_RECORD_BYTES = 65 * 1024 * 1024;
+/** How long a transaction waits for the previous one of its id to end, before another id is used. */
+export const START_TIMEOUT_MS = 10_000;
 const MAX_ERROR_LENGTH = 1000;
 /** The errors that one record causes. Any other error would also fail the records after it. */
 const RECORD_ERRORS: ReadonlySet<string> = new Set([
@@ -149,7 +151,7 @@ async function transact(
   body: (tx: Transaction) => Promise<void>,
 ): Promise<DeliveryOutcome> {
   try {
-    await producer.transaction(body, { retries: 0, signal });
+    await producer.transaction(body, { retries: 0, signal, startTimeout: START_TIMEOUT_MS });
     return { kind: 'committed' };
   } catch (error) {
     if (error instanceof Abort) return error.outcome;

@@ -22,7 +22,7 @@ import { type Checkpoint, readCheckpoints, writeCheckpoint } from '../log/checkp
 import { ScheduleLog, StalePositionError } from '../log/schedule-log.ts';
 import { END_OF_TIME, type Floor, NO_FLOOR } from '../log/schedule-window.ts';
 import type { Schedule } from '../log/schedule-store.ts';
-import { deliver, type DeliveryContext, isDeliverable, markAsFailed } from './deliver.ts';
+import { deliver, type DeliveryContext, isDeliverable, markAsFailed, START_TIMEOUT_MS } from './deliver.ts';
 import { DeliveryProducer } from './delivery-producer.ts';
 import { ScheduleReader, WrongFloorError } from './schedule-reader.ts';
 import { TargetMonitor, type TargetState } from './target-monitor.ts';
@@ -152,7 +152,9 @@ export class ScheduleTask {
     const signal = AbortSignal.any([this.#stopping.signal, ended.signal]);
     await this.#checkTopic(signal);
     // This aborts the open transaction of a scheduler that has crashed, which would block the reader.
-    await this.#producer.use('none', signal, (producer) => producer.transaction(() => {}, { signal }));
+    await this.#producer.use('none', signal, (producer) =>
+      producer.transaction(() => {}, { signal, startTimeout: START_TIMEOUT_MS }),
+    );
     const log = await ScheduleLog.open(kafka, this.#topic, signal);
     const floor = await this.#readFloor(log, signal);
     const reader = (this.#reader = new ScheduleReader(kafka, log, floor, () => this.#context.maxBytes()));

@@ -72,12 +72,19 @@ export class LastDelivery {
     this.#brokerHasDeadLetters = current.has(TOPIC_NAME);
     const named = current.get(TOPIC_NAME)?.value ?? '';
     if (!this.#configuresBroker || !this.#brokerHasDeadLetters || ![this.topic, ''].includes(named)) return;
-    // An operator can have deleted the topic. If the worker may not create it, the broker keeps the jobs.
-    if (named !== '') return await this.createTopic(CALL.timeout).catch(ignoreDenial);
+    // An operator can have deleted or recreated the topic. Until it is repaired, the broker keeps the jobs.
+    if (named !== '') return await this.#prepareTopic().catch(ignoreDenial);
     await this.#checkPrefix();
-    await this.createTopic(CALL.timeout);
-    await configs.alter({ type: 'topic', name: this.topic, set: { [ACCEPTS_DEAD_LETTERS]: 'true' } }, CALL);
+    await this.#prepareTopic();
     await configs.alter({ ...group, set: { [TOPIC_NAME]: this.topic, [COPIES_RECORDS]: 'true' } }, CALL);
+  }
+
+  async #prepareTopic(): Promise<void> {
+    await this.createTopic(CALL.timeout);
+    const topic = { type: 'topic', name: this.topic } as const;
+    const { configs } = this.#admin;
+    if ((await configs.describe(topic, CALL)).get(ACCEPTS_DEAD_LETTERS)?.value !== 'true')
+      await configs.alter({ ...topic, set: { [ACCEPTS_DEAD_LETTERS]: 'true' } }, CALL);
   }
 
   /** The broker accepts any topic name in the group's config, but then fails to write each dead letter. */
