@@ -421,18 +421,17 @@ class OpenTransaction implements Transaction {
    * promise.
    */
   #tracked<T>(call: () => Promise<T>): Promise<T> {
-    if (this.#endController.signal.aborted)
+    if (this.#endController.signal.aborted && this.#failure === undefined)
       return Promise.reject(
-        this.#failure?.error ??
-          clientError('INVALID_STATE', 'the transaction has ended; send records before its callback returns'),
+        clientError('INVALID_STATE', 'the transaction has ended; send records before its callback returns'),
       );
-    this.#pending++;
-    const promise = this.#call(call);
+    const promise = this.#failure === undefined ? this.#call(call) : Promise.reject(this.#failure.error);
     promise.catch(ignore);
     return promise;
   }
 
   async #call<T>(call: () => Promise<T>): Promise<T> {
+    this.#pending++;
     try {
       return await call();
     } catch (error) {
