@@ -6,33 +6,6 @@
 
 import { varintSize, writeVarint } from './varint.ts';
 
-/** The encoder for header keys. It encodes into the output buffer, without an allocation per string. */
-const encoder = new TextEncoder();
-
-/** Returns the UTF-8 length of `text`. A lone surrogate counts as U+FFFD, which is how it is encoded. */
-export function utf8Size(text: string): number {
-  let size = text.length;
-  for (let index = 0; index < text.length; index++) {
-    const codeUnit = text.charCodeAt(index);
-    if (codeUnit < 0x80) continue;
-    if (codeUnit < 0x800) size += 1;
-    else if (isSurrogatePair(text, index, codeUnit)) {
-      size += 2;
-      index++;
-    } else size += 2;
-  }
-  return size;
-}
-
-function isSurrogatePair(text: string, index: number, codeUnit: number): boolean {
-  return codeUnit >= 0xd800 && codeUnit < 0xdc00 && (text.charCodeAt(index + 1) & 0xfc00) === 0xdc00;
-}
-
-/** Writes `text` and returns the end position. The buffer must have space for `utf8Size(text)` bytes. */
-export function writeUtf8(bytes: Uint8Array, at: number, text: string): number {
-  return at + encoder.encodeInto(text, bytes.subarray(at)).written;
-}
-
 export interface RecordHeader {
   readonly key: string;
   readonly value: Uint8Array | null;
@@ -40,6 +13,11 @@ export interface RecordHeader {
 
 /** Up to this many bytes, a loop is faster than `set`. */
 const SHORT_FIELD = 24;
+const MAX_CACHED_KEYS = 256;
+const MAX_CACHED_KEY_LENGTH = 128;
+
+/** Most records repeat a few header keys. */
+const encodedKeys = new Map<string, Uint8Array>();
 
 /** Returns the encoded size of a key or value, including its length prefix. Null takes one byte. */
 export function fieldSize(field: Uint8Array | null): number {
@@ -49,10 +27,7 @@ export function fieldSize(field: Uint8Array | null): number {
 /** Returns the encoded size of the headers, including their count. */
 export function headersSize(headers: readonly RecordHeader[]): number {
   let size = varintSize(headers.length);
-  for (const { key, value } of headers) {
-    const keySize = utf8Size(key);
-    size += varintSize(keySize) + keySize + fieldSize(value);
-  }
+  for (const { key, value } of headers) size += fieldSize(encodeKey(key)) + fieldSize(value);
   return size;
 }
 
@@ -69,8 +44,18 @@ export function writeField(bytes: Uint8Array, at: number, field: Uint8Array | nu
 export function writeHeaders(bytes: Uint8Array, at: number, headers: readonly RecordHeader[]): number {
   let end = writeVarint(bytes, at, headers.length);
   for (const { key, value } of headers) {
-    end = writeUtf8(bytes, writeVarint(bytes, end, utf8Size(key)), key);
+    end = writeField(bytes, end, encodeKey(key));
     end = writeField(bytes, end, value);
   }
   return end;
+}
+
+/** A lone surrogate is encoded as U+FFFD. */
+function encodeKey(key: string): Uint8Array {
+  const cached = encodedKeys.get(key);
+  if (cached !== undefined) return cached;
+  const bytes = Buffer.from(key);
+  if (encodedKeys.size === MAX_CACHED_KEYS) encodedKeys.clear();
+  if (key.length <= MAX_CACHED_KEY_LENGTH) encodedKeys.set(key, bytes);
+  return bytes;
 }
