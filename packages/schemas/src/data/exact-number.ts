@@ -170,7 +170,8 @@ export function toUnscaled(value: unknown, scale: number): bigint {
 
 function rescale(value: unknown, target: number): bigint | undefined {
   const { unscaled, scale } = decimalParts(value);
-  if (target >= scale) return unscaled * 10n ** BigInt(target - scale);
+  if (target === scale) return unscaled;
+  if (target > scale) return unscaled * 10n ** BigInt(target - scale);
   const divisor = 10n ** BigInt(scale - target);
   return unscaled % divisor === 0n ? unscaled / divisor : undefined;
 }
@@ -216,6 +217,11 @@ export function bigIntFromBytes(bytes: Uint8Array): bigint {
  */
 export function bigIntToBytes(value: bigint, size?: number): Buffer {
   const magnitude = value < 0n ? -value - 1n : value;
+  if (size === undefined && magnitude < 2n ** 31n) {
+    const bytes = Buffer.allocUnsafe(((32 - Math.clz32(Number(magnitude))) >> 3) + 1);
+    bytes.writeIntBE(Number(value), 0, bytes.length);
+    return bytes;
+  }
   const needed = (magnitude.toString(2).length >> 3) + 1;
   const length = size ?? needed;
   if (needed > length) throw new DataError(`The decimal needs ${needed} bytes, but its type has ${length}.`);

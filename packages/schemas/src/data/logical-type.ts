@@ -110,6 +110,23 @@ export const LOGICAL_TYPES: ReadonlyMap<string, readonly [SchemaType, LogicalTyp
   [VARIABLE_SCALE_DECIMAL, ['struct', { kind: 'decimal', scale: undefined, precision: undefined }]],
 ]);
 
+/** The counts with which Debezium encodes PostgreSQL's `infinity` and `-infinity`. */
+export const INFINITIES = {
+  days: { infinity: 2_146_033_979, '-infinity': -2_147_472_691 },
+  millis: {
+    infinity: fromBigInt(9_223_372_036_825_200_000n),
+    '-infinity': fromBigInt(-9_223_372_036_832_400_000n),
+  },
+  micros: { infinity: fromBigInt(2n ** 63n - 1n), '-infinity': fromBigInt(-(2n ** 63n)) },
+} as const;
+/**
+ * Earlier releases of Debezium used another count for an infinite date, and those of `millis` for `micros`.
+ */
+const INFINITIES_BY_KIND = {
+  date: [INFINITIES.days, { infinity: -2_147_472_692, '-infinity': -2_147_472_691 }],
+  timestamp: [INFINITIES.millis, INFINITIES.micros],
+};
+
 const NANOS_PER_UNIT = { millis: 1_000_000n, micros: 1000n, nanos: 1n } as const;
 const MAX_DATE_MILLIS = 8_640_000_000_000_000n;
 
@@ -133,6 +150,18 @@ export function getLogicalType(schema: DataSchema | undefined): LogicalType | un
 export function getTemporalType(schema: DataSchema | undefined): TemporalType | undefined {
   const type = getLogicalType(schema);
   return type !== undefined && (type.kind === 'date' || 'unit' in type) ? type : undefined;
+}
+
+/** Returns `infinity` or `-infinity` if a value of one of Debezium's dates or timestamps encodes that. */
+export function getInfinity(schema: DataSchema | undefined, value: unknown): string | undefined {
+  if (schema?.name?.startsWith('io.debezium.time.') !== true || schema.name.includes('Nano'))
+    return undefined;
+  const kind = getTemporalType(schema)?.kind;
+  if (kind !== 'date' && kind !== 'timestamp') return undefined;
+  const text = String(value);
+  return (['infinity', '-infinity'] as const).find((name) =>
+    INFINITIES_BY_KIND[kind].some((counts) => text === String(counts[name])),
+  );
 }
 
 /** Returns whether the schema is Kafka Connect's Decimal. */
@@ -182,7 +211,8 @@ export function temporalCount(schema: DataSchema, value: unknown, unit?: TimeUni
 
 /**
  * Returns a non-null temporal value in ISO 8601: `2026-03-01`, `12:30:00.000`, `2026-03-01T12:30:00.000Z`
- * (without the Z if it is not zoned), or `PT1.5S`. Times have 3, 6 or 9 fraction digits, as needed.
+ * (without the Z if it is not zoned), or `PT1.5S`. Times have 3, 6 or 9 fraction digits, as needed. An
+ * infinite value is `infinity` or `-infinity`.
  *
  * @throws DataError if the value is malformed
  */
@@ -190,6 +220,8 @@ export function temporalText(schema: DataSchema, value: unknown): string {
   const type = requireTemporal(schema);
   if (schema.name === TIMESTAMP && value instanceof Date && !Number.isNaN(value.getTime()))
     return value.toISOString();
+  const infinity = getInfinity(schema, value);
+  if (infinity !== undefined) return infinity;
   const nanos = toNanos(type, value);
   switch (type.kind) {
     case 'date':

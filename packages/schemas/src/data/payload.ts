@@ -26,7 +26,7 @@ import {
   temporalText,
   getTemporalType,
 } from './logical-type.ts';
-import { type DataSchema, hasStringKeys, isPlainObject } from './schema.ts';
+import { type DataSchema, hasStringKeys, isPlainObject, memoizeBySchema } from './schema.ts';
 
 export interface PayloadStyle {
   /** Writes decimals as numbers. Default: false. */
@@ -53,7 +53,95 @@ export const READABLE: PayloadStyle = { plainDecimals: true, isoTimes: true };
  * @throws DataError if the value does not match its schema or cannot be written as JSON
  */
 export function stringifyJson(value: unknown, schema?: DataSchema, style: PayloadStyle = READABLE): string {
-  return JSON.stringify(toPayload(schema, value, style));
+  if (schema?.type !== 'struct') return JSON.stringify(toPayload(schema, value, style));
+  let getWriter = writersByStyle.get(style);
+  if (getWriter === undefined)
+    writersByStyle.set(style, (getWriter = memoizeBySchema((each) => createWriter(each, style))));
+  try {
+    return getWriter(schema)(value);
+  } catch (error) {
+    // The general path names the field.
+    toPayload(schema, value, style);
+    throw error;
+  }
+}
+
+type Writer = (value: unknown) => string;
+
+const writersByStyle = new WeakMap<PayloadStyle, (schema: DataSchema) => Writer>();
+const NOT_KEPT = Symbol('not kept');
+const MAX_KEPT_CHARS = 4096;
+/** Matches what JSON.stringify escapes. */
+const NEEDS_ESCAPE = /[^ !#-[\]-\ud7ff\ue000-\uffff]/;
+
+/**
+ * Returns a function that writes the text of toPayload(), without building the payload. It handles the common
+ * values itself, which makes a change event several times cheaper.
+ */
+function createWriter(schema: DataSchema, style: PayloadStyle): Writer {
+  const general: Writer = (value) => JSON.stringify(toPayload(schema, value, style));
+  const present = createValueWriter(schema, style, general);
+  const isNullable = schema.optional === true && !hasDefault(schema);
+  return (value) =>
+    value !== null && value !== undefined ? present(value) : isNullable ? 'null' : general(value);
+}
+
+function createValueWriter(schema: DataSchema, style: PayloadStyle, general: Writer): Writer {
+  const { type } = schema;
+  if (type === 'string')
+    return (value) =>
+      typeof value !== 'string'
+        ? general(value)
+        : NEEDS_ESCAPE.test(value)
+          ? JSON.stringify(value)
+          : `"${value}"`;
+  if (type === 'boolean') return (value) => (typeof value === 'boolean' ? String(value) : general(value));
+  const isFormatted = style.isoTimes === true || isConnectTemporal(schema);
+  if (isFormatted && getLogicalType(schema) !== undefined) return general;
+  if (type === 'struct') return createStructWriter(schema, style, general);
+  if (type === 'array') {
+    const write = createWriter(schema.items!, style);
+    return (value) =>
+      Array.isArray(value) ? `[${Array.from(value, (item) => write(item)).join()}]` : general(value);
+  }
+  if (type !== 'int16' && type !== 'int32' && type !== 'int64') return general;
+  const limit = { int16: 2 ** 15, int32: 2 ** 31, int64: 2 ** 53 }[type];
+  return (value) =>
+    Number.isInteger(value) && Math.abs(value as number) < limit ? String(value) : general(value);
+}
+
+/** Successive events share most of their fields, so the writer keeps the text of each field's last value. */
+function createStructWriter({ fields = [] }: DataSchema, style: PayloadStyle, general: Writer): Writer {
+  if (fields.length === 0 || fields.some(({ field }) => field in Object.prototype)) return general;
+  const names = fields.map(({ field }) => field);
+  const prefixes = names.map((name, index) => `${index === 0 ? '{' : ','}${JSON.stringify(name)}:`);
+  const writers = fields.map((field) => createWriter(field, style));
+  const lastValues: unknown[] = names.map(() => NOT_KEPT);
+  const pieces = [...names, '}'];
+  let text: string | undefined;
+  return (value) => {
+    if (!isPlainObject(value)) return general(value);
+    let index = 0;
+    for (const name in value) {
+      if (name !== names[index]) return general(value);
+      const item = value[name];
+      if (!Object.is(item, lastValues[index])) {
+        pieces[index] = prefixes[index] + writers[index]!(item);
+        const isImmutable = typeof item !== 'object' || item === null || item instanceof ExactNumber;
+        lastValues[index] = isImmutable ? item : NOT_KEPT;
+        text = undefined;
+      }
+      index++;
+    }
+    if (index < names.length) return general(value);
+    const result = (text ??= pieces.join(''));
+    if (result.length > MAX_KEPT_CHARS) {
+      lastValues.fill(NOT_KEPT);
+      pieces.fill('', 0, -1);
+      text = undefined;
+    }
+    return result;
+  };
 }
 
 /**

@@ -112,7 +112,9 @@ function scalarType(schema: DataSchema): FieldType | undefined {
       type: 'confluent.type.Decimal',
       parameters: { precision: logical.precision, scale: logical.scale },
     };
-  if (logical?.kind === 'timestamp' && logical.zoned) return { type: 'google.protobuf.Timestamp' };
+  // Debezium's text stays text, as with Confluent's converter. It can be `infinity`.
+  if (logical?.kind === 'timestamp' && logical.zoned && !schema.name!.startsWith('io.debezium.'))
+    return { type: 'google.protobuf.Timestamp' };
   if (schema.name === DATE) return { type: 'google.type.Date' };
   if (schema.name === TIME || schema.name === 'google.type.TimeOfDay')
     return { type: 'google.type.TimeOfDay' };
