@@ -21,6 +21,13 @@ export type {
   SaslOptions,
   SaslOAuthBearerOptions,
 } from './connection/sasl/sasl-options.ts';
+export {
+  type OutboxConnection,
+  type OutboxOptions,
+  type OutboxRecord,
+  sendToOutbox,
+  toOutboxMessage,
+} from './outbox/send-to-outbox.ts';
 export { PermanentError } from './errors/permanent-error.ts';
 export { KafkaError, type ClientCode } from './errors/kafka-error.ts';
 

@@ -12,5 +12,6 @@ export type { GroupMetadata, Membership } from '../consumer/membership.ts';
 export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
 export type { RawRecord } from '../consumer/record-source.ts';
 export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
+export { OUTBOX_PREFIX, parseOutboxMessage } from '../outbox/outbox-message.ts';
 export { partitionForKey } from '../producer/partitioner.ts';
 export { withAbort } from '../producer/send-many.ts';

@@ -1,0 +1,62 @@
+// The format of a record on its way through a PostgreSQL outbox. It is JSON text, with bytes in base64:
+//
+//     {"topic":"orders","key":"bzE=","value":"e30=","headers":[["trace","YQ=="]]}
+
+import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
+
+/** The prefix of the logical messages that hold such a record. */
+export const OUTBOX_PREFIX = 'moldau.outbox';
+
+/** The maximum size of a message. Its record then fits into a topic with the default limit. */
+export const MAX_OUTBOX_BYTES = 1_000_000;
+
+type Bytes = Uint8Array | null;
+
+export interface OutboxMessage {
+  readonly topic: string;
+  readonly key: Bytes;
+  readonly value: Bytes;
+  readonly headers: readonly (readonly [name: string, value: Bytes])[];
+}
+
+export function formatOutboxMessage({ topic, key, value, headers }: OutboxMessage): string {
+  const encode = (bytes: Bytes): string | null => bytes && Buffer.from(bytes).toString('base64');
+  return JSON.stringify({
+    topic,
+    key: encode(key),
+    value: encode(value),
+    headers: headers.map(([name, bytes]) => [name, encode(bytes)]),
+  });
+}
+
+/** Returns undefined if the message is malformed or too large. */
+export function parseOutboxMessage(content: Uint8Array): OutboxMessage | undefined {
+  if (content.length > MAX_OUTBOX_BYTES) return undefined;
+  try {
+    const {
+      topic,
+      key = null,
+      value,
+      headers = [],
+    } = JSON.parse(Buffer.from(content).toString()) as Record<string, unknown>;
+    if (typeof topic !== 'string' || !/^(?!\.\.?$)[\w.-]{1,249}$/.test(topic)) return undefined;
+    if (!Array.isArray(headers)) return undefined;
+    const pairs = (headers as [unknown, unknown][]).map(
+      ([name, bytes]) => [name as string, decode(bytes)] as const,
+    );
+    if (pairs.length > MAX_RECORD_HEADERS || pairs.some(([name]) => typeof name !== 'string'))
+      return undefined;
+    return { topic, key: decode(key), value: decode(value), headers: pairs };
+  } catch {
+    return undefined;
+  }
+}
+
+function decode(text: unknown): Bytes {
+  if (text === null) return null;
+  // Buffer.from would allocate the `length` of any object.
+  if (typeof text !== 'string') throw new TypeError('not a string');
+  const bytes = Buffer.from(text, 'base64');
+  if (bytes.toString('base64') !== text) throw new TypeError('invalid base64');
+  return bytes;
+}

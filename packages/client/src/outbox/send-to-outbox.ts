@@ -1,0 +1,128 @@
+// Sends a record from within an application's PostgreSQL transaction. The record travels through the WAL,
+// and `moldau cdc --outbox` publishes it exactly once if the transaction commits.
+//
+// Invariant: the record is serialized before the first statement, so an invalid one changes nothing.
+
+import { clientError } from '../errors/kafka-error.ts';
+import type { Sendable } from '../producer/producer-api.ts';
+import {
+  DeferredPart,
+  serializeDeferred,
+  serializeHeaders,
+  serializeKey,
+  serializeValue,
+  topicName,
+} from '../producer/record-serialization.ts';
+import type { AnyTopic } from '../topic.ts';
+import { formatOutboxMessage, MAX_OUTBOX_BYTES, OUTBOX_PREFIX } from './outbox-message.ts';
+
+/** A connection with an open transaction, such as a `Client` or a `PoolClient` of `pg`. */
+export interface OutboxConnection {
+  query(text: string, values: string[]): Promise<{ readonly rows: readonly unknown[] }>;
+}
+
+export interface OutboxOptions {
+  /**
+   * The outbox table, as `schema.table`. It must match the source's `outbox.table`. Default: none, and the
+   * record is written with `pg_logical_emit_message`.
+   */
+  readonly table?: string;
+}
+
+/** The key, the value and the headers of a record. */
+export type OutboxRecord<T extends AnyTopic | string> = Omit<
+  Sendable<T>,
+  'partition' | 'timestamp' | 'deliverAt' | 'delay' | 'scheduleId'
+>;
+
+/** The WAL keeps a record only for the slots that exist. Without one, it would be lost without an error. */
+const HAS_SLOT = 'exists (select from pg_catalog.pg_replication_slots where database = current_database())';
+
+/**
+ * Sends a record if, and only if, the connection's transaction commits. Records arrive in the order of the
+ * commits.
+ *
+ *     await client.query('begin');
+ *     await client.query('insert into orders values ($1)', [order.id]);
+ *     await sendToOutbox(client, orders, { key: order.id, value: order });
+ *     await client.query('commit');
+ *
+ * @throws KafkaError SERIALIZATION_FAILED, INVALID_ARGUMENT (for example above about 750 kB),
+ *   INVALID_STATE if the database has no replication slot yet, or the connection's error. Roll the
+ *   transaction back after any of them.
+ */
+export async function sendToOutbox<T extends AnyTopic | string>(
+  connection: OutboxConnection,
+  topic: T,
+  record: OutboxRecord<T>,
+  options: OutboxOptions = {},
+): Promise<void> {
+  const message = await toOutboxMessage(topic, record);
+  const table = options.table
+    ?.split('.')
+    .map((part) => `"${part.replaceAll('"', '""')}"`)
+    .join('.');
+  const { rows } = await connection.query(
+    table === undefined
+      ? `select pg_catalog.pg_logical_emit_message(true, '${OUTBOX_PREFIX}', $1::text) where ${HAS_SLOT}`
+      : `insert into ${table} (message) select $1::text where ${HAS_SLOT} returning id::text`,
+    [message],
+  );
+  if (rows.length === 0)
+    throw clientError('INVALID_STATE', 'the database has no replication slot, so the record would be lost', {
+      topic: topicName(topic),
+      hint: 'Start "moldau cdc --outbox" once before the application.',
+    });
+  // The insert is in the WAL now, so the table can stay empty.
+  if (table !== undefined)
+    await connection.query(`delete from ${table} where id = $1`, [(rows[0] as { id: string }).id]);
+}
+
+/**
+ * Returns the text that `sendToOutbox` writes, for an ORM that builds its own statements. Pass it to
+ * `pg_logical_emit_message(true, 'moldau.outbox', text)`, or insert it into the outbox table.
+ *
+ * @throws KafkaError SERIALIZATION_FAILED or INVALID_ARGUMENT, or a schema registry's error
+ */
+export async function toOutboxMessage<T extends AnyTopic | string>(
+  topic: T,
+  record: OutboxRecord<T>,
+): Promise<string> {
+  const name = topicName(topic);
+  const unsupported = Object.keys(record).find((field) => !['key', 'value', 'headers'].includes(field));
+  if (unsupported !== undefined)
+    throw clientError('INVALID_ARGUMENT', `a record in the outbox cannot have \`${unsupported}\``, {
+      topic: name,
+    });
+  const resolve = async (
+    part: 'key' | 'value',
+    first: Uint8Array | null | DeferredPart,
+  ): Promise<Uint8Array | null> => {
+    let bytes = first;
+    while (bytes instanceof DeferredPart) {
+      await bytes.notReady.load();
+      bytes = serializeDeferred(name, part, bytes);
+    }
+    return bytes;
+  };
+  const sendable = record as Sendable<string>;
+  const [key, value] = [serializeKey(topic, sendable), serializeValue(topic, sendable)];
+  const headers =
+    serializeHeaders(topic, sendable.headers)?.map((header) => [header.key, header.value] as const) ?? [];
+  const message = formatOutboxMessage({
+    topic: name,
+    key: await resolve('key', key),
+    value: await resolve('value', value),
+    headers,
+  });
+  const size = Buffer.byteLength(message);
+  if (size <= MAX_OUTBOX_BYTES) return message;
+  throw clientError(
+    'INVALID_ARGUMENT',
+    `the record has ${size} bytes in base64, but the outbox allows ${MAX_OUTBOX_BYTES}`,
+    {
+      topic: name,
+      hint: 'Store the data in a table, and send its key.',
+    },
+  );
+}
