@@ -85,6 +85,7 @@ const modules: Record<string, readonly string[]> = {
     'entry-points',
     'record-lines',
     'kafka.ts',
+    'outbox',
     'exactly-once',
     'share',
     'admin',

@@ -638,6 +638,39 @@ tests:
             value: 1
       - { eval_time: 16m, expr: *firing, exp_samples: [] }
 
+  - name: one source retains WAL for long, and one after a large transaction
+    interval: 1m
+    input_series:
+      - series: 'moldau_connect_source_retained_bytes{job="connect",instance="w",connector="c",task="0"}'
+        values: 0 2e9x17 0x3
+      - series: 'moldau_connect_source_retained_bytes{job="connect",instance="w",connector="busy",task="0"}'
+        values: 0x10 2e9x7 0x3
+    promql_expr_test:
+      - { eval_time: 15m, expr: *firing, exp_samples: [] }
+      - eval_time: 17m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauSourceRetainsWal",severity="warning",job="connect",connector="c"}'
+            value: 1
+      - { eval_time: 20m, expr: *firing, exp_samples: [] }
+
+  - name: a source and a sink are paused
+    interval: 1m
+    input_series:
+      - series: 'moldau_connect_source_retained_bytes{job="connect",instance="w",connector="c",task="0"}'
+        values: 5 stale
+      - series: 'kafka_connect_connector_status{job="connect",connector="c",task="0",status="paused"}'
+        values: _ 1x17 stale
+      - series: 'kafka_connect_connector_status{job="connect",connector="sink",task="0",status="paused"}'
+        values: 1x20
+    promql_expr_test:
+      - eval_time: 17m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauSourceRetainsWal",severity="warning",job="connect",connector="c"}'
+            value: 1
+      - { eval_time: 20m, expr: *firing, exp_samples: [] }
+
   - name: a connector task keeps retrying
     interval: 1m
     input_series:

@@ -402,3 +402,16 @@ groups:
             {{ $value }} tasks of connector {{ $labels.connector }} wait for Kafka or for a call that does not
             return.
           runbook_url: docs/operations/runbook.md#moldauconnectorstalled
+
+      - alert: MoldauSourceRetainsWal
+        # A task that is paused, or cannot reach Kafka, no longer reports the WAL that it retains.
+        expr: |
+          max by (namespace, job, connector) (moldau_connect_source_retained_bytes) > 2 ^ 30
+          or max by (namespace, job, connector) (last_over_time(moldau_connect_source_retained_bytes[7d]))
+          and on (namespace, job, connector) kafka_connect_connector_status{status=~"paused|unassigned"}
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: PostgreSQL keeps a large amount of WAL for a source.
+          description: 'Connector {{ $labels.connector }} retains more than 1 GiB of WAL, or is not running.'
+          runbook_url: docs/operations/runbook.md#moldausourceretainswal

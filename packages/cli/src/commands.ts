@@ -254,6 +254,10 @@ export const COMMANDS: CommandTable = {
       },
     },
   },
+  cdc: {
+    summary: 'copy PostgreSQL tables into topics, and follow their changes',
+    add: async (parent) => (await import('./connect/cdc.ts')).addCdc(parent),
+  },
   connect: {
     summary: 'run and manage connectors for search engines, files and more',
     commands: {

@@ -37,6 +37,8 @@ interface Waiter {
 }
 
 const MAX_POLL_RECORDS = 1000;
+/** How often readToEnd() checks for transaction markers, which the consumer skips without a batch. */
+const MARKER_CHECK_MS = 50;
 /** How often write() and readToEnd() check whether their consumer is stalled. */
 const STALL_CHECK_MS = 30_000;
 
@@ -46,6 +48,7 @@ export class CompactedTopic {
   /** Settles when the read loop stops. Resolves after close(), and rejects if the read loop fails. */
   readonly ended: Promise<void>;
   readonly #clock: Clock;
+  readonly #admin: Kafka['admin'];
   readonly #producer: Producer;
   readonly #consumer: Consumer;
   readonly #onRecord: RecordHandler;
@@ -66,6 +69,7 @@ export class CompactedTopic {
     this.topic = topic;
     this.partitions = partitions;
     this.#clock = kafka.cluster.clock;
+    this.#admin = kafka.admin;
     this.#producer = producer;
     this.#onRecord = onRecord;
     this.#consumer = kafka.consumer({
@@ -90,7 +94,8 @@ export class CompactedTopic {
   ): Promise<CompactedTopic> {
     const partitions = await ensureTopic(kafka, spec);
     const topic = new CompactedTopic(spec.topic, partitions, kafka, producer, onRecord);
-    await topic.readToEnd().catch((error: unknown) => {
+    // A crashed source of this process can have left an open transaction, which only that source aborts.
+    await topic.readToEnd('read_committed').catch((error: unknown) => {
       topic.close().catch(() => {});
       throw error;
     });
@@ -103,11 +108,8 @@ export class CompactedTopic {
    *
    * @throws KafkaError if the record cannot be produced, or `TIMED_OUT` if it cannot be read back
    */
-  async write([key, value]: TopicEntry): Promise<void> {
-    const { partition, offset } = await this.#producer.send(this.topic, {
-      key: Buffer.from(key),
-      value: value === null ? null : Buffer.from(JSON.stringify(value)),
-    });
+  async write(entry: TopicEntry): Promise<void> {
+    const { partition, offset } = await this.#producer.send(this.topic, toTopicRecord(entry));
     await this.#unlessStalled(this.#waitForOffset(partition, offset + 1), (reason) => {
       const message = `the record was stored, but cannot be read back: ${reason}`;
       return new KafkaError('TIMED_OUT', { message, topic: this.topic, partition, offset });
@@ -119,25 +121,37 @@ export class CompactedTopic {
   }
 
   /**
-   * Resolves when all records up to the topic's current end offsets have been applied.
+   * Resolves when all records up to the topic's current end offsets have been applied. By default, it waits
+   * for open transactions, because committed records can follow theirs.
    *
    * @throws KafkaError if the offsets cannot be listed, or an Error if the records cannot be fetched
    */
-  async readToEnd(): Promise<void> {
+  async readToEnd(isolation: 'read_committed' | 'read_uncommitted' = 'read_uncommitted'): Promise<void> {
     const topicPartitions = Array.from({ length: this.partitions }, (_, partition) => ({
       topic: this.topic,
       partition,
     }));
     const [begins, ends] = await Promise.all([
       this.#consumer.beginningOffsets(topicPartitions),
-      this.#consumer.endOffsets(topicPartitions),
+      this.#admin.offsets
+        .list(
+          topicPartitions.map((each) => ({ ...each, at: 'latest' as const })),
+          { isolation },
+        )
+        .then((results) => results.orThrow().map(({ offset }, at) => ({ ...topicPartitions[at]!, offset }))),
     ]);
     const begin = new Map(begins.map(({ partition, offset }) => [partition, offset]));
     const nonEmpty = ends.filter(({ partition, offset }) => offset > (begin.get(partition) ?? 0));
+    const checkMarkers = (): void => {
+      timer = this.#clock.setTimer(MARKER_CHECK_MS, checkMarkers);
+      if (this.#stopError !== undefined) return;
+      for (const each of nonEmpty) this.#advance(each.partition, this.#consumer.position(each) ?? 0);
+    };
+    let timer = this.#clock.setTimer(0, checkMarkers);
     await this.#unlessStalled(
       Promise.all(nonEmpty.map(({ partition, offset }) => this.#waitForOffset(partition, offset))),
       (reason) => new Error(`Cannot read the topic ${this.topic} to its end: ${reason}`),
-    );
+    ).finally(() => timer.cancel());
   }
 
   /** The consumer retries forever, for example with a rejected password, and nothing else would report it. */
@@ -184,13 +198,16 @@ export class CompactedTopic {
       if (batch === undefined) return;
       for (const { key, value } of batch.records) this.#applyRecord(key, value);
       source.done(batch.partition, batch.nextOffset);
-      this.#positions.set(batch.partition.partition, batch.nextOffset);
-      const isReached = ({ partition, next }: Waiter): boolean =>
-        (this.#positions.get(partition) ?? 0) >= next;
-      const done = this.#waiters.filter(isReached);
-      this.#waiters = this.#waiters.filter((waiter) => !isReached(waiter));
-      for (const { complete } of done) complete();
+      this.#advance(batch.partition.partition, batch.nextOffset);
     }
+  }
+
+  #advance(partition: number, position: number): void {
+    this.#positions.set(partition, position);
+    const isReached = (waiter: Waiter): boolean => waiter.partition === partition && position >= waiter.next;
+    const done = this.#waiters.filter(isReached);
+    this.#waiters = this.#waiters.filter((waiter) => !isReached(waiter));
+    for (const { complete } of done) complete();
   }
 
   #applyRecord(key: unknown, value: unknown): void {
@@ -206,6 +223,10 @@ export class CompactedTopic {
   }
 }
 
+export function toTopicRecord([key, value]: TopicEntry): { key: Uint8Array; value: Uint8Array | null } {
+  return { key: Buffer.from(key), value: value === null ? null : Buffer.from(JSON.stringify(value)) };
+}
+
 /** Creates the topic or verifies that it is compacted, and returns its partition count. */
 async function ensureTopic(
   { admin }: Kafka,
@@ -216,7 +237,8 @@ async function ensureTopic(
       topic,
       partitions,
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
-      configs: { 'cleanup.policy': 'compact' },
+      // Every start reads the whole topic, and the active segment is never compacted.
+      configs: { 'cleanup.policy': 'compact', 'segment.bytes': String(16 * 1024 * 1024) },
     });
     return created.partitions > 0 ? created.partitions : partitions;
   } catch (error) {

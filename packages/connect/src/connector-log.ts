@@ -45,5 +45,12 @@ export function formatLogEvent({ connector, message, fields }: ConnectorLogEvent
   const { reason = '', ...others } = fields;
   const pairs = Object.entries(others).map(([name, value]) => `${name}=${value}`);
   const text = pairs.length === 0 ? message : `${message} (${pairs.join(' ')})`;
-  return [connector, text, reason].filter((part) => part !== '').join(': ');
+  // A name or a value from an external system could otherwise control the terminal.
+  return [connector, text, reason]
+    .filter((part) => part !== '')
+    .join(': ')
+    .replaceAll(
+      /(?![\n\t])\p{Cc}/gu,
+      (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`,
+    );
 }

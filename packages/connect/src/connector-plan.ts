@@ -2,7 +2,7 @@
 // config. Planning opens no connections and reads no records.
 //
 // Invariants:
-// - A config that another vendor's connector has, but the equivalent built-in sink lacks, is either rejected
+// - A config that another vendor's connector has, but the equivalent built-in one lacks, is either rejected
 //   or reported as having no effect. If it has a value, it is never dropped silently, unless the value turns
 //   an unsupported feature off.
 // - For a fixed-behaviour config, an invalid value is an error, and a valid value other than the implemented
@@ -45,14 +45,13 @@ const CLIENT_OVERRIDE_REASON =
   'the ones it needs';
 
 /**
- * Consumer overrides that are rejected. Ignoring such an override would make the sink read from the wrong
- * cluster or as the wrong principal.
+ * Client overrides that are rejected. Ignoring such an override would make the connector use the wrong
+ * cluster or the wrong principal.
  */
 const CLIENT_OVERRIDES = Object.fromEntries(
-  ['bootstrap.servers', 'security.protocol', 'sasl.', 'ssl.'].map((name) => [
-    `consumer.override.${name}`,
-    CLIENT_OVERRIDE_REASON,
-  ]),
+  ['bootstrap.servers', 'security.protocol', 'sasl.', 'ssl.'].flatMap((name) =>
+    ['consumer', 'producer'].map((client) => [`${client}.override.${name}`, CLIENT_OVERRIDE_REASON]),
+  ),
 );
 
 interface PlannedConnector {
@@ -160,17 +159,15 @@ function planConnector(
   errors: string[],
 ): PlannedSink | PlannedSource {
   const isSink = definition.kind === 'sink';
-  const vendorConfigs = isSink
-    ? separateVendorConfigs(definition, resolveConfigAliases(original))
-    : undefined;
-  const raw = vendorConfigs?.remaining ?? original;
+  const vendorConfigs = separateVendorConfigs(definition, isSink ? resolveConfigAliases(original) : original);
+  const raw = vendorConfigs.remaining;
   const initialErrorCount = errors.length;
-  errors.push(...(vendorConfigs?.errors ?? []).map((error) => `${name}: ${error}`));
+  errors.push(...vendorConfigs.errors.map((error) => `${name}: ${error}`));
   const ignoredConfigs = {
     ...runtimeConfigNames(definition.kind),
     ...definition.ignoredConfigs,
   };
-  const warnings = [...(vendorConfigs?.warnings ?? [])];
+  const warnings = [...vendorConfigs.warnings];
   const warn = (warning: string): void => void warnings.push(warning);
   const warnUnknown = hasAlias(definition, raw['connector.class']) ? warn : undefined;
   const checkPaths = (config: ConfigDef, values: ParsedConfig<ConfigDef>): readonly string[] =>
@@ -198,7 +195,7 @@ function planConnector(
       ...(isSink ? validateCredentialsEndpoint(definition, parsed, access) : []),
     ];
     errors.push(...crossFieldErrors.map((error) => `${name}: ${error}`));
-    if (isSink && crossFieldErrors.length === 0) warnings.push(...(definition.warnings?.(parsed) ?? []));
+    if (crossFieldErrors.length === 0) warnings.push(...(definition.warnings?.(parsed) ?? []));
   }
   const { allowedPaths } = access;
   return {
@@ -216,26 +213,25 @@ function planConnector(
 
 interface VendorConfigs {
   /**
-   * The configs that the built-in sink still has to parse, merged with the defaults from the sink's
-   * `defaults()`.
+   * The configs that the connector still has to parse, merged with those from its `defaults()`.
    */
   readonly remaining: RawConfig;
   readonly errors: readonly string[];
   readonly warnings: readonly string[];
 }
 
-/** Handles config keys that another vendor's connector has but the equivalent built-in sink lacks. */
-function separateVendorConfigs(sink: SinkDefinition, original: RawConfig): VendorConfigs {
+/** Handles config keys that another vendor's connector has but the equivalent built-in one lacks. */
+function separateVendorConfigs(connector: ConnectorDefinition, original: RawConfig): VendorConfigs {
   const errors: string[] = [];
   const warnings: string[] = [];
-  const raw = sink.translate?.(original, errors) ?? original;
+  const raw = connector.translate?.(original, errors) ?? original;
   const remaining = Object.entries(raw).filter(([name, value]) => {
-    if (Object.hasOwn(sink.configDef, name)) return true;
-    const mustBeOffReason = findReason(sink.mustBeOff, name);
+    if (Object.hasOwn(connector.configDef, name)) return true;
+    const mustBeOffReason = findReason(connector.mustBeOff, name);
     if (mustBeOffReason !== undefined && /^(?:false|none)$/i.test(toConfigString(value) ?? '')) return false;
     const unsupportedReason =
-      mustBeOffReason ?? findReason({ ...CLIENT_OVERRIDES, ...sink.unsupported }, name);
-    const ignoredReason = findReason(sink.ignoredConfigs, name);
+      mustBeOffReason ?? findReason({ ...CLIENT_OVERRIDES, ...connector.unsupported }, name);
+    const ignoredReason = findReason(connector.ignoredConfigs, name);
     if (unsupportedReason === undefined && ignoredReason === undefined) return true;
     // Web forms send every config, and leave the unused ones empty.
     const text = toConfigString(value ?? '');
@@ -244,7 +240,7 @@ function separateVendorConfigs(sink: SinkDefinition, original: RawConfig): Vendo
     else errors.push(`"${name}" is not supported: ${unsupportedReason}.`);
     return false;
   });
-  return { remaining: { ...sink.defaults?.(raw), ...Object.fromEntries(remaining) }, errors, warnings };
+  return { remaining: { ...connector.defaults?.(raw), ...Object.fromEntries(remaining) }, errors, warnings };
 }
 
 function findReason(reasons: Readonly<Record<string, string>> = {}, name: string): string | undefined {
@@ -270,7 +266,15 @@ function fixedConfigs(kind: 'sink' | 'source', connector?: string): FixedConfigs
       'none',
     ],
   };
-  if (kind === 'source') return { ...common, 'tasks.max': [integer('a source has one task', { min: 1 }), 1] };
+  if (kind === 'source')
+    return {
+      ...common,
+      'tasks.max': [integer('a source has one task', { min: 1 }), 1],
+      'transaction.boundary': [
+        oneOf('the source chooses its transactions', ['poll', 'connector']),
+        'connector',
+      ],
+    };
   return {
     ...common,
     'errors.log.enable': [boolean('skipped records are always logged'), true],

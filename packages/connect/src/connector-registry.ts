@@ -9,6 +9,7 @@ import { httpSource } from './connectors/http-source.ts';
 import { lines } from './connectors/lines.ts';
 import { debeziumPostgres } from './connectors/postgres/debezium-postgres.ts';
 import { postgres } from './connectors/postgres/postgres.ts';
+import { postgresSource } from './connectors/postgres-source/postgres-source.ts';
 import { s3 } from './connectors/s3.ts';
 import { search } from './connectors/search/search.ts';
 import { tail } from './connectors/tail/tail.ts';
@@ -26,6 +27,7 @@ export const CONNECTORS: readonly ConnectorDefinition[] = [
   webhook,
   httpSource,
   tail,
+  postgresSource,
 ];
 
 /**

@@ -128,6 +128,12 @@ export interface SinkContext<S extends ConfigDef> extends ConnectorContext<S> {
    *   record
    */
   readonly produce: (topic: string, record: { value: Uint8Array; headers: HeadersToSend }) => Promise<void>;
+  /**
+   * Returns the current number of partitions of a topic.
+   *
+   * @throws RetriableError
+   */
+  readonly countPartitions: (topic: string) => Promise<number>;
   /** Present if the sink is opened only to validate its config. See `SinkDefinition.supportsDryRun`. */
   readonly dryRun?: DryRun | undefined;
 }
@@ -149,15 +155,15 @@ export interface RetryPolicy {
   readonly initialBackoffMs?: number | undefined;
 }
 
-export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
-  readonly kind: 'sink';
+/** What the definitions of sinks and sources have in common. */
+interface BaseDefinition<S extends ConfigDef> {
   readonly name: string;
   readonly doc: string;
   readonly configDef: S;
   /** Other values of `connector.class` that select this connector, such as Java class names. */
   readonly aliases?: readonly string[];
   /**
-   * Configs of the Kafka Connect connectors named in `aliases` that this sink ignores with a warning. Maps
+   * Configs of the Kafka Connect connectors named in `aliases` that this one ignores with a warning. Maps
    * each name to the reason why the config has no effect. A name that ends with a dot is a prefix.
    */
   readonly ignoredConfigs?: Readonly<Record<string, string>>;
@@ -171,12 +177,22 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
    * values are rejected.
    */
   readonly mustBeOff?: Readonly<Record<string, string>>;
-  /** Rewrites another vendor's config to this sink's keys, and appends validation errors to `errors`. */
+  /** Rewrites another vendor's config to this connector's keys, and appends validation errors to `errors`. */
   translate?(raw: RawConfig, errors: string[]): RawConfig;
   /** Returns the defaults that depend on the class name or on other configs, as raw config values. */
   defaults?(raw: RawConfig): RawConfig;
   /** Returns warnings about valid configs that have no effect in this combination. */
   warnings?(config: ParsedConfig<S>): readonly string[];
+  /**
+   * Validates combinations of configs, and returns one message per error.
+   *
+   * @param raw the unparsed config, including the keys of converters and transforms
+   */
+  check?(config: ParsedConfig<S>, raw: RawConfig): readonly string[];
+}
+
+export interface SinkDefinition<S extends ConfigDef = ConfigDef> extends BaseDefinition<S> {
+  readonly kind: 'sink';
   retryPolicy?(config: ParsedConfig<S>): RetryPolicy;
   /**
    * True if the destination stores the offsets. The consumer group's committed offsets then only report
@@ -196,12 +212,6 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
   ): Promise<void>;
   /** Returns the maximum number of records per call of `write`. Default: 1000. */
   batchSize?(config: ParsedConfig<S>): number;
-  /**
-   * Validates combinations of configs, and returns one message per error.
-   *
-   * @param raw the unparsed config, including the keys of converters and transforms
-   */
-  check?(config: ParsedConfig<S>, raw: RawConfig): readonly string[];
   /**
    * True if `open` changes nothing in the destination when its context has `dryRun`. A worker then opens and
    * closes the sink to validate a config, and reports any error that `open` throws.
@@ -233,6 +243,10 @@ export interface SourceRecord {
   readonly valueSchema?: DataSchema;
   readonly headers?: HeadersToSend;
   readonly timestamp?: number;
+  /** The destination partition. Default: the producer's partitioner chooses it from the key. */
+  readonly partition?: number;
+  /** True if the key and the value are bytes or null, which bypass the transforms and the converters. */
+  readonly isSerialized?: boolean;
 }
 
 export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> {
@@ -243,6 +257,13 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
    * The first call reads the offsets topic.
    */
   readonly offsets: () => Promise<SourceOffsets>;
+  /**
+   * Starts exactly-once delivery. It fences any earlier instance of this source, aborts its open transaction
+   * and reads the committed offsets. Use it instead of `offsets` and `send`.
+   *
+   * @throws RetriableError if the cluster is unavailable
+   */
+  readonly transactions: () => Promise<SourceTransactions>;
   /**
    * Produces a record. Resolves once the brokers have acknowledged it. Resolves to undefined if a transform
    * dropped the record.
@@ -271,16 +292,76 @@ export interface SourceOffsets {
   set(sourcePartition: SourcePartition, offset: SourceOffset | null): Promise<void>;
 }
 
-export interface SourceDefinition<S extends ConfigDef = ConfigDef> {
+/**
+ * Writes records and source offsets atomically (KIP-618). `read_committed` consumers see each record exactly
+ * once, provided that the source resumes from the offsets that `get` returns.
+ */
+export interface SourceTransactions {
+  /** Returns the last committed offset, or undefined if there is none. */
+  get(sourcePartition: SourcePartition): SourceOffset | undefined;
+  /**
+   * Creates a topic before its first record, so that consumers find it. Does nothing without
+   * `topic.creation.default.partitions`, or if a transform could route the records elsewhere.
+   *
+   * @throws RetriableError
+   */
+  createTopic(topic: string): Promise<void>;
+  /**
+   * Runs `body` in a Kafka transaction, which commits when `body` returns and aborts when it throws. Run one
+   * transaction at a time, and end each within 60 s.
+   *
+   * @throws RetriableError if the cluster is unavailable, or if another process has started this source. The
+   *   transaction might have committed. Call `transactions()` again, and resume from its offsets.
+   * @throws the error of `body` or of a record. The transaction has then been aborted.
+   */
+  run<T>(body: (transaction: SourceTransaction) => Promise<T> | T): Promise<T>;
+}
+
+/** An open transaction of a source. */
+export interface SourceTransaction {
+  /**
+   * Adds records to the transaction. Await it before the next call. It waits for the brokers to acknowledge
+   * the previous call's records, which bounds the memory.
+   *
+   * @param reject receives a record that a transform or converter rejects. Default: the call rejects.
+   */
+  send(
+    records: readonly SourceRecord[],
+    reject?: (record: SourceRecord, error: Error) => void,
+  ): Promise<void>;
+  /** Stores an offset when the transaction commits, or deletes it if `offset` is null. */
+  setOffset(sourcePartition: SourcePartition, offset: SourceOffset | null): void;
+}
+
+export interface SourceDefinition<S extends ConfigDef = ConfigDef> extends BaseDefinition<S> {
   readonly kind: 'source';
-  readonly name: string;
-  readonly doc: string;
-  readonly configDef: S;
-  readonly aliases?: readonly string[];
-  readonly ignoredConfigs?: Readonly<Record<string, string>>;
-  check?(config: ParsedConfig<S>): readonly string[];
+  /**
+   * Checks the external system without changing it. Returns one message for each problem that would stop the
+   * source. A message names the responsible config in double quotes.
+   */
+  verify?(context: ConnectorContext<S>): Promise<readonly string[]>;
+  /** What the source keeps in the external system while it is not running, such as a replication slot. */
+  readonly resources?: {
+    /** Returns a noun phrase, such as `the replication slot shop`. */
+    describe(config: ParsedConfig<S>): string;
+    /**
+     * Deletes the resources, if they exist. The source has been asked to stop.
+     *
+     * @param hasOffsets false if the source has never run, so that the resources can belong to another
+     */
+    release(context: ConnectorContext<S>, hasOffsets: boolean): Promise<void>;
+  };
   /** Starts the source, and returns a handle that stops it. */
   open(context: SourceContext<S>): Promise<RunningSource>;
+}
+
+export interface SourceProgress {
+  /** What is being read, such as the name of a table. */
+  readonly subject: string;
+  /** The number of records that have been read. */
+  readonly done: number;
+  /** The estimated number of records, if it is known. */
+  readonly total: number | undefined;
 }
 
 export interface RunningSource {
@@ -293,6 +374,10 @@ export interface RunningSource {
   readonly ended?: Promise<void>;
   /** The error that the source is currently retrying, if any. The task is then reported as `retrying`. */
   readonly lastError?: string | undefined;
+  /** The progress of a finite part of the work, such as a snapshot. */
+  readonly progress?: SourceProgress | undefined;
+  /** The bytes of its log that the external system retains for this source. */
+  readonly retainedBytes?: number | undefined;
   /**
    * Stops the source. It is also called after a failure. Once it has resolved, or 30 s after the stop began,
    * `send` and `offsets.set` reject.

@@ -8,7 +8,14 @@
  *     });
  */
 
-export { checkConnectors, runConnectors, type RunningConnectors, type RunOptions } from './run-connectors.ts';
+export {
+  checkConnectors,
+  releaseSources,
+  runConnectors,
+  type RunningConnectors,
+  type RunOptions,
+  verifySources,
+} from './run-connectors.ts';
 export {
   formatLogEvent,
   type ConnectorLogEvent,
@@ -39,7 +46,10 @@ export {
   type SourceOffset,
   type SourceOffsets,
   type SourcePartition,
+  type SourceProgress,
   type SourceRecord,
+  type SourceTransaction,
+  type SourceTransactions,
   type WriteContext,
 } from './connector.ts';
 export { conform } from '@moldau/schemas/data/conform';

@@ -6,7 +6,8 @@
 // Invariant: no record is read until every config is valid.
 
 import { connect, type ConnectOptions, type Kafka, type Producer } from '@moldau/client';
-import { type ConnectorDefinition, ConnectorFailure, type SourceOffsets } from './connector.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { type ConnectorDefinition, ConnectorFailure } from './connector.ts';
 import { trustedAccess } from './connector-access.ts';
 import { pluginPath } from './connector-registry.ts';
 import { planConnectors, type PlannedSink, type PlannedSource } from './connector-plan.ts';
@@ -18,7 +19,8 @@ import {
 } from './running-connector.ts';
 import type { RawConfig } from './config/parse-config.ts';
 import { consumesTopic, sinkGroupId } from './sink/sink-config.ts';
-import { SourceOffsetStore } from './source/source-offsets.ts';
+import { releaseSource, verifySource } from './source/source-calls.ts';
+import { type OffsetsTopic, SourceOffsetStore } from './source/source-offsets.ts';
 import { TaskScope } from './task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from './compacted-topic.ts';
 import { OffsetBackup, type SinkGroup } from './worker/offset-backup.ts';
@@ -104,7 +106,9 @@ export class RunningConnectors {
             `The sink ${offsetsReader} would deliver the copies, because it consumes the topic ` +
               `${OFFSETS_TOPIC.topic}. Exclude that topic from "topics" or "topics.regex".`,
           );
-        const stored = await this.#openOffsets(OFFSET_BACKUP_NAME);
+        const { topic, store } = await this.#openOffsets();
+        await topic.readToEnd();
+        const stored = store.forConnector(OFFSET_BACKUP_NAME, (record) => topic.write(record));
         return {
           get: ({ group }) => stored.get({ group }),
           set: ({ group }, copy) => stored.set({ group }, copy),
@@ -152,18 +156,25 @@ export class RunningConnectors {
       await openConnector(planned, {
         kafka: this.#kafka,
         producer: () => this.#sharedProducer,
-        offsets: () => this.#openOffsets(connector),
+        offsets: () => this.#openOffsets(),
+        transactionalIdPrefix: 'connect',
+        internalTopics: ['connect-configs', 'connect-offsets', 'connect-status'],
         offsetBackup: this.#offsetBackup,
         scope: new TaskScope(this.#kafka.cluster.clock, createConnectorLogger(connector, this.#log)),
       }),
     );
   }
 
+  /** @internal */
+  async release(planned: PlannedSource): Promise<void> {
+    await releaseSource(planned, this.#kafka.cluster, await this.#openOffsets(), this.#log);
+  }
+
   get #sharedProducer(): Producer {
     return (this.#producer ??= this.#kafka.producer());
   }
 
-  async #openOffsets(connector: string): Promise<SourceOffsets> {
+  async #openOffsets(): Promise<OffsetsTopic> {
     this.#offsetsTopic ??= CompactedTopic.open(
       this.#kafka,
       // A broker would recreate a deleted topic without compaction, and no worker could start with it.
@@ -174,8 +185,7 @@ export class RunningConnectors {
       this.#offsetsTopic = undefined;
       throw error;
     });
-    const topic = await this.#offsetsTopic;
-    return this.#offsets.forConnector(connector, (record) => topic.write(record));
+    return { topic: await this.#offsetsTopic, store: this.#offsets };
   }
 }
 
@@ -187,6 +197,32 @@ export class RunningConnectors {
 export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promise<void> {
   for (const { name, warnings } of await validateAndPlan(options))
     logConfigWarnings(warnings, createConnectorLogger(name, options.log));
+}
+
+/**
+ * Checks the external systems of the sources, without changing them or connecting to Kafka. Returns one
+ * message for each problem, such as a missing grant.
+ *
+ * @throws ConfigError with every validation error
+ */
+export async function verifySources(options: Omit<RunOptions, 'kafka'>): Promise<readonly string[]> {
+  const runtime = { clock: new NodeClock(), random: new NodeRandom() };
+  const problems: string[] = [];
+  for (const planned of await validateAndPlan(options))
+    if (planned.kind === 'source') problems.push(...(await verifySource(planned, runtime, options.log)));
+  return problems;
+}
+
+/**
+ * Deletes what the sources keep in their external systems, such as replication slots, and then their offsets.
+ * The sources must not be running. They copy their data again if they are started later.
+ *
+ * @throws ConfigError, ConnectorFailure, RetriableError or KafkaError
+ */
+export async function releaseSources(options: RunOptions): Promise<void> {
+  const planned = await validateAndPlan(options);
+  await using running = await runConnectors({ ...options, connectors: {} });
+  for (const item of planned) if (item.kind === 'source') await running.release(item);
 }
 
 function validateAndPlan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnectors> {

@@ -10,7 +10,7 @@ import {
   ConnectorFailure,
   type PartitionWriter,
   RetriableError,
-  type SourceOffsets,
+  type SourceProgress,
 } from './connector.ts';
 import type { PlannedSink, PlannedSource } from './connector-plan.ts';
 import { whenAborted } from './sink/partition-pipeline.ts';
@@ -18,6 +18,8 @@ import { toBufferingWriter } from './sink/direct-writer.ts';
 import { isRetriableKafkaError, errorMessage, asSentence } from './sink/retry.ts';
 import { sinkGroupId } from './sink/sink-config.ts';
 import { SinkTask } from './sink/sink-task.ts';
+import type { OffsetsTopic } from './source/source-offsets.ts';
+import { SourceProducer } from './source/source-producer.ts';
 import { serializeRecord } from './source/source-record.ts';
 import { SourceWrites } from './source/source-writes.ts';
 import type { ConnectorLogger } from './connector-log.ts';
@@ -44,6 +46,10 @@ export interface ConnectorStatus {
   readonly lag: number;
   /** The address that a source listens on, if any. */
   readonly address?: string;
+  /** The progress of a source's snapshot, while it takes one. */
+  readonly progress?: SourceProgress;
+  /** The bytes of its log that a source's database retains for it. */
+  readonly retainedBytes?: number;
 }
 
 export interface RunningConnector {
@@ -59,8 +65,11 @@ export interface ConnectorDeps {
   readonly kafka: Kafka;
   /** Returns the producer that all connectors in the process share. */
   readonly producer: () => Producer;
-  /** Returns the store for a source connector's offsets. */
-  readonly offsets: () => Promise<SourceOffsets>;
+  readonly offsets: () => Promise<OffsetsTopic>;
+  /** The start of a source's transactional id. As in Kafka Connect, a worker passes its group id. */
+  readonly transactionalIdPrefix: string;
+  /** The topics that decide what runs and where it resumes. A source cannot send records to them. */
+  readonly internalTopics: readonly string[];
   readonly offsetBackup: OffsetBackup;
   readonly scope: TaskScope;
   /** The id of the connector's first task. Default: 0. */
@@ -135,6 +144,13 @@ async function openSink(
       random,
       logger,
       allowedPaths,
+      async countPartitions(topic) {
+        try {
+          return (await scope.callRuntime(() => kafka.admin.topics.describe(topic))).partitions.length;
+        } catch (cause) {
+          throw new RetriableError(`Cannot describe the topic ${topic}: ${errorMessage(cause)}`, { cause });
+        }
+      },
       async produce(topic, record) {
         try {
           await scope.callRuntime(() => producer().send(topic, { key: null, ...record }));
@@ -246,13 +262,29 @@ function describeFailure(error: unknown): string {
 
 async function openSource(
   { name, definition, common, config, conversion, allowedPaths, maskValues }: PlannedSource,
-  { kafka, producer, offsets, scope }: ConnectorDeps,
+  { kafka, producer, offsets, transactionalIdPrefix, internalTopics, scope }: ConnectorDeps,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
   const pipeline = conversion(clock);
   const writes = new SourceWrites(scope);
   const topics = new Set<string>();
   let records = 0;
+  const count = (topic: string, added: number): void => {
+    records += added;
+    topics.add(topic);
+  };
+  const transactional = new SourceProducer({
+    kafka,
+    connector: name,
+    transactionalId: `${transactionalIdPrefix}-${name}-0`,
+    internalTopics,
+    config: common,
+    conversion: pipeline,
+    scope,
+    writes,
+    offsets,
+    onCommitted: (counts) => counts.forEach((added, topic) => count(topic, added)),
+  });
   const source = await openInScope(scope, () =>
     definition.open({
       name,
@@ -262,23 +294,20 @@ async function openSource(
       allowedPaths,
       signal: scope.signal,
       logger: scope.logger,
-      offsets: async () => {
-        const stored = await scope.callRuntime(offsets);
-        return {
-          get: (key) => stored.get(key),
-          set: (key, offset) => writes.run(() => stored.set(key, offset)),
-        };
-      },
+      offsets: () =>
+        scope.callRuntime(async () => {
+          const { topic, store } = await offsets();
+          // Read the offsets that the previous owner of the task stored.
+          await topic.readToEnd();
+          return store.forConnector(name, (entry) => writes.run(() => topic.write(entry)));
+        }),
+      transactions: () => transactional.open(),
       send: (record) =>
         writes.run(async () => {
-          const topic = record.topic ?? common.topic;
-          if (topic === undefined)
-            throw new TypeError('The record has no topic. Set one on the record, or set the "topic" config.');
-          const serialized = await serializeRecord(record, topic, pipeline);
+          const serialized = await serializeRecord(record, common.topic, pipeline);
           if (serialized === undefined) return undefined;
           const stored = await producer().send(serialized.topic, serialized.record);
-          records++;
-          topics.add(serialized.topic);
+          count(serialized.topic, 1);
           return stored;
         }),
     }),
@@ -292,6 +321,7 @@ async function openSource(
   const ended = whenAborted(scope.signal).then(async () => {
     await scope.close(() => source.close());
     await scope.close(() => writes.close());
+    await scope.callRuntime(() => transactional.close());
     scope.end();
   });
   return {
@@ -311,6 +341,8 @@ async function openSource(
       deadLetters: 0,
       lag: 0,
       ...(source.address === undefined ? {} : { address: source.address }),
+      ...(source.progress === undefined ? {} : { progress: source.progress }),
+      ...(source.retainedBytes === undefined ? {} : { retainedBytes: source.retainedBytes }),
     }),
   };
 }

@@ -34,7 +34,7 @@ export function maskConnectorConfig(
 
 /** Names of configs that choose where a connector connects, or how it authenticates the server. */
 const DESTINATION =
-  /(?:^|[._-])(?:ur[li]s?|hosts?|hostname|port|endpoint|address|servers?|proxy|region|bucket|ssl|tls|protocol)(?:$|[._-])/i;
+  /(?:^|[._-])(?:ur[li]s?|hosts?|hostname|port|endpoint|address|servers?|proxy|region|bucket|ssl\w*|tls\w*|protocol)(?:$|[._-])/i;
 const CONVERTER = /^(?:key|value)\.converter(?=$|\.)/;
 
 /**

@@ -49,6 +49,7 @@ export async function openSink(
     clock: new NodeClock(),
     random: new NodeRandom(),
     logger: createConnectorLogger('', (event) => logged.push(formatLogEvent(event))),
+    countPartitions: () => Promise.resolve(1),
     produce: async (topic: string, { value, headers }: { value: Uint8Array; headers: unknown }) =>
       void produced.push({ topic, value: Buffer.from(value).toString(), headers }),
   };

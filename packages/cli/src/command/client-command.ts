@@ -61,6 +61,8 @@ export interface CommandContext {
    * @throws CommandFailure if the user declines, or if there is no terminal and --yes is missing
    */
   confirm(promptText: string | (() => Promise<string>)): Promise<void>;
+  /** Asks a question whose default is no. Requires `terminal.canPrompt`. */
+  ask(question: string): Promise<boolean>;
 }
 
 /** Adds a subcommand with the output and connection options. */
@@ -273,11 +275,15 @@ class RunningCommand implements CommandContext {
         'Pass --yes to proceed without confirmation.',
       );
     }
+    if (!(await this.ask(`${promptText} Continue?`))) throw usageFailure('Nothing was done.');
+  }
+
+  async ask(question: string): Promise<boolean> {
     const { createInterface } = await import('node:readline/promises');
     const lines = createInterface({ input: process.stdin, output: process.stderr });
     try {
-      const reply = await lines.question(`${promptText} Continue? [y/N] `, { signal: this.signal });
-      if (!/^y(?:es)?$/i.test(reply.trim())) throw usageFailure('Nothing was done.');
+      const reply = await lines.question(`${question} [y/N] `, { signal: this.signal });
+      return /^y(?:es)?$/i.test(reply.trim());
     } catch (error) {
       // Start the shell's prompt on a new line.
       if (isInterrupted(error)) process.stderr.write('\n');

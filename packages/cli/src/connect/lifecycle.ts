@@ -2,7 +2,8 @@
 // connectors of a running worker.
 
 import type { Command } from 'commander';
-import { addYesOption, commandAction } from '../command/client-command.ts';
+import { addYesOption, commandAction, type CommandContext } from '../command/client-command.ts';
+import { usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { formatNames } from '../output/format.ts';
 import { WorkerClient, workerCommand, type WorkerOptions } from './worker-client.ts';
@@ -14,6 +15,11 @@ interface LifecycleAction {
   readonly pastTense: string;
   /** Completes the question before an action that cannot be undone. */
   readonly consequence?: string;
+}
+
+interface SlotOptions {
+  readonly dropSlot?: boolean;
+  readonly keepSlot?: boolean;
 }
 
 const ACTIONS = {
@@ -62,15 +68,20 @@ const ACTIONS = {
 export function addConnectLifecycle(parent: Command, name: keyof typeof ACTIONS): void {
   const { description, method, path, pastTense, consequence }: LifecycleAction = ACTIONS[name];
   const command = workerCommand(parent, `${name} <connectors...>`).description(description);
+  if (name === 'delete')
+    command
+      .option('--drop-slot', "also drop a PostgreSQL source's replication slot, and delete its offsets")
+      .option('--keep-slot', 'keep the slot, so that the source can be created again without a gap');
   (consequence === undefined ? command : addYesOption(command)).action(
-    commandAction<WorkerOptions>(async (context, options, names: readonly string[]) => {
+    commandAction<WorkerOptions & SlotOptions>(async (context, options, names: readonly string[]) => {
       if (consequence !== undefined)
         await context.confirm(`${formatNames('connector', names)} ${consequence}.`);
       const client = new WorkerClient(options, context.signal);
       const changed: string[] = [];
       for (const connector of names) {
         try {
-          await client.callConnector(method, connector, path);
+          const releases = name === 'delete' && (await offerRelease(context, client, connector, options));
+          await client.callConnector(method, connector, releases ? '?release=true' : path);
           changed.push(connector);
         } catch (error) {
           if (names.length === 1) throw error;
@@ -85,4 +96,22 @@ export function addConnectLifecycle(parent: Command, name: keyof typeof ACTIONS)
       return changed.length === names.length ? EXIT.ok : changed.length > 0 ? EXIT.partial : EXIT.failed;
     }),
   );
+}
+
+/** Returns whether to drop the connector's slot. A forgotten slot fills the disk of its database. */
+async function offerRelease(
+  context: CommandContext,
+  client: WorkerClient,
+  connector: string,
+  { dropSlot = false, keepSlot = false }: SlotOptions,
+): Promise<boolean> {
+  if (dropSlot && keepSlot) throw usageFailure('--drop-slot and --keep-slot are mutually exclusive.');
+  if (keepSlot) return false;
+  // Kafka Connect has no such endpoint.
+  const response = await client.callConnector('GET', connector, '/resources').catch(() => undefined);
+  const { resources } = (response ?? {}) as { readonly resources?: unknown };
+  if (typeof resources !== 'string' || dropSlot) return dropSlot;
+  const reason = `${connector} has ${resources}, for which PostgreSQL retains WAL until it is dropped.`;
+  if (!context.terminal.canPrompt) throw usageFailure(reason, 'Pass --drop-slot or --keep-slot.');
+  return await context.ask(`${reason} Drop it?`);
 }

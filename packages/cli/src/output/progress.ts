@@ -88,7 +88,7 @@ export function formatProgressLine({ label, done, total, elapsed, detail }: Prog
   const fraction = total === undefined || total <= 0 ? detail?.fraction : done / total;
   const bar = fraction === undefined ? '' : `  ${formatBar(Math.min(1, fraction))}`;
   const left =
-    fraction !== undefined && fraction > 0 && fraction < 1
+    fraction !== undefined && fraction > 0 && fraction < 1 && elapsed > 0
       ? `  ${formatDuration(Math.ceil((elapsed * (1 - fraction)) / fraction / 1000) * 1000)} left`
       : '';
   return `${label}${bar}  ${counted}  ${rate}${left}${detail === undefined ? '' : `  ${detail.text}`}`;

@@ -22,6 +22,8 @@ import { RetriableError } from '../connector.ts';
  * - ConnectorFailure if the registry is misconfigured.
  */
 export interface Converter {
+  /** True if `write` checks a struct against its schema itself, and accepts whatever conform() does. */
+  readonly checksStructs?: boolean;
   read(bytes: Uint8Array, topic: string): Data | Promise<Data>;
   write(data: Data, topic: string): Uint8Array | null | Promise<Uint8Array | null>;
 }

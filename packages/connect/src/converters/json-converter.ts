@@ -95,6 +95,7 @@ export const jsonConverter = defineConverter({
       };
     };
     return {
+      checksStructs: true,
       read(bytes): Data {
         const json = parseJsonBytes(bytes);
         if (!hasEnvelope) return { schema: undefined, value: json };

@@ -7,7 +7,10 @@
 
 import { toDisplayText } from '@moldau/schemas/data/json';
 import { type RawConfig, toConfigString } from '../config/parse-config.ts';
+import type { PlannedSource } from '../connector-plan.ts';
 import { maskConnectorConfig } from '../secrets.ts';
+import { errorMessage } from '../sink/retry.ts';
+import { releaseSource } from '../source/source-calls.ts';
 import {
   configRecord,
   type ConnectorConfig,
@@ -84,12 +87,39 @@ export class ConnectorChanges {
   }
 
   /**
+   * Names what a source keeps in its external system, such as a replication slot. Null if there is nothing.
+   *
+   * @throws RestError 404 if the connector does not exist
+   */
+  async describeResources(name: string): Promise<string | null> {
+    const { config } = this.#views.requireConnector(name);
+    const planned = await this.#worker.plan(name, config).catch(() => undefined);
+    const description =
+      planned?.kind === 'source' ? planned.definition.resources?.describe(planned.config) : undefined;
+    return description === undefined ? null : planned!.maskValues(description);
+  }
+
+  /**
    * Deletes a connector.
    *
-   * @throws RestError 404 if it does not exist
+   * @param releases whether to first delete a source's resources and its offsets
+   * @throws RestError 404 if it does not exist, or 500 if the resources remain. It is then stopped.
    */
-  async remove(name: string): Promise<void> {
-    this.#views.requireConnector(name);
+  async remove(name: string, releases: boolean): Promise<void> {
+    const { config } = this.#views.requireConnector(name);
+    if (releases && (await this.describeResources(name)) !== null) {
+      const { options, offsetsTopic } = this.#worker;
+      const planned = (await this.#worker.plan(name, config)) as PlannedSource;
+      await this.setTargetState(name, 'STOPPED');
+      await releaseSource(planned, options.kafka.cluster, offsetsTopic, options.log).catch(
+        (error: unknown) => {
+          throw new RestError(
+            500,
+            `The connector was stopped, but not deleted. ${planned.maskValues(errorMessage(error))}`,
+          );
+        },
+      );
+    }
     await this.#worker.writeConfigs(
       configRecord(name, null),
       targetRecord(name, null),

@@ -11,6 +11,7 @@ import type { ConnectorDefinition } from '../connector.ts';
 import { CONVERTERS } from '../converters/built-in-converters.ts';
 import { maskConnectorConfig } from '../secrets.ts';
 import { verifySink } from '../sink/verify-sink.ts';
+import { verifySource } from '../source/source-calls.ts';
 import { PREDICATES, TRANSFORMS } from '../transforms/transform-chain.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import { KAFKA_VERSION } from './connector-views.ts';
@@ -108,7 +109,7 @@ export class ConnectorPlugins {
   /**
    * Returns each config with its validation errors.
    *
-   * @param verifies whether to also check a valid sink against its topics and its destination
+   * @param verifies whether to also check a valid connector against its topics and its external system
    * @throws RestError 400 if `connector.class` is missing, unknown or different from `plugin`
    */
   async validate(plugin: string, submitted: RawConfig, verifies: boolean): Promise<object> {
@@ -135,9 +136,11 @@ export class ConnectorPlugins {
   async #verify(name: string, config: RawConfig): Promise<ReadonlyMap<string, readonly string[]>> {
     const { kafka, access } = this.#worker.options;
     const planned = await this.#worker.plan(name, config);
-    if (planned.kind !== 'sink') return new Map();
     const configDef = getConfigDef(planned.definition);
-    const problems = Map.groupBy(await verifySink(planned, kafka), (problem) => {
+    const found = await (planned.kind === 'sink'
+      ? verifySink(planned, kafka)
+      : verifySource(planned, kafka.cluster));
+    const problems = Map.groupBy(found, (problem) => {
       const quoted = Array.from(problem.matchAll(/"([^"]+)"/g), ([, key]) => key!);
       return quoted.find((key) => Object.hasOwn(configDef, key)) ?? 'connector.class';
     });

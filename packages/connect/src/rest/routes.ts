@@ -158,10 +158,15 @@ function configRoutes(views: ConnectorViews, changes: ConnectorChanges): readonl
       method: 'DELETE',
       path: '/connectors/:name',
       leaderOnly: true,
-      handle: async ({ params: { name = '' } }) => {
-        await changes.remove(name);
+      handle: async ({ params: { name = '' }, query }) => {
+        await changes.remove(name, query.get('release') === 'true');
         return NO_CONTENT;
       },
+    },
+    {
+      method: 'GET',
+      path: '/connectors/:name/resources',
+      handle: async ({ params: { name = '' } }) => ok({ resources: await changes.describeResources(name) }),
     },
   ];
 }

@@ -92,6 +92,7 @@ async function findProblems(
     logger: scope.logger,
     allowedPaths,
     produce: () => Promise.reject(new ConnectorFailure('A dry run cannot produce records.')),
+    countPartitions: () => Promise.resolve(1),
     dryRun: { topics, records, reject: report },
   };
   await scope.call('The dry run', async () => (await definition.open(context)).close?.());

@@ -1,6 +1,6 @@
 // The configs that every source has.
 
-import { optional, nonEmptyString } from '../config/config-def.ts';
+import { integer, nonEmptyString, oneOf, optional, type ParsedConfig } from '../config/config-def.ts';
 import { TRANSFORM_CONFIG_DEF } from '../transforms/transform-chain.ts';
 
 export const SOURCE_CONFIG_DEF = {
@@ -17,4 +17,21 @@ export const SOURCE_CONFIG_DEF = {
     ),
   ),
   ...TRANSFORM_CONFIG_DEF,
+  'producer.override.compression.type': optional(
+    oneOf('the compression of an exactly-once source', ['none', 'gzip', 'snappy', 'lz4', 'zstd']),
+  ),
+  'topic.creation.default.partitions': optional(
+    integer(
+      "if set, an exactly-once source creates missing topics with this many partitions; -1 is the broker's default",
+      { min: -1, max: 2 ** 31 - 1 },
+    ),
+  ),
+  'topic.creation.default.replication.factor': optional(
+    integer("the replication factor of those topics; -1 is the broker's default", { min: -1, max: 32_767 }),
+  ),
+  'topic.creation.default.cleanup.policy': optional(nonEmptyString('the cleanup.policy of those topics')),
+  'topic.creation.default.retention.ms': optional(integer('the retention.ms of those topics', { min: -1 })),
+  'topic.creation.default.max.message.bytes': optional(integer('the max.message.bytes of those topics')),
 };
+
+export type SourceConfig = ParsedConfig<typeof SOURCE_CONFIG_DEF>;

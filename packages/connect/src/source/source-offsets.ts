@@ -7,13 +7,19 @@
 // Invariant: a source partition always maps to the same key, regardless of the order of its fields.
 
 import { isObject } from '@moldau/schemas/data/json';
-import type { TopicEntry } from '../compacted-topic.ts';
+import type { CompactedTopic, TopicEntry } from '../compacted-topic.ts';
 import type { SourceOffsets, SourcePartition } from '../connector.ts';
 
 /** A source partition and its offset, as Kafka Connect's REST API represents them. */
 export interface StoredOffset {
   readonly partition: unknown;
   readonly offset: unknown;
+}
+
+/** The offsets topic, and the offsets that this process has read from it. */
+export interface OffsetsTopic {
+  readonly topic: CompactedTopic;
+  readonly store: SourceOffsetStore;
 }
 
 export class SourceOffsetStore {
@@ -73,7 +79,8 @@ function parseKey(key: string): readonly unknown[] {
   }
 }
 
-function canonicalJson(value: unknown): string {
+/** Returns the same text for equal source partitions. */
+export function canonicalJson(value: unknown): string {
   return JSON.stringify(
     isObject(value) ? Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1)) : value,
   );

@@ -2,24 +2,35 @@
 // converter, text is encoded as UTF-8, bytes are unchanged, and everything else is JSON.
 //
 // Invariants:
-// - Values are normalized to their schema with conform() before transforms and converters see them.
+// - Values are normalized to their schema with conform() before transforms and converters see them, unless
+//   the converter does that itself.
 // - An invalid record causes a DataError.
 
 import { type HeadersToSend, type HeaderValue, KafkaError } from '@moldau/client';
 import { conform } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { stringifyJson } from '@moldau/schemas/data/payload';
-import type { Data, DataSchema } from '@moldau/schemas/data/schema';
+import { type Data, type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
 import { encodeUtf8 } from '@moldau/schemas/data/value-text';
 import type { SourceRecord } from '../connector.ts';
 import type { Conversion } from '../conversion.ts';
 import type { Converter } from '../converters/converter.ts';
 
+type Bytes = Uint8Array | null;
+
+interface Placement {
+  readonly topic: string;
+  readonly partition: number | undefined;
+  readonly timestamp: number | undefined;
+  readonly headers: HeadersToSend | undefined;
+}
+
 export interface SerializedRecord {
   readonly topic: string;
   readonly record: {
-    readonly key: Uint8Array | null;
-    readonly value: Uint8Array | null;
+    readonly key: Bytes;
+    readonly value: Bytes;
+    readonly partition?: number;
     readonly headers?: HeadersToSend;
     readonly timestamp?: number;
   };
@@ -27,56 +38,75 @@ export interface SerializedRecord {
 
 /**
  * Transforms and serializes a record. Returns undefined if a transform drops the record. A transform can also
- * change the topic.
+ * change the topic. It returns a promise only if a converter must call its schema registry.
  */
-export async function serializeRecord(
+export function serializeRecord(
   record: SourceRecord,
-  topic: string,
+  defaultTopic: string | undefined,
   conversion: Conversion,
-): Promise<SerializedRecord | undefined> {
-  const { headers, timestamp } = record;
-  const key = toData(record.keySchema, record.key);
-  const value = toData(record.valueSchema, record.value);
+): SerializedRecord | undefined | Promise<SerializedRecord> {
+  const { topic = defaultTopic, partition, timestamp, headers } = record;
+  if (topic === undefined)
+    throw new TypeError('The record has no topic. Set one on the record, or set the "topic" config.');
+  if (record.isSerialized === true)
+    return toSerialized(
+      { topic, partition, timestamp, headers },
+      (record.key ?? null) as Bytes,
+      record.value as Bytes,
+    );
   const { transform } = conversion;
+  const isChecked = (converter: Converter | undefined): boolean =>
+    transform === undefined && (converter === undefined || converter.checksStructs === true);
+  const data = {
+    topic,
+    partition,
+    timestamp,
+    headers,
+    key: toData(record.keySchema, record.key, isChecked(conversion.key)),
+    value: toData(record.valueSchema, record.value, isChecked(conversion.value)),
+  };
   const output =
     transform === undefined
-      ? { topic, key, value, headers }
+      ? data
       : transform({
-          topic,
-          partition: undefined,
+          ...data,
           offset: undefined,
-          timestamp,
-          key,
-          value,
           headers: headers === undefined ? [] : toHeaderPairs(headers),
         });
   if (output === undefined) return undefined;
-  return {
-    topic: output.topic,
-    record: {
-      key: await serialize(conversion.key, output.key, output.topic),
-      value: await serialize(conversion.value, output.value, output.topic),
-      ...(output.headers === undefined ? {} : { headers: output.headers }),
-      ...(timestamp === undefined ? {} : { timestamp }),
-    },
-  };
+  const key = serialize(conversion.key, output.key, output.topic);
+  const writeValue = (): Bytes | Promise<Bytes> => serialize(conversion.value, output.value, output.topic);
+  if (key instanceof Promise)
+    return key.then(async (bytes) => toSerialized(output, bytes, await writeValue()));
+  const value = writeValue();
+  return value instanceof Promise
+    ? value.then((bytes) => toSerialized(output, key, bytes))
+    : toSerialized(output, key, value);
+}
+
+function toSerialized(
+  { topic, partition, timestamp, headers }: Placement,
+  key: Bytes,
+  value: Bytes,
+): SerializedRecord {
+  // The producer treats a field that is undefined as absent.
+  return { topic, record: { key, value, partition, timestamp, headers } as SerializedRecord['record'] };
 }
 
 /**
  * Pairs a key or value with its schema, and normalizes it. Null is accepted as a tombstone even if the schema
  * is not optional.
+ *
+ * @param isChecked whether a struct goes straight to a writer that checks it, which saves a copy
  */
-function toData(schema: DataSchema | undefined, value: unknown): Data {
+function toData(schema: DataSchema | undefined, value: unknown, isChecked: boolean): Data {
+  if (isChecked && schema?.type === 'struct' && isPlainObject(value)) return { schema, value };
   if (value !== null && value !== undefined)
     return { schema: schema?.type === 'json' ? undefined : schema, value: conform(schema, value) };
   return { schema: schema?.optional === true ? schema : undefined, value: null };
 }
 
-function serialize(
-  converter: Converter | undefined,
-  data: Data,
-  topic: string,
-): Uint8Array | null | Promise<Uint8Array | null> {
+function serialize(converter: Converter | undefined, data: Data, topic: string): Bytes | Promise<Bytes> {
   if (converter !== undefined) return converter.write(data, topic);
   const { schema, value } = data;
   if (value === null || value instanceof Uint8Array) return value;

@@ -86,8 +86,14 @@ function runCase({ settings: config, record }: Case): Outcome {
   }
 }
 
-// vendor-transforms.test.ts covers these. The golden file has no results for them.
-const WITHOUT_ORACLE = new Set(['ExtractNewDocumentState', 'TombstoneHandler', 'UnwrapFromEnvelope']);
+// vendor-transforms.test.ts and the `cdc` suite cover these. The golden file has no results for them.
+const WITHOUT_ORACLE = new Set([
+  'ExtractNewDocumentState',
+  'TombstoneHandler',
+  'UnwrapFromEnvelope',
+  'EventRouter',
+  'DecodeLogicalDecodingMessageContent',
+]);
 
 for (const { name } of TRANSFORMS.filter((testCase) => !WITHOUT_ORACLE.has(testCase.name)))
   void test(`${name} produces the same output as Kafka's`, () => {

@@ -36,6 +36,7 @@ import {
 import { filter, tombstoneHandler } from './filters.ts';
 import { dropHeaders, headerFrom, insertHeader } from './header-transforms.ts';
 import { anchored, javaPattern } from './java-pattern.ts';
+import { decodeLogicalMessage, eventRouter } from './outbox.ts';
 import { regexRouter, timestampRouter } from './routers.ts';
 import { timestampConverter } from './timestamp-converter.ts';
 import type { DataRecord, Part, Transform, TransformDefinition } from './transform.ts';
@@ -43,7 +44,9 @@ import type { DataRecord, Part, Transform, TransformDefinition } from './transfo
 /** The built-in transforms: all that ship with Kafka Connect 4.3, and some of Debezium's and Confluent's. */
 export const TRANSFORMS: readonly TransformDefinition[] = [
   cast,
+  decodeLogicalMessage,
   dropHeaders,
+  eventRouter,
   extractField,
   extractNewDocumentState,
   extractNewRecordState,

@@ -29,9 +29,7 @@ import { boolean, type ConfigDef, type ParsedConfig } from '../config/config-def
 /** A deserialized record, as transforms see it on its way between the converters and the connector. */
 export interface DataRecord {
   readonly topic: string;
-  /**
-   * The record's partition. Both `partition` and `offset` are undefined for a record from a source connector.
-   */
+  /** For a record from a source connector, `offset` is undefined, and `partition` usually is. */
   readonly partition: number | undefined;
   readonly offset: number | undefined;
   /** Milliseconds since the Unix epoch. */

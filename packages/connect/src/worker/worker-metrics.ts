@@ -39,6 +39,10 @@ export const CONNECT_METRICS = {
       TASK,
       "Estimated records in a sink task's partitions that are not yet durable in the destination.",
     ),
+    moldau_connect_source_retained_bytes: gauge(
+      TASK,
+      "The WAL that PostgreSQL retains for a source task's replication slot, in bytes.",
+    ),
     moldau_connect_task_retrying: gauge(
       TASK,
       '1 while a running task is retrying after an error, otherwise 0.',
@@ -72,6 +76,8 @@ export function collectWorkerMetrics(
     out.set('moldau_connect_task_retrying', Number(status.state === 'retrying'), connector, task);
     if (status.kind === 'source') {
       out.set('kafka_connect_source_task_source_record_write_total', status.records, connector, task);
+      if (status.retainedBytes !== undefined)
+        out.set('moldau_connect_source_retained_bytes', status.retainedBytes, connector, task);
       continue;
     }
     out.set('kafka_connect_sink_task_sink_record_read_total', status.records, connector, task);

@@ -24,7 +24,7 @@ import { type ConnectorStatus, openConnector, type RunningConnector } from '../r
 import { changedDestination, maskConnectorConfig } from '../secrets.ts';
 import { errorMessage } from '../sink/retry.ts';
 import { resolveConfigAliases, sinkGroupId } from '../sink/sink-config.ts';
-import { SourceOffsetStore } from '../source/source-offsets.ts';
+import { type OffsetsTopic, SourceOffsetStore } from '../source/source-offsets.ts';
 import { TaskScope } from '../task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } from '../compacted-topic.ts';
 import { type StoredConnector, StoredConnectors } from './config-store.ts';
@@ -142,6 +142,10 @@ export class ConnectWorker {
 
   get clock(): Kafka['cluster']['clock'] {
     return this.options.kafka.cluster.clock;
+  }
+
+  get offsetsTopic(): OffsetsTopic {
+    return { topic: this.#topics.offsets, store: this.offsets };
   }
 
   get offsetBackup(): OffsetBackup {
@@ -440,11 +444,9 @@ export class ConnectWorker {
     return openConnector(planned, {
       kafka,
       producer: () => this.#producer,
-      offsets: async () => {
-        // Read the offsets that the previous owner of the task stored.
-        await this.#topics.offsets.readToEnd();
-        return this.offsets.forConnector(connector, (record) => this.writeOffsets(record));
-      },
+      offsets: () => Promise.resolve(this.offsetsTopic),
+      transactionalIdPrefix: this.options.group,
+      internalTopics: Object.values(this.options.topics),
       scope,
       firstTask: task,
       sessionTimeout,

@@ -1,8 +1,9 @@
 // Converts a record to a change of one table (a write, delete or truncate), following the rules of the
 // Confluent and Debezium JDBC sinks.
 //
-// Invariants: every field of the record becomes a column of the change, unless the configuration excludes it.
-// Every name in a change is a valid identifier that PostgreSQL does not truncate.
+// Invariants: every field of the record becomes a column of the change, unless the configuration excludes it
+// or its value is unavailable. Every name in a change is a valid identifier that PostgreSQL does not
+// truncate.
 
 import { getDefault, hasDefault } from '@moldau/schemas/data/conform';
 import {
@@ -13,11 +14,13 @@ import {
   memoizeBySchema,
 } from '@moldau/schemas/data/schema';
 import { RecordError, type SinkRecord } from '../../connector.ts';
+import { findUnavailableFields } from '../unavailable-values.ts';
 import { checkIdentifier } from './table-definition.ts';
 
 export interface Change {
   readonly table: string;
-  readonly action: 'write' | 'delete' | 'truncate';
+  /** An `update` lacks some of the row's values, so it must not insert the row. */
+  readonly action: 'write' | 'update' | 'delete' | 'truncate';
   /** The primary key, by column name. Empty if there is none. */
   readonly key: ReadonlyMap<string, Data>;
   /** The other columns, by name. */
@@ -38,6 +41,8 @@ export interface ChangeRules {
   /** Returns whether a field of the value is written. Key fields are always written. */
   readonly includes: (field: string, topic: string) => boolean;
   readonly deletes: boolean;
+  /** Whether a record can replace the values of an existing row. */
+  readonly overwrites: boolean;
   /** Whether names are folded to lower case, as PostgreSQL does with unquoted identifiers. */
   readonly foldsCase: boolean;
   /** Whether a null field is replaced by the default value from its schema. */
@@ -58,9 +63,10 @@ const NO_COLUMNS: ReadonlyMap<string, Data> = new Map();
 /**
  * Converts a record to a change.
  *
+ * @param operation the `op` of the change event whose row the record's value is
  * @throws RecordError or DataError if the record cannot be mapped to a row
  */
-export function toChange(record: SinkRecord, rules: ChangeRules): Change {
+export function toChange(record: SinkRecord, rules: ChangeRules, operation?: unknown): Change {
   const table = tableFor(record, rules);
   if (record.value === null) {
     if (!rules.deletes)
@@ -70,12 +76,14 @@ export function toChange(record: SinkRecord, rules: ChangeRules): Change {
   const keys = keyFields(record, rules);
   const key = toColumns(keys, rules);
   const keyNames = new Set(keys.map(([name]) => name));
-  const fields = toColumns(
-    valueFields(record, rules).filter(([name]) => !keyNames.has(name) && rules.includes(name, record.topic)),
-    rules,
+  const unavailable = rules.overwrites ? findUnavailableFields(record, record.value, operation) : [];
+  const written = valueFields(record, rules).filter(
+    ([name]) => !keyNames.has(name) && rules.includes(name, record.topic),
   );
+  const known = unavailable.length === 0 ? written : written.filter(([name]) => !unavailable.includes(name));
+  const fields = toColumns(known, rules);
   for (const name of key.keys()) if (fields.has(name)) throw duplicateColumn(name);
-  return { table, action: 'write', key, fields };
+  return { table, action: known.length < written.length ? 'update' : 'write', key, fields };
 }
 
 /**

@@ -41,6 +41,7 @@ import { parseJson } from '@moldau/schemas/data/json';
 import { checkDepth } from '@moldau/schemas/data/limits';
 import {
   decimalValue,
+  getInfinity,
   getLogicalType,
   getTemporalType,
   temporalCount,
@@ -49,6 +50,7 @@ import {
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import type { Data, DataSchema, SchemaType } from '@moldau/schemas/data/schema';
 import { valueKey } from '@moldau/schemas/data/value-key';
+import { toInputSyntax } from './debezium-values.ts';
 import type { Column, ColumnType } from './table-definition.ts';
 
 /** Returns a time zone's offset from UTC at an instant. The instant and the offset are in nanoseconds. */
@@ -152,7 +154,8 @@ function encodeMoment(
   column: ColumnType,
   zone: TimeZone,
 ): string {
-  if (value === 'infinity' || value === '-infinity') return value;
+  const infinity = getInfinity(schema, value) ?? value;
+  if (infinity === 'infinity' || infinity === '-infinity') return infinity;
   const { nanos, zoned } = toMoment(value, schema);
   let stored = nanos;
   if (column.name === 'timestamptz') stored = zoned ? nanos : toInstant(nanos, zone);
@@ -296,6 +299,8 @@ function schemalessTypeName(value: unknown, isKey: boolean, instants: InstantTyp
 export function encodeValue({ schema, value }: Data, column: ColumnType, zone: TimeZone): string | null {
   if (value === null || value === undefined) return null;
   if (!column.array) return encodeScalar(value, schema, column, zone);
+  // The source's `text.columns` sends an array as a literal. Its elements would bypass a column's checks.
+  if (typeof value === 'string' && /^[{[]/.test(value) && column.modifier < 0) return checkText(value);
   return encodeArray(value, schema, column, zone, 1);
 }
 
@@ -325,7 +330,7 @@ function encodeArray(
   const elements = value.map((element: unknown, index) => {
     try {
       if (element === null || element === undefined) return 'NULL';
-      if (allowsNestedArrays && Array.isArray(element)) {
+      if (allowsNestedArrays && Array.isArray(element) && schema?.items?.name === undefined) {
         if (element.length === 0) throw new DataError('A PostgreSQL array cannot contain an empty array.');
         return encodeArray(element, schema?.items, column, zone, depth + 1);
       }
@@ -334,8 +339,18 @@ function encodeArray(
       throw atField(index, error);
     }
   });
-  return `{${elements.join(',')}}`;
+  return `{${elements.join(column.name === 'box' ? ';' : ',')}}`;
 }
+
+/** PostgreSQL's spellings, and those of Debezium's `decimal.handling.mode=string`. */
+const NON_FINITE: Readonly<Record<string, number>> = {
+  NaN,
+  NAN: NaN,
+  Infinity,
+  POSITIVE_INFINITY: Infinity,
+  '-Infinity': -Infinity,
+  NEGATIVE_INFINITY: -Infinity,
+};
 
 /** The type modifier of numeric, varchar and char includes the size of a varlena header. */
 const MODIFIER_OFFSET = 4;
@@ -393,8 +408,7 @@ function encodeScalar(
     default:
       // For all other types, such as uuid, inet, xml, enums, ranges and extension types, PostgreSQL parses
       // the string with the type's input function.
-      if (typeof value !== 'string') throw mismatch("a string in the column type's input syntax", value);
-      return checkText(value);
+      return checkText(toInputSyntax(value, schema, column));
   }
 }
 
@@ -407,7 +421,7 @@ function toNumber(value: unknown, schema: DataSchema | undefined): Numeric {
   if (getTemporalType(schema) !== undefined) return temporalCount(schema!, value);
   if (isNumeric(value)) return value;
   if (typeof value === 'string') {
-    if (value === 'NaN' || value === 'Infinity' || value === '-Infinity') return Number(value);
+    if (Object.hasOwn(NON_FINITE, value)) return NON_FINITE[value]!;
     if (/^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/.test(value)) return new ExactNumber(value);
   }
   throw mismatch('a number', value);

@@ -91,7 +91,7 @@ export function parseConnectionUrl(url: string): ConnectionUrl {
     throw new RangeError(
       driver === undefined || driver === 'postgresql'
         ? 'The URL must have the form postgres://host:5432/database or jdbc:postgresql://host:5432/database.'
-        : `The URL is for the JDBC driver "${driver}". This sink writes to PostgreSQL only.`,
+        : `The URL is for the JDBC driver "${driver}". This connector supports PostgreSQL only.`,
     );
   }
   // Otherwise a part of the password would be taken for the host or the database, which messages quote.
@@ -103,7 +103,7 @@ export function parseConnectionUrl(url: string): ConnectionUrl {
   const target = parameters.take('targetServerType') ?? 'any';
   if (!['any', 'primary', 'master', 'preferPrimary'].includes(target))
     throw new RangeError(
-      'The parameter targetServerType must be primary or any, because the sink cannot write to a standby.',
+      'The parameter targetServerType must be primary or any, because the connector cannot use a standby.',
     );
   const parsed = {
     servers: authority.slice(hostsAt).split(',').map(parseServer),

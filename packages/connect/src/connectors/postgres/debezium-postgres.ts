@@ -15,7 +15,7 @@ import {
   optional,
   type ParsedConfig,
 } from '../../config/config-def.ts';
-import { defineSink, RecordError, type SinkRecord } from '../../connector.ts';
+import { ConnectorFailure, defineSink, RecordError, type SinkRecord } from '../../connector.ts';
 import { type Change, type ChangeRules, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
@@ -119,7 +119,7 @@ export const debeziumPostgres = defineSink({
     'dialect.sqlserver.identity.insert': 'it applies to SQL Server only',
   },
   unsupported: {
-    'dialect.postgres.postgis.schema': 'geometry structs are stored as jsonb',
+    'dialect.postgres.postgis.schema': 'PostGIS is not supported',
     'hibernate.default_schema': 'add currentSchema to "connection.url"',
   },
   batchSize: (config) => config['batch.size'],
@@ -155,7 +155,7 @@ export const debeziumPostgres = defineSink({
     }
   },
   supportsDryRun: true,
-  async open({ name, config, logger, dryRun, allowedPaths }) {
+  async open({ name, config, logger, dryRun, allowedPaths, countPartitions }) {
     const rules = changeRules(config);
     const evolves = config['schema.evolution'] === 'basic';
     const hint = evolves ? undefined : 'Create it, or set "schema.evolution" to basic.';
@@ -166,6 +166,12 @@ export const debeziumPostgres = defineSink({
         offsetsTable: config['offsets.table'],
         mode: config['insert.mode'],
         toChange: (record) => eventToChange(record, rules, config),
+        async checkTruncate({ topic, originalTopic = topic }) {
+          if ((await countPartitions(originalTopic)) > 1)
+            throw new ConnectorFailure(
+              `The topic ${originalTopic} has several partitions, so its truncate event could delete later rows and keep earlier ones. Use a topic with one partition, or set "truncate.enabled" to false and remove the rows yourself.`,
+            );
+        },
         zone: config['use.time.zone'] ?? config['database.time_zone'] ?? UTC,
         instants: 'timestamp',
         creationHint: hint,
@@ -213,6 +219,7 @@ function changeRules(config: DebeziumConfig): ChangeRules {
     includes: (field, topic) =>
       (listed.has(field) || listed.has(`${topic}:${field}`)) === (included !== undefined),
     deletes: config['delete.enabled'],
+    overwrites: config['insert.mode'] !== 'insert',
     foldsCase: !config['quote.identifiers'],
     replacesNull: false,
   };
@@ -242,7 +249,7 @@ function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumC
   const after = getField(value as object, 'after');
   if (!isPlainObject(after)) throw new RecordError('The change event has no row in its field "after".');
   const schema = valueSchema?.fields?.find(({ field }) => field === 'after');
-  return toChange({ ...record, value: after, valueSchema: schema }, tableRules);
+  return toChange({ ...record, value: after, valueSchema: schema }, tableRules, operation);
 }
 
 function isEnvelope({ value, valueSchema }: SinkRecord): boolean {

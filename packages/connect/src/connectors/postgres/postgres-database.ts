@@ -13,7 +13,7 @@
 
 import { createPrivateKey } from 'node:crypto';
 import type { ConnectionOptions } from 'node:tls';
-import type { Pool, PoolClient, QueryResult, QueryResultRow } from 'pg';
+import type { ClientConfig, Pool, PoolClient, QueryResult, QueryResultRow } from 'pg';
 import { type AllowedPaths, readAllowedFile } from '../../allowed-files.ts';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
 import { errorMessage } from '../../sink/retry.ts';
@@ -65,21 +65,24 @@ export type Query = <Row extends QueryResultRow>(
 ) => Promise<QueryResult<Row>>;
 
 /** One way to connect: a server, with or without TLS. */
-interface Route {
+export interface Route<Connection> {
+  /** Host, port and database, without credentials. */
   readonly address: string;
-  readonly pool: Pool;
+  readonly connect: () => Promise<Connection>;
 }
+
+type PoolRoute = Route<PoolClient> & { readonly pool: Pool };
 
 const READ_ONLY_TRANSACTION = '25006';
 
 export class PostgresDatabase {
   /** One entry per server, each with its routes in order of preference. */
-  readonly #servers: Route[][];
+  readonly #servers: PoolRoute[][];
   readonly #searchPath: string | undefined;
   readonly #initialized = new WeakSet<PoolClient>();
   #currentServer = 0;
 
-  private constructor(servers: Route[][], searchPath: string | undefined) {
+  private constructor(servers: PoolRoute[][], searchPath: string | undefined) {
     this.#servers = servers;
     this.#searchPath = searchPath;
   }
@@ -91,42 +94,22 @@ export class PostgresDatabase {
    */
   static async open(options: DatabaseOptions): Promise<PostgresDatabase> {
     const { Pool } = await import('pg');
-    const { url } = options;
-    const tls = await loadTlsOptions(url.ssl, options.allowedPaths);
-    const sslOptionsByMode: Partial<Record<string, readonly (ConnectionOptions | false)[]>> = {
-      disable: [false],
-      allow: [false, tls],
-      prefer: [tls, false],
-    };
-    const servers = url.servers.map(({ host, port }) =>
-      (sslOptionsByMode[url.ssl.mode] ?? [tls]).map((ssl) => {
+    const servers = (await describeRoutes(options)).map((routes) =>
+      routes.map(({ address, config }) => {
         const pool = new Pool({
-          host,
-          port,
-          ssl,
-          database: url.database,
-          user: url.user ?? options.user,
-          // If `password` is unset, the driver falls back to PGPASSWORD and ~/.pgpass, and would send the
-          // worker's own password to any server that a connector names. Passing a function prevents that
-          // fallback.
-          password: () => requirePassword(url.password ?? options.password),
-          options: url.options,
-          application_name: url.applicationName,
+          ...config,
           max: options.maxConnections ?? 10,
           idleTimeoutMillis: options.idleTimeoutMs ?? 10_000,
-          connectionTimeoutMillis: url.connectTimeoutMs,
-          query_timeout: url.socketTimeoutMs,
-          keepAlive: url.keepAlive,
         });
         // The pool replaces an idle connection that breaks. A connection that breaks between two statements
         // fails the next statement. Neither event needs handling, but an unhandled 'error' event would crash
         // the process.
         pool.on('error', () => {});
         pool.on('connect', (connection) => void connection.on('error', () => {}));
-        return { address: `${host}:${port}/${url.database ?? ''}`, pool };
+        return { address, pool, connect: () => pool.connect() };
       }),
     );
-    return new PostgresDatabase(servers, url.searchPath);
+    return new PostgresDatabase(servers, options.url.searchPath);
   }
 
   /** Runs `work` with exclusive use of one connection. */
@@ -183,6 +166,45 @@ export class PostgresDatabase {
   }
 }
 
+/**
+ * Returns the driver's options for each server, with and without TLS in order of preference.
+ *
+ * @throws ConnectorFailure if a certificate or key file cannot be used
+ */
+export async function describeRoutes(
+  options: DatabaseOptions,
+): Promise<{ readonly address: string; readonly config: ClientConfig }[][]> {
+  const { url } = options;
+  const tls = await loadTlsOptions(url.ssl, options.allowedPaths);
+  const sslOptionsByMode: Partial<Record<string, readonly (ConnectionOptions | false)[]>> = {
+    disable: [false],
+    allow: [false, tls],
+    prefer: [tls, false],
+  };
+  return url.servers.map(({ host, port }) =>
+    (sslOptionsByMode[url.ssl.mode] ?? [tls]).map((ssl) => ({
+      address: `${host}:${port}/${url.database ?? ''}`,
+      config: {
+        host,
+        port,
+        ssl,
+        database: url.database,
+        user: url.user ?? options.user,
+        // If `password` is unset, the driver falls back to PGPASSWORD and ~/.pgpass, and would send the
+        // worker's own password to any server that a connector names. Passing a function prevents that
+        // fallback.
+        password: () => requirePassword(url.password ?? options.password),
+        // The driver would likewise send PGOPTIONS.
+        options: url.options ?? (process.env.PGOPTIONS && ' '),
+        application_name: url.applicationName,
+        connectionTimeoutMillis: url.connectTimeoutMs,
+        query_timeout: url.socketTimeoutMs,
+        keepAlive: url.keepAlive,
+      },
+    })),
+  );
+}
+
 /** Returns the SQLSTATE of an error that the server sent, or undefined for any other error. */
 export function sqlState(error: unknown): string | undefined {
   const { code, severity } = (error ?? {}) as { code?: unknown; severity?: unknown };
@@ -196,7 +218,7 @@ export function sqlState(error: unknown): string | undefined {
  * @param address host, port and database, without credentials
  * @param phase when the error occurred. An error during `connect` is never a RecordError.
  */
-function classifyError(error: unknown, address: string, phase: 'connect' | 'query'): Error {
+export function classifyError(error: unknown, address: string, phase: 'connect' | 'query'): Error {
   const state = sqlState(error);
   const reason = errorMessage(error);
   const options = { cause: error };
@@ -243,16 +265,18 @@ function requirePassword(password: string | undefined): string {
  * Connects to a server through its preferred route, or else its fallback route. Moves the route that works to
  * the front of `routes`.
  */
-async function connectToServer(routes: Route[]): Promise<{ connection: PoolClient; address: string }> {
-  const [preferred, fallback] = routes as [Route, Route?];
+export async function connectToServer<Connection>(
+  routes: Route<Connection>[],
+): Promise<{ connection: Connection; address: string }> {
+  const [preferred, fallback] = routes as [Route<Connection>, Route<Connection>?];
   try {
-    return { connection: await preferred.pool.connect(), address: preferred.address };
+    return { connection: await preferred.connect(), address: preferred.address };
   } catch (error) {
     const noTls = /does not support SSL/.test(errorMessage(error));
     // 28000: pg_hba.conf has no entry for this kind of connection.
     if (fallback === undefined || !(noTls || sqlState(error) === '28000'))
       throw classifyError(error, preferred.address, 'connect');
-    const connection = await fallback.pool.connect().catch((fallbackError: unknown) => {
+    const connection = await fallback.connect().catch((fallbackError: unknown) => {
       const relevantError = /does not support SSL/.test(errorMessage(fallbackError)) ? error : fallbackError;
       throw classifyError(relevantError, fallback.address, 'connect');
     });

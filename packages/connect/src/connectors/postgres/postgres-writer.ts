@@ -70,6 +70,8 @@ export interface WriterOptions extends RowOptions {
    * @throws RecordError or DataError
    */
   readonly toChange: (record: SinkRecord) => Change | undefined;
+  /** Rejects if the truncate of this record cannot be applied. */
+  readonly checkTruncate?: (record: SinkRecord) => Promise<void>;
   /** Returns the table of a topic's records. Undefined if the table can depend on their content. */
   readonly tableOf?: (topic: string) => string;
   /**
@@ -162,6 +164,8 @@ class PostgresWriter implements PartitionWriter {
         return [];
       }
     });
+    const truncate = this.#pending.find(({ change }) => change.action === 'truncate');
+    if (truncate !== undefined) await this.#options.checkTruncate?.(truncate.record);
   }
 
   async flush(): Promise<number> {
@@ -438,7 +442,7 @@ export function validateUrl(url: string): readonly string[] {
 }
 
 /** Returns the TLS certificate and key files that the URL names. */
-function tlsFiles(url: string): readonly string[] {
+export function tlsFiles(url: string): readonly string[] {
   if (validateUrl(url).length > 0) return [];
   const { rootCertFile, certFile, keyFile } = parseConnectionUrl(url).ssl;
   return [rootCertFile, certFile, keyFile].filter((file) => file !== undefined);

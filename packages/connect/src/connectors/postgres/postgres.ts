@@ -227,6 +227,7 @@ function changeRules(config: PostgresConfig): ChangeRules {
     keyNamesConfig: 'pk.fields',
     includes: (field) => included?.has(field) ?? true,
     deletes: config['delete.enabled'],
+    overwrites: config['insert.mode'] !== 'insert',
     foldsCase: foldsCase(config),
     replacesNull: config['replace.null.with.default'],
     retype: (field, data) =>

@@ -215,7 +215,7 @@ export function writeStatement(
   if (action === 'delete')
     return { text: `delete from ${table} t using (${selectAll}) r where ${sameKey}`, values };
   if (mode === 'insert') return { text: `${insert} ${selectAll}`, values };
-  if (mode === 'update')
+  if (mode === 'update' || action === 'update')
     return fields.length === 0
       ? undefined
       : { text: `update ${table} t set ${assign('r')} from (${selectLatest}) r where ${sameKey}`, values };

@@ -13,6 +13,8 @@ export interface ColumnType {
   readonly modifier: number;
   /** Whether the column is an array of this type. */
   readonly array: boolean;
+  /** The `pg_type.typname` of any type, such as `hstore`. */
+  readonly ownName?: string;
 }
 
 export interface Column extends ColumnType {
@@ -55,6 +57,7 @@ with recursive resolved as (
 ), base as (select distinct on (attnum) * from resolved order by attnum, depth desc)
 select c.relnatts as slots, a.attname as column, b.modifier, b.is_array as array,
   case when t.typnamespace = 'pg_catalog'::regnamespace then t.typname else 'user-defined' end as name,
+  t.typname as "ownName",
   case when b.is_array then format_type(a.atttypid, -1) else format_type(b.type, -1) end as cast,
   format_type(a.atttypid, a.atttypmod) as declared,
   a.attgenerated <> '' or a.attidentity = 'a' as generated

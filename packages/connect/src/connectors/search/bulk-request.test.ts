@@ -1,8 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConnectorFailure, RetriableError, type SinkRecord } from '../../connector.ts';
+import { ConnectorFailure, RecordError, RetriableError, type SinkRecord } from '../../connector.ts';
 import { sinkRecord } from '../../../test-support/open-sink.ts';
-import { type BulkOptions, formatItem, readResponse, toAction, withTimestamp } from './bulk-request.ts';
+import {
+  type BulkOptions,
+  formatItem,
+  readResponse,
+  toAction,
+  withoutUnavailableFields,
+  withTimestamp,
+} from './bulk-request.ts';
 
 const OPTIONS: BulkOptions = {
   index: '{topic}',
@@ -98,4 +105,13 @@ void test('classifies each item as stored, conflicting, rejected, retriable or f
     ConnectorFailure,
   );
   assert.throws(() => readResponse({ errors: false, items: [] }, [action]), ConnectorFailure);
+});
+
+void test('never overwrites a field with the placeholder of an unchanged TOAST value', () => {
+  const record = sinkRecord(1, 'k', { n: 1, text: '__debezium_unavailable_value' });
+  const valueOf = (options: Partial<BulkOptions>): unknown =>
+    withoutUnavailableFields(toAction(record, { ...OPTIONS, ...options })!);
+  assert.deepEqual(valueOf({ method: 'upsert' }), { n: 1 });
+  assert.throws(() => valueOf({}), RecordError);
+  assert.deepEqual(valueOf({ idSource: () => 'offset' }), record.value);
 });

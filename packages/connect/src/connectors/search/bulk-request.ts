@@ -15,6 +15,7 @@ import { isNumeric } from '@moldau/schemas/data/exact-number';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RecordError, RetriableError, type SinkRecord } from '../../connector.ts';
+import { findUnavailableFields } from '../unavailable-values.ts';
 
 export interface BulkOptions {
   /** The index name. It can contain the placeholders `{topic}`, `{day}` and `{month}`. */
@@ -104,6 +105,26 @@ export function toAction(record: SinkRecord, options: BulkOptions): BulkAction |
     index: indexName(record, options),
     version: versioned ? getVersion(record, options) : undefined,
   };
+}
+
+/**
+ * Returns the record's value without the fields that a change event lacks, so that an update keeps them.
+ *
+ * @throws RecordError if the action would replace the stored document
+ */
+export function withoutUnavailableFields({ record, type, id }: BulkAction): unknown {
+  const { value, originalTopic = record.topic, partition, offset } = record;
+  const operation = isPlainObject(value) && isPlainObject(value.after) ? value.op : undefined;
+  const row = operation === undefined ? value : getField(value as object, 'after');
+  const names = findUnavailableFields(record, row, operation);
+  if (names.length === 0 || id === undefined || id === `${originalTopic}+${partition}+${offset}`)
+    return value;
+  if (type !== 'update')
+    throw new RecordError(
+      `The change event lacks the unchanged value of ${names.join(', ')}, which the document would lose. Set "write.method" to upsert.`,
+    );
+  const known = Object.fromEntries(Object.entries(row as object).filter(([name]) => !names.includes(name)));
+  return operation === undefined ? known : { ...(value as object), after: known };
 }
 
 function keyId({ key, keySchema }: SinkRecord): string {

@@ -24,6 +24,7 @@ import {
   readResponse,
   toAction,
   withTimestamp,
+  withoutUnavailableFields,
 } from './bulk-request.ts';
 import {
   type DocumentOptions,
@@ -151,7 +152,7 @@ export class SearchWriter implements SinkWriter {
       if (action.type === 'delete') return [{ item: { ...action, source: undefined }, document: undefined }];
       try {
         const document = encodeDocument(
-          record.value,
+          withoutUnavailableFields(action),
           record.valueSchema,
           mapping,
           documentOptions(record.topic),

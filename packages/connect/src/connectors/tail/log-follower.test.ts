@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock, SimulatedDisk } from '@moldau/runtime/simulated';
-import type { SourceOffsets, SourceOffset } from '../../connector.ts';
-import { LogFollower } from './log-follower.ts';
+import { RetriableError, type SourceOffset, type SourceTransactions } from '../../connector.ts';
+import { LogFollower, type LogState } from './log-follower.ts';
 import { createConnectorLogger, formatLogEvent } from '../../connector-log.ts';
 
 const LOG = '/logs/access.log';
@@ -26,13 +26,13 @@ class LogFixture {
   }
 
   #start(fromEnd: boolean): LogFollower {
-    const offsets: SourceOffsets = {
+    const setOffset = (partition: object, offset: SourceOffset | null): void => {
+      if (offset === null) this.stored.delete(JSON.stringify(partition));
+      else this.stored.set(JSON.stringify(partition), offset);
+    };
+    const transactions: Pick<SourceTransactions, 'get' | 'run'> = {
       get: (partition) => this.stored.get(JSON.stringify(partition)),
-      set: (partition, offset) => {
-        if (offset === null) this.stored.delete(JSON.stringify(partition));
-        else this.stored.set(JSON.stringify(partition), offset);
-        return Promise.resolve();
-      },
+      run: async (body) => body({ setOffset, send: () => assert.fail('only `store` sends lines') }),
     };
     const { disk } = this;
     const reader = {
@@ -45,17 +45,18 @@ class LogFixture {
       },
       now: () => this.clock.monotonic(),
       buffer: new Uint8Array(64),
-      store: (_path: string, bytes: Uint8Array) => {
-        if (this.down) return Promise.reject(new Error('no broker'));
+      store: (filename: string, bytes: Uint8Array, state: LogState) => {
+        if (this.down) return Promise.reject(new RetriableError('no broker'));
         this.lines.push(...Buffer.from(bytes).toString().trimEnd().split('\n'));
-        return Promise.resolve();
+        setOffset({ filename }, { ...state });
+        return Promise.resolve(true);
       },
       rejectLongLine: (path: string) => void this.logged.push(`long line in ${path}`),
       logger: createConnectorLogger('', (event) =>
         this.logged.push(`${event.level} ${formatLogEvent(event)}`),
       ),
     };
-    return new LogFollower({ reader, offsets, patterns: this.patterns, fromEnd });
+    return new LogFollower({ reader, transactions, patterns: this.patterns, fromEnd });
   }
 
   /** Replaces the follower, as a process restart would. */
@@ -204,9 +205,9 @@ void test('retries lines that could not be stored', async () => {
   const fixture = new LogFixture();
   await fixture.write(LOG, 'one');
   fixture.down = true;
-  assert.deepEqual(await fixture.pollAll(), []);
-  assert.deepEqual(fixture.logged, [`info following the file failed, will retry (path=${LOG}): no broker`]);
+  await assert.rejects(fixture.pollAll(), RetriableError);
   fixture.down = false;
+  fixture.restart();
   assert.deepEqual(await fixture.pollAll(), ['one']);
 });
 

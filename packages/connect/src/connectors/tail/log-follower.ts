@@ -1,6 +1,6 @@
 // Follows log files across rotation. LogFollower polls all the logs that match a list of patterns.
 //
-//     poll:   find files ──> detect rotation ──> open new files ──> read one buffer of each ──> store offsets
+//     poll:   find files ──> detect rotation ──> open new files ──> commit one buffer of each
 //
 // FollowedLog follows one log, which is identified by its path. A log consists of the file that is currently
 // at the path, and of earlier files that might have unread lines.
@@ -20,16 +20,16 @@
 //
 // Invariants:
 // - Memory is bounded by one buffer.
-// - An offset is stored after its lines, so a crash loses no line.
+// - Lines and their offset are committed together, so a crash neither loses nor repeats a line.
 // - If a file cannot be read, the error is logged once and the file is retried. It does not block the other
 //   files.
-// - A position advances only after its lines are stored.
+// - A position advances only after its lines are committed. A follower is not used after a failed commit.
 // - A line is never split into several records.
 
 import { createHash } from 'node:crypto';
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import { ConnectorFailure, type SourceOffsets } from '../../connector.ts';
+import { ConnectorFailure, RetriableError, type SourceTransactions } from '../../connector.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
 import type { ConnectorLogger } from '../../connector-log.ts';
@@ -60,8 +60,11 @@ export interface LogReader {
   readonly now: () => number;
   /** The read buffer. Its size limits the length of a line. */
   readonly buffer: Uint8Array;
-  /** Stores complete lines in Kafka. Resolves when they are stored. */
-  readonly store: (path: string, lines: Uint8Array) => Promise<void>;
+  /**
+   * Commits complete lines with the log's state after them. Resolves to false, and commits nothing, if the
+   * brokers have rejected one of several lines.
+   */
+  readonly store: (path: string, lines: Uint8Array, state: LogState) => Promise<boolean>;
   /**
    * Receives the start of a line that does not fit in the buffer. The line is skipped, unless this function
    * throws.
@@ -73,11 +76,13 @@ export interface LogReader {
 /** How long a rotated file is still polled after it last grew, in case a program is still writing to it. */
 const ROTATED_IDLE_TIMEOUT_MS = 30_000;
 const MARK_BYTES = 1024;
+/** One buffer can hold a million empty lines, and a record takes far more memory than its line. */
+const MAX_LINES = 10_000;
 const NEWLINE = 10;
 
 export interface FollowerOptions {
   readonly reader: LogReader;
-  readonly offsets: SourceOffsets;
+  readonly transactions: Pick<SourceTransactions, 'get' | 'run'>;
   /** Absolute paths or patterns. */
   readonly patterns: readonly string[];
   /** Whether files that exist at startup and have no stored offset are read from their end. */
@@ -104,11 +109,15 @@ export class LogFollower {
   /**
    * Polls until the signal is aborted.
    *
-   * @throws ConnectorFailure if a line cannot be sent and errors.tolerance is none
+   * @throws ConnectorFailure if a line cannot be sent and errors.tolerance is none, or RetriableError
    */
-  async follow(intervalMs: number, clock: Clock, signal: AbortSignal): Promise<void> {
+  async follow(intervalMs: number, clock: Clock, signal: AbortSignal, onPolled: () => void): Promise<void> {
     try {
-      while (!signal.aborted) if (!(await this.poll(signal))) await sleep(clock, intervalMs, signal);
+      while (!signal.aborted) {
+        const hasMore = await this.poll(signal);
+        onPolled();
+        if (!hasMore) await sleep(clock, intervalMs, signal);
+      }
     } finally {
       for (const log of this.#logs.values()) await log.close();
     }
@@ -117,13 +126,13 @@ export class LogFollower {
   /**
    * Polls all logs once. Resolves to true if more lines might be available immediately.
    *
-   * @throws ConnectorFailure if a line cannot be sent and errors.tolerance is none
+   * @throws ConnectorFailure if a line cannot be sent and errors.tolerance is none, or RetriableError
    */
   async poll(signal?: AbortSignal): Promise<boolean> {
-    const { reader, offsets, patterns, fromEnd } = this.#options;
+    const { reader, transactions, patterns, fromEnd } = this.#options;
     const errors = new Map<string, string>();
     const onError = (path: string, error: unknown): void => {
-      if (error instanceof ConnectorFailure) throw error;
+      if (error instanceof ConnectorFailure || error instanceof RetriableError) throw error;
       const message = errorMessage(error);
       if (signal?.aborted !== true && message !== this.#errors.get(path))
         reader.logger.info(
@@ -134,7 +143,7 @@ export class LogFollower {
     };
     for (const path of await findFiles(reader.files, patterns, onError))
       if (!this.#logs.has(path)) {
-        const state = (offsets.get({ filename: path }) ?? {}) as LogState;
+        const state = (transactions.get({ filename: path }) ?? {}) as LogState;
         this.#logs.set(path, new FollowedLog(path, reader, state, fromEnd && this.#isFirstPoll));
       }
     this.#isFirstPoll = false;
@@ -147,21 +156,24 @@ export class LogFollower {
     let hasMore = false;
     await forEachLog((log) => log.detectRotation());
     await forEachLog((log) => log.openNewFile(logs));
+    // A rotation can move a file from one log to another, so their offsets change together.
+    await this.#storeOffsets(logs);
     await forEachLog(async (log) => {
       if (await log.read()) hasMore = true;
-      await this.#storeOffset(log);
     });
+    await this.#storeOffsets(logs);
+    for (const { path, isFinished } of logs) if (isFinished) this.#logs.delete(path);
     this.#errors = errors;
     return hasMore;
   }
 
-  async #storeOffset(log: FollowedLog): Promise<void> {
-    const { path, isFinished } = log;
-    const { offsets } = this.#options;
-    const state = isFinished ? undefined : log.state;
-    if (JSON.stringify(state) !== JSON.stringify(offsets.get({ filename: path })))
-      await offsets.set({ filename: path }, state === undefined ? null : { ...state });
-    if (isFinished) this.#logs.delete(path);
+  async #storeOffsets(logs: readonly FollowedLog[]): Promise<void> {
+    const { transactions } = this.#options;
+    const changed = logs
+      .map(({ path, state, isFinished }) => [{ filename: path }, isFinished ? null : { ...state }] as const)
+      .filter(([key, offset]) => JSON.stringify(offset) !== JSON.stringify(transactions.get(key) ?? null));
+    if (changed.length > 0)
+      await transactions.run((tx) => changed.forEach(([key, offset]) => tx.setOffset(key, offset)));
   }
 }
 
@@ -177,6 +189,8 @@ export class FollowedLog {
   #skipsExistingLines: boolean;
   #current: TrackedFile | undefined;
   #rotated: readonly TrackedFile[];
+  /** Halved whenever the brokers reject a line, until that line is alone. */
+  #maxLines = MAX_LINES;
 
   /**
    * @param fromEnd whether to skip the file's existing lines. It is ignored if `state` has a stored position.
@@ -196,9 +210,13 @@ export class FollowedLog {
   }
 
   get state(): LogState {
+    return this.#describe((tracked) => tracked);
+  }
+
+  #describe(update: (tracked: TrackedFile) => LogPosition): LogState {
     return {
-      ...(this.#current === undefined ? {} : toLogPosition(this.#current)),
-      ...(this.#rotated.length === 0 ? {} : { rotated: this.#rotated.map(toLogPosition) }),
+      ...(this.#current === undefined ? {} : toLogPosition(update(this.#current))),
+      ...(this.#rotated.length === 0 ? {} : { rotated: this.#rotated.map(update).map(toLogPosition) }),
     };
   }
 
@@ -244,16 +262,16 @@ export class FollowedLog {
       this.#replaceRotated(tracked, found);
       if (found === undefined) continue;
       const isIdle = this.#reader.now() - found.grewAt >= ROTATED_IDLE_TIMEOUT_MS;
-      const { next, isBufferFull } = await this.#readLines(found, isIdle);
-      hasMore ||= isBufferFull;
-      const isDone = isIdle && next === found;
+      const { next, isPartial } = await this.#readLines(found, isIdle);
+      hasMore ||= isPartial;
+      const isDone = isIdle && next === found && !isPartial;
       this.#replaceRotated(found, isDone ? undefined : next);
       if (isDone) await found.file?.close();
     }
     if (this.#current === undefined) return hasMore;
-    const { next, isBufferFull } = await this.#readLines(this.#current, false);
+    const { next, isPartial } = await this.#readLines(this.#current, false);
     this.#current = next;
-    return hasMore || isBufferFull;
+    return hasMore || isPartial;
   }
 
   async close(): Promise<void> {
@@ -328,22 +346,28 @@ export class FollowedLog {
   async #readLines(
     tracked: TrackedFile,
     isFinal: boolean,
-  ): Promise<{ next: TrackedFile; isBufferFull: boolean }> {
+  ): Promise<{ next: TrackedFile; isPartial: boolean }> {
     const { buffer, store, rejectLongLine, now } = this.#reader;
     const file = tracked.file!;
     const bytes = buffer.subarray(0, await file.read(buffer, tracked.position));
     const isBufferFull = bytes.length === buffer.length;
-    const linesEnd = bytes.lastIndexOf(NEWLINE) + 1;
+    let [linesEnd, lines] = [0, 0];
+    for (let at; lines < this.#maxLines && (at = bytes.indexOf(NEWLINE, linesEnd)) >= 0; lines++)
+      linesEnd = at + 1;
     const midLine = linesEnd === 0 && (isBufferFull || tracked.midLine === true);
     const end = midLine || (linesEnd === 0 && isFinal) ? bytes.length : linesEnd;
-    if (end === 0) return { next: tracked, isBufferFull: false };
+    if (end === 0) return { next: tracked, isPartial: false };
     const position = tracked.position + end;
     const mark = await markAt(file, position);
-    if (!midLine) {
-      const start = tracked.midLine === true ? bytes.indexOf(NEWLINE) + 1 : 0;
-      if (start < end) await store(this.path, bytes.subarray(start, end));
-    } else if (tracked.midLine !== true) rejectLongLine(this.path, bytes);
-    return { next: { position, mark, midLine: midLine || undefined, file, grewAt: now() }, isBufferFull };
+    const next = { position, mark, midLine: midLine || undefined, file, grewAt: now() };
+    const isPartial = isBufferFull || lines === this.#maxLines;
+    if (midLine && tracked.midLine !== true) rejectLongLine(this.path, bytes);
+    const start = tracked.midLine === true ? bytes.indexOf(NEWLINE) + 1 : 0;
+    if (midLine || start >= end) return { next, isPartial };
+    const state = this.#describe((each) => (each === tracked ? next : each));
+    const isStored = await store(this.path, bytes.subarray(start, end), state);
+    this.#maxLines = isStored ? Math.min(MAX_LINES, 2 * this.#maxLines) : Math.ceil(lines / 2);
+    return isStored ? { next, isPartial } : { next: tracked, isPartial: true };
   }
 }
 

@@ -1,4 +1,4 @@
-// The `tail` source: sends the lines of log files as they are written.
+// The `tail` source: sends the lines of log files as they are written, exactly once.
 //
 // Invariant: a line that cannot be parsed or stored is handled according to `errors.tolerance`. It is never
 // retried forever.
@@ -6,11 +6,18 @@
 import { dirname, resolve } from 'node:path';
 import { canonicalPath } from '@moldau/primitives/config';
 import { boolean, integer, list, oneOf, readablePath } from '../../config/config-def.ts';
-import { ConnectorFailure, defineSource, type SourceContext, type SourceRecord } from '../../connector.ts';
+import {
+  ConnectorFailure,
+  defineSource,
+  type SourceContext,
+  type SourceRecord,
+  type SourceTransactions,
+} from '../../connector.ts';
 import { asSentence, errorMessage } from '../../sink/retry.ts';
 import { classifyRecordError } from '../../source/source-record.ts';
+import { SourceSessions } from '../../source/source-sessions.ts';
 import { nodeLogFiles, patternRoot } from './log-files.ts';
-import { LogFollower, type LogReader } from './log-follower.ts';
+import { LogFollower, type LogReader, type LogState } from './log-follower.ts';
 import { LOG_FORMATS, parseLine } from './log-formats.ts';
 
 const CONFIG_DEF = {
@@ -48,49 +55,51 @@ export const tail = defineSource({
   aliases: ['org.apache.kafka.connect.file.FileStreamSourceConnector'],
   ignoredConfigs: { 'batch.size': 'max.line.bytes limits one read' },
   configDef: CONFIG_DEF,
-  async open(context) {
+  open(context) {
     const { config, clock, signal, allowedPaths } = context;
     const patterns = config.file.map((path) => resolve(path));
     // If a file is named without a wildcard, also allow its directory, which holds the rotated copies.
     const roots = patterns
       .map((pattern) => patternRoot(pattern))
       .flatMap((root) => (root.endsWith('/') ? root : [root, dirname(canonicalPath(root))]));
-    const follower = new LogFollower({
-      reader: {
-        files: nodeLogFiles({ roots: config['follow.symlinks'] ? undefined : roots, allowedPaths }),
-        now: () => clock.monotonic(),
-        buffer: new Uint8Array(config['max.line.bytes']),
-        logger: context.logger,
-        ...lineSender(context),
-      },
-      offsets: await context.offsets(),
-      patterns,
-      fromEnd: config['start.at'] === 'end',
+    let follower: LogFollower | undefined;
+    let fromEnd = config['start.at'] === 'end';
+    const sessions = new SourceSessions(context, async (onProgress) => {
+      const transactions = await context.transactions();
+      follower = new LogFollower({
+        reader: {
+          files: nodeLogFiles({ roots: config['follow.symlinks'] ? undefined : roots, allowedPaths }),
+          now: () => clock.monotonic(),
+          buffer: new Uint8Array(config['max.line.bytes']),
+          logger: context.logger,
+          ...lineSender(context, transactions),
+        },
+        transactions,
+        patterns,
+        fromEnd,
+      });
+      await follower.follow(config['poll.interval.ms'], clock, signal, () => {
+        fromEnd = false;
+        onProgress();
+      });
     });
-    const ended = follower.follow(config['poll.interval.ms'], clock, signal);
-    return {
-      ended,
+    return Promise.resolve({
+      ended: sessions.ended,
       get lastError() {
-        return follower.lastError;
+        return sessions.lastError ?? follower?.lastError;
       },
-      close: () => ended.catch(() => {}),
-    };
+      close: () => sessions.ended.catch(() => {}),
+    });
   },
 });
 
 /** The maximum number of characters of a rejected line that an error or log message quotes. */
 const MAX_SHOWN_CHARS = 200;
-/**
- * Maximum number of sends in flight. One buffer can hold a million empty lines, and a pending send takes far
- * more memory than its line.
- */
-const MAX_PENDING_SENDS = 10_000;
 
-function lineSender({
-  config,
-  send,
-  logger,
-}: SourceContext<typeof CONFIG_DEF>): Pick<LogReader, 'store' | 'rejectLongLine'> {
+function lineSender(
+  { config, logger }: SourceContext<typeof CONFIG_DEF>,
+  transactions: SourceTransactions,
+): Pick<LogReader, 'store' | 'rejectLongLine'> {
   const reject = (path: string, line: string, error: unknown): void => {
     // JSON.stringify() escapes control characters, which a line could use to forge log entries or to control
     // a terminal.
@@ -105,34 +114,32 @@ function lineSender({
     );
   };
 
-  const sendLines = async (path: string, lines: readonly string[]): Promise<void> => {
-    const parsed = lines.flatMap((line): { line: string; record: SourceRecord }[] => {
-      try {
-        return [{ line, record: parseLine(line, config.format) }];
-      } catch (error) {
-        reject(path, line, error);
-        return [];
-      }
+  const commit = (path: string, lines: readonly string[], state: LogState): Promise<void> =>
+    transactions.run((tx) => {
+      const parsed = new Map<SourceRecord, string>();
+      for (const line of lines)
+        try {
+          parsed.set(parseLine(line, config.format), line);
+        } catch (error) {
+          reject(path, line, error);
+        }
+      tx.setOffset({ filename: path }, { ...state });
+      return tx.send([...parsed.keys()], (record, error) => reject(path, parsed.get(record)!, error));
     });
-    const results = await Promise.allSettled(parsed.map(({ record }) => send(record)));
-    for (const [index, result] of results.entries()) {
-      if (result.status === 'fulfilled') continue;
-      if (classifyRecordError(result.reason) === undefined) throw result.reason;
-      // A broker rejects an entire batch for one invalid record. Resending each record alone identifies the
-      // invalid one.
-      const { line, record } = parsed[index]!;
-      await send(record).catch((error: unknown) => {
-        if (classifyRecordError(error) === undefined) throw error;
-        reject(path, line, error);
-      });
-    }
-  };
 
   return {
-    async store(path, bytes) {
+    async store(path, bytes, state) {
       const lines = decodeLines(bytes);
-      for (let start = 0; start < lines.length; start += MAX_PENDING_SENDS)
-        await sendLines(path, lines.slice(start, start + MAX_PENDING_SENDS));
+      try {
+        await commit(path, lines, state);
+      } catch (error) {
+        if (classifyRecordError(error) === undefined) throw error;
+        // A broker rejects an entire batch for one invalid record.
+        if (lines.length > 1) return false;
+        reject(path, lines[0]!, error);
+        await commit(path, [], state);
+      }
+      return true;
     },
     rejectLongLine(path, start) {
       const reason = `The line is longer than max.line.bytes (${config['max.line.bytes']}).`;

@@ -4,6 +4,7 @@
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { STRATEGY_CLASSES } from '@moldau/schemas/client/wire-format';
 import type { SchemaFormat } from '@moldau/schemas/codec/codec';
+import { type Data, getField, isPlainObject, setField } from '@moldau/schemas/data/schema';
 import type { SchemaType } from '@moldau/schemas/language';
 import {
   boolean,
@@ -198,13 +199,18 @@ const protobufConverter = defineConverter({
       ),
     ),
   },
-  open: (config, context) =>
-    open('PROTOBUF', config, context, async () =>
+  open(config, context) {
+    const converter = open('PROTOBUF', config, context, async () =>
       (await import('@moldau/schemas/protobuf/protobuf-codec')).protobufFormat({
         flattenUnions: config['flatten.unions'] ?? !context.selectedByClassName,
         replaceNull: !config['ignore.default.for.nullables'],
       }),
-    ),
+    );
+    return {
+      read: (bytes, topic) => converter.read(bytes, topic),
+      write: (data, topic) => converter.write(fillOldRow(data), topic),
+    };
+  },
 });
 
 const jsonSchemaConverter = defineConverter({
@@ -238,3 +244,18 @@ export const REGISTRY_CONVERTERS: readonly ConverterDefinition[] = [
   protobufConverter,
   jsonSchemaConverter,
 ];
+
+/**
+ * In the old row of a change event, null also stands for a column that the database has not sent. Protobuf
+ * has no null list or map, so it would reject every delete of a table that has one.
+ */
+function fillOldRow(data: Data): Data {
+  const { schema, value } = data;
+  if (schema?.name?.endsWith('.Envelope') !== true || !isPlainObject(value) || !isPlainObject(value.before))
+    return data;
+  const before = { ...value.before };
+  for (const { field, type } of schema.fields?.find((each) => each.field === 'before')?.fields ?? [])
+    if ((type === 'array' || type === 'map') && getField(before, field) === null)
+      setField(before, field, type === 'array' ? [] : {});
+  return { schema, value: { ...value, before } };
+}

@@ -8,6 +8,13 @@ const Config = z.record(z.string(), z.string());
 
 export const NamePath = z.object({ name });
 
+export const DeleteQuery = z.object({
+  release: z
+    .enum(['true', 'false'])
+    .optional()
+    .describe("Whether to also drop a PostgreSQL source's replication slot, and to delete its offsets."),
+});
+
 export const ConnectorSummary = z
   .object({
     name: z.string(),
@@ -39,6 +46,7 @@ export const Connector = ConnectorSummary.extend({
   status: Status.describe('The status of the connector itself.'),
   taskStatuses: z.array(Status.extend({ id: z.number().int() })),
   config: Config.describe('A secret is shown as ********.'),
+  hasSlot: z.boolean().describe('True if a Moldau worker can drop a replication slot with the connector.'),
 }).openapi('Connector');
 export type Connector = z.infer<typeof Connector>;
 

@@ -17,6 +17,7 @@ import {
   Connector,
   ConnectorConfig,
   ConnectorSummary,
+  DeleteQuery,
   NamePath,
   NewConnector,
   Plugin,
@@ -57,6 +58,7 @@ const WorkerConnectors = z.record(
   z.object({ status: WorkerStatus.optional(), info: z.object({ config: WorkerConfig }).optional() }),
 );
 const WorkerTopics = z.record(z.string(), z.object({ topics: z.array(z.string()) }));
+const WorkerResources = z.object({ resources: z.string().nullable() });
 const WorkerPlugins = z.array(z.object({ class: z.string(), type: z.string() }));
 const WorkerDefinitions = z.array(
   z.object({
@@ -223,12 +225,18 @@ function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {
       });
       const summary = summarize(name, status ?? NO_STATUS, config, groups);
       await addActiveTopics(worker, [summary]);
+      // Apache Kafka Connect has no such endpoint.
+      const held =
+        summary.type === 'source'
+          ? await ifFound(worker.get(workerPath`/connectors/${name}/resources`, WorkerResources))
+          : undefined;
       return c.json(
         {
           ...summary,
           status: toStatus((status ?? NO_STATUS).connector),
           taskStatuses: (status?.tasks ?? []).map((task) => ({ id: task.id, ...toStatus(task) })),
           config: masked,
+          hasSlot: typeof held?.resources === 'string',
         },
         200,
       );
@@ -286,13 +294,14 @@ function addChangeEndpoints(endpoints: Endpoints, authorize: Authorize): void {
       method: 'delete',
       path: '/connectors/{name}',
       tags,
-      summary: 'Delete a connector. Its offsets remain.',
-      request: { params: NamePath },
+      summary: 'Delete a connector. By default, its offsets remain.',
+      request: { params: NamePath, query: DeleteQuery },
       responses,
     }),
     async (c) => {
       const worker = await authorize(c);
-      await worker.send('DELETE', workerPath`/connectors/${c.req.valid('param').name}`);
+      const query = c.req.valid('query').release === 'true' ? '?release=true' : '';
+      await worker.send('DELETE', workerPath`/connectors/${c.req.valid('param').name}` + query);
       return c.json({}, 200);
     },
   );

@@ -186,7 +186,13 @@ export function ConnectorForm({
             value={plugin}
             onChange={(event) => {
               setPlugin(event.currentTarget.value);
-              setValues({});
+              // A pasted URL selects the PostgreSQL sink, but can be meant for the source.
+              const { 'connection.url': url = '' } = values;
+              setValues(
+                /postgres/.test(event.currentTarget.value) && /^(?:jdbc:)?postgres/.test(url)
+                  ? { 'connection.url': url }
+                  : {},
+              );
               setKeptEmpty({});
               validation.reset();
             }}

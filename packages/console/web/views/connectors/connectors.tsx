@@ -1,5 +1,5 @@
 // The Connectors section: the list, and the page of one connector.
-import { Alert, Code, Paper, Stack, Text } from '@mantine/core';
+import { Alert, Checkbox, Code, Paper, Stack, Text } from '@mantine/core';
 import {
   Cable,
   CircleAlert,
@@ -12,6 +12,7 @@ import {
   Square,
   Trash2,
 } from 'lucide-react';
+import { useState } from 'react';
 import { useLocation } from 'wouter';
 import type { Connector, ConnectorSummary } from '../../../src/api/connectors/connector-contract.ts';
 import { moldauCommand, operands } from '../../../src/command-line.ts';
@@ -88,6 +89,10 @@ const t = defineMessages({
     removeTitle: 'Delete connector',
     removeWarning: 'The connector stops and its config is deleted. Its offsets and the copied data remain.',
     removed: 'Deleted the connector',
+    dropWarning:
+      'The connector and its offsets are deleted. Its unpublished changes and outbox events are lost.',
+    dropSlot: 'Also drop the replication slot, and delete the offsets',
+    dropSlotDetail: 'While the slot exists, PostgreSQL retains WAL for it, which can fill its disk.',
   },
   ko: {
     title: '커넥터',
@@ -141,6 +146,9 @@ const t = defineMessages({
     remove: '삭제',
     removeTitle: '커넥터 삭제',
     removeWarning: '커넥터가 중지되고 설정이 삭제됩니다. 오프셋과 이미 복사된 데이터는 유지됩니다.',
+    dropWarning: '커넥터와 오프셋이 삭제됩니다. 아직 발행되지 않은 변경과 아웃박스 이벤트는 유실됩니다.',
+    dropSlot: '복제 슬롯과 오프셋도 삭제',
+    dropSlotDetail: '슬롯이 남아 있으면 PostgreSQL이 WAL을 계속 보관하므로 디스크가 가득 찰 수 있습니다.',
     removed: '커넥터를 삭제했습니다',
   },
 });
@@ -247,7 +255,6 @@ function ConnectorPage({ name }: { readonly name: string }) {
 }
 
 function Actions({ connector }: { readonly connector: Connector }) {
-  const [, navigate] = useLocation();
   const { name, status } = connector;
   const isStopped = status.state === 'STOPPED';
   const toggle = status.state === 'PAUSED' ? 'resume' : 'pause';
@@ -298,21 +305,43 @@ function Actions({ connector }: { readonly connector: Connector }) {
       <ActionButton
         label={t.remove}
         icon={Trash2}
-        dialog={(close) => (
-          <ActionDialog
-            title={t.removeTitle}
-            submit={t.removeTitle}
-            warning={t.removeWarning}
-            confirmName={name}
-            cli={moldauCommand('connect', 'delete', operands(name))}
-            run={() => request('DELETE', path`/connectors/${name}`)}
-            done={t.removed}
-            onDone={() => navigate('/connectors')}
-            close={close}
-          />
-        )}
+        dialog={(close) => <DeleteDialog connector={connector} close={close} />}
       />
     </>
+  );
+}
+
+function DeleteDialog({
+  connector: { name, hasSlot },
+  close,
+}: {
+  readonly connector: Connector;
+  readonly close: () => void;
+}) {
+  const [, navigate] = useLocation();
+  const [dropsSlot, setDropsSlot] = useState(false);
+  const flags = hasSlot ? [dropsSlot ? '--drop-slot' : '--keep-slot'] : [];
+  return (
+    <ActionDialog
+      title={t.removeTitle}
+      submit={t.removeTitle}
+      warning={dropsSlot ? t.dropWarning : t.removeWarning}
+      confirmName={name}
+      cli={moldauCommand('connect', 'delete', ...flags, operands(name))}
+      run={() => request('DELETE', path`/connectors/${name}` + (dropsSlot ? '?release=true' : ''))}
+      done={t.removed}
+      onDone={() => navigate('/connectors')}
+      close={close}
+    >
+      {hasSlot && (
+        <Checkbox
+          label={t.dropSlot}
+          description={t.dropSlotDetail}
+          checked={dropsSlot}
+          onChange={(event) => setDropsSlot(event.currentTarget.checked)}
+        />
+      )}
+    </ActionDialog>
   );
 }
 

@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { toSourceConfig } from './cdc.ts';
+
+test('takes table names literally, in the schema public by default', () => {
+  const options = { tables: 'a+b, sales.*', snapshot: true, config: ['slot.name=a=b'] };
+  assert.deepEqual(toSourceConfig('postgres://db/shop?sslmode=require', options, { PGUSER: 'me' }), {
+    'connector.class': 'postgres-source',
+    'connection.url': 'postgres://db/shop?sslmode=require',
+    'database.user': 'me',
+    'topic.prefix': 'shop',
+    'table.include.list': ['public\\.a\\+b', 'sales\\..*'],
+    'slot.name': 'a=b',
+  });
+});
+
+test('rejects a URL without a database, and does not repeat its password', () => {
+  assert.throws(
+    () => toSourceConfig('postgres://me:secret@db', { snapshot: true }, {}),
+    /^(?!.*secret).*no database/s,
+  );
+});

@@ -1,0 +1,216 @@
+// `moldau cdc postgres://localhost/shop --tables orders`: runs the PostgreSQL source in this process.
+//
+//     check the database ──> copy the existing rows ──> follow the changes until Ctrl-C
+
+import { randomUUID } from 'node:crypto';
+import { userInfo } from 'node:os';
+import { type Command, Option } from 'commander';
+import type { ConnectorLogEvent, ConnectorStatus, RawConfig, RunningConnectors } from '@moldau/connect';
+import { waitForAbort } from '../command/abort.ts';
+import {
+  addYesOption,
+  clientCommand,
+  commandAction,
+  type CommandContext,
+} from '../command/client-command.ts';
+import { CommandFailure, usageFailure } from '../command/command-failure.ts';
+import { EXIT, type ExitCode } from '../command/exit-code.ts';
+import { formatByteSize, formatCount } from '../output/format.ts';
+import { formatProgressLine, StatusLine } from '../output/progress.ts';
+import { escapeControlChars } from '../output/table.ts';
+
+const REDRAW_MS = 250;
+/** The connector's messages name its configs. */
+const COMMAND_TERMS: readonly (readonly [connector: string, command: string])[] = [
+  ['"table.include.list"', '--tables'],
+  ['"snapshot.request.tables"', '--copy'],
+  ['"outbox.topics"', '--outbox'],
+  ['"outbox.table"', '--outbox-table'],
+  ['the user and "connection.password"', 'the user, as in postgres://USER@host/database, and PGPASSWORD'],
+  ['"connection.url"', 'the URL'],
+  ['stop the connector and reset its offsets', 'run this command once with --drop'],
+];
+
+interface CdcOptions {
+  readonly tables?: string;
+  readonly name?: string;
+  readonly outbox?: string;
+  readonly outboxTable?: string;
+  readonly copy?: string;
+  readonly snapshot: boolean;
+  readonly config?: readonly string[];
+  readonly check?: boolean;
+  readonly drop?: boolean;
+}
+
+export function addCdc(parent: Command): void {
+  addYesOption(clientCommand(parent, 'cdc'))
+    .argument(
+      '<url>',
+      'the database, as in postgres://user@localhost/shop (env for the password: PGPASSWORD)',
+    )
+    .description(
+      'Copy PostgreSQL tables into the topics NAME.SCHEMA.TABLE, and follow their changes exactly once.',
+    )
+    .option(
+      '-t, --tables <tables>',
+      'the tables, as table or schema.table, separated by commas (default: all, or none with --outbox)',
+    )
+    .option(
+      '--name <name>',
+      "the start of the topic names, which also identifies the source (default: the database's name)",
+    )
+    .option('--outbox <topics>', 'publish what applications send to these topics with sendToOutbox()')
+    .option('--outbox-table <table>', 'read the outbox from this table, instead of from logical messages')
+    .option('--copy <tables>', 'copy these tables again, while their changes continue')
+    .option('--no-snapshot', 'do not copy the existing rows')
+    .option('-c, --config <name=value...>', 'further configs of the connector postgres-source')
+    .option('--check', 'check the database and exit')
+    .addOption(
+      new Option('--drop', 'drop the replication slot, delete the offsets and exit').conflicts('check'),
+    )
+    .addHelpText(
+      'after',
+      '\nExamples:\n  moldau cdc postgres://localhost/shop --tables orders,customers\n  moldau cdc postgres://localhost/shop --drop',
+    )
+    .action(commandAction<CdcOptions>(runCdc));
+}
+
+/**
+ * Returns the connector's config.
+ *
+ * @throws CommandFailure if an option is invalid
+ */
+export function toSourceConfig(url: string, options: CdcOptions, environment: NodeJS.ProcessEnv): RawConfig {
+  const database = /^[^?]*\/\/[^/]*\/([^?]+)/.exec(url)?.[1];
+  const prefix = options.name ?? database?.replaceAll(/[^\w.-]/g, '_');
+  if (prefix === undefined)
+    throw usageFailure('The URL names no database.', 'Pass a URL such as postgres://localhost/shop.');
+  const qualify = (table: string): string => (table.includes('.') ? table : `public.${table}`);
+  const toPatterns = (names: string | undefined, complete = qualify): string[] | undefined =>
+    names?.split(',').map((name) =>
+      complete(name.trim())
+        .replaceAll(/[.+?^${}()|[\]\\]/g, '\\$&')
+        .replaceAll('*', '.*'),
+    );
+  const further = (options.config ?? []).map((pair) => {
+    const [, name, value] = /^([^=]+)=(.*)$/s.exec(pair) ?? [];
+    if (name === undefined) throw usageFailure('Each value of --config must have the form name=value.');
+    return [name, value] as const;
+  });
+  const config = {
+    'connector.class': 'postgres-source',
+    'connection.url': url,
+    'database.user': environment.PGUSER || userInfo().username,
+    'connection.password': environment.PGPASSWORD || undefined,
+    'topic.prefix': prefix,
+    'table.include.list': toPatterns(options.tables),
+    'table.exclude.list': options.tables === undefined && options.outbox !== undefined ? '.*' : undefined,
+    'outbox.topics': toPatterns(options.outbox, (topic) => topic),
+    'outbox.table': options.outboxTable && qualify(options.outboxTable),
+    'snapshot.mode': options.snapshot ? undefined : 'no_data',
+    'snapshot.request.tables': toPatterns(options.copy),
+    'snapshot.request.id': options.copy && randomUUID(),
+    ...Object.fromEntries(further),
+  };
+  return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== undefined));
+}
+
+async function runCdc(context: CommandContext, options: CdcOptions, url: string): Promise<ExitCode> {
+  const config = toSourceConfig(url, options, process.env);
+  const prefix = String(config['topic.prefix']);
+  const connect = await import('@moldau/connect');
+  const line = new StatusLine(context.terminal.errorInteractive);
+  let hasSlot = true;
+  const log = (event: ConnectorLogEvent): void => {
+    line.clear();
+    hasSlot &&= event.event !== 'postgres.slot_missing';
+    if (event.event !== 'connector.failed')
+      context.note(describeEvent(event) ?? connect.formatLogEvent({ ...event, connector: '' }));
+  };
+  const run = { connectors: { [`cdc-${prefix}`]: config }, log };
+  const fail = (exitCode: ExitCode, problems: readonly string[]): ExitCode => {
+    for (const problem of problems)
+      context.reportError(new CommandFailure(exitCode, toCommandTerms(problem)));
+    return exitCode;
+  };
+  try {
+    if (options.drop === true) {
+      await context.confirm(
+        `The replication slot of ${prefix} will be dropped. Its unpublished changes and outbox events are lost. A later start copies the tables again.`,
+      );
+      await connect.releaseSources({ ...run, kafka: await context.kafka() });
+      context.note(
+        `${hasSlot ? 'Dropped the replication slot, and deleted' : 'Deleted'} the offsets of ${prefix}. The topics remain.`,
+      );
+      return EXIT.ok;
+    }
+    const problems = await connect.verifySources(run);
+    if (problems.length > 0) return fail(EXIT.failed, problems);
+    context.note('The database is ready.');
+    if (options.check === true) return EXIT.ok;
+    if (options.outbox !== undefined) context.note(`Publishing the outbox to ${options.outbox}.`);
+    await (await context.admin()).cluster.describe(context.call);
+    await using running = await connect.runConnectors({ ...run, kafka: await context.kafka() });
+    const { state, lastError = '' } = await watch(running, line, context.signal);
+    if (state === 'failed') return fail(EXIT.failed, lastError.split('\n'));
+  } catch (error) {
+    if (error instanceof connect.ConfigError) return fail(EXIT.usage, error.errors);
+    if (error instanceof connect.ConnectorFailure || error instanceof connect.RetriableError)
+      return fail(EXIT.failed, [error.message]);
+    throw error;
+  }
+  context.note(
+    'Stopped. PostgreSQL keeps its WAL for the next start. If there will be none, run this command with --drop.',
+  );
+  return EXIT.ok;
+}
+
+/** Shows the progress until the source fails or the user stops it, and returns its last status. */
+async function watch(
+  running: RunningConnectors,
+  line: StatusLine,
+  signal: AbortSignal,
+): Promise<ConnectorStatus> {
+  let copy: { readonly subject: string; readonly done: number; readonly startedAt: number } | undefined;
+  const timer = setInterval(() => {
+    const { progress, records, retainedBytes = 0, lastError } = running.status[0]!;
+    if (progress?.subject !== copy?.subject) copy = progress && { ...progress, startedAt: performance.now() };
+    if (!line.due) return;
+    const text =
+      progress === undefined || lastError !== undefined
+        ? `${formatCount(records)} records, ${formatByteSize(retainedBytes)} of WAL retained${lastError === undefined ? '' : `. ${lastError}`}`
+        : formatProgressLine({
+            ...progress,
+            label: progress.subject,
+            // A copy can be resumed, so the rate counts only the rows since this line appeared.
+            elapsed:
+              progress.done === copy!.done
+                ? 0
+                : ((performance.now() - copy!.startedAt) * progress.done) / (progress.done - copy!.done),
+          });
+    line.draw(escapeControlChars(text).slice(0, (process.stderr.columns || 80) - 1));
+  }, REDRAW_MS);
+  await Promise.race([running.ended(), waitForAbort(signal)]);
+  clearInterval(timer);
+  line.clear();
+  return running.status[0]!;
+}
+
+function toCommandTerms(message: string): string {
+  return COMMAND_TERMS.reduce((text, [connector, command]) => text.replaceAll(connector, command), message);
+}
+
+function describeEvent({ event, fields }: ConnectorLogEvent): string | undefined {
+  const texts: Readonly<Record<string, string>> = {
+    'postgres.creating_slot': `Creating the replication slot ${fields.slot}. It waits for the open transactions.`,
+    'postgres.table_copied': `Copied ${formatCount(Number(fields.rows))} ${fields.rows === 1 ? 'row' : 'rows'} of ${fields.table}.`,
+    'postgres.table_captured': `Capturing ${fields.table} into the topic ${fields.topic}.`,
+    'postgres.streaming':
+      'Following the changes. Read a topic with "moldau consume TOPIC". Press Ctrl-C to stop.',
+    'postgres.check_failed': `Warning: ${toCommandTerms(String(fields.reason))}`,
+    'postgres.table_released': `Warning: ${fields.table} is no longer captured.`,
+    'postgres.slot_missing': `The slot ${fields.slot} does not exist. ${fields.reason}`,
+  };
+  return texts[event] && escapeControlChars(texts[event]);
+}

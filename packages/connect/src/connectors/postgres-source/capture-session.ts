@@ -1,0 +1,370 @@
+// One session of the PostgreSQL source, from the committed offsets until a failure or the stop.
+//
+//     check the server ──> fence ──> publication ──> slot ──> initial snapshot ──> stream
+//
+//     stream    messages ──> events ──> one Kafka transaction with the position ──> confirm it
+//
+// Invariants:
+// - A Kafka transaction ends between database transactions, unless one exceeds the limits below.
+// - The slot and the publication are created only once Kafka accepts the source's transactions.
+// - Memory is bounded by a few batches, whatever the size of a transaction or a table.
+
+import { sleep } from '@moldau/primitives';
+import {
+  ConnectorFailure,
+  RetriableError,
+  type SourceContext,
+  type SourceProgress,
+  type SourceTransaction,
+  type SourceTransactions,
+} from '../../connector.ts';
+import { errorMessage } from '../../sink/retry.ts';
+import { toUuid } from '../unavailable-values.ts';
+import { type CaptureConfig, qualify } from './capture-config.ts';
+import { ChangeProcessor } from './change-processor.ts';
+import { BATCH_RECORDS, EventWriter } from './events/event-writer.ts';
+import { TableFormat } from './events/table-format.ts';
+import type { CONFIG_DEF } from './postgres-source-configs.ts';
+import { inspectDatabase } from './preflight.ts';
+import type { CurrentTable } from './server/catalog.ts';
+import { type Connection, Server, stateOf } from './server/connection.ts';
+import { extendPublication, inspectPublication, type PublicationState } from './server/publication.ts';
+import { ReplicationStream } from './server/replication-stream.ts';
+import { readSlot, type ServerState } from './server/server-state.ts';
+import { SlotMonitor } from './slot-monitor.ts';
+import { findSlotGap, type SlotStart, slotStart } from './slot-start.ts';
+import { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
+import { initialSnapshot } from './snapshot/initial-snapshot.ts';
+import type { SnapshotContext } from './snapshot/snapshot-context.ts';
+import { SnapshotPlan } from './snapshot/snapshot-plan.ts';
+import { parseOffset } from './stream-position.ts';
+
+/** A larger or slower database transaction is split. Kafka aborts a transaction after 60 s. */
+const MAX_ATOMIC_CHANGES = 100_000;
+const MAX_ATOMIC_MS = 30_000;
+const BATCH_BYTES = 512 * 1024;
+/** With a backlog, a Kafka transaction takes up further database transactions for this long. */
+const COMMIT_AFTER_MS = 100;
+/** Without a backlog, commits are this far apart. Each costs a marker in every partition. */
+const MIN_COMMIT_INTERVAL_MS = 10;
+/** How often the tables are compared with the publication, and a position without events is committed. */
+const MAINTENANCE_INTERVAL_MS = 10_000;
+/** How long a stopping source may finish its transaction. An aborted one is visible to `read_uncommitted`. */
+const STOP_GRACE_MS = 5000;
+
+/** The state that outlives a session. */
+export interface CaptureStatus {
+  progress: SourceProgress | undefined;
+  retainedBytes: number | undefined;
+  /** Returns what keeps a table from being captured, while the others continue. */
+  findProblem: () => string | undefined;
+  /** True until a session has started. */
+  isFirstSession: boolean;
+  /** The tables and the warnings that have been logged, and still apply. */
+  tables: ReadonlySet<string>;
+  warnings: ReadonlySet<string>;
+}
+
+export class CaptureSession {
+  readonly #context: SourceContext<typeof CONFIG_DEF>;
+  readonly #config: CaptureConfig;
+  readonly #status: CaptureStatus;
+  readonly #onProgress: () => void;
+  readonly #server: Server;
+  #catalog!: Connection;
+  #transactions!: SourceTransactions;
+  #work!: SnapshotContext;
+  #monitor: SlotMonitor | undefined;
+  #stream: ReplicationStream | undefined;
+  /** The rows of each table that earlier sessions have copied. */
+  #resumedRows = new Map<number, number | undefined>();
+  #committedLsn = 0;
+  #problems: readonly string[] = [];
+  #serverWarnings: readonly string[] = [];
+
+  constructor(
+    context: SourceContext<typeof CONFIG_DEF>,
+    config: CaptureConfig,
+    status: CaptureStatus,
+    onProgress: () => void,
+  ) {
+    this.#context = context;
+    this.#config = config;
+    this.#status = status;
+    this.#onProgress = onProgress;
+    this.#server = new Server(config, context.allowedPaths);
+  }
+
+  /**
+   * Resolves when the source has been stopped.
+   *
+   * @throws RetriableError or ConnectorFailure
+   */
+  async run(): Promise<void> {
+    const { signal, clock } = this.#context;
+    using cleanup = new DisposableStack();
+    const server = cleanup.use(this.#server);
+    const onStop = (): void => {
+      this.#stream?.wake();
+      const timer = clock.setTimer(this.#monitor === undefined ? 0 : STOP_GRACE_MS, () =>
+        server[Symbol.dispose](),
+      );
+      cleanup.defer(() => timer.cancel());
+    };
+    signal.addEventListener('abort', onStop);
+    cleanup.defer(() => signal.removeEventListener('abort', onStop));
+    this.#catalog = await server.connect();
+    const { replication, start } = await this.#start();
+    const monitor = (this.#monitor = cleanup.use(
+      new SlotMonitor(
+        await server.connect(),
+        clock,
+        this.#config.slot,
+        this.#status,
+        () => this.#committedLsn,
+      ),
+    ));
+    if (start.exportedSnapshot !== undefined && this.#work.plan.pending.length > 0)
+      await initialSnapshot(this.#work, start.exportedSnapshot);
+    if (signal.aborted) return;
+    const { slot, publication, readsMessages: includesMessages } = this.#config;
+    const options = { slot, publication, includesMessages, startLsn: start.position.lsn };
+    const stream = (this.#stream = cleanup.use(new ReplicationStream(replication, clock, options)));
+    await stream.started;
+    // Until now, another client could have used the slot.
+    const gap = findSlotGap(slot, await readSlot(this.#catalog, slot), start);
+    if (gap !== undefined) throw new RetriableError(gap);
+    monitor.watch(stream);
+    this.#context.logger.info({ event: 'postgres.streaming', slot }, 'following the changes');
+    await this.#follow(stream);
+    await monitor.check();
+  }
+
+  async #start(): Promise<{ readonly replication: Connection; readonly start: SlotStart }> {
+    const [config, status, { logger }] = [this.#config, this.#status, this.#context];
+    const { server, slot, publication, problems, warnings } = await inspectDatabase(this.#catalog, config);
+    status.retainedBytes = slot?.retainedBytes;
+    if (problems.length > 0) throw new ConnectorFailure(problems.join('\n'));
+    // Fencing now would interrupt a source that is working.
+    if (typeof slot?.activePid === 'number')
+      throw new RetriableError(
+        `The slot ${config.slot} is in use by the PostgreSQL process ${slot.activePid}.`,
+      );
+    this.#transactions = await this.#context.transactions();
+    const offset = this.#transactions.get(this.#positionKey);
+    const stored = offset && parseOffset(offset);
+    // Later, one table must not stop the others.
+    if (stored === undefined && publication.problems.length > 0)
+      throw new ConnectorFailure(publication.problems.join('\n'));
+    if (slot !== undefined && slot.invalidation === undefined && !publication.exists)
+      throw new ConnectorFailure(
+        `The slot ${config.slot} cannot be read, because the publication ${config.publication} does not exist. Correct "publication.name", or drop the slot and reset the offsets.`,
+      );
+    this.#serverWarnings = warnings;
+    const extended = await extendPublication(this.#catalog, config, publication);
+    const replication = await this.#server.connect('replication');
+    const start = await slotStart({ connection: replication, config, logger, server, slot, stored });
+    const [snapshots, tables] = ['snapshots', 'tables'].map((state) =>
+      this.#transactions.get({ ...this.#positionKey, state }),
+    );
+    const storedPlan = start.isFresh || snapshots === undefined ? undefined : { ...snapshots, ...tables };
+    const plan = new SnapshotPlan(config, storedPlan);
+    if (!start.isFresh && storedPlan === undefined) plan.adopt(publication);
+    this.#work = this.#createWork(server, start, plan);
+    this.#resumedRows = new Map(plan.pending.map(({ oid, rows }) => [oid, rows]));
+    await this.#applyPublication(extended);
+    if (status.isFirstSession && config.configs['snapshot.mode'] === 'always') plan.request(() => true);
+    await this.#commit();
+    status.isFirstSession = false;
+    return { replication, start };
+  }
+
+  get #positionKey() {
+    return { server: this.#config.topicPrefix };
+  }
+
+  #createWork(
+    { database, moneyScale }: ServerState,
+    { position }: SlotStart,
+    plan: SnapshotPlan,
+  ): SnapshotContext {
+    const { clock, random, logger, signal } = this.#context;
+    const config = this.#config;
+    const options = {
+      config,
+      formats: { ...config.configs, moneyScale },
+      onDiscarded: (reason: string) =>
+        logger.warn(
+          { event: 'postgres.value_discarded', reason },
+          'values that cannot be converted become null',
+        ),
+    };
+    return {
+      config,
+      clock,
+      logger,
+      signal,
+      server: this.#server,
+      plan,
+      position,
+      events: new EventWriter(config, database, toUuid(random.bytes(16))),
+      createFormat: (table) => new TableFormat(table, options),
+      commit: (sendMore) => this.#commit(sendMore),
+      onCopied: (table, rows, isLast) => this.#reportCopy(table, rows, isLast),
+    };
+  }
+
+  #reportCopy(table: CurrentTable, rows: number, isLast: boolean): void {
+    const [status, subject] = [this.#status, qualify(table)];
+    const earlier =
+      status.progress?.subject === subject ? status.progress.done : this.#resumedRows.get(table.oid);
+    const done = (earlier ?? 0) + rows;
+    this.#resumedRows.delete(table.oid);
+    status.progress = isLast
+      ? undefined
+      : { subject, done, total: table.estimatedRows > done ? table.estimatedRows : undefined };
+    if (isLast)
+      this.#context.logger.info(
+        { event: 'postgres.table_copied', table: subject, rows: done },
+        'table was copied',
+      );
+  }
+
+  async #applyPublication(publication: PublicationState): Promise<void> {
+    const [status, { logger }] = [this.#status, this.#context];
+    const config = this.#config;
+    const { plan } = this.#work;
+    const earlier = new Set(plan.names);
+    plan.update(publication);
+    for (const table of earlier.difference(new Set(plan.names)))
+      logger.warn({ event: 'postgres.table_released', table }, 'the table is no longer captured');
+    const tables = new Map(
+      publication.captured.flatMap((table) =>
+        config.roleOf(table) === 'data' ? [[qualify(table), table] as const] : [],
+      ),
+    );
+    for (const [name, table] of tables) {
+      if (status.tables.has(name)) continue;
+      await this.#transactions.createTopic(config.topicOf(table));
+      logger.info(
+        { event: 'postgres.table_captured', table: name, topic: config.topicOf(table) },
+        'capturing a table',
+      );
+    }
+    status.tables = new Set(tables.keys());
+    this.#problems = publication.problems;
+    const warnings = new Set([
+      ...this.#serverWarnings,
+      ...publication.warnings,
+      ...publication.unmatched,
+      ...this.#problems,
+    ]);
+    for (const reason of warnings.difference(status.warnings))
+      logger.warn({ event: 'postgres.check_failed', reason }, 'the database needs attention');
+    status.warnings = warnings;
+  }
+
+  async #follow(stream: ReplicationStream): Promise<void> {
+    const { clock, signal, events, position, plan } = this.#work;
+    const snapshot = new IncrementalSnapshot(this.#work);
+    const processor = new ChangeProcessor(this.#work, this.#catalog, snapshot);
+    this.#status.findProblem = () => this.#problems[0] ?? snapshot.problem;
+    const heartbeatMs = this.#config.configs['heartbeat.interval.ms'];
+    let [maintainAtMs, heartbeatAtMs] = [
+      clock.monotonic() + MAINTENANCE_INTERVAL_MS,
+      heartbeatMs > 0 ? 0 : Infinity,
+    ];
+    while (!signal.aborted) {
+      const isMaintained = !position.isInTransaction && clock.monotonic() >= maintainAtMs;
+      if (isMaintained) {
+        await this.#maintain();
+        maintainAtMs = clock.monotonic() + MAINTENANCE_INTERVAL_MS;
+      }
+      if (!position.isInTransaction) await snapshot.step();
+      await this.#readBatch(stream, processor, position.isInTransaction);
+      const startedAtMs = clock.monotonic();
+      if (startedAtMs >= heartbeatAtMs) {
+        events.addHeartbeat();
+        heartbeatAtMs = startedAtMs + heartbeatMs;
+      }
+      // The slot may advance only to a committed offset, also while the captured tables are quiet.
+      if (
+        events.records.length === 0 &&
+        !plan.isChanged &&
+        !(isMaintained && position.lsn > this.#committedLsn)
+      )
+        continue;
+      await this.#commit(async (tx) => {
+        const split = processor.changes + MAX_ATOMIC_CHANGES;
+        for (;;) {
+          const elapsedMs = clock.monotonic() - startedAtMs;
+          const isDue = elapsedMs >= COMMIT_AFTER_MS;
+          if (
+            position.isInTransaction
+              ? processor.changes > split || elapsedMs >= MAX_ATOMIC_MS
+              : isDue || !stream.hasMessages
+          )
+            return;
+          await this.#readBatch(stream, processor, isDue || !stream.hasMessages);
+          await tx.send(events.drain());
+        }
+      });
+      const pauseMs = startedAtMs + MIN_COMMIT_INTERVAL_MS - clock.monotonic();
+      if (pauseMs > 0 && plan.pending.length === 0) await sleep(clock, pauseMs, signal);
+    }
+  }
+
+  /** Waits for messages for at most a second, and applies a batch of them. */
+  async #readBatch(
+    stream: ReplicationStream,
+    processor: ChangeProcessor,
+    stopsAtCommit: boolean,
+  ): Promise<void> {
+    const { clock, events } = this.#work;
+    await stream.wait();
+    events.setTime(clock.now());
+    const endBytes = stream.takenBytes + BATCH_BYTES;
+    const endMs = clock.monotonic() + COMMIT_AFTER_MS;
+    while (events.records.length < BATCH_RECORDS && stream.takenBytes < endBytes) {
+      const message = stream.take();
+      if (message === undefined) return;
+      const querying = processor.apply(message);
+      if (querying !== undefined) await querying;
+      if (
+        (stopsAtCommit && message.kind === 'commit') ||
+        (querying !== undefined && clock.monotonic() > endMs)
+      )
+        return;
+    }
+  }
+
+  /** Commits the collected events, those that `sendMore` sends, and the position after them. */
+  async #commit(sendMore?: (tx: SourceTransaction) => Promise<void>): Promise<void> {
+    const { events, position, plan } = this.#work;
+    this.#committedLsn = await this.#transactions.run(async (tx) => {
+      await tx.send(events.drain());
+      await sendMore?.(tx);
+      tx.setOffset(this.#positionKey, position.toOffset());
+      for (const [state, offset] of Object.entries(plan.toOffsets()))
+        tx.setOffset({ ...this.#positionKey, state }, offset);
+      return position.lsn;
+    });
+    // The commit at the start of a session does not show that the stream works.
+    if (this.#monitor !== undefined) this.#onProgress();
+  }
+
+  /** Adds the tables that were created or repaired since the last check. */
+  async #maintain(): Promise<void> {
+    this.#onProgress();
+    try {
+      const publication = await inspectPublication(this.#catalog, this.#config);
+      if (!publication.exists)
+        throw new RetriableError(`The publication ${this.#config.publication} has been dropped.`);
+      await this.#applyPublication(await extendPublication(this.#catalog, this.#config, publication));
+    } catch (error) {
+      // A table can be dropped while the catalog is read.
+      if (stateOf(error) === undefined) throw error;
+      this.#problems = [errorMessage(error)];
+    }
+  }
+}

@@ -1,0 +1,233 @@
+// Applies the messages of the replication stream: it tracks the position, and adds the events of each change.
+//
+// It returns a promise only if it must query the database, for a table's definition or for a TOAST value.
+//
+// Invariants:
+// - Every change is counted before it is filtered, so a position stays valid when the config changes.
+// - A change that was published before the restart adds no event.
+
+import { OUTBOX_PREFIX, parseOutboxMessage } from '@moldau/client/internal';
+import { getField, isPlainObject } from '@moldau/schemas/data/schema';
+import { ConnectorFailure, RetriableError } from '../../connector.ts';
+import { matches, qualify } from './capture-config.ts';
+import { type Origin, toEventTime } from './events/event-writer.ts';
+import type { TableFormat } from './events/table-format.ts';
+import { compilePatterns } from './postgres-source-configs.ts';
+import { describeRelation, type Table } from './server/catalog.ts';
+import type { Connection } from './server/connection.ts';
+import type { Change, LogicalMessage, Message, Relation, RowChange } from './server/pgoutput.ts';
+import { isMoldauTable } from './server/publication.ts';
+import { type IncrementalSnapshot, WATERMARK_PREFIX } from './snapshot/incremental-snapshot.ts';
+import type { SnapshotContext } from './snapshot/snapshot-context.ts';
+import { ToastReader } from './toast-reader.ts';
+
+const MAX_TABLES = 50_000;
+const MAX_SIGNAL_CHARS = 10_000;
+/** This much of a rejected outbox message fits into a record in every binary format. */
+const MAX_REJECTED_BYTES = 256 * 1024;
+/** A signal's pattern has at most two wildcards. Any other repetition could take exponential time. */
+const SIGNAL_PATTERN = /^[^*+?{|]*(?:(?<=\.)\*[^*+?{|]*){0,2}$/;
+
+type StreamedTable =
+  | { readonly role: 'data'; readonly format: TableFormat }
+  | { readonly role: 'outbox' | 'signal' | undefined; readonly relation: Relation };
+
+type Transaction = Origin & { readonly xid: number };
+
+export class ChangeProcessor {
+  /** The number of changes of the current database transaction so far. */
+  changes = 0;
+  readonly #context: SnapshotContext;
+  readonly #catalog: Connection;
+  readonly #snapshot: IncrementalSnapshot;
+  readonly #toast: ToastReader;
+  readonly #tables = new Map<number, StreamedTable>();
+  #transaction: Transaction | undefined;
+
+  constructor(context: SnapshotContext, catalog: Connection, snapshot: IncrementalSnapshot) {
+    this.#context = context;
+    this.#catalog = catalog;
+    this.#snapshot = snapshot;
+    this.#toast = new ToastReader(context.server, context.clock, context.config.publication);
+  }
+
+  /** @throws ConnectorFailure or RetriableError */
+  apply(message: Message): Promise<void> | void {
+    const { position, events, config } = this.#context;
+    switch (message.kind) {
+      case 'relation':
+        return this.#describe(message.relation);
+      case 'begin': {
+        const { xid, commitMicros } = message;
+        const counts = config.configs['provide.transaction.metadata'] && {
+          counts: new Map<string, number>(),
+        };
+        this.#transaction = { xid, time: toEventTime(commitMicros), previousLsn: position.lsn, ...counts };
+        this.changes = 0;
+        return position.begin(xid);
+      }
+      case 'origin':
+        return void (this.#requireTransaction().replication = message);
+      case 'commit':
+        events.addCommit(this.#requireTransaction(), message.lsn);
+        this.#transaction = undefined;
+        position.commit(message.lsn);
+        return this.#snapshot.onPosition();
+      case 'keepalive':
+        position.advance(message.lsn);
+        return position.isInTransaction ? undefined : this.#snapshot.onPosition();
+      default:
+        if (message.kind !== 'message' || message.isTransactional) return this.#applyChange(message);
+        this.#addMessage(message, {
+          xid: null,
+          time: toEventTime(Math.floor(this.#context.clock.now()) * 1000),
+          previousLsn: position.lsn,
+        });
+        return position.advance(message.lsn);
+    }
+  }
+
+  #requireTransaction(): Transaction {
+    if (this.#transaction !== undefined) return this.#transaction;
+    throw new ConnectorFailure('The replication stream has a change outside a transaction.');
+  }
+
+  async #describe(relation: Relation): Promise<void> {
+    const { config, plan, createFormat } = this.#context;
+    // The stream does not report dropped tables. A new session frees them.
+    if (this.#tables.size >= MAX_TABLES && !this.#tables.has(relation.oid))
+      throw new RetriableError(`The session has seen ${MAX_TABLES} tables, and starts again.`);
+    plan.observeName(relation.oid, qualify(relation));
+    const selected = config.roleOf(relation);
+    // A publication FOR ALL TABLES also sends Moldau's own tables.
+    const role = selected === 'data' && (await isMoldauTable(this.#catalog, relation)) ? undefined : selected;
+    if (role !== 'data') return void this.#tables.set(relation.oid, { role, relation });
+    const previous = this.#tables.get(relation.oid);
+    const previousKey =
+      previous?.role === 'data' ? keyNamesOf(previous.format.table) : plan.getKey(relation.oid);
+    const table = await describeRelation(this.#catalog, relation, previousKey);
+    this.#tables.set(relation.oid, { role, format: createFormat(table) });
+  }
+
+  #applyChange(change: Change): Promise<void> | void {
+    const { position, events } = this.#context;
+    const transaction = this.#requireTransaction();
+    this.changes++;
+    if (position.admit(change.lsn)) return this.#addEvents(change, transaction, true);
+    // The transaction's metadata still counts the events.
+    if (transaction.counts === undefined) return;
+    const { length } = events.records;
+    void this.#addEvents(change, transaction, false);
+    events.records.length = length;
+  }
+
+  #addEvents(change: Change, transaction: Transaction, isNew: boolean): Promise<void> | void {
+    const { events, plan, config } = this.#context;
+    const { xid } = transaction;
+    if (change.kind === 'message') return this.#addMessage(change, transaction);
+    if (change.kind === 'truncate') {
+      for (const table of change.oids.map((oid) => this.#getTable(oid))) {
+        if (table.role !== 'data' || plan.isCopied(table.format.table.oid, xid)) continue;
+        this.#snapshot.beforeChange(table.format.table, xid);
+        if (!config.skippedOperations.includes('t'))
+          events.addTruncate(table.format, transaction, change.lsn);
+      }
+      return;
+    }
+    const table = this.#getTable(change.oid);
+    if (table.role !== 'data') return isNew ? this.#applyCommand(table, change, transaction) : undefined;
+    if (plan.isCopied(change.oid, xid)) return;
+    const { format } = table;
+    const { old } = change;
+    checkWidth(format.table, change);
+    if (isNew) this.#snapshot.beforeChange(format.table, xid, change);
+    if (change.row?.includes(undefined) !== true) return events.addChange(format, change, transaction);
+    const row = change.row.map((text, index) => (text === undefined ? (old?.[index] ?? undefined) : text));
+    const needsAll =
+      (old !== undefined && !format.hasSameKey(old, row)) ||
+      plan.pending.some(({ oid }) => oid === change.oid);
+    const missing = isNew ? format.findMissing(row, needsAll || change.kind === 'insert') : [];
+    if (missing.length === 0) return events.addChange(format, { ...change, row }, transaction);
+    return this.#toast
+      .complete(format.table, row, missing, xid)
+      .then((completed) => events.addChange(format, { ...change, row: completed }, transaction));
+  }
+
+  #getTable(oid: number): StreamedTable {
+    const table = this.#tables.get(oid);
+    if (table !== undefined) return table;
+    throw new ConnectorFailure(`The replication stream has a change of the unknown table ${oid}.`);
+  }
+
+  /** Applies a row that was inserted into the outbox table or the signal table. */
+  #applyCommand(
+    { role, relation }: Exclude<StreamedTable, { role: 'data' }>,
+    change: RowChange,
+    origin: Origin,
+  ): void {
+    if (role === undefined || change.kind !== 'insert') return;
+    const column = (name: string): string =>
+      change.row![relation.columns.findIndex((each) => each.name === name)] ?? '';
+    if (role === 'signal') return this.#applySignal(column('type'), column('data'));
+    const content = Buffer.from(column('message'));
+    this.#addOutboxRecord(
+      { kind: 'message', lsn: change.lsn, isTransactional: true, prefix: OUTBOX_PREFIX, content },
+      origin,
+    );
+  }
+
+  #applySignal(type: string, data: string): void {
+    const patterns = type === 'execute-snapshot' ? parseSnapshotSignal(data) : undefined;
+    if (patterns !== undefined)
+      return this.#context.plan.request((table) => matches(patterns, qualify(table)));
+    const reason = `Only execute-snapshot with simple "data-collections" and without conditions is supported, but the signal is ${JSON.stringify(`${type} ${data}`.slice(0, 200))}.`;
+    this.#context.logger.warn({ event: 'postgres.signal_ignored', reason }, 'signal was ignored');
+  }
+
+  #addMessage(message: LogicalMessage, origin: Origin): void {
+    const { config, events } = this.#context;
+    if (message.prefix === OUTBOX_PREFIX && config.hasOutboxMessages) this.#addOutboxRecord(message, origin);
+    else if (message.prefix !== WATERMARK_PREFIX && config.capturesMessage(message.prefix))
+      events.addMessage(message, origin);
+  }
+
+  /** An invalid message is kept as a logical message, so that it is neither lost nor stops the others. */
+  #addOutboxRecord(message: LogicalMessage, origin: Origin): void {
+    const { config, events, logger } = this.#context;
+    const record = parseOutboxMessage(message.content);
+    if (record !== undefined && message.isTransactional && config.allowsOutboxTopic(record.topic))
+      return void events.records.push({ ...record, isSerialized: true });
+    const reason =
+      record === undefined || !message.isTransactional
+        ? `The message of ${message.content.length} bytes is malformed, too large or not transactional.`
+        : `"outbox.topics" does not allow the topic ${record.topic}.`;
+    logger.warn(
+      { event: 'postgres.outbox_rejected', topic: `${config.topicPrefix}.message`, reason },
+      'outbox message was sent to the message topic instead',
+    );
+    events.addMessage({ ...message, content: message.content.subarray(0, MAX_REJECTED_BYTES) }, origin);
+  }
+}
+
+function keyNamesOf({ key, columns }: Table): string[] {
+  return key.map((index) => columns[index]!.name);
+}
+
+function checkWidth({ schema, name, columns }: Table, { old, row }: RowChange): void {
+  if ((old ?? columns).length !== columns.length || (row ?? columns).length !== columns.length)
+    throw new ConnectorFailure(`A change of ${schema}.${name} does not have its ${columns.length} columns.`);
+}
+
+/** Returns the tables of Debezium's signal, or undefined if it is malformed or has conditions. */
+function parseSnapshotSignal(data: string): readonly RegExp[] | undefined {
+  if (data.length > MAX_SIGNAL_CHARS) return undefined;
+  try {
+    const signal: unknown = JSON.parse(data);
+    if (!isPlainObject(signal) || Object.keys(signal).some((name) => name.startsWith('additional-condition')))
+      return undefined;
+    const names = (getField(signal, 'data-collections') as string[]).map((name) => name.replaceAll('"', ''));
+    return names.every((name) => SIGNAL_PATTERN.test(name)) ? compilePatterns(names) : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,249 @@
+// Turns rows and changes into Debezium's events, and collects them. It does no I/O.
+//
+//     insert                  c
+//     update                  u
+//     update of the key       d, tombstone, c       the two keys can belong to different partitions
+//     delete                  d, tombstone
+//     truncate                t
+//     row of a snapshot       r
+//
+// Invariant: the events without a key go to partition 0, so they stay in order.
+
+import { ExactNumber } from '@moldau/schemas/data/exact-number';
+import { stringifyJson } from '@moldau/schemas/data/payload';
+import type { SourceRecord } from '../../../connector.ts';
+import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
+import type { CaptureConfig } from '../capture-config.ts';
+import type { LogicalMessage, RowChange, Tuple } from '../server/pgoutput.ts';
+import { encodeBinary } from '../values/value-format.ts';
+import {
+  FORMAT_VERSION,
+  HEARTBEAT_KEY,
+  HEARTBEAT_VALUE,
+  MESSAGE_KEY,
+  MESSAGE_VALUES,
+  TRANSACTION_KEY,
+  TRANSACTION_VALUE,
+} from './event-schemas.ts';
+import type { ConvertedRow, Row, TableFormat } from './table-format.ts';
+
+/** Debezium's `source.snapshot`. */
+type SnapshotMarker =
+  | 'true'
+  | 'first'
+  | 'first_in_data_collection'
+  | 'last_in_data_collection'
+  | 'last'
+  | 'false'
+  | 'incremental';
+
+/** A database transaction, or a read of a snapshot. */
+export interface Origin {
+  readonly xid: number | null;
+  /** The time of the commit or of the read. */
+  readonly time: EventTime;
+  /** The end of the previous transaction. */
+  readonly previousLsn: number | null;
+  /** Present if the transaction was itself replicated from another server. */
+  replication?: { readonly name: string; readonly originLsn: number };
+  /** The number of events of each table, if the config asks for transaction metadata. */
+  readonly counts?: Map<string, number>;
+  events?: number;
+}
+
+export interface EventTime {
+  readonly ms: number;
+  readonly us: number;
+  readonly ns: ExactNumber;
+}
+
+type Header = readonly [string, string | Uint8Array];
+
+/**
+ * The number of events to collect before they are sent. More would outlive the young generation of the heap.
+ */
+export const BATCH_RECORDS = 500;
+
+const PHYSICAL = {};
+const NO_ROW: ConvertedRow = { row: null as never, unavailable: undefined };
+
+export class EventWriter {
+  /** The events since the last call of `drain`. */
+  records: SourceRecord[] = [];
+  readonly #config: CaptureConfig;
+  readonly #database: string;
+  readonly #headers: readonly Header[];
+  #now = toEventTime(0);
+
+  /** @param runId identifies this run of the connector in the headers */
+  constructor(config: CaptureConfig, database: string, runId: string) {
+    this.#config = config;
+    this.#database = database;
+    const context = {
+      connectorLogicalName: config.topicPrefix,
+      taskId: '0',
+      connectorName: 'postgresql',
+      runId,
+    };
+    this.#headers = config.hasContextHeaders
+      ? Object.entries(context).map(([name, value]) => [`__debezium.context.${name}`, Buffer.from(value)])
+      : [];
+  }
+
+  /** Sets the processing time of the following events. */
+  setTime(ms: number): void {
+    this.#now = toEventTime(Math.floor(ms) * 1000);
+  }
+
+  drain(): SourceRecord[] {
+    const { records } = this;
+    this.records = [];
+    return records;
+  }
+
+  addRead(format: TableFormat, tuple: Tuple, origin: Origin, lsn: number, marker: SnapshotMarker): void {
+    const source = this.#toSource(format.table, origin, lsn, marker);
+    this.#add(format, 'r', format.toKey(tuple), null, format.toRow(tuple), source, null);
+  }
+
+  addChange(format: TableFormat, { kind, lsn, old, row }: RowChange, origin: Origin): void {
+    const { skippedOperations, emitsTombstones } = this.#config;
+    const op = kind === 'insert' ? 'c' : kind === 'update' ? 'u' : 'd';
+    if (skippedOperations.includes(op)) return;
+    const source = this.#toSource(format.table, origin, lsn, 'false');
+    const block = (): Row | null => this.#count(`${format.table.schema}.${format.table.name}`, origin, lsn);
+    const before = old === undefined ? null : format.toOldRow(old);
+    if (row !== undefined && (old === undefined || format.hasSameKey(old, row)))
+      return this.#add(format, op, format.toKey(row), before, format.toRow(row), source, block());
+    const [oldKey, newKey] = [format.toKey(old!), row && format.toKey(row)];
+    const keyHeader = (name: string, key: Row | null): Header => [
+      `__debezium.${name}`,
+      stringifyJson(key, format.keySchema, PHYSICAL),
+    ];
+    this.#add(format, 'd', oldKey, before, NO_ROW, source, block(), newKey && keyHeader('newkey', newKey));
+    if (emitsTombstones && oldKey !== null) this.records.push({ ...this.records.at(-1)!, value: null });
+    if (row !== undefined)
+      this.#add(format, 'c', newKey!, null, format.toRow(row), source, block(), keyHeader('oldkey', oldKey));
+  }
+
+  addTruncate(format: TableFormat, origin: Origin, lsn: number): void {
+    const block = this.#count(`${format.table.schema}.${format.table.name}`, origin, lsn);
+    this.#add(format, 't', null, null, NO_ROW, this.#toSource(format.table, origin, lsn, 'false'), block);
+  }
+
+  addMessage({ lsn, prefix, content }: LogicalMessage, origin: Origin): void {
+    const source = this.#toSource({ schema: '', name: '' }, origin, lsn, 'false');
+    const transaction = this.#count('message', origin, lsn);
+    const mode = this.#config.configs['binary.handling.mode'];
+    const message = { prefix, content: encodeBinary(Buffer.from(content), mode) };
+    this.records.push({
+      topic: `${this.#config.topicPrefix}.message`,
+      key: { prefix },
+      keySchema: MESSAGE_KEY,
+      value: { op: 'm', ts_ms: this.#now.ms, source, transaction, message },
+      valueSchema: mode === 'bytes' ? MESSAGE_VALUES.bytes : MESSAGE_VALUES.text,
+    });
+  }
+
+  /** Adds the END event of a transaction that had events, if the config asks for transaction metadata. */
+  addCommit(origin: Origin, lsn: number): void {
+    if (origin.counts === undefined || origin.events === undefined) return;
+    const tables = Array.from(origin.counts, ([name, count]) => ({
+      data_collection: name,
+      event_count: count,
+    }));
+    this.#addBoundary(origin, lsn, { status: 'END', event_count: origin.events, data_collections: tables });
+  }
+
+  addHeartbeat(): void {
+    const { heartbeatTopic: topic, topicPrefix: serverName } = this.#config;
+    const value = { ts_ms: this.#now.ms };
+    this.records.push({
+      topic,
+      key: { serverName },
+      keySchema: HEARTBEAT_KEY,
+      value,
+      valueSchema: HEARTBEAT_VALUE,
+      headers: this.#headers,
+    });
+  }
+
+  #add(
+    format: TableFormat,
+    op: string,
+    key: Row | null,
+    before: Row | null,
+    { row: after, unavailable }: ConvertedRow,
+    source: Row,
+    transaction: Row | null,
+    header?: Header | null,
+  ): void {
+    const { ms, us, ns } = this.#now;
+    let headers = this.#headers;
+    if (header) headers = [header, ...headers];
+    if (unavailable !== undefined) headers = [...headers, [UNAVAILABLE_HEADER, JSON.stringify(unavailable)]];
+    const { topic, keySchema, valueSchema } = format;
+    const value = { before, after, source, transaction, op, ts_ms: ms, ts_us: us, ts_ns: ns };
+    this.records.push(
+      key === null
+        ? { topic, partition: 0, value, valueSchema, headers }
+        : { topic, key, keySchema: keySchema!, value, valueSchema, headers },
+    );
+  }
+
+  #toSource(
+    table: { readonly schema: string; readonly name: string },
+    { xid, time, previousLsn, replication }: Origin,
+    lsn: number,
+    snapshot: SnapshotMarker,
+  ): Row {
+    return {
+      version: FORMAT_VERSION,
+      connector: 'postgresql',
+      name: this.#config.topicPrefix,
+      ts_ms: time.ms,
+      snapshot,
+      db: this.#database,
+      sequence: `[${previousLsn === null ? null : `"${previousLsn}"`},"${lsn}"]`,
+      ts_us: time.us,
+      ts_ns: time.ns,
+      schema: table.schema,
+      table: table.name,
+      txId: xid,
+      lsn,
+      xmin: null,
+      origin: replication?.name ?? null,
+      origin_lsn: replication?.originLsn ?? null,
+    };
+  }
+
+  /** Returns the `transaction` field of the next event. The first event is preceded by a BEGIN event. */
+  #count(table: string, origin: Origin, lsn: number): Row | null {
+    const { counts } = origin;
+    if (counts === undefined) return null;
+    if (origin.events === undefined) this.#addBoundary(origin, lsn, { status: 'BEGIN' });
+    origin.events = (origin.events ?? 0) + 1;
+    counts.set(table, (counts.get(table) ?? 0) + 1);
+    return {
+      id: `${origin.xid}:${lsn}`,
+      total_order: origin.events,
+      data_collection_order: counts.get(table),
+    };
+  }
+
+  #addBoundary({ xid, time }: Origin, lsn: number, fields: Row): void {
+    const id = `${xid}:${lsn}`;
+    this.records.push({
+      topic: `${this.#config.topicPrefix}.transaction`,
+      key: { id },
+      keySchema: TRANSACTION_KEY,
+      value: { ...fields, id, ts_ms: time.ms },
+      valueSchema: TRANSACTION_VALUE,
+    });
+  }
+}
+
+/** @param us microseconds since the Unix epoch */
+export function toEventTime(us: number): EventTime {
+  return { ms: Math.floor(us / 1000), us, ns: new ExactNumber(us === 0 ? '0' : `${us}000`) };
+}

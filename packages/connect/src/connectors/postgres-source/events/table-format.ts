@@ -1,0 +1,212 @@
+// The topic, the schemas and the row values of one version of a table, in Debezium's format.
+//
+// Invariants:
+// - A null is never replaced. Only a required field has a default, and a field whose value turns out to be
+//   null becomes optional. That happens if the change is older than the column's NOT NULL constraint.
+// - A value that cannot be converted fails the task, unless the config asks for null instead.
+
+import { conform } from '@moldau/schemas/data/conform';
+import { DataError } from '@moldau/schemas/data/data-error';
+import { toPayload } from '@moldau/schemas/data/payload';
+import { type DataSchema, type FieldSchema, setField } from '@moldau/schemas/data/schema';
+import { ConnectorFailure } from '../../../connector.ts';
+import { isPlaceholder, toPlaceholder } from '../../unavailable-values.ts';
+import type { CaptureConfig } from '../capture-config.ts';
+import type { Table, TableColumn } from '../server/catalog.ts';
+import type { Tuple } from '../server/pgoutput.ts';
+import { formatOfType } from '../values/type-formats.ts';
+import { type FormatOptions, textFormat, type ValueFormat } from '../values/value-format.ts';
+import { envelopeSchema } from './event-schemas.ts';
+
+export type Row = Record<string, unknown>;
+
+export interface ConvertedRow {
+  readonly row: Row;
+  /** The fields whose values are unknown. Undefined if there are none, and no value resembles one. */
+  readonly unavailable: readonly string[] | undefined;
+}
+
+export interface TableFormatOptions {
+  readonly config: CaptureConfig;
+  readonly formats: FormatOptions;
+  /** Called for the first value of each column that becomes null because it cannot be converted. */
+  readonly onDiscarded: (reason: string) => void;
+}
+
+interface Field {
+  readonly name: string;
+  readonly index: number;
+  readonly column: TableColumn;
+  readonly format: ValueFormat;
+  readonly placeholder: unknown;
+  readonly default: unknown;
+  isRequired: boolean;
+  hasDiscarded: boolean;
+}
+
+/** A quoted constant with any casts, or a number or a boolean. */
+const CONSTANT = /^\(*(?:'((?:[^']|'')*)'|(-?[\d.]+(?:e[+-]?\d+)?|true|false))\)*(?:::[\w\s."()[\],]+)*$/;
+
+export class TableFormat {
+  readonly table: Table;
+  readonly topic: string;
+  keySchema: DataSchema | undefined;
+  valueSchema!: DataSchema;
+  readonly #options: TableFormatOptions;
+  readonly #fields: readonly Field[];
+  readonly #keyFields: readonly Field[];
+
+  /** @throws ConnectorFailure if the config cannot be applied to the table */
+  constructor(table: Table, options: TableFormatOptions) {
+    const { config } = options;
+    this.table = table;
+    this.topic = config.topicOf(table);
+    this.#options = options;
+    this.#fields = table.columns.flatMap(({ name }, index) =>
+      config.includesColumn(table, name) ? [this.#createField(index, false)] : [],
+    );
+    this.#keyFields = (config.findKeyColumns(table) ?? table.key).map((index) =>
+      this.#createField(index, true),
+    );
+    if (new Set(this.#fields.map(({ name }) => name)).size < this.#fields.length)
+      throw new ConnectorFailure(
+        `"field.name.adjustment.mode" gives two columns of ${table.schema}.${table.name} the same name. Rename or exclude one.`,
+      );
+    this.#buildSchemas();
+  }
+
+  /**
+   * Returns the indexes of the columns that the tuple lacks. If not `all`, only those without a placeholder.
+   */
+  findMissing(tuple: Tuple, all: boolean): number[] {
+    return this.#fields
+      .filter(({ index, placeholder }) => tuple[index] === undefined && (all || placeholder === undefined))
+      .map(({ index }) => index);
+  }
+
+  hasSameKey(a: Tuple, b: Tuple): boolean {
+    return this.#keyFields.every(({ index }) => a[index] === b[index]);
+  }
+
+  /** Returns null for a table without a key. */
+  toKey(tuple: Tuple): Row | null {
+    if (this.#keyFields.length === 0) return null;
+    const key: Row = {};
+    for (const field of this.#keyFields) setField(key, field.name, this.#convert(field, tuple, true));
+    return key;
+  }
+
+  toRow(tuple: Tuple): ConvertedRow {
+    const row: Row = {};
+    let unavailable: string[] | undefined;
+    for (const field of this.#fields) {
+      const isMissing = tuple[field.index] === undefined;
+      const value = isMissing ? (field.placeholder ?? field.format.zero) : this.#convert(field, tuple, false);
+      if (isMissing) (unavailable ??= []).push(field.name);
+      else if (field.placeholder !== undefined && isPlaceholder(value)) unavailable ??= [];
+      setField(row, field.name, value);
+    }
+    return { row, unavailable };
+  }
+
+  /** Converts an old tuple. As in Debezium, a required field outside the replica identity has a stand-in. */
+  toOldRow(tuple: Tuple): Row {
+    const row: Row = {};
+    for (const field of this.#fields) {
+      const text = tuple[field.index];
+      const isKnown = text !== undefined && (text !== null || field.column.isIdentity);
+      const standIn = field.isRequired ? (field.default ?? field.format.zero) : null;
+      setField(row, field.name, isKnown ? this.#convert(field, tuple, false) : standIn);
+    }
+    return row;
+  }
+
+  #convert(field: Field, tuple: Tuple, isKey: boolean): unknown {
+    const text = tuple[field.index];
+    if (typeof text === 'string')
+      try {
+        return field.format.parse(text);
+      } catch (error) {
+        if (!(error instanceof DataError)) throw error;
+        this.#reject(field, tuple, isKey, error);
+      }
+    if (field.isRequired) {
+      field.isRequired = false;
+      this.#buildSchemas();
+    }
+    return null;
+  }
+
+  #reject(field: Field, tuple: Tuple, isKey: boolean, cause: DataError): void {
+    const { schema, name, columns, key } = this.table;
+    const { config, onDiscarded } = this.#options;
+    const values = key.map(
+      (index) => `${columns[index]!.name}=${JSON.stringify(tuple[index]?.slice(0, 100))}`,
+    );
+    const column = `${schema}.${name}.${field.column.name}`;
+    const reason = `Cannot convert ${column}${key.length === 0 ? '' : ` of the row with ${values.join(', ')}`}. ${cause.message}`;
+    if (isKey || !config.discardsInvalidValues)
+      throw new ConnectorFailure(
+        `${reason} To send the column as PostgreSQL's text, add ${column} to "text.columns".`,
+      );
+    if (!field.hasDiscarded) onDiscarded(reason);
+    field.hasDiscarded = true;
+  }
+
+  #createField(index: number, isKey: boolean): Field {
+    const { config, formats } = this.#options;
+    const column = this.table.columns[index]!;
+    const isText = config.sendsAsText(this.table, column.name);
+    const format = isText ? textFormat() : formatOfType(column.type, formats, isKey);
+    return {
+      name: config.toFieldName(column.name),
+      index,
+      column,
+      format,
+      placeholder: toPlaceholder(format.schema, config.placeholder),
+      default: findDefault(column, format),
+      isRequired: column.isRequired,
+      hasDiscarded: false,
+    };
+  }
+
+  #buildSchemas(): void {
+    const prefix = this.#options.config.toSchemaName(this.topic);
+    const struct = (name: string, fields: readonly Field[]): DataSchema => ({
+      type: 'struct',
+      name: `${prefix}.${name}`,
+      fields: fields.map(toFieldSchema),
+    });
+    this.keySchema = this.#keyFields.length === 0 ? undefined : struct('Key', this.#keyFields);
+    this.valueSchema = envelopeSchema(prefix, struct('Value', this.#fields));
+  }
+}
+
+function toFieldSchema({ name, format: { schema }, isRequired, default: fallback }: Field): FieldSchema {
+  if (!isRequired) return { ...schema, optional: true, field: name };
+  return { ...schema, ...(fallback !== undefined && { default: toPayload(schema, fallback) }), field: name };
+}
+
+/**
+ * Returns the default of the field's schema, which lets a schema registry accept a new required column. As in
+ * Debezium, an expression such as `now()` gives the type's zero value.
+ */
+function findDefault(
+  { default: expression, type }: TableColumn,
+  { schema, parse, zero, scale = 0 }: ValueFormat,
+): unknown {
+  if (expression === null || type.name === 'bytea' || ['struct', 'array', 'map'].includes(schema.type))
+    return undefined;
+  const [matched, quoted, bare] = CONSTANT.exec(expression) ?? [];
+  const pad = (text: string): string =>
+    scale <= 0
+      ? text
+      : text.replace(/^(-?\d+)\.?(\d*)$/, (_, a: string, b: string) => `${a}.${b.padEnd(scale, '0')}`);
+  try {
+    return conform(schema, matched === undefined ? zero : parse(pad(bare ?? quoted!.replaceAll("''", "'"))));
+  } catch (error) {
+    // A constant is not always in the output syntax of the column's type.
+    if (error instanceof DataError || error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,167 @@
+// The `postgres-source` connector: captures the changes of PostgreSQL tables exactly once, with the configs
+// and the events of Debezium's connector. docs/internals/postgres-source.md explains how it works.
+
+import { KafkaError } from '@moldau/client';
+import { sleep } from '@moldau/primitives';
+
+import type { RawConfig } from '../../config/parse-config.ts';
+import { type ConnectorContext, ConnectorFailure, defineSource } from '../../connector.ts';
+import { asSentence, errorMessage } from '../../sink/retry.ts';
+import { classifyRecordError } from '../../source/source-record.ts';
+import { SourceSessions } from '../../source/source-sessions.ts';
+import { urlWarnings } from '../postgres/postgres-writer.ts';
+import { CaptureConfig, findConfigErrors } from './capture-config.ts';
+import { CaptureSession, type CaptureStatus } from './capture-session.ts';
+import {
+  CONFIG_DEF,
+  CONFIGS_THAT_MUST_BE_OFF,
+  DEBEZIUM_DEFAULTS,
+  FORMER_NAMES,
+  IGNORED_CONFIGS,
+  SHORT_NAME,
+  SHORT_NAME_DEFAULTS,
+  UNSUPPORTED_CONFIGS,
+} from './postgres-source-configs.ts';
+import { inspectDatabase } from './preflight.ts';
+import { type Connection, Server, stateOf } from './server/connection.ts';
+import { dropPublication, ownsPublication } from './server/publication.ts';
+import { readServerState, readSlot } from './server/server-state.ts';
+
+/** How long the slot may stay in use after its source has been asked to stop. */
+const RELEASE_TIMEOUT_MS = 40_000;
+const CALL_TIMEOUT_MS = 55_000;
+
+const ENCODING_STATES = ['22021', '22P05'];
+const REMEDIES = {
+  'too-large':
+    'For this source, raise the topic\'s max.message.bytes up to 64 MiB, or add the large column to "column.exclude.list".',
+  invalid: 'A compacted topic rejects events without a key. For a truncate, add t to "skipped.operations".',
+  encoding: 'PostgreSQL cannot send a value as UTF-8. Correct the row, drop the slot and reset the offsets.',
+};
+
+type Context = ConnectorContext<typeof CONFIG_DEF>;
+
+export const postgresSource = defineSource({
+  name: SHORT_NAME,
+  doc: "captures the changes of PostgreSQL tables exactly once, in Debezium's format",
+  aliases: ['io.debezium.connector.postgresql.PostgresConnector'],
+  configDef: CONFIG_DEF,
+  ignoredConfigs: IGNORED_CONFIGS,
+  unsupported: UNSUPPORTED_CONFIGS,
+  mustBeOff: CONFIGS_THAT_MUST_BE_OFF,
+  translate,
+  defaults(raw) {
+    if (raw['connector.class'] === SHORT_NAME) return SHORT_NAME_DEFAULTS;
+    const filtersMessages = Object.keys(raw).some((name) => name.startsWith('message.prefix.'));
+    return { ...DEBEZIUM_DEFAULTS, ...(!filtersMessages && { 'message.prefix.include.list': '[^]*' }) };
+  },
+  check: findConfigErrors,
+  warnings: ({ 'connection.url': url }) => (url === undefined ? [] : urlWarnings(url)),
+  verify,
+  resources: {
+    describe: (configs) => `the replication slot ${new CaptureConfig(configs).slot}`,
+    release: (context, hasOffsets) =>
+      withConnection(context, (connection, config) => dropSlot(connection, config, context, hasOffsets)),
+  },
+  open(context) {
+    const config = new CaptureConfig(context.config);
+    const status: CaptureStatus = {
+      progress: undefined,
+      retainedBytes: undefined,
+      findProblem: () => undefined,
+      isFirstSession: true,
+      tables: new Set(),
+      warnings: new Set(),
+    };
+    const sessions = new SourceSessions(context, (onProgress) =>
+      new CaptureSession(context, config, status, onProgress).run().catch(addRemedy),
+    );
+    return Promise.resolve({
+      ended: sessions.ended,
+      get lastError() {
+        return sessions.lastError ?? status.findProblem();
+      },
+      get progress() {
+        return status.progress;
+      },
+      get retainedBytes() {
+        return status.retainedBytes;
+      },
+      close: () => sessions.ended.catch(() => {}),
+    });
+  },
+});
+
+/** The remedies of the client and of the driver are not the source's. */
+function addRemedy(error: unknown): never {
+  const kind = error instanceof KafkaError ? classifyRecordError(error) : undefined;
+  const remedy = kind ?? (ENCODING_STATES.includes(stateOf(error) ?? '') ? 'encoding' : undefined);
+  if (remedy === undefined) throw error;
+  throw new ConnectorFailure(`${asSentence(errorMessage(error))} ${REMEDIES[remedy]}`, { cause: error });
+}
+
+function translate(raw: RawConfig, errors: string[]): RawConfig {
+  const entries = Object.entries(raw).map(([name, value]) => {
+    const current = Object.hasOwn(FORMER_NAMES, name) ? FORMER_NAMES[name]! : name;
+    if (current !== name && raw[current] !== undefined && raw[current] !== value)
+      errors.push(`"${name}" is the former name of "${current}", which has another value. Remove it.`);
+    return [current, value] as const;
+  });
+  return Object.fromEntries(entries);
+}
+
+function verify(context: Context): Promise<readonly string[]> {
+  return withConnection(context, async (connection, config) => {
+    const { problems, publication } = await inspectDatabase(connection, config);
+    return [...new Set([...problems, ...publication.problems, ...publication.unmatched])];
+  });
+}
+
+async function withConnection<T>(
+  { config: configs, allowedPaths, clock }: Context,
+  work: (connection: Connection, config: CaptureConfig) => Promise<T>,
+): Promise<T> {
+  const config = new CaptureConfig(configs);
+  using server = new Server(config, allowedPaths);
+  // A silent server would otherwise keep the connection after the caller has stopped waiting.
+  const timer = clock.setTimer(CALL_TIMEOUT_MS, () => server[Symbol.dispose]());
+  try {
+    return await work(await server.connect(), config);
+  } finally {
+    timer.cancel();
+  }
+}
+
+async function dropSlot(
+  connection: Connection,
+  config: CaptureConfig,
+  { clock, logger }: Context,
+  hasOffsets: boolean,
+): Promise<void> {
+  const { database } = await readServerState(connection);
+  if ((await readSlot(connection, config.slot)) === undefined) {
+    const others = await connection.query<{ name: string }>(
+      'select slot_name as name from pg_replication_slots where database = current_database()',
+    );
+    const reason = `The database has ${others.length === 0 ? 'no slot' : `the slots ${others.map(({ name }) => name).join(', ')}`}.`;
+    logger.info({ event: 'postgres.slot_missing', slot: config.slot, reason }, 'there is no slot to drop');
+  }
+  const deadline = clock.monotonic() + RELEASE_TIMEOUT_MS;
+  for (let slot; (slot = await readSlot(connection, config.slot)) !== undefined;) {
+    if (slot.database !== database || slot.plugin !== 'pgoutput')
+      throw new ConnectorFailure(
+        `The slot ${config.slot} is not a pgoutput slot of this database, so it was kept.`,
+      );
+    if (!hasOffsets && !(await ownsPublication(connection, config)))
+      throw new ConnectorFailure(
+        `This source has not used the slot ${config.slot}, so it was kept. If no other client needs it, run: SELECT pg_drop_replication_slot('${config.slot}');`,
+      );
+    if (slot.activePid === null) await connection.query('select pg_drop_replication_slot($1)', [config.slot]);
+    else if (clock.monotonic() < deadline) await sleep(clock, 200);
+    else
+      throw new ConnectorFailure(
+        `The slot ${config.slot} is in use by the PostgreSQL process ${slot.activePid}. Stop its client first.`,
+      );
+  }
+  await dropPublication(connection, config);
+}

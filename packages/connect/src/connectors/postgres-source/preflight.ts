@@ -1,0 +1,39 @@
+// Inspects a database before the source uses it. It changes nothing.
+
+import type { CaptureConfig } from './capture-config.ts';
+import type { Connection } from './server/connection.ts';
+import { inspectPublication, type PublicationState } from './server/publication.ts';
+import {
+  findServerProblems,
+  findServerWarnings,
+  readServerState,
+  readSlot,
+  type ServerState,
+  type SlotState,
+} from './server/server-state.ts';
+
+export interface Inspection {
+  readonly server: ServerState;
+  readonly slot: SlotState | undefined;
+  readonly publication: PublicationState;
+  /** What keeps the source from running at all. `publication` has the problems of single tables. */
+  readonly problems: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+export async function inspectDatabase(connection: Connection, config: CaptureConfig): Promise<Inspection> {
+  const server = await readServerState(connection);
+  const slot = await readSlot(connection, config.slot);
+  const publication = await inspectPublication(connection, config);
+  return {
+    server,
+    slot,
+    publication,
+    problems: [
+      ...findServerProblems(server, slot, publication.exists, config),
+      // No snapshot could recover the events that are written until the table is added.
+      ...publication.unmatched.filter((message) => message.includes('"outbox.table"')),
+    ],
+    warnings: findServerWarnings(server, config),
+  };
+}

@@ -1,0 +1,218 @@
+// Copies the pending tables while the stream continues. Each chunk is read in a short transaction, and is
+// held until the stream has delivered every change that the chunk already includes.
+//
+//     stream    ──── T1 ──── T2 ──── T3 ──── watermark ────>      the chunk includes T1 and T2, but not T3
+//     events         T1      T2      r T3    the other rows       r: the chunk's version of a row of T3
+//
+// The rows of a table without a key cannot be matched with changes. Such a table gets a truncate event and
+// all its rows while the stream waits, and the stream then skips the transactions that the copy includes.
+//
+// Invariants:
+// - The events of one row are in the order of its versions. A read event never follows a later change.
+// - A chunk is used only if it includes every transaction that has been published. PostgreSQL streams a
+//   transaction before it becomes visible, for example while its commit waits for a standby.
+// - A table is read only after the transactions have ended that were open when it entered the plan. The
+//   stream lacks what they wrote before the table was added to the publication.
+
+import { qualify } from '../capture-config.ts';
+import { type Origin, toEventTime } from '../events/event-writer.ts';
+import type { TableFormat } from '../events/table-format.ts';
+import type { CurrentTable, Table } from '../server/catalog.ts';
+import type { Connection, TextRow } from '../server/connection.ts';
+import { parseLsn, type RowChange, type Tuple } from '../server/pgoutput.ts';
+import type { SnapshotContext } from './snapshot-context.ts';
+import type { PendingTable } from './snapshot-plan.ts';
+import { type Chunk, describeForReading, TableChangedError, TableReader } from './table-reader.ts';
+import { Visibility } from './visibility.ts';
+
+/** The prefix of the logical message whose commit makes the stream reach the watermark. */
+export const WATERMARK_PREFIX = 'moldau.watermark';
+const RETRY_MS = 250;
+/** A wait for open transactions or for a lock is reported after this time. */
+const REPORTED_WAIT_MS = 60_000;
+
+interface HeldChunk extends Chunk {
+  readonly pending: PendingTable;
+  readonly table: CurrentTable;
+  readonly format: TableFormat;
+  readonly visibility: Visibility;
+  readonly origin: Origin;
+  readonly watermarkLsn: number;
+  /** The rows that are not published yet, by key. Built when a later change of the table arrives. */
+  remaining?: Map<string, TextRow>;
+}
+
+export class IncrementalSnapshot {
+  readonly #context: SnapshotContext;
+  /** The published transactions that were not visible at the last check. */
+  readonly #unseen = new Set<number>();
+  #open: { readonly connection: Connection; readonly reader: TableReader } | undefined;
+  #barrier: { readonly generation: number; readonly xids: readonly number[] } | undefined;
+  #visibility: Visibility | undefined;
+  #held: HeldChunk | undefined;
+  #wait: { readonly reason: string; readonly sinceMs: number; readonly untilMs: number } | undefined;
+
+  constructor(context: SnapshotContext) {
+    this.#context = context;
+  }
+
+  /** Why the snapshot makes no progress, if it does not. */
+  get problem(): string | undefined {
+    const wait = this.#wait;
+    return wait && wait.untilMs - wait.sinceMs >= REPORTED_WAIT_MS
+      ? `The snapshot is waiting. ${wait.reason}`
+      : undefined;
+  }
+
+  /** Reads the next chunk, unless one is held. Call it between transactions, with no uncommitted events. */
+  async step(): Promise<void> {
+    const { plan, server, clock } = this.#context;
+    const [pending] = plan.pending;
+    if (this.#held?.pending !== pending) this.#held = undefined;
+    if (pending === undefined) {
+      this.#open?.connection.close();
+      this.#unseen.clear();
+      this.#open = this.#wait = this.#visibility = undefined;
+      return;
+    }
+    if (this.#held !== undefined || clock.monotonic() < (this.#wait?.untilMs ?? 0)) return;
+    if (this.#open === undefined) {
+      const connection = await server.connect();
+      // The stream must not wait for a standby, or for long for a lock.
+      await connection.query("set synchronous_commit = local; set lock_timeout = '1s'");
+      this.#open = { connection, reader: new TableReader(connection) };
+    }
+    const reason = await this.#read(pending).catch(async (error: unknown) => {
+      if (!(error instanceof TableChangedError)) throw error;
+      await this.#open!.connection.query('rollback');
+      return error.message;
+    });
+    const now = clock.monotonic();
+    this.#wait =
+      reason === undefined
+        ? undefined
+        : { reason, sinceMs: this.#wait?.sinceMs ?? now, untilMs: now + RETRY_MS };
+  }
+
+  /** Called before the events of a change. A truncate has no `change`. */
+  beforeChange(table: Table, xid: number, change?: RowChange): void {
+    if (this.#context.plan.pending.length > 0 && this.#visibility?.includes(xid) !== true)
+      this.#unseen.add(xid);
+    const held = this.#held;
+    if (held === undefined || held.table.oid !== table.oid || held.visibility.includes(xid)) return;
+    // The chunk is read again. A row that was already published then has two equal or successive read events.
+    if (change === undefined || describeColumns(table) !== describeColumns(held.table))
+      return void (this.#held = undefined);
+    const toKey = (tuple: Tuple): string => held.table.key.map((index) => tuple[index]).join('\0');
+    held.remaining ??= new Map(held.rows.map((row) => [toKey(row), row]));
+    const key = toKey(change.old ?? change.row!);
+    const row = held.remaining.get(key);
+    if (row !== undefined) this.#addRows(held, [row]);
+    held.remaining.delete(key);
+  }
+
+  /** Called between transactions. Publishes the held chunk if the stream has reached its watermark. */
+  onPosition(): void {
+    const { plan, position, onCopied } = this.#context;
+    const held = this.#held;
+    plan.reach(position.lsn);
+    if (held === undefined || position.lsn < held.watermarkLsn) return;
+    this.#held = undefined;
+    if (held.pending.replaces === true) return this.#removeEarlierRows(held);
+    this.#addRows(held, held.remaining?.values() ?? held.rows);
+    plan.advance(held.pending, held.cursor, held.rows.length);
+    onCopied(held.table, held.rows.length, held.isLast);
+  }
+
+  #removeEarlierRows({ pending, table, format, origin }: HeldChunk): void {
+    const { config, events, position, plan, logger } = this.#context;
+    if (!config.skippedOperations.includes('t')) events.addTruncate(format, origin, position.lsn);
+    logger.warn(
+      { event: 'postgres.table_replaced', table: qualify(table), topic: format.topic },
+      'the topic no longer matches its table, which is copied again',
+    );
+    pending.replaces = undefined;
+    plan.isChanged = true;
+  }
+
+  #addRows({ format, origin }: Pick<HeldChunk, 'format' | 'origin'>, rows: Iterable<TextRow>): void {
+    const { events, position } = this.#context;
+    for (const row of rows) events.addRead(format, row, origin, position.lsn, 'incremental');
+  }
+
+  /** Returns why the table cannot be read yet, if it cannot. */
+  async #read(pending: PendingTable): Promise<string | undefined> {
+    const { plan, config, clock, position } = this.#context;
+    const { connection, reader } = this.#open!;
+    const select = async (expression: string): Promise<string> =>
+      (await connection.query<{ value: string }>(`select (${expression})::text as value`))[0]!.value;
+    if (this.#barrier?.generation !== plan.generation)
+      this.#barrier = { generation: plan.generation, xids: await readOpenTransactions(connection) };
+    await connection.query('begin isolation level repeatable read read only');
+    const visibility = (this.#visibility = new Visibility(await select('pg_current_snapshot()')));
+    for (const xid of this.#unseen) if (visibility.includes(xid)) this.#unseen.delete(xid);
+    const open = [...this.#barrier.xids, ...this.#unseen].find((xid) => !visibility.includes(xid));
+    if (open !== undefined) {
+      await connection.query('rollback');
+      return `The transaction ${open} is still open. Find it in pg_stat_activity or pg_prepared_xacts.`;
+    }
+    const table = await describeForReading(connection, pending.oid, config.publication);
+    if (table === undefined) throw new TableChangedError('A table has been dropped.');
+    const origin = {
+      xid: null,
+      time: toEventTime(Math.floor(clock.now()) * 1000),
+      previousLsn: position.lsn,
+    };
+    const target = { pending, table, format: this.#context.createFormat(table), visibility, origin };
+    // The truncate event waits for the watermark, so that it follows the changes of the topic's earlier
+    // table.
+    const chunk =
+      pending.replaces === true
+        ? { rows: [], isLast: false, cursor: undefined }
+        : table.key.length > 0
+          ? await reader.readChunk(table, pending.cursor)
+          : await this.#copyWithoutKey(target);
+    await connection.query('commit');
+    const watermarkLsn = parseLsn(await select(`pg_logical_emit_message(true, '${WATERMARK_PREFIX}', '')`));
+    if (chunk !== undefined) this.#held = { ...target, ...chunk, watermarkLsn };
+    else {
+      plan.addOverlap({ oid: table.oid, visibility, untilLsn: watermarkLsn });
+      plan.advance(pending, undefined);
+      await this.#context.commit();
+    }
+    return undefined;
+  }
+
+  /** Leaves the last chunk uncommitted, so that a small table is replaced in one Kafka transaction. */
+  async #copyWithoutKey(target: Pick<HeldChunk, 'table' | 'format' | 'origin'>): Promise<undefined> {
+    const { events, position, clock, signal, commit, onCopied } = this.#context;
+    let isFirst = true;
+    for await (const { rows, isLast } of this.#open!.reader.readAll(target.table)) {
+      signal.throwIfAborted();
+      events.setTime(clock.now());
+      if (isFirst) events.addTruncate(target.format, target.origin, position.lsn);
+      isFirst = false;
+      this.#addRows(target, rows);
+      if (!isLast) await commit();
+      onCopied(target.table, rows.length, isLast);
+    }
+    return undefined;
+  }
+}
+
+/**
+ * Returns the transactions that have written in this database. The order covers one that is being prepared.
+ */
+async function readOpenTransactions(connection: Connection): Promise<number[]> {
+  const read = (column: string, from: string) =>
+    connection.query<{ xid: string }>(
+      `select ${column}::text as xid from ${from} = current_database() and ${column} is not null`,
+    );
+  const active = await read('backend_xid', 'pg_stat_activity where datname');
+  const prepared = await read('transaction', 'pg_prepared_xacts where database');
+  return [...active, ...prepared].map(({ xid }) => Number(xid));
+}
+
+function describeColumns({ columns, key }: Table): string {
+  return `${key.join()} ${columns.map(({ name, typeOid }) => `${name} ${typeOid}`).join()}`;
+}

@@ -1,0 +1,89 @@
+// Copies the pending tables as of the position of a new slot, before the stream starts. Every row then has
+// one read event, and each later change follows it.
+//
+// PostgreSQL cannot restore that snapshot after a restart. Each chunk is therefore committed with its cursor,
+// and the incremental snapshot continues from there. It also takes over if a table is altered meanwhile.
+
+import { BATCH_RECORDS, toEventTime } from '../events/event-writer.ts';
+import type { TableFormat } from '../events/table-format.ts';
+import type { CurrentTable } from '../server/catalog.ts';
+import { type Connection, quoteLiteral } from '../server/connection.ts';
+import type { SnapshotContext } from './snapshot-context.ts';
+import type { PendingTable } from './snapshot-plan.ts';
+import { type Chunk, describeForReading, TableChangedError, TableReader } from './table-reader.ts';
+
+interface TableChunk extends Chunk {
+  readonly pending: PendingTable;
+  readonly table: CurrentTable;
+  readonly format: TableFormat;
+}
+
+/** @param name the snapshot that the slot has exported */
+export async function initialSnapshot(context: SnapshotContext, name: string): Promise<void> {
+  const { plan, events, position, clock, signal } = context;
+  const connection = await context.server.connect();
+  await connection.query(
+    `begin isolation level repeatable read read only; set transaction snapshot ${quoteLiteral(name)}; set local lock_timeout = '10s'`,
+  );
+  const origin = { xid: null, time: toEventTime(Math.floor(clock.now()) * 1000), previousLsn: null };
+  const chunks = readChunks(context, connection);
+  const read = (): Promise<TableChunk | undefined> => {
+    const next = chunks.next().then(({ value }) => value as TableChunk | undefined);
+    // The failure is reported when the chunk is needed.
+    next.catch(() => {});
+    return next;
+  };
+  try {
+    let previous: TableChunk | undefined;
+    // The marker of a chunk's last row depends on the next chunk, and the one after that is read meanwhile.
+    for (let [chunk, reading] = [await read(), read()]; chunk !== undefined && !signal.aborted;) {
+      const next = await reading;
+      reading = read();
+      const { rows, pending, format, table } = chunk;
+      const isLast = next?.pending !== pending;
+      const first =
+        previous === undefined ? 'first' : previous.pending === pending ? 'true' : 'first_in_data_collection';
+      const last = next === undefined ? 'last' : 'last_in_data_collection';
+      events.setTime(clock.now());
+      if (isLast || chunk.cursor !== undefined)
+        plan.advance(pending, isLast ? undefined : chunk.cursor, rows.length);
+      await context.commit(async (tx) => {
+        for (const [index, row] of rows.entries()) {
+          const isEnd = index === rows.length - 1;
+          events.addRead(
+            format,
+            row,
+            origin,
+            position.lsn,
+            isLast && isEnd ? last : index === 0 ? first : 'true',
+          );
+          if (isEnd || events.records.length === BATCH_RECORDS) await tx.send(events.drain());
+        }
+      });
+      context.onCopied(table, rows.length, isLast);
+      [previous, chunk] = [chunk, next];
+    }
+    if (plan.isChanged) await context.commit();
+  } catch (error) {
+    if (!(error instanceof TableChangedError)) throw error;
+  } finally {
+    connection.close();
+  }
+}
+
+/** Yields the chunks that have rows, and marks the empty tables as copied. */
+async function* readChunks(context: SnapshotContext, connection: Connection): AsyncGenerator<TableChunk> {
+  const { plan, config } = context;
+  for (const pending of plan.pending) {
+    const table = await describeForReading(connection, pending.oid, config.publication);
+    if (table === undefined) continue;
+    const format = context.createFormat(table);
+    let isEmpty = true;
+    for await (const chunk of new TableReader(connection).readAll(table))
+      if (chunk.rows.length > 0) {
+        isEmpty = false;
+        yield { ...chunk, pending, table, format };
+      }
+    if (isEmpty) plan.advance(pending, undefined);
+  }
+}

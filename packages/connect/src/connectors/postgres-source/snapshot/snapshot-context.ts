@@ -1,0 +1,28 @@
+// What the initial and the incremental snapshot need from the session.
+
+import type { Clock } from '@moldau/runtime';
+import type { SourceTransaction } from '../../../connector.ts';
+import type { ConnectorLogger } from '../../../connector-log.ts';
+import type { CaptureConfig } from '../capture-config.ts';
+import type { EventWriter } from '../events/event-writer.ts';
+import type { TableFormat } from '../events/table-format.ts';
+import type { CurrentTable, Table } from '../server/catalog.ts';
+import type { Server } from '../server/connection.ts';
+import type { StreamPosition } from '../stream-position.ts';
+import type { SnapshotPlan } from './snapshot-plan.ts';
+
+export interface SnapshotContext {
+  readonly config: CaptureConfig;
+  readonly clock: Clock;
+  readonly logger: ConnectorLogger;
+  readonly signal: AbortSignal;
+  readonly server: Server;
+  readonly plan: SnapshotPlan;
+  readonly position: StreamPosition;
+  readonly events: EventWriter;
+  readonly createFormat: (table: Table) => TableFormat;
+  /** Commits the collected events, those that `sendMore` sends, the position and the plan, atomically. */
+  readonly commit: (sendMore?: (tx: SourceTransaction) => Promise<void>) => Promise<void>;
+  /** Reports rows that were added to the events. */
+  readonly onCopied: (table: CurrentTable, rows: number, isLast: boolean) => void;
+}

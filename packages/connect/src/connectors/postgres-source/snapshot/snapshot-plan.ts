@@ -1,0 +1,227 @@
+// Records which tables have been copied, and how far the others are. It does no I/O. It is stored as two
+// source offsets, in the same transaction as the rows that it describes.
+//
+// Invariants:
+// - A captured table is copied whenever the stream can lack some of its history, unless the config asks for
+//   no copy of the rows that existed before.
+// - If its topic can have rows that the table lacks, the copy replaces them.
+
+import { ConnectorFailure, type SourceOffset } from '../../../connector.ts';
+import { type CaptureConfig, matches, qualify } from '../capture-config.ts';
+import type { CapturedTable, PublicationState } from '../server/publication.ts';
+import { Visibility } from './visibility.ts';
+
+export interface PendingTable {
+  readonly oid: number;
+  /** True until the event that removes the topic's earlier rows has been added. */
+  replaces?: boolean | undefined;
+  /** The number of rows that have been published. */
+  rows?: number | undefined;
+  /** The key of the last row that was published, and the columns and types of that key. */
+  cursor?: { readonly signature: string; readonly values: readonly string[] } | undefined;
+}
+
+/** The copy of a table without a key includes the transactions of this snapshot, so the stream skips them. */
+interface Overlap {
+  readonly oid: number;
+  readonly visibility: Visibility;
+  readonly untilLsn: number;
+}
+
+/** A change of any part means that the topic no longer matches the table. */
+type KnownTable = readonly [entry: number, name: string, ...key: string[]];
+
+interface StoredTables {
+  readonly tables: Readonly<Record<string, KnownTable>>;
+  readonly formerNames: readonly string[];
+}
+
+interface StoredPlan {
+  readonly pending: PendingTable[];
+  readonly overlaps: readonly {
+    readonly oid: number;
+    readonly snapshot: string;
+    readonly untilLsn: number;
+  }[];
+  readonly newestOid: number;
+  readonly requestId?: string | undefined;
+  readonly outbox?: string | undefined;
+}
+
+/** The entry of a table whose changes the stream has delivered under another name. */
+const RENAMED = -1;
+const MAX_FORMER_NAMES = 1000;
+
+export class SnapshotPlan {
+  /** The tables to copy, in order. */
+  pending: PendingTable[] = [];
+  /** Increases whenever a table is added to `pending`. */
+  generation = 0;
+  /** True until the next call of `toOffsets`. */
+  isChanged = true;
+  #areTablesChanged = true;
+  readonly #config: CaptureConfig;
+  #captured: readonly CapturedTable[] = [];
+  #tables = new Map<number, KnownTable>();
+  readonly #storedTables: ReadonlyMap<number, KnownTable> = new Map();
+  /** The names that captured tables had before they were dropped, renamed or excluded. */
+  #formerNames: readonly string[] = [];
+  #overlaps: Overlap[] = [];
+  #newestOid = Infinity;
+  #requestId: string | undefined;
+
+  /**
+   * @param stored the two offsets merged, or undefined for a source that has copied nothing
+   * @throws ConnectorFailure if the stored plan is malformed, or if the config omits its outbox
+   */
+  constructor(config: CaptureConfig, stored: SourceOffset | undefined) {
+    this.#config = config;
+    this.#requestId = config.configs['snapshot.request.id'];
+    if (stored === undefined) return;
+    const { outbox } = stored;
+    // The slot would advance past its events.
+    if (typeof outbox === 'string' && outbox !== config.outbox && !config.configs['outbox.allow.change'])
+      throw new ConnectorFailure(
+        `This source has published an outbox from ${outbox}, whose events it would now lose. Restore "outbox.topics" and "outbox.table", or start it once with outbox.allow.change=true.`,
+      );
+    try {
+      const { tables, formerNames, pending, overlaps, newestOid, requestId } =
+        stored as unknown as StoredPlan & StoredTables;
+      this.#storedTables = this.#tables = new Map(
+        Object.entries(tables).map(([oid, table]) => [Number(oid), [...table]]),
+      );
+      this.#formerNames = [...formerNames];
+      this.pending = pending.map(({ oid, cursor, rows, replaces }) => ({ oid, cursor, rows, replaces }));
+      this.#overlaps = overlaps.map(({ snapshot, ...rest }) => ({
+        ...rest,
+        visibility: new Visibility(snapshot),
+      }));
+      [this.#newestOid, this.#requestId] = [newestOid, requestId];
+    } catch (cause) {
+      throw new ConnectorFailure('The stored state of the snapshots is malformed. Reset the offsets.', {
+        cause,
+      });
+    }
+  }
+
+  /** Records that Debezium has copied the tables that were published before the source took over. */
+  adopt({ captured }: PublicationState): void {
+    for (const table of captured) this.#tables.set(table.oid, describe(table));
+  }
+
+  /** Returns the names of the tables that were captured at the last update. */
+  get names(): string[] {
+    return Array.from(this.#tables.values(), ([, name]) => name);
+  }
+
+  /** Applies the tables that are captured now, and a new snapshot request of the config. */
+  update({ captured, hasAllTables, newestOid }: PublicationState): void {
+    const { copiesTables, configs } = this.#config;
+    const included = configs['snapshot.include.collection.list'];
+    const known = this.#tables;
+    this.#captured = captured;
+    this.#tables = new Map(captured.map((table) => [table.oid, describe(table)]));
+    const changed = new Set(
+      known.keys().filter((oid) => known.get(oid)!.join('\0') !== this.#tables.get(oid)?.join('\0')),
+    );
+    if (changed.size > 0 || known.size !== captured.length) this.isChanged = this.#areTablesChanged = true;
+    const formerNames = new Set([...this.#formerNames, ...changed.values().map((oid) => known.get(oid)![1])]);
+    this.#formerNames = [...formerNames].slice(-MAX_FORMER_NAMES);
+    this.pending = this.pending.filter(({ oid }) => this.#tables.has(oid));
+    const isWanted = (table: CapturedTable): boolean =>
+      changed.has(table.oid) ||
+      (!known.has(table.oid) &&
+        ((table.oid > this.#newestOid && !hasAllTables) ||
+          (copiesTables && (included === undefined || matches(included, qualify(table))))));
+    for (const replaces of [false, true])
+      this.request((table) => isWanted(table) && formerNames.has(qualify(table)) === replaces, replaces);
+    // A new table can be captured late, for example once it has a primary key.
+    this.#newestOid = Math.min(this.#newestOid, newestOid);
+    const { 'snapshot.request.id': requestId = this.#requestId, 'snapshot.request.tables': requested } =
+      configs;
+    if (requestId === this.#requestId) return;
+    this.#requestId = requestId;
+    this.isChanged = true;
+    this.request((table) => requested === undefined || matches(requested, qualify(table)));
+  }
+
+  /** Records the name under which the stream delivers a table's changes. */
+  observeName(oid: number, name: string): void {
+    const known = this.#tables.get(oid);
+    if (known === undefined || known[1] === name) return;
+    const [, ...rest] = known;
+    this.#tables.set(oid, [RENAMED, ...rest]);
+    this.isChanged = this.#areTablesChanged = true;
+  }
+
+  /** Returns the key columns of a table, which can have been dropped since the source was stopped. */
+  getKey(oid: number): readonly string[] {
+    const [, , ...key] = this.#tables.get(oid) ?? this.#storedTables.get(oid) ?? [];
+    return key;
+  }
+
+  /** Copies the selected tables from their start. */
+  request(selects: (table: CapturedTable) => boolean, replaces = false): void {
+    const tables = this.#captured.filter((table) => this.#config.roleOf(table) === 'data' && selects(table));
+    if (tables.length === 0) return;
+    const oids = new Set(tables.map(({ oid }) => oid));
+    const replaced = replaces
+      ? oids
+      : new Set(this.pending.filter((each) => each.replaces).map(({ oid }) => oid));
+    this.pending = [
+      ...this.pending.filter(({ oid }) => !oids.has(oid)),
+      ...tables.map(({ oid }) => ({ oid, replaces: replaced.has(oid) || undefined })),
+    ];
+    this.generation++;
+    this.isChanged = true;
+  }
+
+  /** Records that the rows up to `cursor` are published, or all rows if it is undefined. */
+  advance(table: PendingTable, cursor: PendingTable['cursor'], addedRows = 0): void {
+    table.rows = (table.rows ?? 0) + addedRows;
+    table.cursor = cursor;
+    if (cursor === undefined) this.pending = this.pending.filter((each) => each !== table);
+    this.isChanged = true;
+  }
+
+  addOverlap(overlap: Overlap): void {
+    this.#overlaps.push(overlap);
+    this.isChanged = true;
+  }
+
+  /** Returns whether a copy already has the changes that a transaction has made to a table. */
+  isCopied(oid: number, xid: number): boolean {
+    return (
+      this.#overlaps.length > 0 &&
+      this.#overlaps.some((each) => each.oid === oid && each.visibility.includes(xid))
+    );
+  }
+
+  /** Forgets the overlaps that the stream has passed. */
+  reach(lsn: number): void {
+    if (!this.#overlaps.some(({ untilLsn }) => untilLsn <= lsn)) return;
+    this.#overlaps = this.#overlaps.filter(({ untilLsn }) => untilLsn > lsn);
+    this.isChanged = true;
+  }
+
+  /** Returns the offsets that have changed, by name. The list of tables is large, and seldom changes. */
+  toOffsets(): Readonly<Record<string, SourceOffset>> {
+    if (!this.isChanged) return {};
+    const snapshots = {
+      pending: structuredClone(this.pending),
+      overlaps: this.#overlaps.map(({ visibility, ...rest }) => ({ ...rest, snapshot: visibility.text })),
+      newestOid: this.#newestOid,
+      requestId: this.#requestId,
+      outbox: this.#config.outbox,
+    } satisfies StoredPlan;
+    const tables =
+      this.#areTablesChanged &&
+      ({ tables: Object.fromEntries(this.#tables), formerNames: this.#formerNames } satisfies StoredTables);
+    this.isChanged = this.#areTablesChanged = false;
+    return { snapshots, ...(tables && { tables }) };
+  }
+}
+
+function describe(table: CapturedTable): KnownTable {
+  return [table.entry, qualify(table), ...table.key];
+}

@@ -1,0 +1,141 @@
+// The source's position in the replication stream, and its form as one of Debezium's offsets. It does no I/O.
+//
+// PostgreSQL resumes only between transactions, and an LSN does not identify a change: the rows of a COPY
+// share a few. A position within a transaction therefore also counts the changes at its LSN.
+//
+//     ... commit] [begin  insert  insert  insert  insert  commit]
+//               ^ lsn     LSN 7   LSN 9   LSN 9 ^ LSN 9
+//                                               partial: { xid, lsn: 9, count: 2 }
+//
+// Invariant: after a restart from `toOffset()`, `admit` is true exactly for the changes after that position.
+
+import { ConnectorFailure, type SourceOffset } from '../../connector.ts';
+
+interface PartialTransaction {
+  readonly xid: number;
+  readonly lsn: number;
+  readonly count: number;
+}
+
+/** Identifies the history of a database, which a restore or a promotion changes. */
+export interface Timeline {
+  readonly system: string;
+  readonly timeline: number;
+}
+
+export interface StoredPosition {
+  /** Undefined if Debezium has not seen a commit yet. */
+  readonly lsn: number | undefined;
+  /** No transaction that commits before this LSN is missing from the topics. */
+  readonly highestLsn: number;
+  readonly partial: PartialTransaction | undefined;
+  /** Undefined in an offset of Debezium. */
+  readonly history: Timeline | undefined;
+  /** True if Debezium was interrupted in its snapshot. */
+  readonly isInSnapshot: boolean;
+}
+
+export class StreamPosition {
+  /** Every transaction that commits before this LSN has been processed. */
+  lsn: number;
+  readonly #history: Timeline;
+  /** The changes that were published before the restart. */
+  #published: PartialTransaction | undefined;
+  #xid: number | undefined;
+  #changeLsn = 0;
+  #count = 0;
+
+  constructor(lsn: number, published: PartialTransaction | undefined, history: Timeline) {
+    this.lsn = lsn;
+    this.#published = published;
+    this.#history = history;
+  }
+
+  get isInTransaction(): boolean {
+    return this.#xid !== undefined;
+  }
+
+  begin(xid: number): void {
+    [this.#xid, this.#changeLsn, this.#count] = [xid, 0, 0];
+  }
+
+  /** Counts the next change of the transaction, and returns false if it was published before the restart. */
+  admit(lsn: number): boolean {
+    this.#count = lsn === this.#changeLsn ? this.#count + 1 : 1;
+    this.#changeLsn = lsn;
+    const published = this.#published;
+    if (published === undefined || published.xid !== this.#xid) return true;
+    if (lsn < published.lsn || (lsn === published.lsn && this.#count <= published.count)) return false;
+    this.#published = undefined;
+    return true;
+  }
+
+  commit(endLsn: number): void {
+    this.#xid = undefined;
+    if (endLsn > (this.#published?.lsn ?? 0)) this.#published = undefined;
+    this.advance(endLsn);
+  }
+
+  /** Moves past WAL that has no transaction for the source. Does nothing within a transaction. */
+  advance(lsn: number): void {
+    if (this.#xid === undefined && lsn > this.lsn) this.lsn = lsn;
+  }
+
+  toOffset(): SourceOffset {
+    const current =
+      this.#xid === undefined || this.#count === 0
+        ? undefined
+        : { xid: this.#xid, lsn: this.#changeLsn, count: this.#count };
+    const partial = this.#published ?? current;
+    const lsn = partial?.lsn ?? this.lsn;
+    return {
+      lsn_commit: this.lsn,
+      lsn_proc: lsn,
+      lsn,
+      messageType: partial === undefined ? 'COMMIT' : 'INSERT',
+      ...(partial !== undefined && { txId: partial.xid, lsn_events_processed: partial.count }),
+      moldau_system: this.#history.system,
+      moldau_timeline: this.#history.timeline,
+    };
+  }
+}
+
+/**
+ * Reads an offset that this source or Debezium has stored.
+ *
+ * @throws ConnectorFailure if it is malformed
+ */
+export function parseOffset(offset: SourceOffset): StoredPosition {
+  const read = (name: string): number | undefined => {
+    const value = offset[name] ?? undefined;
+    if (value === undefined || (Number.isSafeInteger(value) && (value as number) >= 0))
+      return value as number | undefined;
+    throw new ConnectorFailure(
+      `The field ${name} of the stored offset is not an integer. Correct or reset the offsets.`,
+    );
+  };
+  const [lsn, processed, xid, timeline] = [
+    read('lsn_commit'),
+    read('lsn_proc') ?? read('lsn'),
+    read('txId'),
+    read('moldau_timeline'),
+  ];
+  if (lsn === undefined && processed === undefined)
+    throw new ConnectorFailure('The stored offset has no LSN. Correct or reset the offsets.');
+  const { messageType, snapshot, moldau_system: system } = offset;
+  const isPartial = ['INSERT', 'UPDATE', 'DELETE', 'TRUNCATE', 'MESSAGE'].includes(messageType as string);
+  return {
+    lsn,
+    highestLsn: Math.max(lsn ?? 0, processed ?? 0),
+    // Without a count, an older Debezium has published at least one change at that LSN.
+    partial:
+      isPartial && xid !== undefined && processed !== undefined
+        ? { xid: xid % 2 ** 32, lsn: processed, count: read('lsn_events_processed') ?? 1 }
+        : undefined,
+    history: typeof system === 'string' && timeline !== undefined ? { system, timeline } : undefined,
+    isInSnapshot:
+      [true, 'true', 'INITIAL', 'BLOCKING'].includes(snapshot as string) &&
+      offset['snapshot_completed'] !== true &&
+      offset['last_snapshot_record'] !== true,
+  };
+}

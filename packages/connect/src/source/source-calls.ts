@@ -1,0 +1,72 @@
+// Calls a source while it is not running: to check its external system, and to delete what it keeps there.
+//
+// Invariant: a source's offsets are deleted only after its resources. If that fails, it can still resume.
+
+import type { Clock, Random } from '@moldau/runtime';
+import type { ConfigDef } from '../config/config-def.ts';
+import { type ConnectorContext, RetriableError, type SourcePartition } from '../connector.ts';
+import { type ConnectorLogEvent, createConnectorLogger } from '../connector-log.ts';
+import type { PlannedSource } from '../connector-plan.ts';
+import { errorMessage } from '../sink/retry.ts';
+import { TaskScope } from '../task-scope.ts';
+import type { OffsetsTopic } from './source-offsets.ts';
+
+const TIMEOUT_MS = 60_000;
+
+interface Runtime {
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+type Log = ((event: ConnectorLogEvent) => void) | undefined;
+
+/** Returns one message for each problem that would stop the source. */
+export function verifySource(
+  planned: PlannedSource,
+  runtime: Runtime,
+  log?: Log,
+): Promise<readonly string[]> {
+  return callSource(
+    planned,
+    runtime,
+    log,
+    async (context) => (await planned.definition.verify?.(context)) ?? [],
+  ).catch((error: unknown) => [errorMessage(error)]);
+}
+
+/** @throws the source's error, or KafkaError */
+export async function releaseSource(
+  planned: PlannedSource,
+  runtime: Runtime,
+  { topic, store }: OffsetsTopic,
+  log: Log,
+): Promise<void> {
+  await topic.readToEnd();
+  const hasOffsets = store.all(planned.name).length > 0;
+  await callSource(planned, runtime, log, async (context) =>
+    planned.definition.resources?.release(context, hasOffsets),
+  );
+  await topic.readToEnd();
+  for (const { partition } of store.all(planned.name))
+    await topic.write(store.entry(planned.name, partition as SourcePartition, null));
+}
+
+async function callSource<T>(
+  { name, config, allowedPaths }: PlannedSource,
+  { clock, random }: Runtime,
+  log: Log,
+  call: (context: ConnectorContext<ConfigDef>) => Promise<T>,
+): Promise<T> {
+  const scope = new TaskScope(clock, createConnectorLogger(name, log));
+  const context = { name, config, clock: scope.clock, random, logger: scope.logger, allowedPaths };
+  const { promise: timedOut, reject } = Promise.withResolvers<never>();
+  const timer = clock.setTimer(TIMEOUT_MS, () =>
+    reject(new RetriableError(`The source did not respond within ${TIMEOUT_MS / 1000} s.`)),
+  );
+  try {
+    return await Promise.race([scope.call('Calling the source', () => call(context)), timedOut]);
+  } finally {
+    timer.cancel();
+    scope.end();
+  }
+}

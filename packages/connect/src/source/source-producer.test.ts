@@ -1,0 +1,115 @@
+// Runs an exactly-once source on simulated workers. It reads a log as PostgreSQL's source does: a restart
+// resends a whole transaction, and several changes share an LSN.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Kafka } from '@moldau/client';
+import { sleep } from '@moldau/primitives';
+import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
+import { defineSource } from '../connector.ts';
+import { parseOffset, StreamPosition } from '../connectors/postgres-source/stream-position.ts';
+import { runConnectors } from '../run-connectors.ts';
+import { configRecord } from '../worker/config-store.ts';
+import { SourceSessions } from './source-sessions.ts';
+
+const FETCH = 1;
+const CHANGES = 600;
+const PER_TRANSACTION = 10;
+const HISTORY = { system: '1', timeline: 1 };
+
+/** Sends the numbers below CHANGES. Its Kafka transactions end within and between those of the log. */
+const numbers = defineSource({
+  name: 'numbers',
+  doc: 'sends numbers',
+  configDef: {},
+  open(context) {
+    const { clock, random, signal } = context;
+    const { ended } = new SourceSessions(context, async (onProgress) => {
+      const transactions = await context.transactions();
+      const offset = transactions.get({});
+      const stored = offset && parseOffset(offset);
+      const position = new StreamPosition(stored?.lsn ?? 0, stored?.partial, HISTORY);
+      for (let n = position.lsn; !signal.aborted; onProgress())
+        await transactions.run(async (tx) => {
+          for (const end = Math.min(CHANGES, n + 1 + (random.bytes(1)[0]! % 7)); n < end; n++) {
+            if (n % PER_TRANSACTION === 0) position.begin(n);
+            const lsn = n - (n % PER_TRANSACTION) + 1 + Math.floor((n % PER_TRANSACTION) / 4);
+            if (position.admit(lsn)) await tx.send([{ value: n }]);
+            if ((n + 1) % PER_TRANSACTION === 0) position.commit(n + 1);
+          }
+          await sleep(clock, 1500, signal);
+          tx.setOffset({}, position.toOffset());
+        });
+    });
+    return Promise.resolve({ ended, close: () => ended });
+  },
+});
+
+test('each record appears once despite power cuts, lost responses and a worker that is cut off', async () => {
+  await SimulatedConnect.run(async (simulation) => {
+    const { cluster } = simulation;
+    const broker = cluster.address().host;
+    const hosts = ['a', 'b'];
+    await simulation.createTopic('numbers');
+    const leader = await simulation.startWorker([numbers], { worker: 'a' });
+    await simulation.startWorker([numbers], { worker: 'b' });
+    await leader.writeConfigs(configRecord('count', { 'connector.class': 'numbers', topic: 'numbers' }));
+    for (let round = 0; round < 12; round++) {
+      await simulation.sleep(7 * SECOND + round * 137);
+      const host = hosts[round % 2]!;
+      if (round % 3 === 0) {
+        cluster.network.partition(host, broker);
+        await simulation.sleep(45 * SECOND);
+        cluster.network.heal(host, broker);
+      } else if (round % 3 === 1) {
+        cluster.powerCut();
+        await simulation.sleep(35 * SECOND);
+        await cluster.start();
+      } else cluster.network.resetConnections(host, broker);
+    }
+    await assertEachOnce(simulation);
+  });
+});
+
+test('two processes that run the same source fence each other, and repeat no record', async (t) => {
+  await SimulatedConnect.run(async (simulation) => {
+    await simulation.createTopic('numbers');
+    const start = (kafka: Kafka) =>
+      runConnectors({
+        kafka,
+        connectors: { count: { 'connector.class': 'numbers', topic: 'numbers' } },
+        plugins: [numbers],
+        log: (event) => simulation.logged.push(event),
+      });
+    const slow = simulation.connect('a');
+    const request = slow.cluster.request.bind(slow.cluster);
+    // Its view of the offsets topic lags behind its own commits.
+    t.mock.method(slow.cluster, 'request', async (...args: Parameters<typeof request>) => {
+      const response = await request(...args);
+      if (args[1].request.apiKey === FETCH) await simulation.sleep(3 * SECOND);
+      return response;
+    });
+    await start(slow);
+    for (let round = 0; round < 5; round++) {
+      await simulation.sleep(20 * SECOND);
+      await using _second = await start(simulation.connect('b'));
+      await simulation.sleep(5 * SECOND);
+    }
+    await assertEachOnce(simulation);
+    assert.ok(simulation.logged.some(({ fields }) => /only one process/.test(String(fields.reason))));
+  });
+});
+
+async function assertEachOnce({ kafka, logged }: SimulatedConnect): Promise<void> {
+  let next = 0;
+  for await (const { value } of kafka.consumer({
+    assign: [{ topic: 'numbers', partition: 0 }],
+    from: 'earliest',
+  })) {
+    assert.equal(Number(Buffer.from(value!).toString()), next);
+    if (++next === CHANGES) break;
+  }
+  assert.deepEqual(
+    logged.filter(({ level }) => level === 'error'),
+    [],
+  );
+}

@@ -1,0 +1,221 @@
+// Writes the records and the offsets of one source in Kafka transactions (KIP-618).
+//
+//     open    fence the previous producer ──> read the offsets topic to its high watermark
+//     run     begin ──> records ──> offsets ──> commit
+//
+// The offsets come last. All sources share their topic, so an open transaction there delays its readers.
+//
+// Invariants:
+// - Offsets are read only after the fencing, so no earlier instance of the source can commit later ones.
+// - After a transaction with an unknown outcome, nothing is written until the offsets have been read again.
+// - The records of a topic are sent in the order in which the source has passed them.
+
+import { type Kafka, KafkaError, type Transaction, type TransactionalProducer } from '@moldau/client';
+import { DataError } from '@moldau/schemas/data/data-error';
+import { isObject } from '@moldau/schemas/data/json';
+import { toTopicRecord } from '../compacted-topic.ts';
+import {
+  RetriableError,
+  type SourceOffset,
+  type SourcePartition,
+  type SourceTransaction,
+  type SourceTransactions,
+} from '../connector.ts';
+import type { Conversion } from '../conversion.ts';
+import { errorMessage, isRejection } from '../sink/retry.ts';
+import type { TaskScope } from '../task-scope.ts';
+import type { SourceConfig } from './source-config.ts';
+import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
+import { classifyRecordError, type SerializedRecord, serializeRecord } from './source-record.ts';
+import type { SourceWrites } from './source-writes.ts';
+
+/** The topic's `max.message.bytes` is the effective limit. The producer allocates on demand. */
+const MAX_RECORD_BYTES = 64 * 1024 * 1024;
+/** Half of the transaction timeout, so that a failed send reports its own cause. */
+const SEND_TIMEOUT_MS = 30_000;
+const TOPIC_CONFIGS = ['cleanup.policy', 'retention.ms', 'max.message.bytes'] as const;
+const MAX_KNOWN_TOPICS = 10_000;
+const CONFIG_ERRORS = /_AUTHORIZATION_FAILED$|^INVALID_(?:CONFIG|PARTITIONS|TRANSACTION_TIMEOUT)$|^POLICY_/;
+
+export interface SourceProducerOptions {
+  readonly kafka: Kafka;
+  readonly connector: string;
+  readonly transactionalId: string;
+  readonly internalTopics: readonly string[];
+  readonly config: SourceConfig;
+  readonly conversion: Conversion;
+  readonly scope: TaskScope;
+  readonly writes: SourceWrites;
+  readonly offsets: () => Promise<OffsetsTopic>;
+  /** Called after a commit, with the number of records in each topic. */
+  readonly onCommitted: (counts: ReadonlyMap<string, number>) => void;
+}
+
+type Offsets = Map<string, readonly [SourcePartition, SourceOffset | null]>;
+
+export class SourceProducer {
+  readonly #options: SourceProducerOptions;
+  readonly #knownTopics = new Set<string>();
+  #producer: TransactionalProducer | undefined;
+
+  constructor(options: SourceProducerOptions) {
+    this.#options = options;
+  }
+
+  /** @throws RetriableError, or KafkaError if the cluster rejects the source */
+  open(): Promise<SourceTransactions> {
+    const { kafka, connector, transactionalId, config, conversion, scope, writes } = this.#options;
+    return writes.run(async () => {
+      await this.close();
+      const producer = (this.#producer = kafka.producer({
+        transactionalId,
+        compression: config['producer.override.compression.type'] ?? 'none',
+        maxRequestSize: MAX_RECORD_BYTES,
+        bufferMemory: MAX_RECORD_BYTES,
+        maxBlock: SEND_TIMEOUT_MS,
+        deliveryTimeout: SEND_TIMEOUT_MS,
+      }));
+      const offsets = await this.#explainFailure(async () => {
+        await producer.transaction(() => {}, { signal: scope.signal });
+        const opened = await this.#options.offsets();
+        await opened.topic.readToEnd().catch((cause: unknown) => {
+          throw isRejection(cause) ? cause : new RetriableError(errorMessage(cause), { cause });
+        });
+        return opened;
+      });
+      const committed = new Map(
+        offsets.store.all(connector).map(({ partition, offset }) => [canonicalJson(partition), offset]),
+      );
+      return {
+        get(partition) {
+          const offset = committed.get(canonicalJson(partition));
+          return isObject(offset) ? offset : undefined;
+        },
+        createTopic: (topic) =>
+          writes.run(async () => {
+            if (conversion.transform === undefined)
+              await this.#explainFailure(() => this.#createTopic(topic));
+          }),
+        run: (body) =>
+          writes.run(async () => {
+            const changed: Offsets = new Map();
+            const result = await this.#transact(producer, offsets, changed, body);
+            for (const [key, [, offset]] of changed)
+              if (offset === null) committed.delete(key);
+              else committed.set(key, offset);
+            return result;
+          }),
+      };
+    });
+  }
+
+  /** Aborts an open transaction. */
+  async close(): Promise<void> {
+    const producer = this.#producer;
+    this.#producer = undefined;
+    await producer?.close();
+  }
+
+  async #transact<T>(
+    producer: TransactionalProducer,
+    { topic, store }: OffsetsTopic,
+    changed: Offsets,
+    body: (transaction: SourceTransaction) => Promise<T> | T,
+  ): Promise<T> {
+    const { connector, scope, onCommitted } = this.#options;
+    if (producer !== this.#producer)
+      throw new RetriableError('An earlier transaction has failed. Call transactions() again.');
+    const counts = new Map<string, number>();
+    const write = async (tx: Transaction): Promise<T> => {
+      let sent: Promise<unknown> = Promise.resolve();
+      const send: SourceTransaction['send'] = async (records, reject) => {
+        const byTopic = await this.#serialize(records, reject);
+        await sent;
+        sent = Promise.all(Array.from(byTopic, ([name, batch]) => tx.sendMany(name, batch)));
+        // The next call or the commit reports the failure.
+        sent.catch(() => {});
+        for (const [name, batch] of byTopic) counts.set(name, (counts.get(name) ?? 0) + batch.length);
+      };
+      const value = await scope.call('A transaction', () =>
+        body({
+          send: (records, reject) => scope.callRuntime(() => send(records, reject)),
+          setOffset: (partition, offset) => void changed.set(canonicalJson(partition), [partition, offset]),
+        }),
+      );
+      for (const [partition, offset] of changed.values())
+        void tx.send(topic.topic, toTopicRecord(store.entry(connector, partition, offset)));
+      return value;
+    };
+    const result = await this.#explainFailure(() => producer.transaction(write, { retries: 0 }));
+    onCommitted(counts);
+    return result;
+  }
+
+  /** Makes every failure of the client retriable, unless a record or a config has caused it. */
+  async #explainFailure<T>(work: () => Promise<T>): Promise<T> {
+    try {
+      return await work();
+    } catch (cause) {
+      if (!(cause instanceof KafkaError)) throw cause;
+      if (classifyRecordError(cause) !== undefined || CONFIG_ERRORS.test(cause.code)) throw cause;
+      await this.close();
+      this.#knownTopics.clear();
+      const hint = ['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH'].includes(cause.code)
+        ? ' Check that only one process runs this source.'
+        : '';
+      throw new RetriableError(`${errorMessage(cause)}${hint}`, { cause });
+    }
+  }
+
+  async #serialize(
+    ...[records, reject]: Parameters<SourceTransaction['send']>
+  ): Promise<Map<string, SerializedRecord['record'][]>> {
+    const { config, conversion, internalTopics } = this.#options;
+    const byTopic = new Map<string, SerializedRecord['record'][]>();
+    for (const record of records) {
+      let serialized;
+      try {
+        serialized = serializeRecord(record, config.topic, conversion);
+        if (serialized instanceof Promise) serialized = await serialized;
+        // A router can take the topic from the record's data.
+        if (serialized !== undefined && internalTopics.includes(serialized.topic))
+          throw new DataError(`A source cannot write to the internal topic ${serialized.topic}.`);
+      } catch (error) {
+        if (reject === undefined || !(error instanceof DataError)) throw error;
+        reject(record, error);
+        continue;
+      }
+      if (serialized === undefined) continue;
+      const batch = byTopic.get(serialized.topic);
+      if (batch === undefined) byTopic.set(serialized.topic, [serialized.record]);
+      else batch.push(serialized.record);
+    }
+    for (const topic of byTopic.keys()) if (!this.#knownTopics.has(topic)) await this.#createTopic(topic);
+    return byTopic;
+  }
+
+  /** Creates a missing topic, if the source is configured to (KIP-158). */
+  async #createTopic(topic: string): Promise<void> {
+    const { kafka, config } = this.#options;
+    const partitions = config['topic.creation.default.partitions'];
+    const replicationFactor = config['topic.creation.default.replication.factor'] ?? -1;
+    if (partitions === undefined) return;
+    const configs = TOPIC_CONFIGS.flatMap((name) => {
+      const value = config[`topic.creation.default.${name}`];
+      return value === undefined ? [] : [[name, value] as const];
+    });
+    if (!(await kafka.cluster.topics([topic], { allowMissing: true })).has(topic))
+      await kafka.admin.topics
+        .create({
+          topic,
+          ...(partitions >= 0 && { partitions }),
+          ...(replicationFactor >= 0 && { replicationFactor }),
+          configs: Object.fromEntries(configs),
+        })
+        .catch((error: unknown) => {
+          if (!(error instanceof KafkaError && error.code === 'TOPIC_ALREADY_EXISTS')) throw error;
+        });
+    if (this.#knownTopics.size === MAX_KNOWN_TOPICS) this.#knownTopics.clear();
+    this.#knownTopics.add(topic);
+  }
+}
