@@ -7,6 +7,7 @@ import { drawChart } from './chart.ts';
 import { cleanUpAtExit, CommandFailed, run } from './child.ts';
 import { clientBench } from './clients/client-bench.ts';
 import { compressedBench } from './compressed/compressed-bench.ts';
+import { cdcBench } from './connectors/cdc-bench.ts';
 import { connectorBench } from './connectors/connector-bench.ts';
 import { queuesBench } from './jobs/queues-bench.ts';
 import { schedulesBench } from './jobs/schedules-bench.ts';
@@ -197,6 +198,7 @@ async function bench(
 type Benchmark = (args: readonly string[], dataDir: string) => Promise<string>;
 
 const SUBCOMMANDS = new Map<string, Benchmark>([
+  ['cdc', cdcBench],
   ['client', clientBench],
   ['compressed', compressedBench],
   ['connect', connectorBench],

@@ -269,6 +269,18 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ['nightly', 600, ''],
     ],
   },
+  cdc: {
+    program: 'cdc/main.ts',
+    description: 'The PostgreSQL source: events, snapshots and faults, and a comparison with Debezium',
+    needs: `micromamba; for the part debezium: ${JAVA}`,
+    short: '--short --only stream,snapshots,ddl,safety,security,outbox,commands,docs,fidelity',
+    runs: [
+      ['ci', 120, '--short --only stream,snapshots,ddl,safety,security,outbox,commands,docs,fidelity'],
+      ['nightly', 400, '--only servers,debezium'],
+      ['nightly', 700, '--only faults'],
+      ['nightly', 120, '--postgres 14 --only stream,snapshots,ddl,safety,outbox'],
+    ],
+  },
   console: {
     program: 'console/main.ts',
     description: 'Walks every view and action of the web console in a browser',

@@ -14,6 +14,7 @@ import { bytes, connect, json, type Kafka, nullable, string, topic } from '@mold
 import { formatLogEvent, runConnectors, type RunningConnectors } from '@moldau/connect';
 import { runCartReminders } from './cart-reminders.ts';
 import { startBroker } from './local-broker.ts';
+import { storeOrders } from './orders.ts';
 import { PageServer } from './page-server.ts';
 import { querySearchEngine } from './search-stats.ts';
 import { parseEvent, PRICES, type ShopEvent } from './shop-event.ts';
@@ -26,6 +27,7 @@ const { values } = parseArgs({
     data: { type: 'string', default: join(import.meta.dirname, '.data') },
     brokers: { type: 'string' },
     search: { type: 'string' },
+    postgres: { type: 'string' },
     hdfs: { type: 'string' },
     'hdfs-user': { type: 'string', default: 'root' },
     visitors: { type: 'string', default: '90' },
@@ -50,10 +52,14 @@ if (!topicExists) {
   await kafka.admin.topics.create({ topic: 'clicks', partitions: PARTITIONS });
   await produceHistory(kafka);
 }
+const hasSlot = Promise.withResolvers<void>();
 const connectors = await runConnectors({
   kafka,
   connectors: connectorConfigs(),
-  log: (event) => print(formatLogEvent(event)),
+  log(event) {
+    if (event.event === 'postgres.streaming') hasSlot.resolve();
+    print(formatLogEvent(event));
+  },
 });
 const collector = connectors.status.find(({ name }) => name === 'collect')!.address!;
 const pages = new PageServer({ collector, prices: PRICES });
@@ -79,6 +85,9 @@ runCartReminders(kafka, {
   remind: ({ visitor, product }) =>
     print(`Reminder for ${JSON.stringify(visitor)}: ${JSON.stringify(product)} is still in your cart.`),
 }).catch((error: Error) => print(`Cart reminders have stopped: ${error.message}`));
+hasSlot.promise
+  .then(() => storeOrders(kafka, values.postgres!))
+  .catch((error: Error) => print(`Orders have stopped: ${error.message}`));
 
 process.once('SIGINT', () => void shutDown());
 process.once('SIGTERM', () => void shutDown());
@@ -107,6 +116,15 @@ function connectorConfigs(): Record<string, Record<string, unknown>> {
             'hdfs.url': values.hdfs,
             'hadoop.user': values['hdfs-user'],
           },
+    ...(values.postgres !== undefined && {
+      outbox: {
+        'connector.class': 'postgres-source',
+        'connection.url': values.postgres,
+        'topic.prefix': 'example',
+        'table.exclude.list': '.*',
+        'outbox.topics': 'orders',
+      },
+    }),
     ...(values.search === undefined
       ? {}
       : {
@@ -149,7 +167,7 @@ async function publishUpdate({ status }: RunningConnectors): Promise<void> {
     );
   if (latestView === undefined) return;
   const destinations = status.flatMap(({ name, lag, state }) =>
-    name === 'collect' ? [] : [{ name: name as 'index' | 'archive', lag, retrying: state !== 'running' }],
+    name === 'index' || name === 'archive' ? [{ name, lag, retrying: state !== 'running' } as const] : [],
   );
   const page = { name: 'page', lag: 0, retrying: false } as const;
   const stored = status.find(({ name }) => name === 'collect')!.records;

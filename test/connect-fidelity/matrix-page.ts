@@ -2,6 +2,7 @@
 // docs/reference/connector-fidelity.md.
 
 import { markdownTable, replaceSection } from '../../tools/replace-section.ts';
+import { COLUMN_TYPES } from '../cdc/column-types.ts';
 import { type Sink, SINKS } from './destinations.ts';
 import { type Outcome, ROWS } from './run-matrix.ts';
 
@@ -36,7 +37,23 @@ export function renderPage(page: string, all: readonly Outcome[]): string {
     ]);
     return `### ${TITLES[sink]}\n\n${markdownTable(['Type', ...converters], rows)}`;
   });
-  return replaceSection(replaceSection(page, 'native-types', nativeTypes), 'matrix', matrices.join('\n\n'));
+  const postgresTypes = markdownTable(
+    ['Type', 'Values', 'Also compared with Debezium'],
+    COLUMN_TYPES.map(({ type, values, exotic }) => [
+      `\`${type}\``,
+      String(values.length + exotic.length),
+      String(values.length),
+    ]),
+  );
+  const sections = {
+    'native-types': nativeTypes,
+    matrix: matrices.join('\n\n'),
+    'postgres-types': postgresTypes,
+  };
+  return Object.entries(sections).reduce(
+    (text, [name, section]) => replaceSection(text, name, section),
+    page,
+  );
 }
 
 function nativeType(cell: readonly Outcome[] = []): string {

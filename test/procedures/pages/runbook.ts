@@ -5,7 +5,7 @@ import { eventually } from '@moldau/runtime/test-support';
 import { serviceScripts } from '../../harness/services.ts';
 import type { Command } from '../blocks.ts';
 import { POLLING, type RunOptions } from '../fixture/host.ts';
-import { DATA, SECURITY, type Site } from '../fixture/site.ts';
+import { DATA, DATABASE_URL, SECURITY, type Site } from '../fixture/site.ts';
 import { CLUSTER, defineProcedure, EVERY_MODE, type Procedure, SECURE } from '../procedure.ts';
 import { servedCertificate } from './security.ts';
 
@@ -283,6 +283,17 @@ const connectors = defineProcedure({
   },
 });
 
+const retainedWal = defineProcedure({
+  name: 'runbook-retained-wal',
+  modes: ['cluster'],
+  blocks: { slots: 'runbook.md#moldausourceretainswal' },
+  async run(site, { slots }) {
+    await site.startBroker();
+    await site.host.sh(`export DATABASE_URL=${DATABASE_URL}`);
+    await assertShows(site, slots, /slot_name.*pg_size_pretty[^]*xact_start/);
+  },
+});
+
 export const RUNBOOK_PROCEDURES: readonly Procedure[] = [
   lostBroker,
   outages,
@@ -292,4 +303,5 @@ export const RUNBOOK_PROCEDURES: readonly Procedure[] = [
   resources,
   expiringCertificate,
   connectors,
+  retainedWal,
 ];

@@ -1,0 +1,81 @@
+// Every type travels through a snapshot and the stream, through each converter, and through our sink into a
+// second database. PostgreSQL then compares the text of the two tables.
+import { COLUMN_TYPES, PREREQUISITES, quote } from './column-types.ts';
+import { type CaseTable, type Fixture, WITH_SCHEMAS } from './fixture.ts';
+
+/** Only the formats of the short name hold these values. */
+const FURTHER_VALUES: Readonly<Record<string, readonly string[]>> = {
+  numeric: ['NaN', 'Infinity', '-Infinity'],
+  'numeric(10,2)': ['NaN'],
+  interval: ['1 year 2 mons 3 days 04:05:06.78', '-1 mon +2 days -00:00:00.5', '1 day', 'infinity'],
+};
+
+export const CASES: CaseTable = Object.fromEntries(
+  (['json', 'avro', 'protobuf'] as const).flatMap((format) =>
+    [false, true].map((isDebezium) => [
+      `every type is copied exactly through ${format}, with ${isDebezium ? "Debezium's" : 'our'} defaults`,
+      (f: Fixture) => copyAllTypes(f, format, isDebezium),
+    ]),
+  ),
+);
+
+async function copyAllTypes(
+  f: Fixture,
+  format: 'json' | 'avro' | 'protobuf',
+  isDebezium: boolean,
+): Promise<string> {
+  const converters =
+    format === 'json'
+      ? WITH_SCHEMAS
+      : Object.fromEntries(
+          ['key', 'value'].flatMap((part) => [
+            [`${part}.converter`, format],
+            [`${part}.converter.schema.registry.url`, f.broker.schemaRegistryUrl],
+          ]),
+        );
+  // Protobuf has no null in a list, and no null list.
+  const isNullable = format !== 'protobuf';
+  const columns = COLUMN_TYPES.map(({ type, values, exotic }) => ({
+    type,
+    values: [...values, ...exotic, ...(isDebezium ? [] : (FURTHER_VALUES[type] ?? []))].map(
+      (value) => `${quote(value)}::${type}`,
+    ),
+    hasArray: type !== 'numbers' && (isNullable || !/^(?:half)?vec/.test(type)),
+  }));
+  const definitions = columns.map(
+    ({ type, hasArray }, at) => `c${at} ${type}${hasArray ? `, a${at} ${type}[]` : ''}`,
+  );
+  const schema = `${PREREQUISITES} create table t (id int primary key, ${definitions.join(', ')})`;
+  const count = Math.max(...columns.map(({ values }) => values.length));
+  const insert = (firstId: number): string => {
+    const rows = Array.from({ length: count + 1 }, (_, row) => {
+      const cells = columns.flatMap(({ type, values, hasArray }) => {
+        const isNull = row === count && (isNullable || !/^(?:numbers|(?:half)?vec)/.test(type));
+        const value = isNull ? 'null' : values[row % values.length]!;
+        const list =
+          row === count
+            ? isNullable
+              ? 'null'
+              : "'{}'"
+            : row === 1
+              ? "'{}'"
+              : `array[${value}${isNullable ? ', null' : ''}]::${type}[]`;
+        return hasArray ? [value, list] : [value];
+      });
+      return `(${firstId + row}, ${cells.join(', ')})`;
+    });
+    return `insert into t values ${rows.join(', ')}`;
+  };
+  await f.sql(`${schema}; ${insert(0)}`);
+  const debezium = {
+    'connector.class': 'io.debezium.connector.postgresql.PostgresConnector',
+    'slot.name': f.slot,
+  };
+  await f.start({ ...converters, ...(isDebezium && debezium) });
+  await f.sql(`${insert(100)}; update t set id = id + 1000 where id % 3 = 0; delete from t where id = 1`);
+  const replica = await f.replicate(schema, ['t'], converters);
+  await replica.waitUntilEqual(
+    columns.flatMap(({ hasArray }, at) => (hasArray ? [`c${at}`, `a${at}`] : [`c${at}`])),
+  );
+  return `${columns.length} types`;
+}

@@ -1,0 +1,102 @@
+// What another user of the database, or of the worker, must not achieve through the source.
+import assert from 'node:assert/strict';
+import { ConfigError, releaseSources } from '@moldau/connect';
+import { brief, type CaseTable, type Fixture } from './fixture.ts';
+
+const emit = (text: string, isTransactional = true): string =>
+  `select pg_logical_emit_message(${isTransactional}, 'moldau.outbox', ${text});`;
+const warnings = (f: Fixture): string => f.logged.map(({ fields }) => fields.reason).join('\n');
+const published = async (f: Fixture): Promise<unknown[]> =>
+  (await f.sql('select tablename from pg_publication_tables order by 1')).map(({ tablename }) => tablename);
+
+export const CASES: CaseTable = {
+  async "another user's tables neither run code as the source, nor hide or stop the others"(f) {
+    const long = '$'.repeat(60);
+    await f.sql(`create role ${f.name} login; grant create on schema public to ${f.name};
+      create table t (id int primary key); create table "${long}" (id int primary key); create table "x\ny" (id int primary key);
+      insert into t values (1); insert into "${long}" values (1);
+      set role ${f.name}; create table acknowledged_ends (); reset role;
+      create schema theirs authorization ${f.name} create table u (id int primary key)`);
+    await f.start({ 'table.exclude.list': 'public.x.*' });
+    await f.waitForLog('postgres.table_copied', 2);
+    assert.deepEqual(await published(f), [long, 't']);
+    assert.match(warnings(f), /as a superuser[^]*Reading theirs.u would let its owner run code/);
+  },
+
+  async "a publication FOR ALL TABLES does not send a Moldau cluster's tables"(f) {
+    await f.sql(`create schema moldau create table acknowledged_ends (id int primary key);
+      create table t (id int primary key); create publication p for all tables`);
+    await f.start({ 'publication.name': 'p' });
+    await f.sql('insert into moldau.acknowledged_ends values (1); insert into t values (1)');
+    await f.events('t', 1);
+    assert.equal(f.status.records, 1);
+  },
+
+  async 'a table whose topic another table has is not added'(f) {
+    await f.sql('create table a_b (id int primary key)');
+    await f.start({ 'topic.naming.strategy': 'replace' });
+    await f.sql('create table "a$b" (id int primary key)');
+    await f.start({ 'topic.naming.strategy': 'replace' });
+    assert.deepEqual(await published(f), ['a_b']);
+  },
+
+  async 'hostile outbox messages are diverted, and the source continues'(f) {
+    await f.start({ 'outbox.topics': `${f.name}-orders,_.*,connect.*` });
+    const to = (topic: string, value = 'null'): string => `'{"topic":"${topic}","value":${value}}'`;
+    const hostile = [
+      emit(to(`${f.name}-orders`), false),
+      emit(to(`${f.name}-orders`, '{"length":4000000000}')),
+      emit("repeat('x', 20000000)"),
+      ...['connect-configs', '__consumer_offsets', `${f.name}-ORDERS`].map((topic) => emit(to(topic))),
+    ];
+    await f.sql(`${hostile.join('')} ${emit(to(`${f.name}-orders`, '"MQ=="'))}`);
+    const records = f.follow(`${f.name}-orders`);
+    await f.until(() => records.length > 0);
+    assert.deepEqual(
+      [records.length, (await f.events('message', hostile.length)).length],
+      [1, hostile.length],
+    );
+  },
+
+  async "a router cannot write to the worker's topics"(f) {
+    await f.sql('create table t (id int primary key); insert into t values (1)');
+    await f.launch({
+      transforms: 'route',
+      'transforms.route.type': 'RegexRouter',
+      'transforms.route.regex': '.*',
+      'transforms.route.replacement': 'connect-configs',
+    });
+    await f.waitForFailure(/internal topic connect-configs/);
+  },
+
+  async 'a signal with a costly pattern is ignored'(f) {
+    await f.sql(
+      'create table signals (id int primary key, type text, data text); create table t (id int primary key); insert into t values (1)',
+    );
+    await f.start({ 'signal.data.collection': 'public.signals', 'snapshot.mode': 'no_data' });
+    for (const [id, pattern] of [`${'.*'.repeat(30)}!`, '.*\\\\..*'].entries())
+      await f.sql(
+        `insert into signals values (${id}, 'execute-snapshot', '{"data-collections": ["${pattern}"]}')`,
+      );
+    await f.waitForLog('postgres.signal_ignored');
+    assert.deepEqual((await f.events('t', 1)).map(brief), ['r1']);
+  },
+
+  async "a source that has never run does not drop another client's slot"(f) {
+    await f.sql(`select pg_create_logical_replication_slot('${f.slot}', 'pgoutput')`);
+    await assert.rejects(
+      releaseSources({ kafka: f.kafka, connectors: { [f.name]: f.config() } }),
+      /has not used the slot/,
+    );
+  },
+
+  async 'a host cannot be a Unix socket'(f) {
+    const config = {
+      'connection.url': undefined,
+      'database.hostname': '/tmp',
+      'database.dbname': 'a',
+      'database.user': 'a',
+    };
+    await assert.rejects(f.verify(config), ConfigError);
+  },
+};

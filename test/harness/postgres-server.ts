@@ -1,0 +1,217 @@
+// Runs a private PostgreSQL server of a chosen version with `wal_level = logical`, which a test can kill,
+// reconfigure and fail over. The programs come from conda-forge. Version 18 includes pgvector.
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  appendFileSync,
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { eventually, freePort, signalGroup } from '@moldau/runtime/test-support';
+import pg from 'pg';
+import { installOnce } from './install-cache.ts';
+import { requireCommand } from './missing-tool.ts';
+import { runCommand } from './run-command.ts';
+
+export const POSTGRES_VERSIONS = [14, 15, 16, 17, 18] as const;
+
+/** PostgreSQL does not run as root, and another user may be unable to read the repository. */
+const OWNER = process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : undefined;
+const INSTALL_DIRECTORY = '/tmp/services';
+const CONFIG = [
+  'wal_level = logical',
+  'max_replication_slots = 50',
+  'max_wal_senders = 50',
+  "unix_socket_directories = ''",
+  "listen_addresses = '127.0.0.1'",
+];
+
+const running = new Set<PostgresServer>();
+process.once('exit', () => running.forEach((server) => server.destroy()));
+
+export class PostgresServer implements AsyncDisposable {
+  readonly port: number;
+  readonly #bin: string;
+  readonly #directory = mkdtempSync(join(tmpdir(), 'moldau-postgres-'));
+  #process: { readonly pid: number; readonly exited: Promise<unknown> } | undefined;
+
+  private constructor(bin: string, port: number) {
+    this.#bin = bin;
+    this.port = port;
+    if (OWNER !== undefined) chownSync(this.#directory, OWNER.uid, OWNER.gid);
+    running.add(this);
+  }
+
+  /**
+   * @param config further lines of postgresql.conf
+   * @throws MissingToolError without micromamba
+   */
+  static async start(version = 18, config: readonly string[] = []): Promise<PostgresServer> {
+    const server = new PostgresServer(await install(version), await freePort());
+    server.#runAsOwner('initdb', [
+      '-D',
+      server.#data,
+      '-U',
+      'postgres',
+      '-A',
+      'trust',
+      '-E',
+      'UTF8',
+      '--locale=C.UTF-8',
+      '-N',
+    ]);
+    appendFileSync(join(server.#data, 'postgresql.conf'), `${[...CONFIG, ...config].join('\n')}\n`);
+    await server.restart();
+    return server;
+  }
+
+  get #data(): string {
+    return join(this.#directory, 'data');
+  }
+
+  url(database = 'postgres', user = 'postgres'): string {
+    return `postgres://${user}@127.0.0.1:${this.port}/${database}`;
+  }
+
+  /** Returns the path of a client program, such as `pgbench`. */
+  program(name: string): string {
+    return join(this.#bin, name);
+  }
+
+  async connect(database = 'postgres'): Promise<pg.Client & AsyncDisposable> {
+    const client = new pg.Client(this.url(database)).on('error', () => {});
+    await client.connect();
+    return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
+  }
+
+  /** Runs statements on a new connection, and returns the rows of the last one. */
+  async sql(text: string, database?: string): Promise<pg.QueryResultRow[]> {
+    await using client = await this.connect(database);
+    return [await client.query(text)].flat().at(-1)!.rows;
+  }
+
+  /** Changes a setting that needs no restart. */
+  async set(name: string, value: string): Promise<void> {
+    await this.sql(`alter system set ${name} = '${value}'`);
+    await this.sql('select pg_reload_conf()');
+  }
+
+  /** Writes a file that only the server can read into its data directory. */
+  writeFile(name: string, content: string): void {
+    const path = join(this.#data, name);
+    writeFileSync(path, content, { mode: 0o600 });
+    if (OWNER !== undefined) chownSync(path, OWNER.uid, OWNER.gid);
+  }
+
+  /** Starts a standby that keeps copies of the failover slots, and that the slots wait for. */
+  async startStandby(): Promise<PostgresServer> {
+    const standby = new PostgresServer(this.#bin, await freePort());
+    const slot = `standby_${standby.port}`;
+    this.#runAsOwner('pg_basebackup', [
+      '-d',
+      this.url(),
+      '-D',
+      standby.#data,
+      '-c',
+      'fast',
+      '-N',
+      '-R',
+      '-C',
+      '-S',
+      slot,
+    ]);
+    const config = [
+      'sync_replication_slots = on',
+      'hot_standby_feedback = on',
+      "synchronized_standby_slots = ''",
+    ];
+    appendFileSync(join(standby.#data, 'postgresql.auto.conf'), `${config.join('\n')}\n`);
+    await standby.restart();
+    await this.set('synchronized_standby_slots', slot);
+    return standby;
+  }
+
+  /** Shuts the server down in fast mode if it is running, and starts it. */
+  async restart(): Promise<void> {
+    await this.stop();
+    const options = { ...OWNER, cwd: '/', detached: true, stdio: 'ignore' } as const;
+    const child = spawn(this.program('postgres'), ['-D', this.#data, '-p', String(this.port)], options);
+    child.unref();
+    this.#process = { pid: child.pid!, exited: once(child, 'exit') };
+    await eventually(() => this.sql('select'), { timeoutMs: 120_000 });
+  }
+
+  async stop(): Promise<void> {
+    if (this.#process === undefined) return;
+    process.kill(this.#process.pid, 'SIGINT');
+    await this.#waitForExit();
+  }
+
+  /** Kills the server and its backends, as a power failure would. */
+  async kill(): Promise<void> {
+    this.#killNow();
+    await this.#waitForExit();
+    // The lock file names a shared memory segment that the dying backends can still hold.
+    rmSync(join(this.#data, 'postmaster.pid'), { force: true });
+  }
+
+  destroy(): void {
+    this.#killNow();
+    running.delete(this);
+    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    // An immediate shutdown frees the shared memory, which SIGKILL does not.
+    if (this.#process !== undefined) process.kill(this.#process.pid, 'SIGQUIT');
+    await this.#waitForExit();
+    this.destroy();
+  }
+
+  async #waitForExit(): Promise<void> {
+    const keepAlive = setInterval(() => {}, 1000);
+    await this.#process?.exited.finally(() => (this.#process = undefined));
+    clearInterval(keepAlive);
+  }
+
+  #killNow(): void {
+    const pid = this.#process?.pid;
+    if (pid === undefined) return;
+    signalGroup(pid, 'SIGSTOP');
+    // Each backend has its own process group.
+    execFileSync('sh', ['-c', `pkill -KILL -P ${pid}; true`]);
+    signalGroup(pid, 'SIGKILL');
+  }
+
+  #runAsOwner(program: string, args: readonly string[]): void {
+    execFileSync(this.program(program), args, { ...OWNER, cwd: '/', stdio: 'pipe' });
+  }
+}
+
+async function install(version: number): Promise<string> {
+  const prefix = join(INSTALL_DIRECTORY, `postgres-${version}`);
+  mkdirSync(INSTALL_DIRECTORY, { recursive: true });
+  if (statSync(INSTALL_DIRECTORY).uid !== process.getuid?.())
+    throw new Error(`${INSTALL_DIRECTORY} is not your directory.`);
+  const marker = join(prefix, 'installed');
+  await installOnce(`postgres-${version}`, marker, [], async () => {
+    if (existsSync(marker)) return;
+    const packages = [`postgresql=${version}`, ...(version === 18 ? ['pgvector'] : [])];
+    rmSync(prefix, { recursive: true, force: true });
+    const micromamba = requireCommand(['micromamba'], 'install PostgreSQL');
+    await runCommand(micromamba, ['create', '-q', '-y', '-p', prefix, '-c', 'conda-forge', ...packages], {
+      deadlineMs: 600_000,
+    });
+    chmodSync(INSTALL_DIRECTORY, 0o755);
+    writeFileSync(marker, '');
+  });
+  return join(prefix, 'bin');
+}
