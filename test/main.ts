@@ -273,9 +273,10 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     program: 'cdc/main.ts',
     description: 'The PostgreSQL source: events, snapshots and faults, and a comparison with Debezium',
     needs: `micromamba; for the part debezium: ${JAVA}`,
-    short: '--short --only stream,snapshots,ddl,safety,security,outbox,commands,docs,fidelity',
+    short: '--short --only stream,ddl,safety,security,outbox,commands',
     runs: [
-      ['ci', 120, '--short --only stream,snapshots,ddl,safety,security,outbox,commands,docs,fidelity'],
+      ['ci', 70, '--short --only stream,ddl,safety,security,outbox,commands'],
+      ['nightly', 90, '--only snapshots,docs,fidelity'],
       ['nightly', 400, '--only servers,debezium'],
       ['nightly', 700, '--only faults'],
       ['nightly', 120, '--postgres 14 --only stream,snapshots,ddl,safety,outbox'],

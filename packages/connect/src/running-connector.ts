@@ -19,7 +19,7 @@ import { isRetriableKafkaError, errorMessage, asSentence } from './sink/retry.ts
 import { sinkGroupId } from './sink/sink-config.ts';
 import { SinkTask } from './sink/sink-task.ts';
 import type { OffsetsTopic } from './source/source-offsets.ts';
-import { SourceProducer } from './source/source-producer.ts';
+import { SourceProducer, toTransactionalId } from './source/source-producer.ts';
 import { serializeRecord } from './source/source-record.ts';
 import { SourceWrites } from './source/source-writes.ts';
 import type { ConnectorLogger } from './connector-log.ts';
@@ -276,7 +276,7 @@ async function openSource(
   const transactional = new SourceProducer({
     kafka,
     connector: name,
-    transactionalId: `${transactionalIdPrefix}-${name}-0`,
+    transactionalId: toTransactionalId(transactionalIdPrefix, name),
     internalTopics,
     config: common,
     conversion: pipeline,

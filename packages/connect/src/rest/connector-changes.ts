@@ -111,6 +111,7 @@ export class ConnectorChanges {
       const { options, offsetsTopic } = this.#worker;
       const planned = (await this.#worker.plan(name, config)) as PlannedSource;
       await this.setTargetState(name, 'STOPPED');
+      await this.#worker.fenceSource(name);
       await releaseSource(planned, options.kafka.cluster, offsetsTopic, options.log).catch(
         (error: unknown) => {
           throw new RestError(

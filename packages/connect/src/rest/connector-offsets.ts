@@ -61,7 +61,9 @@ export class ConnectorOffsets {
       throw new RestError(400, 'Partitions / offsets need to be provided for an alter offsets request');
     const connector = this.#requireStopped(name);
     if (this.#views.type(connector.config) === 'source') {
-      await this.#worker.writeOffsets(...positions.map((position) => this.#sourceEntry(name, position)));
+      const entries = positions.map((position) => this.#sourceEntry(name, position));
+      await this.#worker.fenceSource(name);
+      await this.#worker.writeOffsets(...entries);
     } else {
       const sinkPositions = positions.map(parseSinkPosition);
       await this.#changeGroupOffsets(connector, 'alter', async (group) => {
@@ -92,6 +94,7 @@ export class ConnectorOffsets {
   async reset(name: string): Promise<object> {
     const connector = this.#requireStopped(name);
     if (this.#views.type(connector.config) === 'source') {
+      await this.#worker.fenceSource(name);
       const stored = this.#worker.offsets.all(name);
       await this.#worker.writeOffsets(
         ...stored.map(({ partition }) => this.#sourceEntry(name, { partition, offset: null })),

@@ -7,8 +7,10 @@ import { sleep } from '@moldau/primitives';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import { defineSource } from '../connector.ts';
 import { parseOffset, StreamPosition } from '../connectors/postgres-source/stream-position.ts';
+import { ConnectorOffsets } from '../rest/connector-offsets.ts';
+import { ConnectorViews } from '../rest/connector-views.ts';
 import { runConnectors } from '../run-connectors.ts';
-import { configRecord } from '../worker/config-store.ts';
+import { configRecord, targetRecord, tasksRecord } from '../worker/config-store.ts';
 import { SourceSessions } from './source-sessions.ts';
 
 const FETCH = 1;
@@ -96,6 +98,34 @@ test('two processes that run the same source fence each other, and repeat no rec
     }
     await assertEachOnce(simulation);
     assert.ok(simulation.logged.some(({ fields }) => /only one process/.test(String(fields.reason))));
+  });
+});
+
+test('a transaction that is open when its source is stopped does not undo a reset', async () => {
+  await SimulatedConnect.run(async (simulation) => {
+    const slow = defineSource({
+      name: 'slow',
+      doc: 'commits one offset after it has been asked to stop',
+      configDef: {},
+      open(context) {
+        const { ended } = new SourceSessions(context, async () => {
+          await (
+            await context.transactions()
+          ).run(async (tx) => {
+            await sleep(context.clock, 15 * SECOND);
+            tx.setOffset({}, { n: 1 });
+          });
+        });
+        return Promise.resolve({ ended, close: () => ended });
+      },
+    });
+    const worker = await simulation.startWorker([slow]);
+    await worker.writeConfigs(configRecord('slow', { 'connector.class': 'slow' }));
+    await simulation.sleep(10 * SECOND);
+    await worker.writeConfigs(targetRecord('slow', 'STOPPED'), tasksRecord('slow', []));
+    await new ConnectorOffsets(worker, new ConnectorViews(worker)).reset('slow');
+    await simulation.sleep(30 * SECOND);
+    assert.deepEqual(worker.offsets.all('slow'), []);
   });
 });
 

@@ -219,3 +219,25 @@ export class SourceProducer {
     this.#knownTopics.add(topic);
   }
 }
+
+/** @param prefix a worker's group id, as in Kafka Connect */
+export function toTransactionalId(prefix: string, connector: string): string {
+  return `${prefix}-${connector}-0`;
+}
+
+/**
+ * Ends the open transaction of a source that is stopping, which could otherwise commit its offsets after they
+ * have been changed (KIP-875).
+ *
+ * @throws KafkaError
+ */
+export async function fenceSource(kafka: Kafka, transactionalId: string): Promise<void> {
+  await using producer = kafka.producer({ transactionalId });
+  await producer
+    .transaction(() => {})
+    .catch((error: unknown) => {
+      // Without that permission, the source has no transactions either.
+      if (!(error instanceof KafkaError && error.code === 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'))
+        throw error;
+    });
+}

@@ -25,6 +25,7 @@ import { changedDestination, maskConnectorConfig } from '../secrets.ts';
 import { errorMessage } from '../sink/retry.ts';
 import { resolveConfigAliases, sinkGroupId } from '../sink/sink-config.ts';
 import { type OffsetsTopic, SourceOffsetStore } from '../source/source-offsets.ts';
+import { fenceSource, toTransactionalId } from '../source/source-producer.ts';
 import { TaskScope } from '../task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } from '../compacted-topic.ts';
 import { type StoredConnector, StoredConnectors } from './config-store.ts';
@@ -232,6 +233,12 @@ export class ConnectWorker {
   /** Like writeConfigs(), for the offsets topic. */
   async writeOffsets(...records: readonly TopicEntry[]): Promise<void> {
     for (const record of records) await this.#topics.offsets.write(record);
+  }
+
+  /** Resolves when a stopped source can no longer commit, and `offsets` has its last commit. */
+  async fenceSource(connector: string): Promise<void> {
+    await fenceSource(this.options.kafka, toTransactionalId(this.options.group, connector));
+    await this.#topics.offsets.readToEnd();
   }
 
   /** Stops the tasks, reports them as UNASSIGNED, and leaves the group. Does not close the Kafka client. */
