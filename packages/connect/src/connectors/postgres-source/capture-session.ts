@@ -164,12 +164,7 @@ export class CaptureSession {
     const extended = await extendPublication(this.#catalog, config, publication);
     const replication = await this.#server.connect('replication');
     const start = await slotStart({ connection: replication, config, logger, server, slot, stored });
-    const [snapshots, tables] = ['snapshots', 'tables'].map((state) =>
-      this.#transactions.get({ ...this.#positionKey, state }),
-    );
-    const storedPlan = start.isFresh || snapshots === undefined ? undefined : { ...snapshots, ...tables };
-    const plan = new SnapshotPlan(config, storedPlan);
-    if (!start.isFresh && storedPlan === undefined) plan.adopt(publication);
+    const plan = start.isFresh ? new SnapshotPlan(config, undefined) : this.#loadPlan(publication);
     this.#work = this.#createWork(server, start, plan);
     this.#resumedRows = new Map(plan.pending.map(({ oid, rows }) => [oid, rows]));
     await this.#applyPublication(extended);
@@ -177,6 +172,15 @@ export class CaptureSession {
     await this.#commit();
     status.isFirstSession = false;
     return { replication, start };
+  }
+
+  /** An offset of Debezium has no plan. */
+  #loadPlan(publication: PublicationState): SnapshotPlan {
+    const read = (state: string) => this.#transactions.get({ ...this.#positionKey, state });
+    const snapshots = read('snapshots');
+    const plan = new SnapshotPlan(this.#config, snapshots && { ...snapshots, ...read('tables') });
+    if (snapshots === undefined) plan.adopt(publication);
+    return plan;
   }
 
   get #positionKey() {

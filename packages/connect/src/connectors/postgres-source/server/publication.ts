@@ -120,8 +120,7 @@ export async function inspectPublication(
   connection: Connection,
   config: CaptureConfig,
 ): Promise<PublicationState> {
-  const name = config.publication;
-  const [publication] = await connection.query<PublicationRow>(PUBLICATION_QUERY, [name]);
+  const [publication] = await connection.query<PublicationRow>(PUBLICATION_QUERY, [config.publication]);
   const tables = await readTables(connection, publication);
   const viaRoot = publication?.pubviaroot ?? config.publishesViaRoot;
   const matching = new Set(tables.filter((table) => config.capturesTable(table)).map(({ oid }) => oid));
@@ -161,17 +160,7 @@ export async function inspectPublication(
       if (problem !== undefined) state.warnings.push(problem);
     }
   }
-  if (
-    publication?.complete === false ||
-    (publication?.pubtruncate === false && !config.skippedOperations.includes('t'))
-  )
-    state.warnings.push(
-      `The publication ${name} omits inserts, updates, deletes or truncates, so the topics omit them too.`,
-    );
-  if (publication?.trusted === false)
-    state.warnings.push(
-      `The owner of the publication ${name} can omit changes from the topics. If you do not trust that user, choose another "publication.name".`,
-    );
+  if (publication !== undefined) state.warnings.push(...findPublicationWarnings(publication, config));
   return {
     ...state,
     unmatched: config.findUnmatched(tables),
@@ -293,6 +282,21 @@ function findIdentityProblem(
   return undefined;
 }
 
+function findPublicationWarnings(
+  { complete, pubtruncate, trusted }: PublicationRow,
+  config: CaptureConfig,
+): string[] {
+  const name = config.publication;
+  const warnings = [
+    (!complete || (!pubtruncate && !config.skippedOperations.includes('t'))) &&
+      `The publication ${name} omits inserts, updates, deletes or truncates, so the topics omit them too.`,
+    !trusted &&
+      `The owner of the publication ${name} can omit changes from the topics. If you do not trust that user, choose another "publication.name".`,
+  ];
+  return warnings.filter((warning) => typeof warning === 'string');
+}
+
+/** Returns why a table that the config selects cannot be captured, if it cannot. */
 function findObstacle(
   table: TableRow,
   leaves: readonly TableRow[],
