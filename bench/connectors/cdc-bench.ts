@@ -13,7 +13,7 @@ import { root } from '../../test/harness/install-cache.ts';
 import { PostgresServer } from '../../test/harness/postgres-server.ts';
 import { cpuSeconds, memory, pin } from '../../test/harness/process-tree.ts';
 import { run, startChild } from '../child.ts';
-import { median } from '../measurement.ts';
+import { median, percentile } from '../measurement.ts';
 import { OUT_FLAG, readOptions } from '../options.ts';
 import { log, number, page, table, today, writeReport } from '../report.ts';
 import { installedCommand, moldau } from '../systems/moldau.ts';
@@ -197,10 +197,11 @@ async function measure(
     ];
     await run(['sh', '-c', 'printf %s "$0" | "$@"', script, ...pgbench], TIMEOUT);
     await waitUntil(() => latencies.length > LATENCY_SECONDS * 800, TIMEOUT);
-    latencies.sort((a, b) => a - b);
-    for (const percentile of [50, 99])
-      result[`Commit to consumer at 1,000 changes/s, p${percentile} (ms)`] =
-        latencies[Math.floor((latencies.length * percentile) / 100)]!;
+    for (const percent of [50, 99])
+      result[`Commit to consumer at 1,000 changes/s, p${percent} (ms)`] = percentile(
+        latencies,
+        percent / 100,
+      );
   }
   await call('DELETE', '');
   await waitUntil(async () => !(await isStreaming()), TIMEOUT);

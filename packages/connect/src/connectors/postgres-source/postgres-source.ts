@@ -3,7 +3,6 @@
 
 import { KafkaError } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
-
 import type { RawConfig } from '../../config/parse-config.ts';
 import { type ConnectorContext, ConnectorFailure, defineSource } from '../../connector.ts';
 import { asSentence, errorMessage } from '../../sink/retry.ts';
@@ -25,7 +24,7 @@ import {
 import { inspectDatabase } from './preflight.ts';
 import { type Connection, Server, stateOf } from './server/connection.ts';
 import { dropPublication, ownsPublication } from './server/publication.ts';
-import { readServerState, readSlot } from './server/server-state.ts';
+import { listSlots, readServerState, readSlot } from './server/server-state.ts';
 
 /** How long the slot may stay in use after its source has been asked to stop. */
 const RELEASE_TIMEOUT_MS = 40_000;
@@ -140,10 +139,8 @@ async function dropSlot(
 ): Promise<void> {
   const { database } = await readServerState(connection);
   if ((await readSlot(connection, config.slot)) === undefined) {
-    const others = await connection.query<{ name: string }>(
-      'select slot_name as name from pg_replication_slots where database = current_database()',
-    );
-    const reason = `The database has ${others.length === 0 ? 'no slot' : `the slots ${others.map(({ name }) => name).join(', ')}`}.`;
+    const others = await listSlots(connection);
+    const reason = `The database has ${others.length === 0 ? 'no slot' : `the slots ${others.join(', ')}`}.`;
     logger.info({ event: 'postgres.slot_missing', slot: config.slot, reason }, 'there is no slot to drop');
   }
   const deadline = clock.monotonic() + RELEASE_TIMEOUT_MS;

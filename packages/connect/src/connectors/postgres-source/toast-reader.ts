@@ -10,13 +10,11 @@ import { quoteIdentifier } from '../postgres/table-definition.ts';
 import { type CurrentTable, describeCurrentTable, type Table } from './server/catalog.ts';
 import { type Connection, type Server, stateOf } from './server/connection.ts';
 import type { Tuple } from './server/pgoutput.ts';
-import { toCondition, toSelect } from './snapshot/table-reader.ts';
+import { ALTERED_STATES, toCondition, toSelect } from './snapshot/table-reader.ts';
 import { Visibility } from './snapshot/visibility.ts';
 
 const POLL_MS = 10;
 const MAX_POLLS = 2000;
-/** The table or one of its columns has been dropped or renamed. */
-const CHANGED_STATES = ['42P01', '42703', '3F000', '42883'];
 
 export class ToastReader {
   readonly #server: Server;
@@ -68,7 +66,7 @@ export class ToastReader {
         readable.includes(index) ? (rows[0]?.[readable.indexOf(index)] ?? undefined) : text,
       );
     } catch (error) {
-      if (!CHANGED_STATES.includes(stateOf(error) ?? '')) throw error;
+      if (!ALTERED_STATES.includes(stateOf(error) ?? '')) throw error;
       this.#tables.delete(table);
       if (isCached) return await this.complete(table, tuple, missing, xid);
       throw new RetriableError(`The table ${table.schema}.${table.name} was altered while it was read.`, {

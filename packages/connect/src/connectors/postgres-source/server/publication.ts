@@ -14,6 +14,7 @@ import { errorMessage } from '../../../sink/retry.ts';
 import { quoteIdentifier } from '../../postgres/table-definition.ts';
 import type { CaptureConfig } from '../capture-config.ts';
 import { type Connection, quoteLiteral, stateOf } from './connection.ts';
+import { listSlots } from './server-state.ts';
 
 /** Marks the publications that the source has created, and may drop. */
 const ownerComment = ({ topicPrefix, slot }: CaptureConfig): string =>
@@ -226,10 +227,7 @@ export async function ownsPublication(connection: Connection, config: CaptureCon
 /** Drops the publication, if this source has created it and no other slot of the database can be using it. */
 export async function dropPublication(connection: Connection, config: CaptureConfig): Promise<void> {
   if (!(await ownsPublication(connection, config))) return;
-  const slots = await connection.query(
-    'select from pg_replication_slots where database = current_database()',
-  );
-  if (config.publication === config.slot || slots.length === 0)
+  if (config.publication === config.slot || (await listSlots(connection)).length === 0)
     await connection.query(`drop publication ${quoteIdentifier(config.publication)}`);
 }
 

@@ -96,6 +96,14 @@ export async function readSlot(connection: Connection, name: string): Promise<Sl
   };
 }
 
+/** Returns the names of the slots of the connection's database. */
+export async function listSlots(connection: Connection): Promise<string[]> {
+  const rows = await connection.query<{ name: string }>(
+    'select slot_name as name from pg_replication_slots where database = current_database()',
+  );
+  return rows.map(({ name }) => name);
+}
+
 export function findServerProblems(
   server: ServerState,
   slot: SlotState | undefined,

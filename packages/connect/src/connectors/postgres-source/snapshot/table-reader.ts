@@ -17,8 +17,10 @@ const MAX_CHUNK_ROWS = 10_000;
 /** A cursor cannot omit rows, so its chunks stay small in case the rows suddenly grow. */
 const MAX_FETCH_ROWS = 1000;
 const FIRST_CHUNK_ROWS = 16;
-/** A missing table, column or schema, an operator that no longer fits, and an unavailable lock. */
-const CHANGED_STATES = ['42P01', '42703', '3F000', '42883', '55P03'];
+/** The SQLSTATEs of a missing table, column or schema, and of an operator that no longer fits. */
+export const ALTERED_STATES = ['42P01', '42703', '3F000', '42883'];
+const LOCK_NOT_AVAILABLE = '55P03';
+const CHANGED_STATES = [...ALTERED_STATES, LOCK_NOT_AVAILABLE];
 
 /** The catalog is read as of the snapshot, but the functions see its current state. */
 const UNCHANGED_QUERY = `
