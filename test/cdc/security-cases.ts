@@ -47,6 +47,7 @@ export const CASES: CaseTable = {
       emit(to(`${f.name}-orders`), false),
       emit(to(`${f.name}-orders`, '{"length":4000000000}')),
       emit("repeat('x', 20000000)"),
+      emit(`${to(`${f.name}-orders`)} || repeat(' ', 70000000)`),
       ...['connect-configs', '__consumer_offsets', `${f.name}-ORDERS`].map((topic) => emit(to(topic))),
     ];
     await f.sql(`${hostile.join('')} ${emit(to(`${f.name}-orders`, '"MQ=="'))}`);
@@ -56,6 +57,25 @@ export const CASES: CaseTable = {
       [records.length, (await f.events('message', hostile.length)).length],
       [1, hostile.length],
     );
+  },
+
+  async 'a change above 64 MiB is skipped unless it is captured, and then stops the source'(f) {
+    await f.sql(`create table t (id int primary key, v text); create table other (v text);
+      create publication p for all tables`);
+    const config = { 'publication.name': 'p', 'table.include.list': 'public.t' };
+    await f.start(config);
+    const huge = "repeat('x', 70000000)";
+    await f.sql(`select pg_logical_emit_message(true, ${huge}, ''); insert into other values (${huge});
+      insert into t values (1)`);
+    assert.deepEqual((await f.events('t', 1)).map(brief), ['c1']);
+    await f.sql(`insert into t values (2, ${huge})`);
+    await f.waitForFailure(/A change of public.t exceeds the limit of 64 MiB/);
+  },
+
+  async 'a snapshot fails at a row above 64 MiB'(f) {
+    await f.sql("create table t (id int primary key, v text); insert into t values (1, repeat('x', 70000000))");
+    await f.launch({});
+    await f.waitForFailure(/exceeds the limit of 64 MiB. If a table has such values, exclude their column/);
   },
 
   async "a router cannot write to the worker's topics"(f) {

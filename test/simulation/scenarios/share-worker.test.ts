@@ -443,6 +443,19 @@ test("a worker that starts during an outage sets up the broker's dead letters af
     assert.equal(await findBrokerDeadLetterTopic(queue.kafka), 'dlq.workers');
   }));
 
+test("a new worker repairs a dead-letter topic that was recreated without the broker's config", () =>
+  simulate({}, async (world) => {
+    const { kafka } = await createQueue(world, [1]);
+    startWorker(world, () => {});
+    await world.sleep(MINUTE);
+    await kafka.admin.topics.delete('dlq.workers');
+    await kafka.admin.topics.create({ topic: 'dlq.workers', partitions: 1 });
+    startWorker(world, () => {});
+    await world.sleep(MINUTE);
+    const configs = await kafka.admin.configs.describe({ type: 'topic', name: 'dlq.workers' });
+    assert.equal(configs.get('errors.deadletterqueue.group.enable')?.value, 'true');
+  }));
+
 test('a worker warns instead of naming a dead-letter topic to which the broker cannot write', (t) =>
   simulate({ config: ['errors.deadletterqueue.topic.name.prefix=dead.'] }, async (world) => {
     const emitWarning = t.mock.method(process, 'emitWarning', () => {});

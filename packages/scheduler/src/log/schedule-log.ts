@@ -191,7 +191,9 @@ export class ScheduleLog {
       cost = 0;
       // The other loops run meanwhile, so the position must match what was visited.
       this.position = record.offset + 1;
-      await sleep(this.#cluster.clock, 1, this.#signal);
+      // A timer would add a millisecond to each pause, and thus seconds to a restart.
+      await new Promise<void>((resolve) => this.#cluster.clock.defer(resolve));
+      this.#signal.throwIfAborted();
     }
     this.position = Math.max(this.position, endOffset);
   }

@@ -9,13 +9,14 @@
 import { OUTBOX_PREFIX, parseOutboxMessage } from '@moldau/client/internal';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
+import { MAX_MESSAGE_BYTES } from '../postgres/bounded-client.ts';
 import { matches, qualify } from './capture-config.ts';
 import { type Origin, toEventTime } from './events/event-writer.ts';
 import type { TableFormat } from './events/table-format.ts';
 import { compilePatterns } from './postgres-source-configs.ts';
 import { describeRelation, type Table } from './server/catalog.ts';
 import type { Connection } from './server/connection.ts';
-import type { Change, LogicalMessage, Message, Relation, RowChange } from './server/pgoutput.ts';
+import type { Change, LogicalMessage, Message, OversizedChange, Relation, RowChange } from './server/pgoutput.ts';
 import { isMoldauTable } from './server/publication.ts';
 import { type IncrementalSnapshot, WATERMARK_PREFIX } from './snapshot/incremental-snapshot.ts';
 import type { SnapshotContext } from './snapshot/snapshot-context.ts';
@@ -125,6 +126,7 @@ export class ChangeProcessor {
     const { events, plan, config } = this.#context;
     const { xid } = transaction;
     if (change.kind === 'message') return this.#addMessage(change, transaction);
+    if (change.kind === 'oversized') return isNew ? this.#rejectOversized(change, transaction) : undefined;
     if (change.kind === 'truncate') {
       for (const table of change.oids.map((oid) => this.#getTable(oid))) {
         if (table.role !== 'data' || plan.isCopied(table.format.table.oid, xid)) continue;
@@ -151,6 +153,16 @@ export class ChangeProcessor {
     return this.#toast
       .complete(format.table, row, missing, xid)
       .then((completed) => events.addChange(format, { ...change, row: completed }, transaction));
+  }
+
+  /** Only the change of a captured table stops the source, because its event would be missing. */
+  #rejectOversized({ oid, lsn }: OversizedChange, transaction: Transaction): void {
+    const table = this.#getTable(oid);
+    if (table.role === 'outbox') {
+      const message = { kind: 'message', lsn, isTransactional: true, prefix: OUTBOX_PREFIX } as const;
+      this.#addOutboxRecord({ ...message, content: new Uint8Array(), isCut: true }, transaction);
+    } else if (table.role === 'data' && !this.#context.plan.isCopied(oid, transaction.xid))
+      throw tooLarge(`A change of ${qualify(table.format.table)}`, 'table.exclude.list');
   }
 
   #getTable(oid: number): StreamedTable {
@@ -187,19 +199,22 @@ export class ChangeProcessor {
   #addMessage(message: LogicalMessage, origin: Origin): void {
     const { config, events } = this.#context;
     if (message.prefix === OUTBOX_PREFIX && config.hasOutboxMessages) this.#addOutboxRecord(message, origin);
-    else if (message.prefix !== WATERMARK_PREFIX && config.capturesMessage(message.prefix))
+    else if (message.prefix !== WATERMARK_PREFIX && config.capturesMessage(message.prefix)) {
+      if (message.isCut)
+        throw tooLarge(`A message with the prefix ${JSON.stringify(message.prefix)}`, 'message.prefix.exclude.list');
       events.addMessage(message, origin);
+    }
   }
 
   /** An invalid message is kept as a logical message, so that it is neither lost nor stops the others. */
   #addOutboxRecord(message: LogicalMessage, origin: Origin): void {
     const { config, events, logger } = this.#context;
-    const record = parseOutboxMessage(message.content);
+    const record = message.isCut ? undefined : parseOutboxMessage(message.content);
     if (record !== undefined && message.isTransactional && config.allowsOutboxTopic(record.topic))
       return void events.records.push({ ...record, isSerialized: true });
     const reason =
       record === undefined || !message.isTransactional
-        ? `The message of ${message.content.length} bytes is malformed, too large or not transactional.`
+        ? `The message of ${message.isCut ? `over ${MAX_MESSAGE_BYTES}` : message.content.length} bytes is malformed, too large or not transactional.`
         : `"outbox.topics" does not allow the topic ${record.topic}.`;
     logger.warn(
       { event: 'postgres.outbox_rejected', topic: `${config.topicPrefix}.message`, reason },
@@ -207,6 +222,12 @@ export class ChangeProcessor {
     );
     events.addMessage({ ...message, content: message.content.subarray(0, MAX_REJECTED_BYTES) }, origin);
   }
+}
+
+function tooLarge(what: string, config: string): ConnectorFailure {
+  return new ConnectorFailure(
+    `${what} exceeds the limit of ${MAX_MESSAGE_BYTES / 2 ** 20} MiB. Skip it with "${config}".`,
+  );
 }
 
 function keyNamesOf({ key, columns }: Table): string[] {

@@ -17,6 +17,7 @@ import type { ClientConfig, Pool, PoolClient, QueryResult, QueryResultRow } from
 import { type AllowedPaths, readAllowedFile } from '../../allowed-files.ts';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
 import { errorMessage } from '../../sink/retry.ts';
+import { ResponseTooLargeError, withBounds } from './bounded-client.ts';
 import type { ConnectionUrl } from './connection-url.ts';
 
 /**
@@ -93,11 +94,12 @@ export class PostgresDatabase {
    * @throws ConnectorFailure if a certificate or key file cannot be used
    */
   static async open(options: DatabaseOptions): Promise<PostgresDatabase> {
-    const { Pool } = await import('pg');
+    const { Pool, Client } = await import('pg');
     const servers = (await describeRoutes(options)).map((routes) =>
       routes.map(({ address, config }) => {
         const pool = new Pool({
           ...config,
+          Client: withBounds(Client),
           max: options.maxConnections ?? 10,
           idleTimeoutMillis: options.idleTimeoutMs ?? 10_000,
         });
@@ -224,6 +226,11 @@ export function classifyError(error: unknown, address: string, phase: 'connect' 
   const options = { cause: error };
   if (state !== undefined && phase === 'query' && RECORD_STATES.test(state))
     return new RecordError(`PostgreSQL rejected the row: ${reason}`, options);
+  if (error instanceof ResponseTooLargeError)
+    return new ConnectorFailure(
+      `PostgreSQL at ${address} has sent ${reason}. If a table has such values, exclude their column.`,
+      options,
+    );
   // The driver reports a missing password itself, without a SQLSTATE.
   if (state?.startsWith('28') === true || /password must be a/.test(reason))
     return new ConnectorFailure(

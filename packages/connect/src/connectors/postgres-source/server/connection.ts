@@ -8,6 +8,7 @@
 
 import type { Client, ClientConfig, Query, QueryArrayConfig, QueryResultRow, Submittable } from 'pg';
 import { RetriableError } from '../../../connector.ts';
+import { type BoundedClient, withBounds } from '../../postgres/bounded-client.ts';
 import {
   classifyError,
   connectToServer,
@@ -50,10 +51,10 @@ interface Driver {
 
 export class Connection {
   readonly address: string;
-  readonly #client: Client;
+  readonly #client: BoundedClient;
   readonly #pg: Driver;
 
-  constructor(pg: Driver, client: Client, address: string) {
+  constructor(pg: Driver, client: BoundedClient, address: string) {
     this.#pg = pg;
     this.#client = client;
     this.address = address;
@@ -89,6 +90,7 @@ export class Connection {
         error ? reject(this.classify(error)) : resolve(result),
       );
       query.on('row', (row: TextRow) => {
+        if (maxBytes < Infinity) this.#client.limiter.discardsValues = true;
         result.isCut = result.bytes >= maxBytes;
         // The driver keeps every row until the end.
         if (result.isCut) row.length = 0;
@@ -163,9 +165,9 @@ export class Server implements Disposable {
     const pg = await import('pg');
     // Creating a slot and streaming can both take any time.
     const extra = kind === 'sql' ? {} : { replication: 'database', query_timeout: 0 };
-    const connect = async (config: ClientConfig): Promise<Client> => {
+    const connect = async (config: ClientConfig): Promise<BoundedClient> => {
       if (this.#isClosed) throw new Error('the source has stopped');
-      const client = new pg.Client({ ...config, keepAliveInitialDelayMillis: 30_000, ...extra });
+      const client = new (withBounds(pg.Client))({ ...config, keepAliveInitialDelayMillis: 30_000, ...extra });
       this.#clients.add(client);
       // The next statement reports a broken connection.
       client.on('error', () => {}).on('end', () => this.#clients.delete(client));

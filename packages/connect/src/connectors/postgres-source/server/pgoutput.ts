@@ -11,6 +11,7 @@
 // - Malformed input causes a ConnectorFailure.
 
 import { ConnectorFailure } from '../../../connector.ts';
+import { MAX_MESSAGE_BYTES } from '../../postgres/bounded-client.ts';
 
 /** The text of each column. `undefined` is an unchanged TOAST value, which PostgreSQL does not send. */
 export type Tuple = readonly (string | null | undefined)[];
@@ -46,11 +47,21 @@ export interface LogicalMessage {
   readonly isTransactional: boolean;
   readonly prefix: string;
   readonly content: Uint8Array;
+  /** True if the message exceeded MAX_MESSAGE_BYTES. The prefix and the content are then only their starts. */
+  readonly isCut?: boolean;
+}
+
+/** A change of a row that exceeded MAX_MESSAGE_BYTES. Its values are unknown. */
+export interface OversizedChange {
+  readonly kind: 'oversized';
+  readonly lsn: number;
+  readonly oid: number;
 }
 
 export type Change =
   | RowChange
   | LogicalMessage
+  | OversizedChange
   | { readonly kind: 'truncate'; readonly lsn: number; readonly oids: readonly number[] };
 
 export type Message =
@@ -79,6 +90,7 @@ export function decodeMessage(bytes: Buffer): Message | undefined {
   if (frame !== 'w') throw malformed(`frame type ${JSON.stringify(frame)}`);
   reader.skip(16);
   const tag = reader.tag();
+  const isCut = bytes.length > MAX_MESSAGE_BYTES;
   switch (tag) {
     case 'B': {
       reader.skip(8);
@@ -97,7 +109,7 @@ export function decodeMessage(bytes: Buffer): Message | undefined {
     case 'I':
     case 'U':
     case 'D':
-      return readRowChange(reader, tag, lsn);
+      return isCut ? { kind: 'oversized', lsn, oid: reader.uint32() } : readRowChange(reader, tag, lsn);
     case 'T': {
       const oids: number[] = [];
       const count = reader.uint32();
@@ -108,6 +120,7 @@ export function decodeMessage(bytes: Buffer): Message | undefined {
     case 'M': {
       const isTransactional = (reader.uint8() & 1) !== 0;
       reader.skip(8);
+      if (isCut) return { kind: 'message', lsn, isTransactional, isCut, ...splitCutMessage(reader.peek()) };
       return { kind: 'message', lsn, isTransactional, prefix: reader.string(), content: reader.bytes() };
     }
     default:
@@ -125,6 +138,11 @@ export function parseLsn(text: string): number {
 
 export function formatLsn(lsn: number): string {
   return [Math.floor(lsn / 2 ** 32), lsn % 2 ** 32].map((part) => part.toString(16).toUpperCase()).join('/');
+}
+
+function splitCutMessage(start: Buffer): Pick<LogicalMessage, 'prefix' | 'content'> {
+  const end = start.includes(0) ? start.indexOf(0) : start.length;
+  return { prefix: start.toString('utf8', 0, end), content: Buffer.copyBytesFrom(start.subarray(end + 5)) };
 }
 
 function readRelation(reader: Reader): Relation {
@@ -213,6 +231,11 @@ class Reader {
   /** Reads a string that follows its length. */
   text(): string {
     return this.#bytes.toString('utf8', this.skip(this.uint32()), this.#at);
+  }
+
+  /** Returns the first kilobyte of the rest. */
+  peek(): Buffer {
+    return this.#bytes.subarray(this.#at, this.#at + 1024);
   }
 
   bytes(): Uint8Array {
