@@ -32,6 +32,8 @@ import {
   writeResult,
 } from './report.ts';
 import { consoleBench } from './scale/console-bench.ts';
+import { writePathBench } from './prototypes/write-path-bench.ts';
+import { growthBench } from './scale/growth-bench.ts';
 import { registryBench } from './scale/registry-bench.ts';
 import { scrapeBench } from './scale/scrape-bench.ts';
 import { compactedScenario } from './scenarios/compacted.ts';
@@ -203,6 +205,7 @@ const SUBCOMMANDS = new Map<string, Benchmark>([
   ['compressed', compressedBench],
   ['connect', connectorBench],
   ['console', consoleBench],
+  ['growth', growthBench],
   ['paired', pairedBench],
   ['postgres', postgresBench],
   ['processes', processesBench],
@@ -213,6 +216,7 @@ const SUBCOMMANDS = new Map<string, Benchmark>([
   ['soak', soakBench],
   ['targets', targetsBench],
   ['validation', validationBench],
+  ['write-path', writePathBench],
 ]);
 
 const USAGE = `npm run bench -- [NAME] [FLAG...]

@@ -33,6 +33,7 @@ export const NOTE_FLAG = flag.text('Markdown notes to include in the report', 'F
 
 const SYSTEMS = [
   'moldau',
+  'moldau-os',
   'kafka',
   'kafka-fsync',
   'moldau-cluster',

@@ -19,6 +19,11 @@ export function pairedRatio(ratios: readonly number[]): PairedRatio {
   return { median: median(sorted), lower: sorted[outside]!, upper: sorted[length - 1 - outside]! };
 }
 
+/** Formats a ratio as `0.80 (0.75 to 0.91)`. */
+export function describeRatio({ median: middle, lower, upper }: PairedRatio): string {
+  return `${middle.toFixed(2)} (${lower.toFixed(2)} to ${upper.toFixed(2)})`;
+}
+
 /** Measures both sides of a pair. The order alternates with `turn`, so that drift affects both equally. */
 export async function inTurns<Side extends string, T>(
   turn: number,

@@ -1,6 +1,8 @@
 // Runs a benchmark on one broker with an HTTP listener, and measures produce latency during it.
+import { get } from 'node:http';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePort } from '@moldau/runtime/test-support';
+import { eventually, freePort } from '@moldau/runtime/test-support';
 import { flag } from '../../test/harness/flags.ts';
 import { root } from '../../test/harness/install-cache.ts';
 import { memory } from '../../test/harness/process-tree.ts';
@@ -13,6 +15,7 @@ import { startMoldauServer } from '../systems/moldau.ts';
 import { LOAD_CORE, type Server } from '../systems/system.ts';
 import { produce } from './populate.ts';
 
+export const STALL_PROBE_FLAGS = ['--import', join(import.meta.dirname, 'stall-probe.ts')];
 const VALUE = [new Uint8Array(1024)];
 
 interface Benchmark {
@@ -72,3 +75,24 @@ export const percentiles = (values: readonly number[]): string =>
 
 export const residentMemory = (server: Server): string =>
   `${Math.round(memory(server.pids()).resident / 2 ** 20)} MB`;
+
+/** Scrapes as Prometheus does, and returns the duration in ms. Discards the body without decompressing it. */
+export function scrape(url: string): Promise<number> {
+  const startMs = performance.now();
+  return new Promise((done, fail) => {
+    get(url, { headers: { 'accept-encoding': 'gzip' } }, (response) => {
+      if (response.statusCode !== 200) fail(new Error(`${url} responded with ${response.statusCode}`));
+      response.on('end', () => done(performance.now() - startMs)).resume();
+    }).on('error', fail);
+  });
+}
+
+/** Returns a function that reads the longest stall since its previous call, in ms. See stall-probe.ts. */
+export function createStallReader(server: Server): () => Promise<number> {
+  let reports = 0;
+  return async () => {
+    const pattern = new RegExp(String.raw`stall ${++reports} ([\d.]+) ms`);
+    process.kill(server.pids().at(-1)!, 'SIGUSR2');
+    return eventually(async () => Number(pattern.exec(server.tail())![1]));
+  };
+}

@@ -4,14 +4,20 @@
 //   populate --> check a scrape --> idle scrapes --> produce: without | with | with | without ...
 //
 // Each produce phase lasts one scrape interval, and a phase "with" contains one scrape.
-import { get } from 'node:http';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventually } from '@moldau/runtime/test-support';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import { threadSeconds } from '../../test/harness/process-tree.ts';
 import type { Server } from '../systems/system.ts';
-import { percentiles, produceFor, residentMemory, runOnOneBroker, summarize } from './one-broker.ts';
+import {
+  createStallReader,
+  percentiles,
+  produceFor,
+  residentMemory,
+  runOnOneBroker,
+  scrape,
+  STALL_PROBE_FLAGS,
+  summarize,
+} from './one-broker.ts';
 import { createTopics, FULL_POPULATION, populate, totalLag } from './populate.ts';
 
 const SCRAPE_INTERVAL_MS = 15_000;
@@ -26,7 +32,7 @@ export function scrapeBench(args: readonly string[], dataDir: string): Promise<s
     name: 'scrape',
     roundsHelp: 'the produce phases with a scrape, and without one; a round takes 30 seconds',
     title: `Scrapes with ${topics * partitionsPerTopic} partitions and ${groups} groups`,
-    nodeFlags: ['--import', join(import.meta.dirname, 'stall-probe.ts')],
+    nodeFlags: STALL_PROBE_FLAGS,
     measure: (server, url, rounds) => measure(server, `${url}/metrics`, rounds),
   });
 }
@@ -86,25 +92,4 @@ async function checkScrape(url: string): Promise<string> {
       throw new Error(`the scrape reports ${what}: ${actual}, but expected ${expected}`);
   const omitted = values('moldau_metrics_truncated_series{').reduce((sum, count) => sum + count, 0);
   return `${values('moldau_metrics_series ')[0]}, ${omitted}`;
-}
-
-/** Scrapes as Prometheus does, and returns the duration in ms. Discards the body without decompressing it. */
-function scrape(url: string): Promise<number> {
-  const startMs = performance.now();
-  return new Promise((done, fail) => {
-    get(url, { headers: { 'accept-encoding': 'gzip' } }, (response) => {
-      if (response.statusCode !== 200) fail(new Error(`${url} responded with ${response.statusCode}`));
-      response.on('end', () => done(performance.now() - startMs)).resume();
-    }).on('error', fail);
-  });
-}
-
-/** Returns a function that reads the longest stall since its previous call, in ms. See stall-probe.ts. */
-function createStallReader(server: Server): () => Promise<number> {
-  let reports = 0;
-  return async () => {
-    const pattern = new RegExp(String.raw`stall ${++reports} ([\d.]+) ms`);
-    process.kill(server.pids().at(-1)!, 'SIGUSR2');
-    return eventually(async () => Number(pattern.exec(server.tail())![1]));
-  };
 }

@@ -1,4 +1,4 @@
-// Moldau as a system under test. Every acknowledged record has been through fdatasync.
+// Moldau as a system under test. By default, every acknowledged record has been through fdatasync.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { openPostgres } from '@moldau/broker/postgres';
@@ -8,7 +8,7 @@ import { buildPackages } from '../../tools/build-packages.ts';
 import { CACHE } from '../c-program.ts';
 import { requestCost, storeCounts } from './latency-proxy.ts';
 import { type ClusterStorage, type Server, startServer, type StorageUsage, type System } from './system.ts';
-import { configFlags, serveCommand } from '../../test/harness/serve-command.ts';
+import { configFlags, NODE_FLAGS, serveCommand } from '../../test/harness/serve-command.ts';
 
 /** A file in a cluster's data directory that contains its ClusterStorage as JSON. */
 export const STORAGE_FILE = 'storage.json';
@@ -21,7 +21,7 @@ const WAL_BYTES = { name: '', text: `select (pg_current_wal_lsn() - '0/0')::bigi
 const VACUUM = { name: '', text: 'vacuum' };
 
 /** Runs the same command as `npm start` but without npm, so that only the server is measured. */
-export function moldau(root: string, nodeFlags: readonly string[] = []): System {
+export function moldau(root: string, nodeFlags: readonly string[] = [], durability = DURABILITY): System {
   return {
     name: 'moldau',
     title: 'Moldau (fsync before every acknowledgement)',
@@ -29,13 +29,18 @@ export function moldau(root: string, nodeFlags: readonly string[] = []): System 
       startServer('Moldau', {
         command: (port) => [
           ...serveCommand(root, nodeFlags),
-          ...flags(port, dir),
+          ...flags(port, dir, durability),
           ...configFlags(configs(port)),
         ],
         cwd: root,
         timeoutMs: START_TIMEOUT_MS,
       }),
   };
+}
+
+/** Like Kafka with its defaults, it acknowledges a record once the page cache has it. */
+export function moldauWithoutFsync(root: string): System {
+  return { ...moldau(root, [], 'os'), name: 'moldau-os', title: 'Moldau with --durability os (no fsync)' };
 }
 
 /** The Moldau of another checkout, whose dependencies must be installed. */
@@ -166,28 +171,35 @@ async function queryDirectly<Row extends object>(
   }
 }
 
-/**
- * Starts the broker of a checkout for a benchmark that measures only Moldau.
- * @param options.cores replaces the single core that `startServer` selects
- */
+interface ServerOptions {
+  /** Replaces the single core that `startServer` selects. */
+  readonly cores?: string;
+  readonly nodeFlags?: readonly string[] | undefined;
+  /** The result of `installedCommand`, which runs instead of the sources. */
+  readonly program?: string;
+}
+
+/** Starts the broker of a checkout for a benchmark that measures only Moldau. */
 export function startMoldauServer(
   checkout: string,
   serveFlags: readonly string[],
-  { cores, nodeFlags }: { readonly cores?: string; readonly nodeFlags?: readonly string[] | undefined } = {},
+  { cores, nodeFlags = [], program }: ServerOptions = {},
 ): Promise<Server> {
   const serve = [
     ...(cores === undefined ? [] : ['taskset', '-c', cores]),
-    ...serveCommand(checkout, nodeFlags),
+    ...(program === undefined
+      ? serveCommand(checkout, nodeFlags)
+      : [process.execPath, ...NODE_FLAGS, ...nodeFlags, program, 'serve']),
   ];
   return startServer('Moldau', {
     command: (port) => [...serve, '--listen', `127.0.0.1:${port}`, ...serveFlags],
     cwd: checkout,
-    timeoutMs: 30_000,
+    timeoutMs: 120_000,
   });
 }
 
-function flags(port: number, dir: string): string[] {
-  return ['--listen', `127.0.0.1:${port}`, '--data', dir, '--durability', DURABILITY];
+function flags(port: number, dir: string, durability = DURABILITY): string[] {
+  return ['--listen', `127.0.0.1:${port}`, '--data', dir, '--durability', durability];
 }
 
 /** Returns the URL of the HTTP listener of a broker that has just started. */

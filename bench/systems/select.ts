@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import type { ComparisonOptions } from '../options.ts';
 import { kafka, kafkaCluster, kafkaFsync, type KafkaHome } from './kafka.ts';
-import { moldau, moldauBefore, moldauCluster } from './moldau.ts';
+import { moldau, moldauBefore, moldauCluster, moldauWithoutFsync } from './moldau.ts';
 import type { System } from './system.ts';
 
 /** With `--before`, each Moldau system is followed by the same system from the other checkout. */
@@ -15,6 +15,7 @@ export function selectSystems(root: string, home: KafkaHome, options: Comparison
   ];
   const known = {
     moldau: () => [moldau(root), ...(before === undefined ? [] : [moldauBefore(before)])],
+    'moldau-os': () => [moldauWithoutFsync(root)],
     kafka: () => [kafka(home)],
     'kafka-fsync': () => [kafkaFsync(home)],
     'moldau-cluster': cluster(false),

@@ -135,6 +135,7 @@ export const onLoadCore = (...command: readonly (string | number)[]): string[] =
 
 export type SystemName =
   | 'moldau'
+  | 'moldau-os'
   | 'moldau-before'
   | 'kafka'
   | 'kafka-fsync'

@@ -125,8 +125,9 @@ const latency: Row = {
     const { perSecond, warmupSeconds, seconds } = tailPace(session);
     // This load is in a steady state, so its cost is counted only while it runs.
     await withCost(session, async () => {
-      await session.eachRound(() => tailLatency(session));
-      return session.setup.rounds * perSecond * (warmupSeconds + seconds);
+      let runs = 0;
+      await session.whenWarm(() => tailLatency(session).finally(() => runs++));
+      return runs * perSecond * (warmupSeconds + seconds);
     });
     await limit(session, (storage) => pacedInserts(storage, PACED_INSERT_SECONDS), 1);
   },

@@ -1,23 +1,31 @@
 // A started server on which the rows of `npm run bench -- targets` are measured one after another.
 //
 // Invariants:
+// - The sessions of a run take turns. Only one has a load, and their rounds alternate.
 // - Each round starts after `settle`, so it does not pay for the dirty pages or CPU work of an earlier one.
 // - A load that is sized in seconds takes about that long on every system, which bounds the run's duration.
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '@moldau/client';
+import type { Mutex } from '@moldau/primitives';
 import { run } from '../child.ts';
 import type { JavaLoad } from '../load/java.ts';
 import type { LibrdkafkaLoad, Pace, PacedLatency } from '../load/librdkafka.ts';
 import type { LoadJvm } from '../load/load-jvm.ts';
 import { coresInUse, startCoreMeter } from '../machine.ts';
 import type { Values } from '../measurement.ts';
-import { compilerThreads, pin, pinThreads, startThreadMeter } from '../../test/harness/process-tree.ts';
+import {
+  compilerThreads,
+  cpuSeconds,
+  pin,
+  pinThreads,
+  startThreadMeter,
+} from '../../test/harness/process-tree.ts';
+import { warmPages } from '../page-warming.ts';
 import { log, number } from '../report.ts';
-import { withCpu } from '../scenarios/scenario.ts';
-import { isKafka, LOAD_CORE, SERVER_CORE, type Server, type System } from '../systems/system.ts';
+import { isCluster, isKafka, LOAD_CORE, SERVER_CORE, type Server, type System } from '../systems/system.ts';
 import { PACED_RATE, RECORD_BYTES } from './limits.ts';
-import { type Trial, untilSteady } from './steady-state.ts';
+import { untilSteady } from './steady-state.ts';
 
 /** One workload of the report. */
 export interface Row {
@@ -25,6 +33,8 @@ export interface Row {
   readonly id: string;
   readonly title: string;
   readonly usesJava?: true;
+  /** Also runs on Kafka with fsync, and on Moldau without it. */
+  readonly comparesDurability?: true;
   /** Runs before the warm-up. */
   readonly needsFreshServer?: true;
   measure(session: Session): Promise<void>;
@@ -41,6 +51,8 @@ export interface Setup {
   readonly dataDir: string;
   readonly rounds: number;
   readonly scale: number;
+  /** Held by the session whose turn it is. */
+  readonly turn: Mutex;
   /** Returns a system that starts the same server with `npm start`, or undefined if there is none. */
   throughNpm(system: System): System | undefined;
 }
@@ -51,9 +63,9 @@ const SYNC_TIMEOUT_MS = 60_000;
 const SETTLE_TIMEOUT_MS = 3_000;
 const SETTLE_SAMPLE_MS = 200;
 const SETTLED_CORES = 0.3;
-const THROUGHPUT_SECONDS = 4;
-const WARM_UP_RUN_SECONDS = 2;
-const WARM_UP_LIMIT_SECONDS = 15;
+const THROUGHPUT_SECONDS = 2;
+/** Three JVMs on one core can need minutes. */
+const WARM_UP_LIMIT_SECONDS = 240;
 const LATENCY_SECONDS = 6;
 const MIN_RECORDS = 1_000;
 const GIGABYTE = 1e9;
@@ -68,6 +80,7 @@ export class Session {
   round = 1;
   onValues: (values: Values, round: number) => void = () => {};
   readonly #results = new Map<string, unknown>();
+  #endTurn: () => void = () => {};
 
   private constructor(system: System, setup: Setup, dir: string, server: Server) {
     this.system = system;
@@ -86,7 +99,7 @@ export class Session {
 
   /** Whether the targets apply to this system. Limits are measured only for such systems. */
   get hasTargets(): boolean {
-    return !isKafka(this.system.name) && !this.system.name.includes('before');
+    return !isKafka(this.system.name) && !/before|-os$/.test(this.system.name);
   }
 
   /** The load of the latency rows. */
@@ -109,9 +122,21 @@ export class Session {
     return this.#results.get(key) as T;
   }
 
+  /** Runs `work` in this session's turns. `eachRound` lets the other sessions run before each round. */
+  async inTurns(work: () => Promise<void>): Promise<void> {
+    this.#endTurn = await this.setup.turn.acquire();
+    try {
+      await work();
+    } finally {
+      this.#endTurn();
+    }
+  }
+
   async eachRound(measure: () => Promise<Values>, rounds = this.setup.rounds): Promise<void> {
     try {
       for (this.round = 1; this.round <= rounds; this.round++) {
+        this.#endTurn();
+        this.#endTurn = await this.setup.turn.acquire();
         await this.settle();
         this.record(await measure());
       }
@@ -164,14 +189,30 @@ export class Session {
     return { ...values, serverCore: 100 * busy(SERVER_CORE), loadCore: 100 * busy(LOAD_CORE) };
   }
 
-  /** Like `withCores`, and adds the brokers' CPU time per GB until they have settled. */
-  async withCpu(records: number, load: () => Promise<Values>): Promise<Values> {
-    const { result, cpu } = await withCpu(this.server, async () => {
-      const values = await this.withCores(load);
-      await this.settle();
-      return values;
+  /**
+   * Like `withCores`, and adds the brokers' CPU time per GB until they have settled.
+   * @param writtenBytes how much the load adds to the page cache
+   */
+  async withCpu(records: number, load: () => Promise<Values>, writtenBytes = 0): Promise<Values> {
+    let readCpu = (): number => 0;
+    const values = await this.withWarmPages(writtenBytes, () => {
+      readCpu = this.startCpuMeter();
+      return this.withCores(load);
     });
-    return { ...result, cpuSecondsPerGb: cpu / ((records * RECORD_BYTES) / GIGABYTE) };
+    await this.settle();
+    return { ...values, cpuSecondsPerGb: readCpu() / ((records * RECORD_BYTES) / GIGABYTE) };
+  }
+
+  /** Returns a function that gives the brokers' CPU seconds since this call. */
+  startCpuMeter(): () => number {
+    const before = cpuSeconds(this.server.pids());
+    return () => cpuSeconds(this.server.pids()) - before;
+  }
+
+  /** Runs a load that writes `bytes`. A cluster's services or replicas store them three times. */
+  withWarmPages(bytes: number, load: () => Promise<Values>): Promise<Values> {
+    if (bytes === 0) return load();
+    return warmPages(this.setup.dataDir, isCluster(this.system.name) ? 3 * bytes : bytes)(load);
   }
 
   /**
@@ -181,54 +222,55 @@ export class Session {
    * @returns the number of records in all runs
    */
   async atFullSpeed(firstRecords: number, load: (records: number) => Promise<Values>): Promise<number> {
-    const { server, setup } = this;
     let total = 0;
     let rate: number | undefined;
-    const sized = (seconds: number): number =>
-      this.scaled(rate === undefined ? firstRecords : rate * seconds);
-    const runLoad = async (records: number): Promise<Values & Trial> => {
-      const compilerSeconds = startThreadMeter(compilerThreads([...server.pids(), ...setup.jvm.pids()]));
-      const start = performance.now();
+    const size = (): number => this.scaled(rate === undefined ? firstRecords : rate * THROUGHPUT_SECONDS);
+    const runLoad = async (records: number): Promise<Values> => {
       const values = await load(records);
-      const seconds = (performance.now() - start) / 1000;
       total += records;
       rate = values.recordsPerSecond!;
-      return {
-        ...values,
-        recordsPerSecond: rate,
-        compilerCore: (100 * compilerSeconds()) / seconds,
-        seconds,
-      };
+      return values;
     };
-    await this.#withFreeCompilers(() =>
-      untilSteady(WARM_UP_LIMIT_SECONDS * Math.min(1, setup.scale), async () => {
-        const trial = await runLoad(sized(WARM_UP_RUN_SECONDS));
-        log(
-          `    warm-up: ${number(trial.recordsPerSecond, 0)} records/s, JIT ${number(trial.compilerCore, 0)}%`,
-        );
-        return trial;
-      }),
+    await this.whenWarm(
+      () => {
+        const records = size();
+        return this.withCpu(records, () => runLoad(records), records * RECORD_BYTES);
+      },
+      () => runLoad(size()),
     );
-    await this.eachRound(() => {
-      const records = sized(THROUGHPUT_SECONDS);
-      return this.withCpu(records, async () => {
-        const { seconds: _, ...values } = await runLoad(records);
-        return values;
-      });
-    });
     return total;
   }
 
-  /** Lets the JIT compilers use both cores during `work`, so that they finish sooner. */
-  async #withFreeCompilers(work: () => Promise<void>): Promise<void> {
+  /**
+   * Repeats a load until the JIT compilers are idle, and then measures it in each round.
+   * @param warmUp the same load without its preparations
+   */
+  async whenWarm(measure: () => Promise<Values>, warmUp = measure): Promise<void> {
     const { server, setup } = this;
-    pinThreads(compilerThreads([...server.pids(), ...setup.jvm.pids()]), `${SERVER_CORE},${LOAD_CORE}`);
+    const compilers = (): number[] => compilerThreads([...server.pids(), ...setup.jvm.pids()]);
+    const withCompilers = async (load: () => Promise<Values>) => {
+      const [compilerSeconds, startMs] = [startThreadMeter(compilers()), performance.now()];
+      const values = await load();
+      const seconds = (performance.now() - startMs) / 1000;
+      return { values, compilerCore: (100 * compilerSeconds()) / seconds, seconds };
+    };
+    // The JIT compilers finish sooner if they may use both cores.
+    pinThreads(compilers(), `${SERVER_CORE},${LOAD_CORE}`);
     try {
-      await work();
+      await untilSteady(WARM_UP_LIMIT_SECONDS * Math.min(1, setup.scale) ** 2, async () => {
+        const { values, ...trial } = await withCompilers(warmUp);
+        const rate = values.recordsPerSecond ?? values.transactionsPerSecond ?? 0;
+        log(`    ${this.system.name}: warm-up: ${number(rate, 0)}/s, JIT ${number(trial.compilerCore, 0)}%`);
+        return { ...trial, recordsPerSecond: rate };
+      });
     } finally {
       pin(server.pids(), SERVER_CORE);
       pin(setup.jvm.pids(), LOAD_CORE);
     }
+    await this.eachRound(async () => {
+      const { values, compilerCore } = await withCompilers(measure);
+      return { ...values, compilerCore };
+    });
   }
 
   /** Measures a paced load. */

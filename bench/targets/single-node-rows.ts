@@ -8,6 +8,7 @@ import { memory } from '../../test/harness/process-tree.ts';
 import { withNewServer } from '../scenarios/scenario.ts';
 import { isKafka, type Server } from '../systems/system.ts';
 import { deviceLimit, pacedSyncs, RECORD_BYTES } from './limits.ts';
+import { SERVICE_ROWS } from './service-rows.ts';
 import { JAVA_BATCH_RECORDS, JAVA_REQUESTS, produceWithJava, type Row, type Session } from './session.ts';
 
 const MEGABYTE = 1e6;
@@ -49,6 +50,7 @@ function javaRow(id: string, partitions: number): Row {
     id,
     title: `Java default producer, ${partitions === 1 ? 'one partition' : `${partitions} partitions`}`,
     usesJava: true,
+    comparesDurability: true,
     async measure(session) {
       const topic = await session.createTopic(id, partitions);
       await session.atFullSpeed(50_000, (records) => produceWithJava(session, topic, records));
@@ -92,12 +94,15 @@ function latencyRow(id: string, clients: string, load: 'jvm' | 'librdkafka'): Ro
     async measure(session) {
       const { setup, pace } = session;
       const topic = await session.createTopic(id, 1);
-      await session.eachRound(async () => {
-        const values = await session.latency(() => setup[load].latency(session.address, topic, pace));
-        if (!session.hasTargets) return values;
-        const probe = () => pacedSyncs(setup.dataDir, pace.seconds);
-        return { ...values, ...(await session.once(`paced syncs ${session.round}`, probe)) };
-      });
+      const measure = (seconds: number) =>
+        session.latency(() => setup[load].latency(session.address, topic, { ...pace, seconds }));
+      await session.whenWarm(
+        () => measure(pace.seconds),
+        () => measure(1),
+      );
+      await session.limit(() =>
+        session.once(`paced syncs ${session.round}`, () => pacedSyncs(setup.dataDir, pace.seconds)),
+      );
     },
   };
 }
@@ -105,6 +110,7 @@ function latencyRow(id: string, clients: string, load: 'jvm' | 'librdkafka'): Ro
 const durable: Row = {
   id: 'durable',
   title: 'librdkafka, one partition: produce',
+  comparesDurability: true,
   async measure(session) {
     const { librdkafka, dataDir } = session.setup;
     const topic = await session.createTopic('durable', 1);
@@ -123,7 +129,7 @@ const consume: Row = {
     const topic = await session.createTopic('consume', 1);
     const records = session.scaled(CONSUMED_RECORDS);
     await librdkafka.produce(session.address, topic, RECORD_BYTES, records);
-    await session.eachRound(() =>
+    await session.whenWarm(() =>
       session.withCpu(records, async () => ({
         recordsPerSecond: await librdkafka.consume(session.address, topic, records),
       })),
@@ -180,6 +186,7 @@ function deviceRow(id: string, partitions: number): Row {
 
 export const SINGLE_NODE_ROWS: readonly Row[] = [
   idleMemory,
+  ...SERVICE_ROWS,
   javaRow('java', PARTITIONS),
   javaRow('java-1', 1),
   javaZstd,

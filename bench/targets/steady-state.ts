@@ -22,7 +22,7 @@ export async function untilSteady(limitSeconds: number, run: () => Promise<Trial
   let best = 0;
   for (let elapsed = 0; elapsed < limitSeconds;) {
     const { recordsPerSecond, compilerCore, seconds } = await run();
-    if (recordsPerSecond <= best * MAX_GAIN && compilerCore <= MAX_COMPILER_CORE) return;
+    if (elapsed > 0 && recordsPerSecond <= best * MAX_GAIN && compilerCore <= MAX_COMPILER_CORE) return;
     best = Math.max(best, recordsPerSecond);
     elapsed += seconds;
   }

@@ -1,12 +1,13 @@
 // `npm run bench -- targets`: measures every performance target for Moldau and for Kafka in one run.
 //
-//   for each system:  start --> warm up --> for each row: all rounds --> write the report --> stop
+//   for each topology:  start its systems --> for each row: warm up each, alternate the rounds --> stop
 //
 // Invariants:
 // - The report is rewritten after every row, so an interrupted run keeps its results.
 // - A failed row is reported, and the run continues. A server that has exited is replaced by a new one.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Mutex } from '@moldau/primitives';
 import { flag } from '../../test/harness/flags.ts';
 import { root } from '../../test/harness/install-cache.ts';
 import { JavaLoad } from '../load/java.ts';
@@ -31,8 +32,16 @@ import { warmUp } from './warm-up.ts';
 
 const DEFAULTS = {
   name: 'targets',
-  rounds: 2,
-  systems: ['moldau', 'kafka', 'moldau-cluster', 'moldau-loopback', 'kafka-cluster'],
+  rounds: 5,
+  systems: [
+    'moldau',
+    'moldau-os',
+    'kafka',
+    'kafka-fsync',
+    'moldau-cluster',
+    'moldau-loopback',
+    'kafka-cluster',
+  ],
 } as const;
 const ROW_IDS = [...new Set([...SINGLE_NODE_ROWS, ...CLUSTER_ROWS].map(({ id }) => id))];
 const FLAGS = {
@@ -42,6 +51,7 @@ const FLAGS = {
 };
 /** To save time, the loopback cluster runs other rows only if `--rows` names them. */
 const LOOPBACK_ROWS = ['cluster-librdkafka', 'cluster-java', 'cold-read', 'cold-read-1000'];
+const DURABILITY_ROWS = SINGLE_NODE_ROWS.filter((row) => row.comparesDurability).map(({ id }) => id);
 const LOAD_TIMEOUT_MS = 90_000;
 /** Enough that a batch rarely contains the same event twice. */
 const EVENTS = 10_000;
@@ -55,7 +65,8 @@ export async function targetsBench(args: readonly string[], dataDir: string): Pr
   if (options.render !== undefined) return save(readResult(options.render));
 
   const rowsOf = ({ name }: System): Row[] => {
-    const byDefault = isLoopback(name) ? LOOPBACK_ROWS : ROW_IDS;
+    const comparesDurability = name === 'moldau-os' || name === 'kafka-fsync';
+    const byDefault = isLoopback(name) ? LOOPBACK_ROWS : comparesDurability ? DURABILITY_ROWS : ROW_IDS;
     const wanted = options.rows.length > 0 ? options.rows : byDefault;
     return (isCluster(name) ? CLUSTER_ROWS : SINGLE_NODE_ROWS).filter(({ id }) => wanted.includes(id));
   };
@@ -79,13 +90,23 @@ export async function targetsBench(args: readonly string[], dataDir: string): Pr
     dataDir,
     rounds: options.rounds,
     scale: options.scale,
+    turn: new Mutex(),
     throughNpm: ({ name }) => (checkouts[name] === undefined ? undefined : moldauThroughNpm(checkouts[name])),
   };
   writeFileSync(setup.eventsFile, jsonEvents(EVENTS, RECORD_BYTES).join('\n'));
   const run = new TargetsRun(initialResult(options, systems, dataDir), setup, save);
   pin([process.pid], LOAD_CORE);
   try {
-    for (const system of systems) await run.measureSystem(system, rowsOf(system));
+    await run.measure(
+      systems.filter(({ name }) => !isCluster(name)),
+      SINGLE_NODE_ROWS,
+      rowsOf,
+    );
+    await run.measure(
+      systems.filter(({ name }) => isCluster(name)),
+      CLUSTER_ROWS,
+      rowsOf,
+    );
   } finally {
     await jvm.stop();
   }
@@ -97,6 +118,7 @@ class TargetsRun {
   result: RunResult;
   readonly #setup: Setup;
   readonly #save: (result: RunResult) => void;
+  readonly #sessions = new Map<System, Session>();
   #isJvmWarm = false;
 
   constructor(result: RunResult, setup: Setup, save: (result: RunResult) => void) {
@@ -105,36 +127,57 @@ class TargetsRun {
     this.#save = save;
   }
 
-  async measureSystem(system: System, rows: readonly Row[]): Promise<void> {
+  /** Runs the systems of one topology side by side. */
+  async measure(
+    systems: readonly System[],
+    rows: readonly Row[],
+    rowsOf: (system: System) => readonly Row[],
+  ): Promise<void> {
+    if (systems.length === 0) return;
     this.result = { ...this.result, otherWork: [...this.result.otherWork, await coresInUse()] };
-    const dir = join(this.#setup.dataDir, system.name);
-    const usesJava = rows.some((row) => row.usesJava);
-    let session: Session | undefined;
-    const stop = async (): Promise<void> => {
-      // Kafka's clean shutdown is slow. A Moldau cluster needs a clean shutdown to stop its services.
-      await session?.server.stop(isKafka(system.name) ? 0 : undefined);
-      session = undefined;
-      rmSync(dir, { recursive: true, force: true });
-    };
+    const unavailable = new Set<System>();
     for (const row of rows) {
-      try {
-        session ??= await this.#start(system, dir);
-        if (row.needsFreshServer !== true) await this.#warmUp(session, usesJava);
-        await this.#measureRow(session, row);
-      } catch (error) {
-        this.#fail(system, row.id, error as Error, session);
-        // The remaining rows would fail in the same way.
-        if (session === undefined) break;
-        if (!(await this.#recover(session))) await stop();
-      }
+      const sessions: Session[] = [];
+      for (const system of systems.filter((each) => !unavailable.has(each) && rowsOf(each).includes(row)))
+        try {
+          sessions.push(this.#sessions.get(system) ?? (await this.#start(system)));
+        } catch (error) {
+          this.#fail(system, row.id, error as Error, undefined);
+          // The remaining rows would fail in the same way.
+          unavailable.add(system);
+        }
+      const measure = async (session: Session): Promise<void> => {
+        try {
+          if (row.needsFreshServer !== true)
+            await this.#warmUp(
+              session,
+              rowsOf(session.system).some(({ usesJava }) => usesJava),
+            );
+          await this.#measureRow(session, row);
+        } catch (error) {
+          this.#fail(session.system, row.id, error as Error, session);
+          if (!(await this.#recover(session))) await this.#stop(session);
+        }
+      };
+      await Promise.all(sessions.map((session) => session.inTurns(() => measure(session))));
     }
-    await stop();
+    for (const session of this.#sessions.values()) await this.#stop(session);
   }
 
-  #start(system: System, dir: string): Promise<Session> {
+  async #start(system: System): Promise<Session> {
     log(`${system.name}: starting`);
+    const dir = join(this.#setup.dataDir, system.name);
     mkdirSync(dir, { recursive: true });
-    return Session.start(system, this.#setup, dir);
+    const session = await Session.start(system, this.#setup, dir);
+    this.#sessions.set(system, session);
+    return session;
+  }
+
+  async #stop({ system, server, dir }: Session): Promise<void> {
+    this.#sessions.delete(system);
+    // Kafka's clean shutdown is slow. A Moldau cluster needs a clean shutdown to stop its services.
+    await server.stop(isKafka(system.name) ? 0 : undefined);
+    rmSync(dir, { recursive: true, force: true });
   }
 
   #warmUp(session: Session, usesJava: boolean): Promise<void> {
@@ -161,7 +204,7 @@ class TargetsRun {
       const samples = (Object.entries(values) as [Metric, number][]).map(
         ([metric, value]) => ({ group: 'targets', row: row.id, metric, value, system, round }) as const,
       );
-      log(`    ${samples.map(({ metric, value }) => describeValue(metric, value)).join(', ')}`);
+      log(`    ${system}: ${samples.map(({ metric, value }) => describeValue(metric, value)).join(', ')}`);
       this.result = { ...this.result, samples: [...this.result.samples, ...samples] };
     };
     await row.measure(session);

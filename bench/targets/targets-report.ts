@@ -1,8 +1,9 @@
 // Renders the report and the chart of `npm run bench -- targets`.
 import { drawBars } from '../chart.ts';
 import { median, type Metric, METRICS } from '../measurement.ts';
+import { describeRatio, pairedRatio } from '../paired/paired-ratio.ts';
 import { failuresSection, introduction, number, page, type RunResult, table } from '../report.ts';
-import { isCluster, isKafka, type SystemName } from '../systems/system.ts';
+import { isCluster, type SystemName } from '../systems/system.ts';
 import { CLUSTER_ROWS } from './cluster-rows.ts';
 import type { Row } from './session.ts';
 import { SINGLE_NODE_ROWS } from './single-node-rows.ts';
@@ -36,12 +37,27 @@ const LIMITS: readonly Metric[] = [
 const CORES: readonly Metric[] = ['serverCore', 'loadCore'];
 const COLORS = { kafka: '#8fa6bf', met: '#2e8540', missed: '#c8372d' } as const;
 
+const VARIANTS: Partial<Record<SystemName, string>> = {
+  'moldau-loopback': ', on loopback',
+  'moldau-os': ', without fsync',
+};
+/** The systems whose ratios the report shows. */
+const PAIRS: readonly (readonly [subject: SystemName, base: SystemName])[] = [
+  ['moldau', 'kafka'],
+  ['moldau', 'kafka-fsync'],
+  ['moldau-os', 'kafka'],
+  ['moldau', 'moldau-before'],
+  ['moldau-cluster', 'kafka-cluster'],
+  ['moldau-cluster', 'moldau-before-cluster'],
+];
+
 const METHOD =
-  'Each system is started and warmed up once. It then runs all rounds of one row before the next row. A row ' +
-  'that produces at full speed first repeats its load until the rate is stable and the JIT compilers are idle. ' +
+  'The systems of a topology are started once, and take turns. Each first repeats the load of a row until ' +
+  'its rate is stable and the JIT compilers are idle. The rounds of the systems then alternate. A ratio is the ' +
+  'median of the ratios in each round, with its 95% confidence interval. ' +
   'Values are medians, with the range of the rounds in parentheses. All server processes, including ' +
   'PostgreSQL, its standby, the object store and the proxies, are pinned to one core. The clients are pinned ' +
-  'to another. Records are 1,024 bytes, and MB, GB and TB are powers of ten. ' +
+  'to another. Records are 1,024 bytes unless a row says otherwise, and MB, GB and TB are powers of ten. ' +
   '[The benchmark guide](../README.md#targets) defines each row and each limit.';
 
 const metricName = (metric: Metric): string => `${METRICS[metric].title}, ${METRICS[metric].unit}`;
@@ -65,7 +81,7 @@ export function targetsChart(result: RunResult): string | undefined {
   const verdicts = evaluateTargets(result.samples).filter(({ bound }) => bound !== undefined);
   if (verdicts.length === 0) return undefined;
   const toKafka = verdicts.map(({ target: { row, metric, system }, value }) => {
-    const peer = result.systems.find(({ name }) => isKafka(name) && isCluster(name) === isCluster(system));
+    const peer = result.systems.find(({ name }) => name === (isCluster(system) ? 'kafka-cluster' : 'kafka'));
     const base = peer === undefined ? undefined : medianOf(result, row, metric, peer.name);
     return base === undefined ? undefined : advantage(metric, value, base);
   });
@@ -122,8 +138,7 @@ function outcomeText({ outcome, roundsDisagree }: Verdict): string {
   return `${outcome === 'met' ? 'met' : '**missed**'}${roundsDisagree ? ', rounds disagree' : ''}`;
 }
 
-const workload = ({ target }: Verdict): string =>
-  `${titleOf(target.row)}${target.system === 'moldau-loopback' ? ', on loopback' : ''}`;
+const workload = ({ target }: Verdict): string => `${titleOf(target.row)}${VARIANTS[target.system] ?? ''}`;
 
 /** Returns '' if there are no rows. */
 function systemsTable(
@@ -152,6 +167,30 @@ function limitsTable(result: RunResult, rows: readonly Row[], systems: readonly 
   return systemsTable('Limits and core utilization', columns, lines);
 }
 
+function ratiosTable({ samples }: RunResult, rows: readonly Row[], systems: readonly SystemName[]): string {
+  const pairs = PAIRS.filter((pair) => pair.every((system) => systems.includes(system)));
+  const metrics = (Object.keys(METRICS) as Metric[]).filter(
+    (metric) => ![...CORES, 'compilerCore'].includes(metric),
+  );
+  const lines = rows.flatMap(({ id: row, title }) =>
+    metrics.flatMap((metric) => {
+      const cells = pairs.map(([subject, base]) => {
+        const bases = valuesOf(samples, { row, metric, system: base });
+        const values = valuesOf(samples, { row, metric, system: subject }).slice(0, bases.length);
+        const ratios = values.map((value, round) => value / bases[round]!).filter(Number.isFinite);
+        if (ratios.length === 0) return '';
+        return ratios.length === 1 ? ratios[0]!.toFixed(2) : describeRatio(pairedRatio(ratios));
+      });
+      return cells.every((cell) => cell === '') ? [] : [[title, metricName(metric), ...cells]];
+    }),
+  );
+  return systemsTable(
+    'Ratios',
+    { before: ['workload', 'metric'], systems: pairs.map((pair) => pair.join(' / ')) },
+    lines,
+  );
+}
+
 function topologySection(result: RunResult, topology: Topology): string {
   const systems = result.systems.map(({ name }) => name).filter((n) => isCluster(n) === topology.isCluster);
   const verdicts = evaluateTargets(result.samples).filter(({ target }) => systems.includes(target.system));
@@ -175,6 +214,7 @@ function topologySection(result: RunResult, topology: Topology): string {
   const parts = [
     `## ${topology.title}`,
     systemsTable('Targets', { ...columns, after: ['target', 'result'] }, targets),
+    ratiosTable(result, topology.rows, systems),
     limitsTable(result, topology.rows, systems),
     systemsTable('All measurements', columns, measurements),
   ];

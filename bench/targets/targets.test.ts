@@ -14,7 +14,7 @@ test('a target is a minimum if higher is better, and a maximum otherwise', () =>
     outcomes(
       rounds('moldau', 'java', 'recordsPerSecond', 11),
       rounds('kafka', 'java', 'recordsPerSecond', 10),
-      rounds('moldau', 'java', 'cpuSecondsPerGb', 5),
+      rounds('moldau', 'java', 'cpuSecondsPerGb', 9),
       rounds('kafka', 'java', 'cpuSecondsPerGb', 10),
     ),
     ['met', 'missed'],

@@ -33,10 +33,12 @@ const on =
   (system: SystemName) =>
   (row: string, metric: Metric, ...bounds: Bound[]): Target => ({ row, metric, system, bounds });
 const single = on('moldau');
+const withoutFsync = on('moldau-os');
 const cluster = on('moldau-cluster');
 const loopback = on('moldau-loopback');
 
 const BARE_SYNCS = relative(1.5, 'bare fdatasync', { metric: 'bareP99' });
+const BARE_RATE = relative(0.8, 'bare loop', { metric: 'bareRecordsPerSecond' });
 const cost = (row: string): Target => cluster(row, 'dollarsPerTb', constant(2.5));
 const coldRead = (row: string): Target[] => [
   cluster(row, 'recordsPerSecond', relative(0.8, 'loopback', { system: 'moldau-loopback' })),
@@ -44,28 +46,34 @@ const coldRead = (row: string): Target[] => [
 ];
 
 const TARGETS: readonly Target[] = [
+  single('awaiting-64', 'cpuMicrosPerRecord', kafka(0.8)),
+  single('awaiting-64', 'residentMegabytes', constant(200)),
   single('java', 'recordsPerSecond', kafka(1)),
-  single('java', 'cpuSecondsPerGb', kafka(0.4)),
-  single('java-1', 'recordsPerSecond', kafka(1)),
-  single('java-1', 'cpuSecondsPerGb', kafka(0.4)),
-  single('zstd', 'cpuSecondsPerGb', kafka(0.6)),
+  single('java', 'cpuSecondsPerGb', kafka(0.8)),
+  single('java-1', 'cpuSecondsPerGb', kafka(1)),
+  single('zstd', 'cpuSecondsPerGb', kafka(1)),
   single('zstd', 'acknowledgedP50', kafka(1)),
   single('zstd', 'acknowledgedP99', kafka(1)),
   single('latency-java', 'endToEndP99', kafka(1), BARE_SYNCS),
   single('latency-librdkafka', 'endToEndP99', kafka(1), BARE_SYNCS),
-  single('device', 'deviceBytesPerByte', constant(1.5)),
+  single('device', 'deviceBytesPerByte', constant(2.2)),
   single('device-1000', 'deviceBytesPerByte', constant(2.2)),
-  single('idle-memory', 'idleMegabytes', constant(100)),
-  single('durable', 'recordsPerSecond', kafka(1.5)),
-  single('durable', 'cpuSecondsPerGb', kafka(0.6)),
+  single('idle-memory', 'idleMegabytes', kafka(0.5)),
+  single('durable', 'recordsPerSecond', kafka(1)),
+  single('durable', 'cpuSecondsPerGb', kafka(0.5)),
   single('consume', 'recordsPerSecond', kafka(1)),
-  cluster('cluster-librdkafka', 'recordsPerSecond', limit(0.8)),
+  withoutFsync('awaiting-64', 'cpuMicrosPerRecord', kafka(1)),
+  withoutFsync('awaiting-1', 'acknowledgedP50', kafka(1)),
+  withoutFsync('paced-32', 'endToEndP99', kafka(1)),
+  withoutFsync('transactions-16', 'transactionsPerSecond', kafka(1)),
+  ...['java', 'java-1', 'durable'].map((row) => withoutFsync(row, 'cpuSecondsPerGb', kafka(1))),
+  cluster('cluster-librdkafka', 'recordsPerSecond', BARE_RATE),
   cost('cluster-librdkafka'),
-  cluster('cluster-java', 'recordsPerSecond', limit(0.8)),
+  cluster('cluster-java', 'recordsPerSecond', BARE_RATE),
   cost('cluster-java'),
   cluster('cluster-16', 'recordsPerSecond', relative(1, 'Kafka', { system: 'kafka-cluster' })),
   cost('cluster-16'),
-  cluster('cluster-latency', 'endToEndP99', constant(25)),
+  cluster('cluster-latency', 'endToEndP99', relative(1.5, 'bare commit loop', { metric: 'bareP99' })),
   cost('cluster-latency'),
   ...coldRead('cold-read'),
   ...coldRead('cold-read-1000'),

@@ -1,16 +1,16 @@
-// Warms up a server and the load JVM with every kind of load that the rows use. Each row that runs at
-// full speed then continues with its own load (steady-state.ts).
+// Warms up a server and the load JVM with every kind of load that the rows use. Each row
+// then continues with its own load (steady-state.ts).
 import { pin } from '../../test/harness/process-tree.ts';
 import { isCluster, isKafka, LOAD_CORE, SERVER_CORE } from '../systems/system.ts';
 import { RECORD_BYTES } from './limits.ts';
 import { JAVA_REQUESTS, produceWithJava, type Session } from './session.ts';
 import { produceCompressed } from './single-node-rows.ts';
 
-const KAFKA_SECONDS = 20;
+const KAFKA_SECONDS = 10;
 const KAFKA_CLUSTER_SECONDS = 35;
 /** V8 compiles the hot paths within seconds. A new load JVM needs longer. */
 const MOLDAU_SECONDS = 4;
-const COLD_JVM_SECONDS = 20;
+const COLD_JVM_SECONDS = 10;
 const RECORDS = 40_000;
 /** A JIT compiler counts calls, so many small requests warm it up faster than a few large ones. */
 const FAST_PACE = { perSecond: 5_000, recordSize: RECORD_BYTES, warmupSeconds: 0, seconds: 1 };

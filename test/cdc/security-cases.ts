@@ -73,7 +73,9 @@ export const CASES: CaseTable = {
   },
 
   async 'a snapshot fails at a row above 64 MiB'(f) {
-    await f.sql("create table t (id int primary key, v text); insert into t values (1, repeat('x', 70000000))");
+    await f.sql(
+      "create table t (id int primary key, v text); insert into t values (1, repeat('x', 70000000))",
+    );
     await f.launch({});
     await f.waitForFailure(/exceeds the limit of 64 MiB. If a table has such values, exclude their column/);
   },

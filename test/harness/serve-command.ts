@@ -1,11 +1,14 @@
 // Builds command lines for `moldau serve`.
 import { join } from 'node:path';
 
+/** The flags with which `npm start` and a release archive start Node.js. */
+export const NODE_FLAGS = ['--v8-pool-size=0'];
+
 /** Returns the command that `npm start` runs in the checkout at `root`. */
 export function serveCommand(root: string, nodeFlags: readonly string[] = []): string[] {
   return [
     process.execPath,
-    '--v8-pool-size=0',
+    ...NODE_FLAGS,
     ...nodeFlags,
     join(root, 'tools', 'run.mjs'),
     'packages/cli/src/main.ts',

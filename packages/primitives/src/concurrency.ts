@@ -2,9 +2,11 @@
 //
 // Invariants: tasks start in FIFO order. A failed task releases its mutex.
 
+const SETTLED = Promise.resolve();
+
 /** Runs async tasks one at a time. It is not reentrant: a task must not wait for a later task. */
 export class Mutex {
-  #last: Promise<unknown> = Promise.resolve();
+  #last: Promise<unknown> = SETTLED;
 
   run<T>(work: () => T | Promise<T>): Promise<T> {
     const result = this.#last.then(() => work());

@@ -22,7 +22,9 @@ export class Fifo<T> {
   }
 
   push(item: T): void {
-    this.#items.push(item);
+    // The first push would reserve 17 slots, and a process can have a rarely used queue for each partition.
+    if (this.#items.length === 0) this.#items = [item];
+    else this.#items.push(item);
   }
 
   shift(): T | undefined {

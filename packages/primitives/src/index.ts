@@ -5,6 +5,7 @@ export { forEachConcurrent, KeyedMutex, Mutex } from './concurrency.ts';
 export { CooperativeScheduler } from './cooperative-scheduler.ts';
 export { FairQueue } from './fair-queue.ts';
 export { Fifo } from './fifo.ts';
+export { LazyMap } from './lazy-map.ts';
 export { partitionKey } from './partition-key.ts';
 export { MinHeap, PriorityQueue } from './priority-queue.ts';
 export { isObsolete, isRevoked, type Revocable, type RevocationList, revoke } from './revocation-list.ts';

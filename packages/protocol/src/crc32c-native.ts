@@ -18,6 +18,8 @@ export const NATIVE_CRC_LOAD_THRESHOLD = 4096;
 type Crc32c = (bytes: Uint8Array, previous: number) => number;
 
 let nativeCrc32c: Crc32c | undefined;
+/** The library is also loaded once it would have been faster for this many bytes of smaller inputs. */
+let bytesUntilLoad = 1024 * 1024;
 
 function fallbackCrc32c(bytes: Uint8Array, previous: number): number {
   return tableCrc32c(bytes, 0, bytes.length, previous);
@@ -27,7 +29,9 @@ export function crc32cEngine(bytes: Uint8Array, start: number, end: number, prev
   const size = end - start;
   if (size < NATIVE_CRC_MIN_SIZE) return tableCrc32c(bytes, start, end, previous);
   if (nativeCrc32c === undefined) {
-    if (size < NATIVE_CRC_LOAD_THRESHOLD) return tableCrc32c(bytes, start, end, previous);
+    bytesUntilLoad -= size;
+    if (size < NATIVE_CRC_LOAD_THRESHOLD && bytesUntilLoad > 0)
+      return tableCrc32c(bytes, start, end, previous);
     nativeCrc32c = crc32Library()?.crc32c ?? fallbackCrc32c;
   }
   const isFullRange = start === 0 && end === bytes.length;

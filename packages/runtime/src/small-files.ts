@@ -1,5 +1,5 @@
 // Helpers for small files that are read or written in one call.
-import { DiskError, type Disk } from './disk.ts';
+import { DiskError, type Disk, type DiskFile } from './disk.ts';
 
 /** The errors of fsync on file systems such as autofs, procfs and squashfs. */
 const UNSUPPORTED_CODES: ReadonlySet<unknown> = new Set(['EINVAL', 'ENOTSUP', 'EROFS']);
@@ -16,16 +16,19 @@ export async function readFileIfExists(disk: Disk, path: string): Promise<Uint8A
   }
 }
 
+/** The bytes of a file, or a function that writes them to the empty file. */
+type FileContent = Uint8Array | ((file: DiskFile) => Promise<void>);
+
 /**
  * Replaces the content of the file atomically: after a power loss, the file has either the old or the new
  * content. To make the new content durable, the caller must then sync the parent directory.
  */
-export async function replaceFileAtomically(disk: Disk, path: string, content: Uint8Array): Promise<void> {
+export async function replaceFileAtomically(disk: Disk, path: string, content: FileContent): Promise<void> {
   const temporary = `${path}.tmp`;
   const file = await disk.open(temporary, { mode: 'create' });
   try {
     await file.truncate(0);
-    await file.write([content], 0);
+    await (content instanceof Uint8Array ? file.write([content], 0) : content(file));
     await file.sync();
   } finally {
     await file.close();
@@ -36,11 +39,11 @@ export async function replaceFileAtomically(disk: Disk, path: string, content: U
 /**
  * Writes a file without syncing it. Use it only for informational files that the broker does not depend on.
  */
-export async function writeFileUnsynced(disk: Disk, path: string, content: Uint8Array): Promise<void> {
+export async function writeFileUnsynced(disk: Disk, path: string, content: FileContent): Promise<void> {
   const file = await disk.open(path, { mode: 'create' });
   try {
     await file.truncate(0);
-    await file.write([content], 0);
+    await (content instanceof Uint8Array ? file.write([content], 0) : content(file));
   } finally {
     await file.close();
   }

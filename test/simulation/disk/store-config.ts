@@ -24,6 +24,9 @@ export const chooseStoreConfig = (swarm: Swarm) => ({
   directCheckpointBytes: swarm.limit('directCheckpointBytes', 1024 * KB, 32 * KB),
   // With 0, recovery leaves the batches in the WAL.
   maxFlushedAtStartup: swarm.limit('maxFlushedAtStartup', 100, 0),
+  manyPartitions: swarm.limit('manyPartitions', 10_000, 0),
+  // With 0, every startup reads the snapshot files.
+  inlineSnapshotBytes: swarm.limit('inlineSnapshotBytes', 0, 512),
   idleMarkMs: 5,
   closeTimeoutMs: swarm.limit('closeTimeoutMs', 4, 0, 1000),
   readCacheBytes: swarm.limit('readCacheBytes', 32 * KB, KB),

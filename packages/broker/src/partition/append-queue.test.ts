@@ -29,7 +29,9 @@ function setUp(
   let current: TopicConfig = { ...DEFAULTS, ...config };
   const appends = new AppendQueue({
     preparer,
-    config: () => current,
+    get config() {
+      return current;
+    },
     onPrepared: ({ records, leaderEpoch }) => lines.push(`${leaderEpoch}: codec ${batchCodecId(records, 0)}`),
     onSchemaError: ({ done }, outcome) => done(outcome),
   });

@@ -8,6 +8,7 @@
 // - Every batch is appended or rejected exactly once.
 // - Batches of one connection keep their order. Connections never wait for each other.
 // - If schema validation asks the producer to retry a batch, no queued batch overtakes it.
+import { LazyMap } from '@moldau/primitives';
 import { ErrorCode, isRetriable } from '@moldau/protocol';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import type { TopicConfig } from '../config/topic-config.ts';
@@ -28,14 +29,15 @@ export interface ProducedAppend extends ProducedBatch {
   readonly verified?: Verified | undefined;
 }
 
-export interface AppendQueueOptions {
+/** The view of a partition that its queue needs. */
+export interface AppendTarget {
   readonly preparer: Preparer;
-  /** Returns the current topic config. */
-  readonly config: () => TopicConfig;
+  /** The current topic config. */
+  readonly config: TopicConfig;
   /** Receives each valid batch, in the order of its connection. Must complete the batch. */
-  readonly onPrepared: (append: ProducedAppend) => void;
+  onPrepared(append: ProducedAppend): void;
   /** Completes a batch whose error has `isSchemaError`. */
-  readonly onSchemaError: (append: ProducedAppend, outcome: AppendResult) => void;
+  onSchemaError(append: ProducedAppend, outcome: AppendResult): void;
 }
 
 /** An idempotent producer has at most this many batches in flight for one partition. */
@@ -48,12 +50,12 @@ interface QueuedAppend {
 }
 
 export class AppendQueue {
-  readonly #options: AppendQueueOptions;
+  readonly #target: AppendTarget;
   /** The queued batches of each connection that has a batch in preparation. */
-  readonly #waiting = new Map<object, QueuedAppend[]>();
+  readonly #waiting = new LazyMap<object, QueuedAppend[]>();
 
-  constructor(options: AppendQueueOptions) {
-    this.#options = options;
+  constructor(target: AppendTarget) {
+    this.#target = target;
   }
 
   add(append: ProducedAppend): void {
@@ -93,14 +95,14 @@ export class AppendQueue {
   #prepareAhead(queue: readonly QueuedAppend[]): void {
     for (const queued of queue.slice(1, MAX_CONCURRENT_PREPARATIONS)) {
       const { append, prepared } = queued;
-      if (prepared === undefined && findRecompression(append.records, this.#options.config()) === undefined)
+      if (prepared === undefined && findRecompression(append.records, this.#target.config) === undefined)
         queued.prepared = this.#prepare(append);
     }
   }
 
   #prepare(append: ProducedAppend): PreparedBatch | Promise<PreparedBatch> {
     try {
-      const prepared = this.#options.preparer.prepare(append, this.#options.config());
+      const prepared = this.#target.preparer.prepare(append, this.#target.config);
       return prepared instanceof Promise ? prepared.catch(toRetriableError) : prepared;
     } catch (error) {
       return toRetriableError(error);
@@ -110,20 +112,20 @@ export class AppendQueue {
   #finish(append: ProducedAppend, prepared: PreparedBatch): void {
     const { done, records } = append;
     if (prepared === records) {
-      this.#options.onPrepared(append);
+      this.#target.onPrepared(append);
       return;
     }
     let validationError = prepared instanceof Uint8Array ? undefined : prepared;
     if (prepared instanceof Uint8Array) {
-      const config = this.#options.config();
+      const config = this.#target.config;
       validationError =
         validateMessageSize(prepared.length, config) ?? validateSegmentSize(prepared.length, config);
       if (validationError === undefined)
-        this.#options.onPrepared({ ...append, records: prepared, memory: undefined });
+        this.#target.onPrepared({ ...append, records: prepared, memory: undefined });
     }
     if (validationError === undefined) return;
     const outcome = appendError(validationError.error, validationError.message, validationError.records);
-    if (validationError.isSchemaError) this.#options.onSchemaError(append, outcome);
+    if (validationError.isSchemaError) this.#target.onSchemaError(append, outcome);
     else done(outcome);
   }
 }

@@ -13,7 +13,8 @@ import type { MetadataListener, MetadataStore } from '../metadata/metadata-store
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { recordingLogger } from '../../test-support/recording-logger.ts';
 import { BatchPreparer } from './batch-preparer.ts';
-import { FollowerPartitions, PartitionManager } from './partition-manager.ts';
+import { FollowerPartitions } from './follower-partitions.ts';
+import { PartitionManager } from './partition-manager.ts';
 import { ProducerMemory } from './producer-state-manager.ts';
 
 const LOCAL = 1;

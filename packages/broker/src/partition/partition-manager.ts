@@ -4,14 +4,15 @@
 // it. With the cluster storage engine, only partitions led by this process are open for writing. They are
 // closed and reopened for each leader epoch, because another process may have written to them in between.
 // The local engine reopens a partition only after it has recovered from inaccessible files.
-// Work is serialized per topic and always uses the latest image, so intermediate images are skipped.
+// Its startup defers the partitions that can be opened without I/O. Each is opened on its first use, or else
+// in the background. Work is serialized per topic and always uses the latest image, so intermediate images
+// are skipped.
 //
 // Invariants:
 // - A partition is visible only after its log is open and recovered.
 // - A deleted topic's disk space is freed.
 // - A partition never has more than one open log.
-// - PostgreSQL is not polled while no follower partition is open.
-import { KeyedMutex } from '@moldau/primitives';
+import { CooperativeScheduler, forEachConcurrent, KeyedMutex } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { type BrokerConfig, withDynamicConfigs } from '../config/broker-config.ts';
 import { createTopicConfigLookup, getTopicConfig, type TopicConfig } from '../config/topic-config.ts';
@@ -19,35 +20,23 @@ import type { MetadataImage, PartitionImage, TopicImage } from '../metadata-imag
 import type { MetadataStore } from '../metadata/metadata-store.ts';
 import type { Logger } from '../instrumentation/logger.ts';
 import { TopicTraffic } from '../instrumentation/metrics/topic-traffic.ts';
-import {
-  type FollowedLogs,
-  LogError,
-  type LogStore,
-  type PartitionId,
-  partitionIdKey,
-  type PartitionLog,
-  type SharedLogStore,
-} from '../storage/partition-log.ts';
+import { LogError, type LogStore, type PartitionId, type SharedLogStore } from '../storage/partition-log.ts';
 import type { Preparer } from './batch-preparer.ts';
+import { FollowerPartitions } from './follower-partitions.ts';
 import { Partition } from './partition.ts';
 import type { ProducerMemory } from './producer-state-manager.ts';
-
-/**
- * How often follower partitions are polled for new records. While polling succeeds, a follower lags behind
- * the leader by about this long.
- */
-const CATCH_UP_INTERVAL_MS = 20;
-/**
- * A follower partition is closed after this long without a fetch. Active consumers fetch at least every
- * `fetch.max.wait.ms`, which is 500 ms by default.
- */
-const IDLE_TIMEOUT_MS = 10_000;
 
 /**
  * Delay before retrying a topic whose partitions failed to open, close or be removed. Only the cluster engine
  * retries.
  */
 const RETRY_MS = 500;
+
+/** The local engine opens this many topics at a time at startup, which bounds their memory and open files. */
+const LOCAL_STARTUP_TOPICS = 8;
+
+/** The delay between startup and opening the deferred partitions in the background. */
+const DEFERRED_DELAY_MS = 1000;
 
 /** Differs from every leader epoch, so that the partition is opened again. */
 const OUTDATED_EPOCH = -2;
@@ -81,6 +70,8 @@ interface Topic {
   /** The opened partitions, by partition index. An element is undefined if that partition is not open. */
   readonly opened: (OpenPartition | undefined)[];
   readonly traffic: TopicTraffic;
+  /** The partitions that startup has not opened, and their config. */
+  deferred: { readonly indexes: Set<number>; config: TopicConfig } | undefined;
 }
 
 export class PartitionManager {
@@ -91,9 +82,11 @@ export class PartitionManager {
   readonly #deleted = new Map<string, Topic>();
   /** Serializes the work on each topic, by topic name. */
   readonly #topicMutex = new KeyedMutex<string>();
+  readonly #scheduler: CooperativeScheduler;
   readonly #followers: FollowerPartitions | undefined;
   #unsubscribe: () => void = () => {};
   #expiryTimer: Timer | undefined;
+  #deferredTimer: Timer | undefined;
   #closed = false;
   readonly #retryTimers = new Map<string, Timer>();
   /** Called when a recovered partition is about to be opened again. `whenIdle` waits for the new one. */
@@ -102,6 +95,7 @@ export class PartitionManager {
   constructor(options: PartitionManagerOptions) {
     this.#options = options;
     const { metadata, shared, config, clock, logger } = options;
+    this.#scheduler = new CooperativeScheduler(clock);
     this.#followers =
       shared &&
       new FollowerPartitions({
@@ -127,15 +121,29 @@ export class PartitionManager {
       this.#onMetadataChange(next, previous, topics),
     );
     logs.onRecovered?.((id) => this.#onRecovered(id));
+    const getConfig = createTopicConfigLookup(image, this.#options.config);
     const reconcile = (name: string): Promise<void> =>
       this.#topicMutex
-        .run(name, () => this.#reconcile(name))
+        .run(name, () => {
+          this.#defer(image.topics.get(name)!, getConfig);
+          return this.#reconcile(name);
+        })
         .catch((error: unknown) => {
           if (shared === undefined || !isUnreadable(error)) throw error;
           this.#onFailure(name, error);
         });
-    await Promise.all([...image.topics.keys()].map(reconcile));
+    // The cluster engine opens concurrent logs with one query.
+    await forEachConcurrent(
+      image.topics.keys(),
+      shared ? image.topics.size : LOCAL_STARTUP_TOPICS,
+      reconcile,
+    );
     this.#scheduleExpiry();
+    if (this.#byId.values().some(({ deferred }) => deferred !== undefined))
+      this.#deferredTimer = this.#options.clock.setTimer(
+        DEFERRED_DELAY_MS,
+        () => void this.#openAllDeferred(),
+      );
   }
 
   /**
@@ -143,7 +151,9 @@ export class PartitionManager {
    * leaders, so it is not returned even if the leadership has come back.
    */
   get(topicId: string, index: number): Partition | undefined {
-    const partition = this.#byId.get(topicId)?.opened[index]?.partition;
+    const topic = this.#byId.get(topicId);
+    if (topic?.deferred !== undefined) this.#openDeferred(topic, index);
+    const partition = topic?.opened[index]?.partition;
     return partition?.closed === false ? partition : undefined;
   }
 
@@ -167,6 +177,7 @@ export class PartitionManager {
     return this.#followers?.get(topic, index, this.traffic(topic.id));
   }
 
+  /** Yields the partitions that have been opened, which excludes the deferred ones. */
   *all(): IterableIterator<Partition> {
     for (const { opened } of this.#byId.values()) {
       for (const entry of opened) if (entry !== undefined) yield entry.partition;
@@ -178,10 +189,10 @@ export class PartitionManager {
     const { topics } = this.#options.metadata.image;
     return [...new Set([...this.#topicMutex.keys(), ...this.#retryTimers.keys()])].flatMap((name) => {
       const { id = '', partitions = [] } = topics.get(name) ?? {};
-      const opened = this.#byId.get(id)?.opened;
+      const { opened, deferred } = this.#byId.get(id) ?? {};
       return partitions.flatMap((partition, index) => {
         const leaderEpoch = this.#localEpoch(partition);
-        const isOpen = leaderEpoch === opened?.[index]?.leaderEpoch;
+        const isOpen = leaderEpoch === opened?.[index]?.leaderEpoch || deferred?.indexes.has(index);
         return leaderEpoch === undefined || isOpen ? [] : [`${name}-${index}`];
       });
     });
@@ -197,9 +208,54 @@ export class PartitionManager {
     this.#closed = true;
     this.#unsubscribe();
     this.#expiryTimer?.cancel();
+    this.#deferredTimer?.cancel();
     this.#followers?.close();
     for (const timer of this.#retryTimers.values()) timer.cancel();
     for (const partition of this.all()) partition.close();
+  }
+
+  #defer({ id: topicId, name, partitions }: TopicImage, getConfig: (topic: string) => TopicConfig): void {
+    const { logs } = this.#options;
+    if (logs.canOpenNow === undefined || this.#byName.has(name)) return;
+    const indexes = new Set(
+      partitions.keys().filter((partition) => logs.canOpenNow!({ topic: name, topicId, partition })),
+    );
+    const topic = this.#addTopic(topicId, name);
+    // A deletion of the topic removes the log of every element.
+    topic.opened.length = partitions.length;
+    if (indexes.size > 0) topic.deferred = { indexes, config: getConfig(name) };
+  }
+
+  #openDeferred(topic: Topic, index: number): void {
+    const { indexes, config } = topic.deferred!;
+    if (this.#closed || !indexes.delete(index)) return;
+    if (indexes.size === 0) topic.deferred = undefined;
+    const partition = this.#createPartition(topic, index, config);
+    const log = this.#options.logs.openNow!(partition.id, config.log, partition);
+    if (log === undefined) return this.#scheduleReconcile(topic.name);
+    partition.attach(log);
+    topic.opened[index] = { partition, leaderEpoch: 0 };
+  }
+
+  /** Retention, compaction and checkpoints need open logs. */
+  async #openAllDeferred(): Promise<void> {
+    for (const topic of this.#byId.values())
+      await this.#scheduler.forEach(topic, topic.deferred?.indexes ?? [], (index) =>
+        this.get(topic.id, index),
+      );
+  }
+
+  #addTopic(id: string, name: string): Topic {
+    const topic = { id, name, opened: [], traffic: new TopicTraffic(), deferred: undefined };
+    this.#byName.set(name, topic);
+    this.#byId.set(id, topic);
+    return topic;
+  }
+
+  #createPartition({ id: topicId, name, traffic }: Topic, index: number, config: TopicConfig): Partition {
+    const { clock, createPreparer, producerMemory } = this.#options;
+    const id: PartitionId = { topic: name, topicId, partition: index };
+    return new Partition(id, config, clock, createPreparer(id, traffic), producerMemory, traffic);
   }
 
   #onRecovered(id: PartitionId): void {
@@ -282,23 +338,29 @@ export class PartitionManager {
     const before = this.#deleted.get(name) ?? this.#byName.get(name);
     if (before !== undefined && before.id !== topic?.id) await this.#remove(before);
     if (topic === undefined) return;
-    const local = this.#byName.get(name) ?? { id: topic.id, name, opened: [], traffic: new TopicTraffic() };
-    this.#byName.set(name, local);
-    this.#byId.set(topic.id, local);
+    const local = this.#byName.get(name) ?? this.#addTopic(topic.id, name);
     const outdated = topic.partitions.flatMap((partition, index) => {
       const leaderEpoch = this.#localEpoch(partition);
-      return leaderEpoch === local.opened[index]?.leaderEpoch ? [] : [{ index, leaderEpoch }];
+      const isCurrent =
+        leaderEpoch === local.opened[index]?.leaderEpoch || local.deferred?.indexes.has(index);
+      return isCurrent ? [] : [{ index, leaderEpoch }];
     });
     if (outdated.length === 0) return;
     const config = getTopicConfig(image, this.#options.config, name);
-    const results = await Promise.allSettled(
-      outdated.map(({ index, leaderEpoch }) => this.#reopen(local, index, leaderEpoch, config)),
-    );
+    const errors: unknown[] = [];
+    const reopening: Promise<unknown>[] = [];
+    await this.#scheduler.forEach(local, outdated, ({ index, leaderEpoch }) => {
+      if (!this.#closed)
+        reopening.push(
+          this.#reopen(local, index, leaderEpoch, config).catch((error: unknown) => errors.push(error)),
+        );
+    });
+    await Promise.all(reopening);
     // Apply config changes that arrived while the logs were being opened.
     const { metadata, config: brokerConfig } = this.#options;
     if (metadata.image !== image)
       this.#configure(metadata.image, name, createTopicConfigLookup(metadata.image, brokerConfig));
-    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    if (errors.length > 0) throw errors[0];
   }
 
   async #reopen(
@@ -307,22 +369,24 @@ export class PartitionManager {
     leaderEpoch: number | undefined,
     config: TopicConfig,
   ): Promise<void> {
-    const { logs, metadata, shared, clock, createPreparer, producerMemory } = this.#options;
-    const id: PartitionId = { topic: topic.name, topicId: topic.id, partition: index };
+    const { logs, metadata, shared } = this.#options;
     const before = topic.opened[index]?.partition;
     if (before !== undefined) {
       before.close();
-      await shared?.logs.release(id);
-      releaseProducers(before);
+      await shared?.logs.release(before.id);
+      before.releaseProducers();
       topic.opened[index] = undefined;
     }
     if (leaderEpoch === undefined) return;
-    const preparer = createPreparer(id, topic.traffic);
-    const partition = new Partition(id, config, clock, preparer, producerMemory, topic.traffic);
+    const partition = this.#createPartition(topic, index, config);
+    const { id } = partition;
     try {
-      partition.attach(await logs.open(id, config.log, partition, leaderEpoch));
+      partition.attach(
+        logs.openNow?.(id, config.log, partition) ??
+          (await logs.open(id, config.log, partition, leaderEpoch)),
+      );
     } catch (error) {
-      releaseProducers(partition);
+      partition.releaseProducers();
       // Another process has become the leader. A later metadata image will report that change.
       if (error instanceof LogError && error.code === 'FENCED') return;
       throw error;
@@ -340,7 +404,7 @@ export class PartitionManager {
     for (const [index, entry] of topic.opened.entries()) {
       entry?.partition.close();
       await this.#options.logs.remove({ topic: topic.name, topicId: topic.id, partition: index });
-      if (entry !== undefined) releaseProducers(entry.partition);
+      entry?.partition.releaseProducers();
       topic.opened[index] = undefined;
     }
     this.#deleted.delete(topic.name);
@@ -350,6 +414,7 @@ export class PartitionManager {
     const topic = this.#byName.get(name);
     if (topic === undefined || topic.id !== image.topics.get(name)?.id) return;
     const config = getConfig(name);
+    if (topic.deferred !== undefined) topic.deferred.config = config;
     for (const entry of topic.opened) entry?.partition.configure(config);
   }
 
@@ -357,122 +422,13 @@ export class PartitionManager {
     const { clock, config, metadata } = this.#options;
     this.#expiryTimer = clock.setTimer(config.producerIdExpirationCheckIntervalMs, () => {
       const { producerIdExpirationMs } = withDynamicConfigs(config, metadata.image.brokerConfigs.get(''));
-      for (const partition of this.all()) partition.expireProducers(producerIdExpirationMs);
+      void this.#scheduler.forEach(this, this.all(), (partition) =>
+        partition.expireProducers(producerIdExpirationMs),
+      );
       this.#scheduleExpiry();
     });
   }
 }
 
-export interface FollowerPartitionsOptions {
-  readonly logs: FollowedLogs;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  getConfig(topic: string): TopicConfig;
-}
-
-interface FollowerEntry {
-  readonly partition: Partition;
-  /** The partition's log, or undefined while it is being opened. */
-  log: PartitionLog | undefined;
-  lastUsedMs: number;
-}
-
-/**
- * Holds read-only views of partitions that other processes lead, for clients that fetch from the nearest
- * broker (KIP-392). A partition is opened on the first fetch and then polled for new records. It is closed
- * when it has been idle for a while or can no longer catch up.
- */
-export class FollowerPartitions {
-  readonly #options: FollowerPartitionsOptions;
-  readonly #followed = new Map<string, FollowerEntry>();
-  #timer: Timer | undefined;
-  #closed = false;
-
-  constructor(options: FollowerPartitionsOptions) {
-    this.#options = options;
-  }
-
-  /**
-   * Returns the follower partition, and starts opening it on first use. Returns undefined while the partition
-   * is not open, in which case the client retries its fetch. If opening fails, the next call retries.
-   */
-  get({ id: topicId, name }: TopicImage, index: number, traffic?: TopicTraffic): Partition | undefined {
-    const key = partitionIdKey({ topicId, partition: index });
-    const nowMs = this.#options.clock.monotonic();
-    const existing = this.#followed.get(key);
-    if (existing !== undefined) {
-      existing.lastUsedMs = nowMs;
-      return existing.log === undefined ? undefined : existing.partition;
-    }
-    if (this.#closed) return undefined;
-    const id = { topic: name, topicId, partition: index };
-    const config = this.#options.getConfig(name);
-    const partition = new Partition(id, config, this.#options.clock, undefined, undefined, traffic);
-    const followed: FollowerEntry = { partition, log: undefined, lastUsedMs: nowMs };
-    this.#followed.set(key, followed);
-    void this.#open(key, followed);
-    return undefined;
-  }
-
-  close(): void {
-    this.#closed = true;
-    this.#timer?.cancel();
-    for (const key of this.#followed.keys()) this.#evict(key);
-  }
-
-  async #open(key: string, followed: FollowerEntry): Promise<void> {
-    const { logs, logger } = this.#options;
-    const { partition } = followed;
-    try {
-      const log = await logs.open(partition.id, partition);
-      if (log === undefined) {
-        this.#followed.delete(key);
-        return;
-      }
-      partition.attach(log);
-      followed.log = log;
-      if (this.#closed) this.#evict(key);
-      else this.#timer ??= this.#scheduleCatchUp();
-    } catch (error) {
-      this.#followed.delete(key);
-      const { topic, partition: index } = partition.id;
-      logger.warn(
-        { event: 'partition.follower_open_failed', topic, partition: index, err: error },
-        'failed to open a partition for follower fetching',
-      );
-    }
-  }
-
-  #scheduleCatchUp(): Timer {
-    return this.#options.clock.setTimer(CATCH_UP_INTERVAL_MS, () => void this.#catchUp());
-  }
-
-  async #catchUp(): Promise<void> {
-    const idleCutoffMs = this.#options.clock.monotonic() - IDLE_TIMEOUT_MS;
-    for (const [key, { lastUsedMs }] of this.#followed) if (lastUsedMs < idleCutoffMs) this.#evict(key);
-    const logs = [...this.#followed.values()].flatMap(({ log }) => (log === undefined ? [] : [log]));
-    if (logs.length > 0) {
-      // If the database is unavailable, keep serving the records that are already known.
-      const stale = new Set(await this.#options.logs.catchUp(logs).catch(() => []));
-      for (const [key, { log }] of this.#followed) if (log !== undefined && stale.has(log)) this.#evict(key);
-    }
-    this.#timer = this.#closed || this.#followed.size === 0 ? undefined : this.#scheduleCatchUp();
-  }
-
-  #evict(key: string): void {
-    const followed = this.#followed.get(key);
-    if (followed?.log === undefined) return;
-    this.#followed.delete(key);
-    followed.partition.close();
-    this.#options.logs.close(followed.log);
-  }
-}
-
 const isUnreadable = (error: unknown): boolean =>
   error instanceof LogError && (error.code === 'IO' || error.code === 'CORRUPT');
-
-/** Clears the partition's producer state, so that it no longer counts against the ProducerMemory limit. */
-function releaseProducers({ producers, verifications }: Partition): void {
-  producers.clear();
-  verifications.release();
-}

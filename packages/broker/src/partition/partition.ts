@@ -55,7 +55,7 @@ import {
   type ProducerLastRecord,
   type ReadLimits,
 } from '../storage/partition-log.ts';
-import { AppendQueue, type ProducedAppend } from './append-queue.ts';
+import { AppendQueue, type AppendTarget, type ProducedAppend } from './append-queue.ts';
 import { appendError, type AppendResult, appendSuccess, fromLogError } from './append-result.ts';
 import { BatchPreparer, type Preparer } from './batch-preparer.ts';
 import { validateProducedBatch } from './log-validator.ts';
@@ -97,24 +97,26 @@ const OFFSET_OVERFLOW = appendError(
   'The partition has reached the maximum offset of 2^53.',
 );
 
-export class Partition implements LogObserver {
+export class Partition implements LogObserver, AppendTarget {
   readonly id: PartitionId;
   readonly producers: ProducerStateManager;
-  readonly verifications: TransactionVerifications;
+  readonly preparer: Preparer;
   /** The counters of the partition's topic. */
   readonly traffic: TopicTraffic;
   readonly #clock: Clock;
   readonly #producerMemory: ProducerMemory | undefined;
-  readonly #queue: AppendQueue;
-  readonly #pending = new PendingAppends();
-  readonly #waiters = new Set<PartitionWaiter>();
+  // These are created on first use, because most partitions of a large broker are idle.
+  #appendQueue: AppendQueue | undefined;
+  #pendingAppends: PendingAppends | undefined;
+  #verifications: TransactionVerifications | undefined;
+  #waiters: Set<PartitionWaiter> | undefined;
   #config: TopicConfig;
   #log: PartitionLog | undefined;
   #highWatermark = 0;
   /** The highest leader epoch of any append so far. */
   #leaderEpoch = 0;
   /** Aborted transactions found during recovery. They are passed to the log once it is attached. */
-  #replayedAborts: AbortedTransaction[] = [];
+  #replayedAborts: AbortedTransaction[] | undefined;
   #closed = false;
 
   /** Open the log with the new partition as its observer, and then call `attach`. */
@@ -132,20 +134,7 @@ export class Partition implements LogObserver {
     this.#clock = clock;
     this.#producerMemory = producerMemory;
     this.producers = new ProducerStateManager(producerMemory);
-    this.verifications = new TransactionVerifications(
-      ({ producerId, producerEpoch }) => this.producers.isInTransaction(producerId, producerEpoch),
-      producerMemory?.pendingLimit,
-    );
-    this.#queue = new AppendQueue({
-      preparer,
-      config: () => this.#config,
-      onPrepared: (append) => {
-        if (append.verified?.() === false)
-          append.done(appendError(ErrorCode.INVALID_TXN_STATE, TRANSACTION_ENDED_MESSAGE));
-        else this.#store(append, this.#config.messageTimestampType);
-      },
-      onSchemaError: (append, outcome) => this.#rejectForSchema(append, outcome),
-    });
+    this.preparer = preparer;
   }
 
   get log(): PartitionLog {
@@ -155,6 +144,14 @@ export class Partition implements LogObserver {
 
   get config(): TopicConfig {
     return this.#config;
+  }
+
+  get #queue(): AppendQueue {
+    return (this.#appendQueue ??= new AppendQueue(this));
+  }
+
+  get #pending(): PendingAppends {
+    return (this.#pendingAppends ??= new PendingAppends());
   }
 
   /** The first offset that can be read. */
@@ -208,14 +205,24 @@ export class Partition implements LogObserver {
       if (error === ErrorCode.NONE) this.#queue.add({ ...request, nowMs, verified });
       else request.done(appendError(error, message));
     };
-    this.verifications.verify({ batch, gate, onVerified }, nowMs);
+    this.#verifications ??= new TransactionVerifications(
+      ({ producerId, producerEpoch }) => this.producers.isInTransaction(producerId, producerEpoch),
+      this.#producerMemory?.pendingLimit,
+    );
+    this.#verifications.verify({ batch, gate, onVerified }, nowMs);
+  }
+
+  onPrepared(append: ProducedAppend): void {
+    if (append.verified?.() === false)
+      append.done(appendError(ErrorCode.INVALID_TXN_STATE, TRANSACTION_ENDED_MESSAGE));
+    else this.#store(append, this.#config.messageTimestampType);
   }
 
   /** Writes the batch unless it is a duplicate or out of sequence, and updates the producer state. */
   #store({ records, memory, leaderEpoch, owner, done }: ValidBatch, timestampType: TimestampType): void {
     const batch = batchProducerId(records, 0) < 0 ? undefined : readSequencedBatch(records, 0);
     if (batch !== undefined) {
-      const result = this.producers.check(batch, this.verifications.get(batch.producerId));
+      const result = this.producers.check(batch, this.#verifications?.get(batch.producerId));
       if (result.kind === 'duplicate') return this.#acknowledgeDuplicate(result.original, done);
       if (result.kind === 'rejected') return this.#reject(appendError(result.error, result.message), done);
     }
@@ -239,7 +246,7 @@ export class Partition implements LogObserver {
     if (batch === undefined) return;
     if (baseOffset === undefined) return this.producers.onAppendRejected(batch);
     this.producers.append(batch, baseOffset, batchMaxTimestamp(records, 0), nowMs, client);
-    if (batch.transactional) this.verifications.onAppended(batch.producerId);
+    if (batch.transactional) this.#verifications?.onAppended(batch.producerId);
   }
 
   /**
@@ -317,11 +324,11 @@ export class Partition implements LogObserver {
    * Rejects a batch that failed schema validation, unless it is the retry of a stored batch. The schemas or
    * the topic's configs can have changed since the original was accepted.
    */
-  #rejectForSchema({ records, done }: ProducedAppend, outcome: AppendResult): void {
+  onSchemaError({ records, done }: ProducedAppend, outcome: AppendResult): void {
     if (this.#closed) return done(CLOSED);
     if (batchProducerId(records, 0) < 0) return done(outcome);
     const batch = readSequencedBatch(records, 0);
-    const result = this.producers.check(batch, this.verifications.get(batch.producerId));
+    const result = this.producers.check(batch, this.#verifications?.get(batch.producerId));
     if (result.kind === 'duplicate') return this.#acknowledgeDuplicate(result.original, done);
     if (!isRetriable(outcome.error)) return this.#reject(outcome, done);
     this.producers.onAppendRejected(batch);
@@ -360,7 +367,7 @@ export class Partition implements LogObserver {
     });
     const offset = this.#write({ records, memory: undefined, leaderEpoch, done }, 'CreateTime', nowMs);
     if (offset === undefined) return;
-    this.verifications.onAppended(producerId);
+    this.#verifications?.onAppended(producerId);
     const aborted = this.producers.appendMarker(marker, offset, nowMs, nowMs);
     if (aborted !== undefined) this.log.recordAborted(aborted);
   }
@@ -396,11 +403,11 @@ export class Partition implements LogObserver {
   }
 
   addWaiter(waiter: PartitionWaiter): void {
-    this.#waiters.add(waiter);
+    (this.#waiters ??= new Set()).add(waiter);
   }
 
   removeWaiter(waiter: PartitionWaiter): void {
-    this.#waiters.delete(waiter);
+    this.#waiters?.delete(waiter);
   }
 
   /** Closes the partition after a leader change or deletion, and wakes all waiters. */
@@ -417,12 +424,18 @@ export class Partition implements LogObserver {
   expireProducers(expirationMs: number): void {
     const oldestMs = expiryNow(this.#clock) - expirationMs;
     this.producers.expire(oldestMs);
-    this.verifications.expire(oldestMs);
+    this.#verifications?.expire(oldestMs);
+  }
+
+  /** Clears the producer state, so that it no longer counts against the ProducerMemory limit. */
+  releaseProducers(): void {
+    this.producers.clear();
+    this.#verifications?.release();
   }
 
   /** Wakes all waiting fetches. */
   wake(): void {
-    for (const waiter of this.#waiters) waiter.wake();
+    if (this.#waiters !== undefined) for (const waiter of this.#waiters) waiter.wake();
   }
 
   startMoved(): void {
@@ -444,7 +457,7 @@ export class Partition implements LogObserver {
 
   restore(snapshot: Uint8Array | undefined): boolean {
     this.producers.clear();
-    this.#replayedAborts = [];
+    this.#replayedAborts = undefined;
     if (snapshot === undefined) return true;
     const entries = decodeProducerSnapshot(snapshot);
     if (entries === undefined) return false;
@@ -465,7 +478,7 @@ export class Partition implements LogObserver {
     const aborted = this.producers.replayMarker(marker, offset, timestamp, timestamp);
     if (aborted === undefined) return;
     // On a follower, replay continues after the log is attached.
-    if (this.#log === undefined) this.#replayedAborts.push(aborted);
+    if (this.#log === undefined) (this.#replayedAborts ??= []).push(aborted);
     else this.#log.recordAborted(aborted);
   }
 
@@ -475,8 +488,8 @@ export class Partition implements LogObserver {
     this.#log = log;
     this.#highWatermark = log.durableEndOffset;
     this.producers.onDurable(this.#highWatermark);
-    for (const aborted of this.#replayedAborts) log.recordAborted(aborted);
-    this.#replayedAborts = [];
+    for (const aborted of this.#replayedAborts ?? []) log.recordAborted(aborted);
+    this.#replayedAborts = undefined;
   }
 }
 

@@ -23,14 +23,14 @@ export class PendingAppends {
    * Entries that wait for an earlier append to become durable, in any order. They come from duplicate batches
    * and from `Partition.drain`.
    */
-  #dependents: PendingAppend[] = [];
+  #dependents: PendingAppend[] | undefined;
 
   add(append: PendingAppend): void {
     this.#appends.push(append);
   }
 
   addDependent(entry: PendingAppend): void {
-    this.#dependents.push(entry);
+    (this.#dependents ??= []).push(entry);
   }
 
   /** Completes the entries whose last offset is before `endOffset`, the log's new durable end offset. */
@@ -39,7 +39,7 @@ export class PendingAppends {
       const { done, outcome } = this.#appends.shift()!;
       done(outcome);
     }
-    if (this.#dependents.length === 0) return;
+    if (this.#dependents === undefined || this.#dependents.length === 0) return;
     const completed = this.#dependents.filter((pending) => pending.lastOffset < endOffset);
     this.#dependents = this.#dependents.filter((pending) => pending.lastOffset >= endOffset);
     for (const pending of completed) pending.done(pending.outcome);
@@ -50,8 +50,8 @@ export class PendingAppends {
    * discarded records fail, and the others succeed.
    */
   onDiscarded(endOffset: number, error: LogError): void {
-    const entries = [...this.#appends.drain(), ...this.#dependents];
-    this.#dependents = [];
+    const entries = [...this.#appends.drain(), ...(this.#dependents ?? [])];
+    this.#dependents = undefined;
     for (const pending of entries) {
       if (pending.lastOffset < endOffset) pending.done(pending.outcome);
       else pending.done(fromLogError(error));

@@ -13,6 +13,7 @@
 // - Non-durable appends can be undone completely, in reverse order.
 // - The byte count of ProducerMemory equals the total of all producer states.
 // - One eviction scan covers at most one slice, because it blocks the event loop.
+import { LazyMap } from '@moldau/primitives';
 import { addToSequence, SCHEMA_REGISTRY_PRODUCER_ID } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import type { AbortedTransaction } from '../storage/aborted-transaction.ts';
@@ -66,19 +67,20 @@ export class ProducerStateManager {
   readonly transactions = new OpenTransactions();
   readonly #memory: ProducerMemory | undefined;
   /** The entries by producer ID. Only `#set` modifies this map. */
-  readonly #entries = new Map<number, ProducerStateEntry>();
-  readonly #rejectedSequences: RejectedSequences;
+  readonly #entries = new LazyMap<number, ProducerStateEntry>();
+  #rejectedSequences: RejectedSequences | undefined;
   /**
    * Undo records of non-durable appends, oldest first. Records before `#undoStart` belong to appends that
    * have become durable.
    */
   #undo: UndoRecord[] = [];
   #undoStart = 0;
+  /** The producers in the undo records. It is built on demand, and then maintained until the next commit. */
+  #pendingIds: Set<number> | undefined;
 
   /** @param memory the memory limit that the entries count against. If it is omitted, there is no limit. */
   constructor(memory?: ProducerMemory) {
     this.#memory = memory;
-    this.#rejectedSequences = new RejectedSequences(memory?.pendingLimit);
   }
 
   get size(): number {
@@ -90,14 +92,16 @@ export class ProducerStateManager {
   }
 
   entries(): IterableIterator<[number, ProducerStateEntry]> {
-    return this.#entries.entries();
+    return this.#entries[Symbol.iterator]();
   }
 
   /** Validates the batch without changing any state. */
   check(batch: SequencedBatch, verification?: Verification): SequenceCheck {
     const entry = this.#entries.get(batch.producerId);
     const lowestRejected =
-      entry === undefined ? this.#rejectedSequences.lowest(batch.producerId, batch.producerEpoch) : undefined;
+      entry === undefined
+        ? this.#rejectedSequences?.lowest(batch.producerId, batch.producerEpoch)
+        : undefined;
     if (lowestRejected === undefined) return checkSequenced(entry, batch, verification);
     const lowestSequence = Math.min(lowestRejected, verification?.lowestSequence ?? lowestRejected);
     return checkSequenced(entry, batch, { lowestSequence, bumpsEpochs: verification?.bumpsEpochs ?? false });
@@ -108,8 +112,8 @@ export class ProducerStateManager {
    * the rejected one.
    */
   onAppendRejected(batch: SequencedBatch): void {
-    if (batch.baseSequence >= 0 && !this.#entries.has(batch.producerId))
-      this.#rejectedSequences.record(batch.producerId, batch.producerEpoch, batch.baseSequence);
+    if (batch.baseSequence >= 0 && this.#entries.get(batch.producerId) === undefined)
+      this.#recordRejected(batch.producerId, batch.producerEpoch, batch.baseSequence);
   }
 
   /** Returns an error if the batch's epoch is older than the producer's current epoch. */
@@ -141,7 +145,7 @@ export class ProducerStateManager {
   ): void {
     const before = this.#entries.get(batch.producerId);
     const lastOffset = baseOffset + batch.lastOffsetDelta;
-    this.#undo.push({ lastOffset, producerId: batch.producerId, before });
+    this.#addUndo({ lastOffset, producerId: batch.producerId, before });
     this.#put(batch, before, baseOffset, timestamp, nowMs, client);
   }
 
@@ -152,7 +156,7 @@ export class ProducerStateManager {
     timestamp: number,
     nowMs: number,
   ): AbortedTransaction | undefined {
-    this.#undo.push({
+    this.#addUndo({
       lastOffset: offset,
       producerId: marker.producerId,
       before: this.#entries.get(marker.producerId),
@@ -207,14 +211,16 @@ export class ProducerStateManager {
   clear(): void {
     for (const producerId of this.#entries.keys()) this.#set(producerId, undefined);
     this.transactions.clear();
-    this.#rejectedSequences.clear();
+    this.#rejectedSequences?.clear();
     this.#undo = [];
     this.#undoStart = 0;
+    this.#pendingIds = undefined;
   }
 
   /** Drops the undo records of the appends before `endOffset`, the log's new durable end offset. */
   onDurable(endOffset: number): void {
     this.transactions.onDurable(endOffset);
+    this.#pendingIds = undefined;
     while (
       this.#undoStart < this.#undo.length &&
       (this.#undo[this.#undoStart] as UndoRecord).lastOffset < endOffset
@@ -236,6 +242,7 @@ export class ProducerStateManager {
       const undo = this.#undo.at(-1) as UndoRecord;
       if (undo.lastOffset < endOffset) break;
       this.#undo.pop();
+      this.#pendingIds = undefined;
       if (undo.before === undefined) this.#removeDiscarded(undo.producerId);
       else this.#set(undo.producerId, undo.before);
     }
@@ -246,22 +253,25 @@ export class ProducerStateManager {
    * append. Returns the number of producers removed.
    */
   expire(oldestMs: number): number {
-    const pendingIds = this.pendingProducerIds();
     let count = 0;
     for (const [producerId, entry] of this.#entries) {
-      if (entry.lastSeenMs >= oldestMs || isPinned(producerId, entry) || pendingIds.has(producerId)) continue;
+      if (entry.lastSeenMs >= oldestMs || isPinned(producerId, entry) || this.isPending(producerId)) continue;
       this.remove(producerId);
       count += 1;
     }
     return count;
   }
 
-  /** Returns the IDs of the producers that have non-durable appends. */
-  pendingProducerIds(): ReadonlySet<number> {
-    const pendingIds = new Set<number>();
-    for (let i = this.#undoStart; i < this.#undo.length; i++)
-      pendingIds.add((this.#undo[i] as UndoRecord).producerId);
-    return pendingIds;
+  /** Whether the producer has a non-durable append. */
+  isPending(producerId: number): boolean {
+    if (this.#undoStart === this.#undo.length) return false;
+    this.#pendingIds ??= new Set(this.#undo.slice(this.#undoStart).map((undo) => undo.producerId));
+    return this.#pendingIds.has(producerId);
+  }
+
+  #addUndo(undo: UndoRecord): void {
+    this.#undo.push(undo);
+    this.#pendingIds?.add(undo.producerId);
   }
 
   /** Removes a producer. It must have no open transaction and no pending append. */
@@ -276,13 +286,18 @@ export class ProducerStateManager {
     this.#memory?.onEntryChanged(this, before, entry);
   }
 
+  #recordRejected(producerId: number, epoch: number, sequence: number): void {
+    this.#rejectedSequences ??= new RejectedSequences(this.#memory?.pendingLimit);
+    this.#rejectedSequences.record(producerId, epoch, sequence);
+  }
+
   /** Removes a producer whose first batch was discarded, and records that batch's sequence. */
   #removeDiscarded(producerId: number): void {
     const discarded = this.#entries.get(producerId);
     this.#set(producerId, undefined);
     const first = discarded?.batches[0];
     if (discarded !== undefined && first !== undefined)
-      this.#rejectedSequences.record(producerId, discarded.epoch, first.firstSequence);
+      this.#recordRejected(producerId, discarded.epoch, first.firstSequence);
   }
 
   #put(
@@ -293,7 +308,7 @@ export class ProducerStateManager {
     nowMs: number,
     client: number,
   ): void {
-    if (before === undefined) this.#rejectedSequences.remove(batch.producerId);
+    if (before === undefined) this.#rejectedSequences?.remove(batch.producerId);
     const sameEpoch = before !== undefined && before.epoch === batch.producerEpoch;
     const retained = sameEpoch ? before.batches : [];
     let transactionFirstOffset = before?.transactionFirstOffset ?? -1;
@@ -306,7 +321,7 @@ export class ProducerStateManager {
       batches:
         batch.baseSequence < 0
           ? retained
-          : [...retained.slice(-(NUM_BATCHES_TO_RETAIN - 1)), toBatchMetadata(batch, baseOffset, timestamp)],
+          : withLatest(retained, toBatchMetadata(batch, baseOffset, timestamp)),
       lastSeenMs: nowMs,
       lastTimestamp: timestamp,
       coordinatorEpoch: before?.coordinatorEpoch ?? -1,
@@ -314,6 +329,14 @@ export class ProducerStateManager {
       client,
     });
   }
+}
+
+/** Unlike a spread, this allocates no spare slots. */
+function withLatest(batches: readonly BatchMetadata[], latest: BatchMetadata): readonly BatchMetadata[] {
+  const next = new Array<BatchMetadata>(Math.min(batches.length + 1, NUM_BATCHES_TO_RETAIN));
+  const dropped = batches.length + 1 - next.length;
+  for (let i = 0; i < next.length; i++) next[i] = batches[dropped + i] ?? latest;
+  return next;
 }
 
 function producerBytes(entry: ProducerStateEntry | undefined): number {
@@ -433,12 +456,9 @@ export class ProducerMemory {
     }
     const sorted = Float64Array.from(this.#samples).sort();
     const weightThreshold = sorted[Math.floor(sorted.length * (3 / 4))] ?? 0;
-    const pending = new Map<ProducerStateManager, ReadonlySet<number>>();
     for (const [state, producerId, entry] of slice) {
       if (weight(entry) < weightThreshold || isPinned(producerId, entry)) continue;
-      let pendingIds = pending.get(state);
-      if (pendingIds === undefined) pending.set(state, (pendingIds = state.pendingProducerIds()));
-      if (!pendingIds.has(producerId)) state.remove(producerId);
+      if (!state.isPending(producerId)) state.remove(producerId);
     }
     this.#nextScanBytes = Math.max(this.#evictionThresholdBytes, this.#bytes + SCAN_INTERVAL_BYTES);
   }

@@ -13,12 +13,12 @@ export interface EpochEntry {
 }
 
 export class LeaderEpochCache {
-  #entries: EpochEntry[];
+  #entries: readonly EpochEntry[];
   /** True if there are changes that have not been written to the file. */
   dirty = false;
 
   constructor(entries: readonly EpochEntry[] = []) {
-    this.#entries = [...entries];
+    this.#entries = entries;
   }
 
   get entries(): readonly EpochEntry[] {
@@ -33,7 +33,7 @@ export class LeaderEpochCache {
   assign(epoch: number, offset: number): boolean {
     const last = this.#entries.at(-1);
     if (epoch < 0 || (last !== undefined && last.epoch >= epoch)) return false;
-    this.#entries.push({ epoch, startOffset: offset });
+    this.#entries = this.#entries.concat([{ epoch, startOffset: offset }]);
     this.dirty = true;
     return true;
   }

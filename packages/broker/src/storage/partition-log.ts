@@ -292,6 +292,10 @@ export interface LogStore {
    * @throws LogError `FENCED` if the epoch is stale
    */
   open(id: PartitionId, config: LogConfig, observer: LogObserver, leaderEpoch: number): Promise<PartitionLog>;
+  /** Whether the log is closed, and opening it needs no I/O. Only the local engine has this method. */
+  canOpenNow?(id: PartitionId): boolean;
+  /** Like `open`, but returns undefined if opening needs I/O. The caller must then call `open`. */
+  openNow?(id: PartitionId, config: LogConfig, observer: LogObserver): PartitionLog | undefined;
   /** Closes the log if it is open and frees its disk space. */
   remove(id: PartitionId): Promise<void>;
   /**

@@ -42,7 +42,9 @@ export class Tail {
 
   push(batch: AppendedBatch): void {
     batch.memory?.retain();
-    this.#batches.push(batch);
+    // The first push would reserve 17 slots, although most of many partitions hold a single batch.
+    if (this.#batches.length === 0) this.#batches = [batch];
+    else this.#batches.push(batch);
   }
 
   at(index: number): AppendedBatch {
@@ -189,6 +191,7 @@ interface CommitEntry<Owner extends TailOwner> {
   readonly owner: Owner;
   /** The tail index after the last batch of this commit. */
   readonly upTo: number;
+  readonly batches: number;
 }
 
 /**
@@ -196,6 +199,8 @@ interface CommitEntry<Owner extends TailOwner> {
  * this many and they make up at least half of the queue.
  */
 const QUEUE_TRIM_THRESHOLD = 1024;
+/** The objects of a batch take about 300 bytes, so the limit counts a batch as at least this size. */
+const MIN_BATCH_BYTES = 1024;
 
 /**
  * The memory budget of all tails. It tracks usage, evicts batches and signals backpressure.
@@ -208,8 +213,11 @@ export class TailMemory<Owner extends TailOwner> {
   #evictFrom = 0;
   #writeFrom = 0;
   #held = 0;
+  /** The number of batches in the entries from `#evictFrom` on. */
+  #queuedBatches = 0;
   #unwritten = 0;
   #pressure = false;
+  #allowanceBytes = 0;
   readonly #listeners = new Set<(pressure: boolean) => void>();
 
   constructor(limits: TailLimits) {
@@ -226,10 +234,24 @@ export class TailMemory<Owner extends TailOwner> {
     return this.#unwritten;
   }
 
+  /** The unwritten bytes beyond the allowance. Negative while some of the allowance is unused. */
+  get excessBytes(): number {
+    return this.#unwritten - this.#allowanceBytes;
+  }
+
+  /** Raises all limits by `bytes`, instead of by the previous allowance. */
+  setAllowance(bytes: number): void {
+    this.#allowanceBytes = bytes;
+    this.#updatePressure();
+  }
+
   usage(): Omit<StorageMemory, 'read'> {
     return {
-      unwritten: { usedBytes: this.#unwritten, limitBytes: this.#limits.pressureBytes },
-      tail: { usedBytes: this.#held, limitBytes: this.#limits.tailMaxBytes },
+      unwritten: {
+        usedBytes: this.#unwritten,
+        limitBytes: this.#limits.pressureBytes + this.#allowanceBytes,
+      },
+      tail: { usedBytes: this.#held, limitBytes: this.#limits.tailMaxBytes + this.#allowanceBytes },
     };
   }
 
@@ -244,7 +266,7 @@ export class TailMemory<Owner extends TailOwner> {
 
   /** True if appends must be rejected. */
   get exhausted(): boolean {
-    return this.#unwritten > this.#limits.unwrittenMaxBytes;
+    return this.excessBytes > this.#limits.unwrittenMaxBytes;
   }
 
   appended(bytes: number): void {
@@ -259,8 +281,10 @@ export class TailMemory<Owner extends TailOwner> {
     this.#updatePressure();
   }
 
-  committed(owner: Owner, upTo: number): void {
-    this.#queue.push({ owner, upTo });
+  /** @param batches the number of batches in the commit */
+  committed(owner: Owner, upTo: number, batches = 1): void {
+    this.#queue.push({ owner, upTo, batches });
+    this.#queuedBatches += batches;
   }
 
   /** Records that `bytes` have been written to a segment. */
@@ -283,10 +307,15 @@ export class TailMemory<Owner extends TailOwner> {
 
   /** Evicts the oldest written batches until usage is within the limit. */
   evict(): void {
-    while (this.#held > this.#limits.tailMaxBytes && this.#evictFrom < this.#queue.length) {
-      const { owner, upTo } = this.#queue[this.#evictFrom]!;
+    const limit = this.#limits.tailMaxBytes + this.#allowanceBytes;
+    while (
+      this.#evictFrom < this.#queue.length &&
+      (this.#held > limit || this.#queuedBatches * MIN_BATCH_BYTES > limit)
+    ) {
+      const { owner, upTo, batches } = this.#queue[this.#evictFrom]!;
       if (owner.tail.written < upTo) break;
       this.#held -= owner.tail.evictTo(upTo);
+      this.#queuedBatches -= batches;
       this.#evictFrom += 1;
     }
     this.#trimQueue();
@@ -312,7 +341,7 @@ export class TailMemory<Owner extends TailOwner> {
 
   #updatePressure(): void {
     const limit = this.#limits.pressureBytes;
-    const pressure = this.#pressure ? this.#unwritten > limit / 2 : this.#unwritten > limit;
+    const pressure = this.excessBytes > (this.#pressure ? limit / 2 : limit);
     if (pressure !== this.#pressure) {
       this.#pressure = pressure;
       for (const listener of this.#listeners) listener(pressure);

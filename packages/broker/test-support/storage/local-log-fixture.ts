@@ -179,7 +179,7 @@ function recordingFile(file: DiskFile, onCall: (call: string) => void): DiskFile
 }
 
 /** Flushes and evicts every batch immediately, so that reads come from files. */
-export const FILES_ONLY = { flushBytes: 0, tailMaxBytes: 0 };
+export const FILES_ONLY = { flushBytes: 0, tailMaxBytes: 0, inlineSnapshotBytes: 0 };
 
 /** Creates a compacted log with small segments on the simulated disk. */
 export async function createCompactedLog(

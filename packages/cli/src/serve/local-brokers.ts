@@ -2,8 +2,6 @@
 //
 // Invariant: the cluster engine, and the code for HTTP authentication, schema validation, the scheduler and
 // the console, are loaded only if they are used.
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
 import type { BrokerConfig } from '@moldau/broker/config';
 import type { ConsoleAccess } from '@moldau/broker/console-access';
@@ -11,21 +9,8 @@ import { NodeNetwork, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
 import { describeVersion, VERSION } from '../version.ts';
 import type { AclSnapshot, BrokerHost, BrokerSpec, HostDeps } from './broker-host.ts';
+import { scheduleStartupGc, tuneGarbageCollection } from './garbage-collection.ts';
 import { startMetrics } from './metrics-service.ts';
-
-/**
- * The delay before scheduleStartupGc() collects garbage. It is long enough for an idle broker to finish its
- * background startup work.
- */
-const STARTUP_GC_DELAY_MS = 10_000;
-/** The broker is idle if its event loop utilization is below this fraction. */
-const IDLE_UTILIZATION = 0.05;
-/**
- * How much the heap may grow between two major garbage collections. V8 allows up to 300% under heavy load,
- * but as little as 10% under light load. It would then collect every few seconds, which determines the p99
- * latency. See docs/internals/performance.md.
- */
-const HEAP_GROWING_PERCENT = 200;
 
 export interface LocalBrokers extends BrokerHost {
   readonly running: RunningBrokers;
@@ -45,6 +30,8 @@ export async function prepareLocalBrokers(
       program: describeVersion(),
     });
   return async () => {
+    const engine = cluster === undefined ? 'local' : 'cluster';
+    tuneGarbageCollection(engine);
     let started: RunningBrokers | undefined = undefined;
     const running = await startBrokers({
       ...options,
@@ -92,8 +79,7 @@ export async function prepareLocalBrokers(
       },
     });
     started = running;
-    await startMetrics(running, { engine: cluster === undefined ? 'local' : 'cluster', clock, logger });
-    setFlagsFromString(`--heap-growing-percent=${HEAP_GROWING_PERCENT}`);
+    await startMetrics(running, { engine, clock, logger });
     scheduleStartupGc();
     return await createHost(running);
   };
@@ -151,23 +137,4 @@ async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
       void running.metrics.register((out) => collect().forEach((each) => out.addFamily(each))),
     stop: () => running.stop(),
   };
-}
-
-/**
- * Runs one garbage collection if the broker is idle after startup. V8 releases memory only when it collects,
- * so an idle broker would otherwise keep the garbage that startup produced. A busy broker triggers
- * collections anyway.
- */
-function scheduleStartupGc(): void {
-  const start = performance.eventLoopUtilization();
-  setTimeout(() => {
-    if (performance.eventLoopUtilization(start).utilization > IDLE_UTILIZATION) return;
-    setFlagsFromString('--expose-gc');
-    const collect = runInNewContext('gc') as (options: object) => Promise<void>;
-    // V8 rejects cached code that was compiled with other flags.
-    setFlagsFromString('--no-expose-gc');
-    // A 'last-resort' collection, unlike a regular one, also shrinks V8's young generation and discards
-    // compiled code that ran only once.
-    void collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
-  }, STARTUP_GC_DELAY_MS).unref();
 }

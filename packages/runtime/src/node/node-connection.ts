@@ -7,11 +7,15 @@
 // - Bytes are sent in order.
 // - Each `onSent` callback is called exactly once, even if the connection fails.
 
+import { writeSync } from 'node:fs';
 import type net from 'node:net';
 import type { Address, Connection, ConnectionHandler, TlsPeer } from '../network.ts';
 
 /** The maximum number of bytes to pass to the TLS socket at a time. */
 const CHUNK_BYTES = 128 * 1024;
+
+/** A write of one buffer up to this size is first tried without the socket's stream. */
+const MAX_DIRECT_WRITE_BYTES = 16 * 1024;
 
 interface SocketInternals {
   readonly encrypted?: boolean;
@@ -19,7 +23,11 @@ interface SocketInternals {
    * The socket's native handle. `bytesWritten` counts the bytes passed to the handle. `writeQueueSize` is how
    * many of those the kernel has not accepted yet.
    */
-  readonly _handle?: { readonly bytesWritten?: number; readonly writeQueueSize?: number } | null;
+  readonly _handle?: {
+    readonly bytesWritten?: number;
+    readonly writeQueueSize?: number;
+    readonly fd?: number;
+  } | null;
 }
 
 export class NodeConnection implements Connection {
@@ -34,7 +42,10 @@ export class NodeConnection implements Connection {
   #local: Address = { host: '', port: 0 };
   #error: Error | undefined;
   #ended = false;
+  /** The bytes that were passed to the socket's stream. */
   #totalBytesWritten = 0;
+  /** The descriptor of a plain socket. Negative for TLS, and on Windows. */
+  #fd = -1;
   /** Splits large writes into chunks. Set only for TLS sockets. */
   #chunkedWriter: ChunkedWriter | undefined;
 
@@ -43,7 +54,8 @@ export class NodeConnection implements Connection {
     if ((socket as unknown as SocketInternals).encrypted === true) {
       this.#chunkedWriter = new ChunkedWriter(socket);
       socket.on('data', (bytes: Uint8Array) => this.received(bytes));
-    }
+    } else if (process.platform !== 'win32')
+      this.#fd = (socket as unknown as SocketInternals)._handle?.fd ?? -1;
     // Read the addresses now, because they are unavailable after the socket closes.
     this.#remote = { host: normalizeHost(socket.remoteAddress), port: socket.remotePort ?? 0 };
     this.#local = { host: normalizeHost(socket.localAddress), port: socket.localPort ?? 0 };
@@ -118,11 +130,9 @@ export class NodeConnection implements Connection {
     }
     if (this.#chunkedWriter !== undefined) return this.#chunkedWriter.write(buffers, onSent);
     // Node invokes the write callback either when the buffer has been sent or when the connection fails.
-    for (const buffer of buffers) this.#totalBytesWritten += buffer.length;
     const last = buffers.length - 1;
-    if (last === 0) {
-      return socket.write(buffers[0]!, onSent);
-    }
+    if (last === 0) return this.#writeOne(buffers[0]!, onSent);
+    for (const buffer of buffers) this.#totalBytesWritten += buffer.length;
     // Corked writes are sent in a single writev call.
     let canWriteMore = true;
     socket.cork();
@@ -132,6 +142,28 @@ export class NodeConnection implements Connection {
     canWriteMore = socket.write(buffers[last]!, onSent);
     socket.uncork();
     return canWriteMore;
+  }
+
+  /**
+   * For a small response, the stream's bookkeeping costs a third as much as the system call. The descriptor
+   * is still this socket's, because a destroyed socket is not writable.
+   */
+  #writeOne(bytes: Uint8Array, onSent: (() => void) | undefined): boolean {
+    let sent = 0;
+    if (this.#fd >= 0 && bytes.length <= MAX_DIRECT_WRITE_BYTES && this.#socket.writableLength === 0) {
+      try {
+        sent = writeSync(this.#fd, bytes);
+      } catch (error) {
+        // The system reports the error of a connection only once.
+        if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') this.#socket.destroy(error as Error);
+      }
+      if (sent === bytes.length) {
+        onSent?.();
+        return true;
+      }
+    }
+    this.#totalBytesWritten += bytes.length - sent;
+    return this.#socket.write(sent === 0 ? bytes : bytes.subarray(sent), onSent);
   }
 
   pause(): void {

@@ -4,6 +4,7 @@
 // Invariants: if the compaction of a log fails, the error is reported once and the log is skipped until the
 // next restart. Other logs are unaffected. A full disk, or an outage of the database or object storage, does
 // not count as a failure.
+import { CooperativeScheduler } from '@moldau/primitives';
 import { type Clock, expiryNow, type Timer } from '@moldau/runtime';
 import {
   type CompactionResult,
@@ -64,8 +65,12 @@ export interface CompactorDeps {
   cleaner(): CleanerConfig;
 }
 
+/** After a ranking, one in this many of the due logs is compacted. */
+const RANKING_DIVISOR = 8;
+
 export class Compactor {
   readonly #deps: CompactorDeps;
+  readonly #scheduler: CooperativeScheduler;
   /** Logs whose compaction has failed. */
   readonly #uncleanable = new WeakSet<CompactableLog>();
   #timer: Timer | undefined;
@@ -74,6 +79,7 @@ export class Compactor {
 
   constructor(deps: CompactorDeps) {
     this.#deps = deps;
+    this.#scheduler = new CooperativeScheduler(deps.clock);
     this.#schedule();
   }
 
@@ -97,37 +103,39 @@ export class Compactor {
     // Logs whose compaction failed or made no progress. They are skipped for the rest of this run.
     const skipped = new Set<CompactableLog>();
     while (!this.#stopped && this.#deps.cleaner().enabled) {
-      const dirtiest = await this.#dirtiest(skipped);
-      if (dirtiest === undefined || this.#stopped) return;
-      const log = dirtiest;
-      try {
-        const startMs = this.#deps.clock.monotonic();
-        const result = await log.compact(expiryNow(this.#deps.clock));
-        if (!result.compacted) skipped.add(log);
-        else this.#logResult(log, result, this.#deps.clock.monotonic() - startMs);
-      } catch (error) {
-        skipped.add(log);
-        if (this.#handleError(log, error as Error)) return;
+      const due = await this.#rankDueLogs(skipped);
+      if (due.length === 0) return;
+      // Ranking visits every log, so it is repeated only after a part of the due logs.
+      for (const log of due.slice(0, Math.max(1, due.length / RANKING_DIVISOR))) {
+        if (this.#stopped || !this.#deps.cleaner().enabled) return;
+        try {
+          const startMs = this.#deps.clock.monotonic();
+          const result = await log.compact(expiryNow(this.#deps.clock));
+          if (!result.compacted) skipped.add(log);
+          else this.#logResult(log, result, this.#deps.clock.monotonic() - startMs);
+        } catch (error) {
+          skipped.add(log);
+          if (this.#handleError(log, error as Error)) return;
+        }
       }
     }
   }
 
-  async #dirtiest(skipped: ReadonlySet<CompactableLog>): Promise<CompactableLog | undefined> {
-    let dirtiest: CompactableLog | undefined;
-    let maxRatio = -1;
+  /** Returns the logs that are due, the dirtiest first. */
+  async #rankDueLogs(skipped: ReadonlySet<CompactableLog>): Promise<CompactableLog[]> {
+    const due: { readonly log: CompactableLog; readonly ratio: number }[] = [];
     for (const log of this.#deps.logs()) {
-      if (this.#stopped) return undefined;
       if (!log.config.compacts || log.closed || skipped.has(log) || this.#uncleanable.has(log)) continue;
+      await this.#scheduler.yieldIfNeeded(this);
+      if (this.#stopped) return [];
       try {
         const { isDue, ratio } = await log.dirtiness(expiryNow(this.#deps.clock));
-        if (!isDue || ratio <= maxRatio) continue;
-        dirtiest = log;
-        maxRatio = ratio;
+        if (isDue) due.push({ log, ratio });
       } catch (error) {
-        if (this.#handleError(log, error as Error)) return undefined;
+        if (this.#handleError(log, error as Error)) return [];
       }
     }
-    return dirtiest;
+    return due.sort((a, b) => b.ratio - a.ratio).map(({ log }) => log);
   }
 
   /**

@@ -9,16 +9,104 @@
 //   recovery does not take a corrupt frame for a torn write.
 // - Checkpoints keep the frame until every log has taken its batches.
 import { type Disk, makeDurableDirectory } from '@moldau/runtime';
-import type { AppendedBatch, LogObserver } from '../partition-log.ts';
+import type { AppendedBatch, LogObserver, PartitionId } from '../partition-log.ts';
 import { Tail } from '../tail.ts';
 import type { CheckpointMember } from './checkpointer.ts';
 import type { LocalPartitionLog } from './partition/local-partition-log.ts';
 import { WAL_DIRECTORY, type WalFile, walFileName } from './wal/wal-files.ts';
 import { FrameWriter } from './wal/wal-frame.ts';
 
-interface CarriedBatch {
-  readonly batch: AppendedBatch;
+export interface CarriedBatch extends AppendedBatch {
   readonly beginsSegment: boolean;
+}
+
+/** The replayed batches of a partition that continue its checkpoint entry. */
+export interface HeldPartition {
+  readonly id: PartitionId;
+  batches: CarriedBatch[];
+  endOffset: number;
+  bytes: number;
+}
+
+/**
+ * Holds the batches that the replay has found, for as long as they may be carried over. It needs no log,
+ * which would take several times the time and memory.
+ */
+export class HeldBatches {
+  readonly partitions = new Map<string, HeldPartition>();
+  bytes = 0;
+  /** The partitions whose batches can be views of a frame. Each keeps its whole frame in memory. */
+  readonly #withViews = new Set<HeldPartition>();
+
+  /**
+   * Adds the batches after the partition's end offset. Returns false, and changes nothing, if they leave a
+   * gap.
+   * @param checkpointedEnd the end offset in the partition's checkpoint entry
+   */
+  add(key: string, id: PartitionId, checkpointedEnd: number, replayed: CarriedBatch[]): boolean {
+    const held = this.partitions.get(key) ?? { id, batches: [], endOffset: checkpointedEnd, bytes: 0 };
+    const isNew = ({ lastOffset }: CarriedBatch): boolean => lastOffset >= held.endOffset;
+    // The result of `filter` has 16 spare slots.
+    const batches = replayed.every(isNew) ? replayed : replayed.filter(isNew);
+    let { endOffset } = held;
+    let bytes = 0;
+    for (const batch of batches) {
+      if (batch.baseOffset !== endOffset) return false;
+      endOffset = batch.lastOffset + 1;
+      bytes += batch.bytes.length;
+    }
+    if (held.batches.length === 0) held.batches = batches;
+    else for (const batch of batches) held.batches.push(batch);
+    held.endOffset = endOffset;
+    held.bytes += bytes;
+    this.bytes += bytes;
+    this.partitions.set(key, held);
+    this.#withViews.add(held);
+    return true;
+  }
+
+  /** Removes and returns the partition's batches. */
+  take(key: string): readonly CarriedBatch[] {
+    const held = this.partitions.get(key);
+    if (held === undefined) return [];
+    this.partitions.delete(key);
+    this.#withViews.delete(held);
+    this.bytes -= held.bytes;
+    return held.batches;
+  }
+
+  /** Returns the number of segments that a flush of all partitions would write to. */
+  countSegments(): number {
+    let count = this.partitions.size;
+    for (const { batches } of this.partitions.values())
+      for (let i = 1; i < batches.length; i++) count += Number(batches[i]!.beginsSegment);
+    return count;
+  }
+
+  /** Returns the largest partitions, without which at most `maxBytes` would remain. */
+  findExcess(maxBytes: number): PartitionId[] {
+    const largest: PartitionId[] = [];
+    let { bytes } = this;
+    for (const held of [...this.partitions.values()].sort((a, b) => b.bytes - a.bytes)) {
+      if (bytes <= maxBytes) break;
+      bytes -= held.bytes;
+      largest.push(held.id);
+    }
+    return largest;
+  }
+
+  /** Copies the batches that are views of frames, so that the frames can be freed. */
+  releaseFrames(): void {
+    for (const held of this.#withViews) {
+      const copy = Buffer.concat(held.batches.map(({ bytes }) => bytes));
+      let end = 0;
+      held.batches = held.batches.map((batch) => ({
+        ...batch,
+        bytes: copy.subarray(end, (end += batch.bytes.length)),
+      }));
+    }
+    this.#withViews.clear();
+  }
 }
 
 export class CarriedOverBatches implements CheckpointMember {
@@ -28,13 +116,13 @@ export class CarriedOverBatches implements CheckpointMember {
   readonly bytes: number;
   readonly #sequence: number;
   /** The batches that no log has taken yet, by partition key. */
-  readonly #batches: Map<string, readonly CarriedBatch[]>;
+  readonly #batches: Map<string, HeldPartition>;
 
   /** @param sequence the sequence number of the frame */
-  constructor(sequence: number, logs: ReadonlyMap<string, LocalPartitionLog>) {
+  constructor(sequence: number, partitions: Map<string, HeldPartition>) {
     this.#sequence = sequence;
-    this.#batches = new Map(logs.entries().map(([key, log]) => [key, unflushedBatches(log)]));
-    this.bytes = logs.values().reduce((sum, log) => sum + log.tail.bytes().unwritten, 0);
+    this.#batches = partitions;
+    this.bytes = partitions.values().reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   /**
@@ -48,10 +136,10 @@ export class CarriedOverBatches implements CheckpointMember {
 
   /** Hands a newly opened log the batches that it does not have yet. An offline log has no observer. */
   applyTo(key: string, log: LocalPartitionLog, observer: LogObserver | undefined): void {
-    for (const { batch, beginsSegment } of this.#batches.get(key) ?? []) {
+    for (const batch of this.#batches.get(key)?.batches ?? []) {
       if (batch.baseOffset < log.endOffset) continue;
       observer?.replay(batch.bytes, 0);
-      addDurableBatch(log, batch, beginsSegment, this.#sequence);
+      addDurableBatch(log, batch, this.#sequence);
     }
     this.#batches.delete(key);
   }
@@ -68,23 +156,14 @@ export class CarriedOverBatches implements CheckpointMember {
   onCheckpointed(): void {}
 }
 
-function unflushedBatches({ tail, state }: LocalPartitionLog): CarriedBatch[] {
-  const batches: CarriedBatch[] = [];
-  for (let i = tail.written; i < tail.end; i++) {
-    const batch = tail.at(i);
-    batches.push({ batch, beginsSegment: state.newSegments.has(batch.baseOffset) });
-  }
-  return batches;
-}
-
 /**
- * Durably writes the logs' unflushed batches as the first frame of a new WAL file.
+ * Durably writes the partitions' batches as the first frame of a new WAL file.
  * @throws DiskError
  */
 export async function writeCarryOverFrame(
   disk: Disk,
   storeDirectory: string,
-  logs: Iterable<LocalPartitionLog>,
+  partitions: Iterable<HeldPartition>,
   { sequence, epoch, fileNumber }: { sequence: number; epoch: number; fileNumber: number },
 ): Promise<WalFile> {
   const frame = new FrameWriter();
@@ -92,9 +171,10 @@ export async function writeCarryOverFrame(
   // durable. The last earlier frame might be torn. If the process crashes before the next checkpoint, the
   // next recovery must still treat that frame as a torn write and not as corruption.
   frame.begin(sequence, 0, epoch);
-  for (const log of logs) {
-    frame.beginBatchSection(log);
-    for (const { batch, beginsSegment } of unflushedBatches(log)) frame.batch(batch, beginsSegment);
+  let walNumber = 0;
+  for (const { id, batches } of partitions) {
+    frame.beginBatchSection({ id, walNumber: walNumber++, definedInEpoch: 0 });
+    for (const batch of batches) frame.batch(batch, batch.beginsSegment);
   }
   const { buffers, byteLength } = frame.finish();
   const directory = `${storeDirectory}/${WAL_DIRECTORY}`;
@@ -107,14 +187,9 @@ export async function writeCarryOverFrame(
 }
 
 /** Adds a batch from WAL frame `sequence` to the log's in-memory batches and marks it durable. */
-export function addDurableBatch(
-  log: LocalPartitionLog,
-  batch: AppendedBatch,
-  beginsSegment: boolean,
-  sequence: number,
-): void {
+export function addDurableBatch(log: LocalPartitionLog, batch: CarriedBatch, sequence: number): void {
   const { state, tail } = log;
-  if (beginsSegment || (state.segments.active?.finished ?? true)) state.beginSegment();
+  if (batch.beginsSegment || (state.segments.active?.finished ?? true)) state.beginSegment();
   state.add([batch]);
   tail.taken = tail.end;
   log.committed(tail.end, undefined, sequence);

@@ -31,17 +31,22 @@ export interface PartitionCheckpoint {
   /** The entry count of the newest `.txnindex` file, if there is one. */
   readonly aborted?: AbortedMark | undefined;
   readonly epochs: readonly EpochEntry[];
-  /**
-   * The latest producer snapshot. `stored` is false if the producer state was empty, so that no snapshot file
-   * was written.
-   */
-  readonly snapshot: { readonly offset: number; readonly stored: boolean } | undefined;
+  /** The latest producer snapshot. */
+  readonly snapshot: SnapshotMark | undefined;
   /** Present if the log has ever been compacted. */
   readonly compaction?: CompactionMark | undefined;
   /** Why the partition is offline. It stays offline until an operator repairs it. */
   readonly damage?: string | undefined;
   /** Present if changes after this entry are only in the WAL, because the partition was inaccessible. */
   readonly deferred?: DeferredRecovery | undefined;
+}
+
+export interface SnapshotMark {
+  readonly offset: number;
+  /** False if the producer state was empty, so that no snapshot file was written. */
+  readonly stored: boolean;
+  /** A copy of the file in base64, if it is small. */
+  readonly content?: string;
 }
 
 /** The part of a partition's recovery that the next startup has to retry. */
@@ -105,6 +110,8 @@ export interface Checkpoint {
 }
 
 const CHECKPOINT_FILE = 'checkpoint';
+/** Encoding this many entries blocks the event loop for about a millisecond. */
+const ENTRIES_PER_WRITE = 250;
 const FIRST_LINE = /^moldau-log-checkpoint 1 ([0-9a-f]{8})$/;
 
 /**
@@ -124,46 +131,66 @@ export async function readCheckpoint(disk: Disk, directory: string): Promise<Che
         'of the data directory.',
     );
   }
-  return JSON.parse(Buffer.from(content.subarray(lineEnd + 1)).toString('utf8')) as Checkpoint;
+  return JSON.parse(new TextDecoder().decode(content.subarray(lineEnd + 1))) as Checkpoint;
 }
 
 /** The checkpoint is durable when this resolves. */
 export async function writeCheckpoint(disk: Disk, directory: string, checkpoint: Checkpoint): Promise<void> {
-  const body = Buffer.from(`${JSON.stringify(checkpoint)}\n`);
+  const { partitions, ...positions } = checkpoint;
+  const head = `${JSON.stringify(positions).slice(0, -1)},"partitions":[`;
   // New partition directories must be durable before a checkpoint refers to them.
   await disk.syncDirectory(directory);
-  const crc = crc32c(body).toString(16).padStart(8, '0');
-  await replaceFileAtomically(
-    disk,
-    `${directory}/${CHECKPOINT_FILE}`,
-    Buffer.concat([Buffer.from(`moldau-log-checkpoint 1 ${crc}\n`), body]),
-  );
-  const stored = checkpoint.partitions.filter((partition) => partition.active !== undefined);
-  await writeFileUnsynced(
-    disk,
-    `${directory}/log-start-offset-checkpoint`,
-    offsetsFile(stored, (partition) => partition.startOffset),
-  );
-  await writeFileUnsynced(
-    disk,
-    `${directory}/recovery-point-offset-checkpoint`,
-    offsetsFile(stored, (partition) => partition.endOffset),
-  );
+  await replaceFileAtomically(disk, `${directory}/${CHECKPOINT_FILE}`, async (file) => {
+    let crc = 0;
+    let position = firstLine(0).length;
+    for (const [slice, start] of slices(partitions)) {
+      const end = start + slice.length === partitions.length ? ']}\n' : '';
+      const bytes = Buffer.from(`${start === 0 ? head : ','}${JSON.stringify(slice).slice(1, -1)}${end}`);
+      crc = crc32c(bytes, 0, bytes.length, crc);
+      if (start === 0 && end !== '') return await file.write([firstLine(crc), bytes], 0);
+      await file.write([bytes], position);
+      position += bytes.length;
+    }
+    await file.write([firstLine(crc)], 0);
+  });
+  const stored = partitions.filter((partition) => partition.active !== undefined);
+  await writeOffsetsFile(disk, `${directory}/log-start-offset-checkpoint`, stored, 'startOffset');
+  await writeOffsetsFile(disk, `${directory}/recovery-point-offset-checkpoint`, stored, 'endOffset');
   await disk.syncDirectory(directory);
 }
 
-function offsetsFile(
+function firstLine(crc: number): Uint8Array {
+  return Buffer.from(`moldau-log-checkpoint 1 ${crc.toString(16).padStart(8, '0')}\n`);
+}
+
+function writeOffsetsFile(
+  disk: Disk,
+  path: string,
   partitions: readonly PartitionCheckpoint[],
-  offset: (partition: PartitionCheckpoint) => number,
-): Uint8Array {
-  const lines = partitions.map(
-    (partition) => `${partition.id.topic} ${partition.id.partition} ${offset(partition)}\n`,
-  );
-  return Buffer.from(`0\n${lines.length}\n${lines.join('')}`);
+  offset: 'startOffset' | 'endOffset',
+): Promise<void> {
+  return writeFileUnsynced(disk, path, async (file) => {
+    let position = 0;
+    for (const [slice, start] of slices(partitions)) {
+      const lines = slice.map((entry) => `${entry.id.topic} ${entry.id.partition} ${entry[offset]}\n`);
+      const bytes = Buffer.from(`${start === 0 ? `0\n${partitions.length}\n` : ''}${lines.join('')}`);
+      await file.write([bytes], position);
+      position += bytes.length;
+    }
+  });
+}
+
+/** Yields at least one slice, each with the index of its first entry. */
+function* slices<Entry>(entries: readonly Entry[]): Generator<[readonly Entry[], number]> {
+  for (let start = 0; start === 0 || start < entries.length; start += ENTRIES_PER_WRITE)
+    yield [entries.slice(start, start + ENTRIES_PER_WRITE), start];
 }
 
 /** Returns the names of the WAL files that the deferred recoveries of `partitions` need. */
 export function retainedFileNames(partitions: Iterable<PartitionCheckpoint>): ReadonlySet<string> {
-  const ranges = [...partitions].flatMap(({ deferred }) => deferred?.ranges ?? []);
-  return new Set(ranges.flatMap(({ files }) => files));
+  const names = new Set<string>();
+  for (const { deferred } of partitions)
+    if (deferred !== undefined)
+      for (const name of deferred.ranges.flatMap(({ files }) => files)) names.add(name);
+  return names;
 }

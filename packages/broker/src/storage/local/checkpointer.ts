@@ -37,6 +37,11 @@ import type { WalFiles } from './wal/wal-files.ts';
  */
 const SYNC_CONCURRENCY = 3;
 
+/** Writing this many entries of the checkpoint file costs no more than syncing the file. */
+const FREE_ENTRIES = 1000;
+/** With this interval for each further entry, the checkpoint file adds a few percent to the bytes written. */
+const INTERVAL_BYTES_PER_ENTRY = 8 * 1024;
+
 /** The view of a partition that the checkpointer needs. */
 export interface CheckpointMember extends TailOwner {
   /**
@@ -66,7 +71,7 @@ export interface CheckpointerDeps {
   /** The sequence number of the carry-over frame, if this startup has written one. */
   readonly carryOverSequence: number | undefined;
   /** Returns the latest checkpoint entry of every partition. */
-  partitions(): readonly PartitionCheckpoint[];
+  partitions(): Promise<readonly PartitionCheckpoint[]>;
   writeFailed(error: unknown): LogError;
   /**
    * Returns the error that stopped the storage engine, if any. No checkpoint may run after such an error,
@@ -92,6 +97,8 @@ export class Checkpointer {
   #flushing: Promise<void> | undefined;
   #running: Promise<void> | undefined;
   #rerun = false;
+  /** The part of the interval between checkpoints that pays for writing the entries of all partitions. */
+  #entryIntervalBytes = 0;
   #stopped = false;
   #hasTimeLeft: () => boolean = () => true;
   #removed: RemovedPartition[] = [];
@@ -124,17 +131,22 @@ export class Checkpointer {
    */
   startDueWork(): void {
     if (this.#stopped) return;
-    const { config, wal, commit } = this.#deps;
+    const { config, wal } = this.#deps;
     if (this.#flushIsDue) this.flush();
-    // The cost of a checkpoint grows with the number of partitions that it syncs, so its interval does too.
+    // The cost of a checkpoint grows with the number of partitions that it syncs, and with the size of its
+    // file. Its interval therefore does too.
     const intervalBytes = Math.min(
       config.walCheckpointBytes,
-      config.walCheckpointBytesPerPartition * Math.max(1, this.#dirtyLogs.size),
+      config.walCheckpointBytesPerPartition * Math.max(1, this.#dirtyLogs.size) + this.#entryIntervalBytes,
     );
-    const reachedSizeThreshold =
-      wal.sealedBytes >= intervalBytes || commit.directBytes >= config.directCheckpointBytes;
+    const reachedSizeThreshold = wal.sealedBytes >= intervalBytes || this.#hasManyDirectWrites;
     const freesSpace = this.#deps.writeError() !== undefined && wal.sealedBytes > 0;
     if (reachedSizeThreshold || wal.full || (freesSpace && this.#deps.hasSpareSpace())) this.start();
+  }
+
+  get #hasManyDirectWrites(): boolean {
+    const { commit, config } = this.#deps;
+    return commit.directBytes >= Math.max(config.directCheckpointBytes, this.#entryIntervalBytes);
   }
 
   /** Flushes tails to segments until at most half of `flushBytes` remains unwritten. */
@@ -150,7 +162,7 @@ export class Checkpointer {
     const { memory, config } = this.#deps;
     return (
       this.#deps.writeError() === undefined &&
-      memory.unwrittenBytes > config.flushBytes &&
+      memory.excessBytes > config.flushBytes &&
       memory.oldestUnwritten !== undefined
     );
   }
@@ -210,7 +222,7 @@ export class Checkpointer {
   async #flush(): Promise<void> {
     const { memory, config } = this.#deps;
     try {
-      while (memory.unwrittenBytes > config.flushBytes / 2 && this.#deps.writeError() === undefined) {
+      while (memory.excessBytes > config.flushBytes / 2 && this.#deps.writeError() === undefined) {
         const log = memory.oldestUnwritten;
         if (log === undefined) return;
         await log.flush();
@@ -221,7 +233,7 @@ export class Checkpointer {
   }
 
   async #run(isFinal: boolean): Promise<void> {
-    const { commit, wal, disk, directory, config } = this.#deps;
+    const { commit, wal, disk, directory } = this.#deps;
     const waitersByLog = this.#waitersByLog;
     this.#waitersByLog = new Map();
     try {
@@ -230,8 +242,7 @@ export class Checkpointer {
       // segments. Once these direct writes reach `directCheckpointBytes`, sync all dirty partitions.
       // Otherwise sync only the partitions that still depend on a full WAL file, or that a caller is waiting
       // for.
-      const hasManyDirectWrites = commit.directBytes >= config.directCheckpointBytes;
-      const syncUpToSequence = hasManyDirectWrites ? commit.nextSequence : wal.sealedUpTo;
+      const syncUpToSequence = this.#hasManyDirectWrites ? commit.nextSequence : wal.sealedUpTo;
       commit.directBytes = 0;
       const logs = new Set<CheckpointMember>();
       for (const log of waitersByLog.keys()) if (log !== undefined) logs.add(log);
@@ -253,7 +264,8 @@ export class Checkpointer {
         this.#removed = this.#removed.filter((removed) => removed.sequence > walSequence);
         await wal.ensureDirectory();
         await wal.syncRetained();
-        const partitions = this.#deps.partitions();
+        const partitions = await this.#deps.partitions();
+        this.#entryIntervalBytes = Math.max(0, partitions.length - FREE_ENTRIES) * INTERVAL_BYTES_PER_ENTRY;
         await writeCheckpoint(disk, directory, {
           walSequence,
           walEpoch: wal.epochFloor(walSequence),

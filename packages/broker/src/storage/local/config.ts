@@ -44,6 +44,12 @@ export interface LocalLogConfig {
    * cached for consumers.
    */
   readonly tailMaxBytes: number;
+  /**
+   * Each partition beyond `manyPartitions` raises the limits on in-memory batches by this many bytes. A flush
+   * costs several file operations per partition, however few bytes it writes.
+   */
+  readonly tailBytesPerPartition: number;
+  readonly manyPartitions: number;
   /** In-memory batches are flushed to segments once the unwritten bytes exceed this value. */
   readonly flushBytes: number;
   /**
@@ -76,10 +82,12 @@ export interface LocalLogConfig {
    */
   readonly idleMarkMs: number;
   /**
-   * If more than this many partitions have batches in the WAL, crash recovery leaves the batches in the WAL
+   * If the WAL has batches for more than this many segments, crash recovery leaves the batches in the WAL
    * instead of flushing them to segments.
    */
   readonly maxFlushedAtStartup: number;
+  /** The checkpoint has a copy of a producer snapshot of up to this size, so that startup reads no file. */
+  readonly inlineSnapshotBytes: number;
   /** The maximum time that shutdown spends flushing. Unflushed batches stay in the WAL. */
   readonly closeTimeoutMs: number;
   /** The size of the read cache. */
@@ -118,6 +126,8 @@ export const DEFAULT_LOCAL_LOG_CONFIG: LocalLogConfig = {
   commitMaxBytes: 8 * MB,
   commitLingerMs: 0,
   tailMaxBytes: 24 * MB,
+  tailBytesPerPartition: 384,
+  manyPartitions: 10_000,
   flushBytes: 8 * MB,
   pressureBytes: 16 * MB,
   unwrittenMaxBytes: 256 * MB,
@@ -126,6 +136,7 @@ export const DEFAULT_LOCAL_LOG_CONFIG: LocalLogConfig = {
   directCheckpointBytes: 256 * MB,
   idleMarkMs: 50,
   maxFlushedAtStartup: 100,
+  inlineSnapshotBytes: 512,
   closeTimeoutMs: 2_000,
   readCacheBytes: 16 * MB,
   readAheadBytes: 1 * MB,
@@ -137,3 +148,8 @@ export const DEFAULT_LOCAL_LOG_CONFIG: LocalLogConfig = {
   diskFullResumeBytes: 64 * MB,
   reserveBytes: 8 * MB,
 };
+
+/** Returns the bytes by which a store with this many partitions raises its limits on in-memory batches. */
+export function tailAllowance(config: LocalLogConfig, partitions: number): number {
+  return Math.max(0, partitions - config.manyPartitions) * config.tailBytesPerPartition;
+}

@@ -11,7 +11,8 @@
 // - Only one store uses a directory. The caller holds the directory's lock.
 // - On a full disk, the store rejects producers' batches, but can still delete records and partitions.
 // - After a failed write or fsync, the store rejects all appends.
-import { type Clock, type Disk, expiryNow, type Timer } from '@moldau/runtime';
+import { CooperativeScheduler, Mutex } from '@moldau/primitives';
+import type { Clock, Disk } from '@moldau/runtime';
 import type { BrokerCollection } from '../../instrumentation/metrics/catalog.ts';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
 import {
@@ -30,13 +31,15 @@ import { TailMemory } from '../tail.ts';
 import type { CarriedOverBatches } from './carry-over.ts';
 import type { PartitionCheckpoint } from './checkpoint-file.ts';
 import { Checkpointer, type CheckpointMember } from './checkpointer.ts';
-import { DEFAULT_LOCAL_LOG_CONFIG, type LocalLogConfig } from './config.ts';
+import { DEFAULT_LOCAL_LOG_CONFIG, type LocalLogConfig, tailAllowance } from './config.ts';
 import { DiskState } from './disk-state.ts';
 import type { LogContext } from './log-context.ts';
 import { isAccessError, isCorruption, runUnlessInaccessible } from './partition/corruption.ts';
-import { LocalPartitionLog, replayInto } from './partition/local-partition-log.ts';
+import { LocalPartitionLog } from './partition/local-partition-log.ts';
 import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
+import { isSelfContained, replayInto, restoreFromCheckpoint } from './partition/replay.ts';
 import { PartitionRecovery } from './partition-recovery.ts';
+import { PeriodicChecks } from './periodic-checks.ts';
 import { type RecoveredStore, recoverStore } from './recovery.ts';
 import { FilePool } from './segment/file-pool.ts';
 import { ReadCache } from './segment/read-cache.ts';
@@ -46,10 +49,8 @@ import { emptyCheckpoint, RECOVERY_CONFIG } from './wal-replay.ts';
 import { type CommitMember, GroupCommit } from './wal/group-commit.ts';
 import { WalFiles } from './wal/wal-files.ts';
 
-/** The delay between startup and the background check of partition files. */
-const FILE_CHECK_DELAY_MS = 1000;
 /** An estimate of one partition's entry in the checkpoint file. */
-const CHECKPOINT_ENTRY_BYTES = 512;
+const CHECKPOINT_ENTRY_BYTES = 1024;
 
 export interface LocalLogOptions {
   readonly disk: Disk;
@@ -94,9 +95,8 @@ export class LocalLogStore implements LogStore {
   readonly #startupFailures: Map<string, Error>;
   #onRecovered: ((id: PartitionId) => void) | undefined;
   #nextWalNumber = 1;
-  /** Undefined while retention is running. */
-  #retentionTimer: Timer | undefined;
-  #fileCheckTimer: Timer | undefined;
+  readonly #checks: PeriodicChecks;
+  readonly #scheduler: CooperativeScheduler;
   readonly #compactor: Compactor;
   #closing: Promise<void> | undefined;
 
@@ -110,6 +110,7 @@ export class LocalLogStore implements LogStore {
     const disk = reserve.dataDisk;
     this.#options = options;
     this.#config = config;
+    this.#scheduler = new CooperativeScheduler(clock);
     this.#stored = recovered.partitions;
     this.#carried = recovered.carried;
     this.#names = new TopicNameIndex(this.#stored.values().map(({ id }) => id));
@@ -157,6 +158,7 @@ export class LocalLogStore implements LogStore {
       files: this.#files,
       memory: this.#memory,
       cache: new ReadCache(config),
+      deletions: new Mutex(),
       commit: this.#commit,
       metrics: this.#metrics,
       logger: options.logger,
@@ -181,8 +183,8 @@ export class LocalLogStore implements LogStore {
     });
     this.#connectCallbacks();
     if (this.#carried !== undefined) this.#checkpointer.markDirty(this.#carried);
-    this.#scheduleRetention();
-    this.#scheduleFileCheck();
+    this.#updateAllowance();
+    this.#checks = new PeriodicChecks(this.#context, () => this.#open.values());
     this.#compactor = new Compactor({
       clock,
       logger: options.logger,
@@ -273,11 +275,46 @@ export class LocalLogStore implements LogStore {
         this.#carried?.applyTo(key, log, undefined);
       }
     }
+    this.#addOpenLog(key, log, observer);
+    if (log.isInaccessible) this.#context.onInaccessible();
+    return log;
+  }
+
+  canOpenNow(id: PartitionId): boolean {
+    return this.#canOpenNow(id, partitionIdKey(id));
+  }
+
+  openNow(id: PartitionId, config: LogConfig, observer: LogObserver): PartitionLog | undefined {
+    const key = partitionIdKey(id);
+    if (!this.#canOpenNow(id, key)) return undefined;
+    const stored = this.#stored.get(key);
+    // The entry's own ID would keep a copy of the topic's name and ID for each partition.
+    const checkpoint = stored === undefined ? emptyCheckpoint(id) : Object.assign(stored, { id });
+    if (!restoreFromCheckpoint(checkpoint, observer)) return undefined;
+    void this.#names.register(id, () => this.#removeStaleTopicPartitions(id));
+    const log = new LocalPartitionLog(this.#context, this.#nextWalNumber++, checkpoint, config);
+    log.state.aborted.beginReplay(checkpoint.endOffset);
+    this.#carried?.applyTo(key, log, observer);
+    this.#addOpenLog(key, log, observer);
+    return log;
+  }
+
+  #canOpenNow(id: PartitionId, key: string): boolean {
+    if (this.#closing !== undefined || this.#diskState.failed || this.#open.has(key)) return false;
+    const checkpoint = this.#stored.get(key);
+    return this.#names.isFree(id) && (checkpoint === undefined || isSelfContained(checkpoint));
+  }
+
+  #addOpenLog(key: string, log: LocalPartitionLog, observer: LogObserver): void {
     log.state.observer = observer;
     this.#stored.delete(key);
     this.#open.set(key, log);
-    if (log.isInaccessible) this.#context.onInaccessible();
-    return log;
+    this.#updateAllowance();
+    this.#checks.onOpened(log);
+  }
+
+  #updateAllowance(): void {
+    this.#memory.setAllowance(tailAllowance(this.#config, this.#stored.size + this.#open.size));
   }
 
   onRecovered(listener: (id: PartitionId) => void): void {
@@ -336,6 +373,7 @@ export class LocalLogStore implements LogStore {
     this.#stored.delete(key);
     this.#carried?.drop(key);
     this.#names.unregister(id);
+    this.#updateAllowance();
     this.#checkpointer.recordRemoval(log, key);
     // The WAL may still have batches of this partition. Until a checkpoint records the removal, an empty
     // marker directory makes recovery ignore them. If deleting the marker fails, the next startup deletes it.
@@ -365,8 +403,7 @@ export class LocalLogStore implements LogStore {
   }
 
   async #close(): Promise<void> {
-    this.#retentionTimer?.cancel();
-    this.#fileCheckTimer?.cancel();
+    this.#checks.stop();
     // No removal is repeated from now on, so a commit that waits for a free WAL file would wait forever.
     for (const reason of this.#failedRemovals.values()) this.#wal.fail(reason);
     await this.#recovery.stop();
@@ -434,7 +471,7 @@ export class LocalLogStore implements LogStore {
         'disk is full, rejecting appends',
       );
       notifyPressure();
-      if (this.#retentionTimer !== undefined) this.#scheduleRetention();
+      this.#checks.onDiskFull();
     };
     this.#diskState.onSpaceAvailable = () => {
       this.#options.logger?.warn(
@@ -492,69 +529,18 @@ export class LocalLogStore implements LogStore {
     if (this.#diskState.failed) throw this.#diskState.writeError!;
   }
 
-  #checkpoints(): PartitionCheckpoint[] {
+  async #checkpoints(): Promise<PartitionCheckpoint[]> {
     const checkpoints = [...this.#stored.values()];
-    for (const log of this.#open.values()) {
-      const { checkpoint } = log.state;
+    await this.#scheduler.forEach(this, [...this.#open.values()], ({ state: { checkpoint } }) => {
       if (checkpoint.endOffset > 0 || checkpoint.active !== undefined || checkpoint.deferred !== undefined)
         checkpoints.push(checkpoint);
-    }
+    });
     return checkpoints;
   }
 
   async #removeStaleTopicPartitions({ topic, topicId }: PartitionId): Promise<void> {
     const ids = [...this.#stored.values().map(({ id }) => id), ...this.#open.values().map(({ id }) => id)];
     for (const id of ids) if (id.topic === topic && id.topicId !== topicId) await this.remove(id);
-  }
-
-  #scheduleRetention(): void {
-    this.#retentionTimer?.cancel();
-    if (this.#closing !== undefined) return;
-    const { retentionCheckIntervalMs, diskFullRetentionMs } = this.#config;
-    const delayMs = Math.min(retentionCheckIntervalMs, this.isDiskFull ? diskFullRetentionMs : Infinity);
-    this.#retentionTimer = this.#options.clock.setTimer(delayMs, () => {
-      this.#retentionTimer = undefined;
-      void this.#applyRetention().finally(() => this.#scheduleRetention());
-    });
-  }
-
-  /**
-   * Schedules a background check of all partitions' files. Startup itself does not look at partitions that
-   * need no recovery.
-   */
-  #scheduleFileCheck(): void {
-    this.#fileCheckTimer = this.#options.clock.setTimer(
-      FILE_CHECK_DELAY_MS,
-      () => void this.#checkAllFiles(),
-    );
-  }
-
-  async #checkAllFiles(): Promise<void> {
-    for (const log of this.#open.values()) {
-      if (this.#closing !== undefined) return;
-      await log.checkFiles().catch((error: unknown) => {
-        this.#options.logger?.warn(
-          { event: 'storage.partition_check_failed', partition: log.state.directory, err: error },
-          'partition file check failed',
-        );
-      });
-    }
-  }
-
-  async #applyRetention(): Promise<void> {
-    const now = expiryNow(this.#options.clock);
-    const work = [...this.#open.values()].map(async (log) => {
-      try {
-        await log.applyRetention(now);
-      } catch (error) {
-        this.#metrics.maintenanceFailures.retention += 1;
-        this.#options.logger?.warn(
-          { event: 'storage.retention_failed', partition: log.state.directory, err: error },
-          'log retention failed',
-        );
-      }
-    });
-    await Promise.all(work);
   }
 }
 

@@ -1,4 +1,5 @@
 // The components shared by all logs of a local store.
+import type { Mutex } from '@moldau/primitives';
 import type { Clock, Disk } from '@moldau/runtime';
 import type { CleanerConfig } from '../compaction/compactor.ts';
 import type { LogError, StorageLogger } from '../partition-log.ts';
@@ -21,6 +22,11 @@ export interface LogContext {
   readonly files: FilePool;
   readonly memory: TailMemory<CheckpointMember>;
   readonly cache: ReadCache;
+  /**
+   * Serializes the deletions of segments. Thousands of partitions can expire together, and their file
+   * operations would otherwise queue ahead of the commits in the thread pool.
+   */
+  readonly deletions: Mutex;
   readonly commit: {
     /** Adds the partition's pending batches to the next group commit. */
     add(member: CommitMember): void;

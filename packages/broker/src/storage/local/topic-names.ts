@@ -47,6 +47,12 @@ export class TopicNameIndex {
     return cleanup;
   }
 
+  /** Returns true if `register` has nothing to remove, and nothing to wait for. */
+  isFree({ topic, topicId }: PartitionId): boolean {
+    const known = this.#owners.get(topic);
+    return known === undefined || (known.topicId === topicId && known.cleanup === DONE);
+  }
+
   /** Unregisters a removed partition. */
   unregister({ topic, topicId, partition }: PartitionId): void {
     const known = this.#owners.get(topic);

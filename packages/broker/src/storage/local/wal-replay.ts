@@ -14,22 +14,16 @@
 // - Segments are not truncated until the log is synced, because later frames may refer to their trailing
 //   bytes.
 // - An error in the files of one partition affects no other partition.
-import { forEachConcurrent } from '@moldau/primitives';
+import { forEachConcurrent, Mutex } from '@moldau/primitives';
 import { batchMaxTimestamp } from '@moldau/protocol/records';
 import { type Clock, type Disk, DiskError } from '@moldau/runtime';
 import { DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
-import {
-  type AppendedBatch,
-  type LogConfig,
-  LogError,
-  type PartitionId,
-  partitionIdKey,
-} from '../partition-log.ts';
+import { type LogConfig, LogError, type PartitionId, partitionIdKey } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
 import { TailMemory } from '../tail.ts';
-import { addDurableBatch } from './carry-over.ts';
+import { addDurableBatch, type CarriedBatch, HeldBatches, type HeldPartition } from './carry-over.ts';
 import type { PartitionCheckpoint, WalRange } from './checkpoint-file.ts';
-import type { LocalLogConfig } from './config.ts';
+import { type LocalLogConfig, tailAllowance } from './config.ts';
 import type { LogContext } from './log-context.ts';
 import { isCorruption } from './partition/corruption.ts';
 import { LocalPartitionLog } from './partition/local-partition-log.ts';
@@ -38,7 +32,7 @@ import { offsetName, partitionDirectoryName } from './partition/partition-files.
 import { FilePool } from './segment/file-pool.ts';
 import { ReadCache } from './segment/read-cache.ts';
 import { WAL_DIRECTORY, type WalFile, walFileNameOf } from './wal/wal-files.ts';
-import type { FrameSection } from './wal/wal-frame.ts';
+import type { FrameBatchEntry } from './wal/wal-frame.ts';
 import {
   type FrameLocation,
   matchesFrameEntry,
@@ -51,6 +45,7 @@ import {
 
 /** Flushing is mostly waiting for the disk, so several partitions are flushed concurrently. */
 const FLUSH_CONCURRENCY = 16;
+const NO_EPOCHS: PartitionCheckpoint['epochs'] = [];
 
 export interface RecoveryOptions {
   readonly disk: Disk;
@@ -90,8 +85,10 @@ export class WalReplay {
   readonly #logs = new Map<string, LocalPartitionLog>();
   /** Logs that might have batches that are not yet flushed to segments. */
   readonly #unwritten = new Set<LocalPartitionLog>();
-  /** Logs for which a direct write or a new log start offset was replayed. */
-  readonly #logsWithOtherChanges = new Set<LocalPartitionLog>();
+  /** The batches of the partitions that have no entry in `#logs`. */
+  readonly #held = new HeldBatches();
+  /** An upper bound on the memory that the held batches keep alive. */
+  #bytesInFrames = 0;
   readonly #context: LogContext;
   /** The direct writes of the last frame. No later frame confirms that their fsync succeeded. */
   readonly #lastDirectWrites = new Map<LocalPartitionLog, SegmentSection>();
@@ -124,6 +121,7 @@ export class WalReplay {
       files: new FilePool(disk, config.maxOpenFiles),
       memory: new TailMemory(config),
       cache: new ReadCache(config),
+      deletions: new Mutex(),
       commit: { nextSequence: 1, add: () => {} },
       logger: undefined,
       cleaner: () => DEFAULT_CLEANER_CONFIG,
@@ -214,8 +212,7 @@ export class WalReplay {
     }
   }
 
-  #ignores(id: PartitionId): boolean {
-    const key = partitionIdKey(id);
+  #ignores(key: string): boolean {
     return this.#removed?.has(key) ?? !this.partitions.has(key);
   }
 
@@ -246,14 +243,33 @@ export class WalReplay {
             'which no frame defines.',
         );
       }
-      const end =
-        section.kind === 'batches' ? section.batches.reduce((sum, batch) => sum + batch.length, at) : at;
-      if (!this.#ignores(id)) {
-        await this.#apply(id, section, body.subarray(at, end), header.sequence);
+      if (section.kind === 'batches') {
+        const batches = section.batches.map((entry) =>
+          toBatch(entry, body.subarray(at, (at += entry.length))),
+        );
+        const key = partitionIdKey(id);
+        if (!this.#ignores(key) && !this.#hold(key, id, batches))
+          this.#applyBatches(id, batches, header.sequence);
+      } else if (!this.#ignores(partitionIdKey(id))) {
+        const log = this.#log(id);
+        if (section.kind === 'start') log.committed(0, section.startOffset, header.sequence);
+        else await this.#confine(log, () => this.#recoverDirectWrite(log, section, header.sequence));
       }
-      at = end;
     }
+    this.#bytesInFrames += body.length;
+    await this.#limitMemory();
+  }
+
+  async #limitMemory(): Promise<void> {
     const { memory, config } = this.#context;
+    const partitions = Math.max(this.partitions.size, this.#logs.size + this.#held.partitions.size);
+    const maxHeldBytes = config.flushBytes + tailAllowance(config, partitions);
+    if (this.#held.bytes > maxHeldBytes)
+      for (const id of this.#held.findExcess(maxHeldBytes * 0.75)) this.#log(id);
+    if (this.#bytesInFrames > this.#held.bytes + config.flushBytes) {
+      this.#held.releaseFrames();
+      this.#bytesInFrames = this.#held.bytes;
+    }
     if (memory.unwrittenBytes <= config.flushBytes) return;
     await forEachConcurrent(this.#unwritten, FLUSH_CONCURRENCY, (log) =>
       this.#confine(log, () => log.flush()),
@@ -267,7 +283,7 @@ export class WalReplay {
    */
   async #checkDirectWrite(section: SegmentSection, id: PartitionId | undefined): Promise<string | undefined> {
     if (id === undefined) return `partition ${section.walNumber} is not defined`;
-    if (this.#ignores(id)) return undefined;
+    if (this.#ignores(partitionIdKey(id))) return undefined;
     const log = this.#log(id);
     let problem: string | undefined;
     await this.#confine(log, async () => {
@@ -307,19 +323,21 @@ export class WalReplay {
   }
 
   /**
-   * Flushes the replayed batches to segments. If more than `maxFlushed` logs can be carried over instead,
-   * returns those logs.
+   * Flushes the replayed batches to segments. If the batches for more than `maxFlushed` segments can be
+   * carried over instead, returns those.
    */
-  async finish(maxFlushed: number): Promise<ReadonlyMap<string, LocalPartitionLog>> {
+  async finish(maxFlushed: number): Promise<Map<string, HeldPartition>> {
     for (const [log, section] of this.#lastDirectWrites) {
       if (log.offlineError === undefined)
         await this.#confine(log, () => rewriteDirectWrite(log.state, section));
     }
-    const carried = new Map(this.#logs.entries().filter(([, log]) => this.#canBeCarriedOver(log)));
-    if (carried.size <= maxFlushed) carried.clear();
-    for (const [key, log] of carried) this.partitions.set(key, log.state.checkpoint);
-    const toSync = this.#logs.entries().filter(([key]) => !carried.has(key));
-    await forEachConcurrent(toSync, FLUSH_CONCURRENCY, async ([key, log]) => {
+    const carried = this.#held.partitions;
+    if (this.#held.countSegments() <= maxFlushed) for (const { id } of carried.values()) this.#log(id);
+    for (const [key, { id, batches }] of carried) {
+      if (batches.length === 0) carried.delete(key);
+      else if (!this.partitions.has(key)) this.partitions.set(key, emptyCheckpoint(id));
+    }
+    await forEachConcurrent(this.#logs, FLUSH_CONCURRENCY, async ([key, log]) => {
       await this.#confine(log, async () => {
         await log.sync(false);
         await log.writeAllIndexes();
@@ -331,50 +349,26 @@ export class WalReplay {
     return carried;
   }
 
-  /** Returns true if the log's state consists only of its checkpoint and its in-memory batches. */
-  #canBeCarriedOver(log: LocalPartitionLog): boolean {
-    const { tail } = log;
-    return (
-      log.offlineError === undefined &&
-      !this.#logsWithOtherChanges.has(log) &&
-      tail.written === 0 &&
-      tail.end > 0
-    );
+  /** Returns false if the batches need the partition's log. */
+  #hold(key: string, id: PartitionId, batches: CarriedBatch[]): boolean {
+    const entry = this.partitions.get(key);
+    const isOffline = entry?.damage !== undefined || entry?.deferred !== undefined;
+    return !isOffline && !this.#logs.has(key) && this.#held.add(key, id, entry?.endOffset ?? 0, batches);
   }
 
-  async #apply(id: PartitionId, section: FrameSection, body: Uint8Array, sequence: number): Promise<void> {
+  #applyBatches(id: PartitionId, batches: readonly CarriedBatch[], sequence: number): void {
     const log = this.#log(id);
-    if (section.kind !== 'batches') this.#logsWithOtherChanges.add(log);
-    switch (section.kind) {
-      case 'batches': {
-        this.#unwritten.add(log);
-        let at = 0;
-        for (const entry of section.batches) {
-          const bytes = body.subarray(at, at + entry.length);
-          at += entry.length;
-          if (entry.lastOffset < log.endOffset) continue;
-          if (entry.baseOffset !== log.endOffset) {
-            const message =
-              `${log.state.directory} ends at offset ${log.endOffset}, but WAL frame ${sequence} continues at ` +
-              `${entry.baseOffset}. The offsets in between are missing.`;
-            log.state.takeOffline(new LogError('CORRUPT', message));
-            resumeAt(log.state, entry.baseOffset);
-          }
-          recoverBatch(
-            log,
-            { ...entry, bytes, maxTimestamp: batchMaxTimestamp(bytes, 0) },
-            entry.beginsSegment,
-            sequence,
-          );
-        }
-        return;
+    this.#unwritten.add(log);
+    for (const batch of batches) {
+      if (batch.lastOffset < log.endOffset) continue;
+      if (batch.baseOffset !== log.endOffset) {
+        const message =
+          `${log.state.directory} ends at offset ${log.endOffset}, but WAL frame ${sequence} continues at ` +
+          `${batch.baseOffset}. The offsets in between are missing.`;
+        log.state.takeOffline(new LogError('CORRUPT', message));
+        resumeAt(log.state, batch.baseOffset);
       }
-      case 'start':
-        log.committed(0, section.startOffset, sequence);
-        return;
-      case 'segment':
-        await this.#confine(log, () => this.#recoverDirectWrite(log, section, sequence));
-        return;
+      recoverBatch(log, batch, sequence);
     }
   }
 
@@ -409,6 +403,7 @@ export class WalReplay {
       );
       deferTruncation(log.state);
       this.#logs.set(key, log);
+      this.#applyBatches(id, this.#held.take(key), this.lastSequence);
     }
     return log;
   }
@@ -421,8 +416,20 @@ export function emptyCheckpoint(id: PartitionId): PartitionCheckpoint {
     endOffset: 0,
     sizeInBytes: 0,
     active: undefined,
-    epochs: [],
+    epochs: NO_EPOCHS,
     snapshot: undefined,
+  };
+}
+
+function toBatch(entry: FrameBatchEntry, bytes: Uint8Array): CarriedBatch {
+  const { baseOffset, lastOffset, leaderEpoch, beginsSegment } = entry;
+  return {
+    bytes,
+    baseOffset,
+    lastOffset,
+    leaderEpoch,
+    maxTimestamp: batchMaxTimestamp(bytes, 0),
+    beginsSegment,
   };
 }
 
@@ -434,15 +441,10 @@ function deferTruncation({ segments }: LogState): void {
  * Applies a batch from the WAL while the WAL is still being scanned. If the batch starts a new segment,
  * defers the truncation of that segment.
  */
-function recoverBatch(
-  log: LocalPartitionLog,
-  batch: AppendedBatch,
-  beginsSegment: boolean,
-  sequence: number,
-): void {
+function recoverBatch(log: LocalPartitionLog, batch: CarriedBatch, sequence: number): void {
   const { segments } = log.state;
   const { active } = segments;
-  addDurableBatch(log, batch, beginsSegment, sequence);
+  addDurableBatch(log, batch, sequence);
   if (segments.active !== active) deferTruncation(log.state);
 }
 

@@ -16,7 +16,14 @@ import type { TableFormat } from './events/table-format.ts';
 import { compilePatterns } from './postgres-source-configs.ts';
 import { describeRelation, type Table } from './server/catalog.ts';
 import type { Connection } from './server/connection.ts';
-import type { Change, LogicalMessage, Message, OversizedChange, Relation, RowChange } from './server/pgoutput.ts';
+import type {
+  Change,
+  LogicalMessage,
+  Message,
+  OversizedChange,
+  Relation,
+  RowChange,
+} from './server/pgoutput.ts';
 import { isMoldauTable } from './server/publication.ts';
 import { type IncrementalSnapshot, WATERMARK_PREFIX } from './snapshot/incremental-snapshot.ts';
 import type { SnapshotContext } from './snapshot/snapshot-context.ts';
@@ -201,7 +208,10 @@ export class ChangeProcessor {
     if (message.prefix === OUTBOX_PREFIX && config.hasOutboxMessages) this.#addOutboxRecord(message, origin);
     else if (message.prefix !== WATERMARK_PREFIX && config.capturesMessage(message.prefix)) {
       if (message.isCut)
-        throw tooLarge(`A message with the prefix ${JSON.stringify(message.prefix)}`, 'message.prefix.exclude.list');
+        throw tooLarge(
+          `A message with the prefix ${JSON.stringify(message.prefix)}`,
+          'message.prefix.exclude.list',
+        );
       events.addMessage(message, origin);
     }
   }

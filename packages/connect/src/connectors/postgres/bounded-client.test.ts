@@ -41,7 +41,8 @@ test('cuts a replication message, and forwards the next one', () => {
 test('limits each result, unless its caller discards the values', () => {
   const limiter = new MessageLimiter(() => {});
   const receive = (rows: number): void => {
-    for (let row = 0; row < rows; row++) for (const bytes of [header('D', MIB.length), MIB]) limiter.push(bytes);
+    for (let row = 0; row < rows; row++)
+      for (const bytes of [header('D', MIB.length), MIB]) limiter.push(bytes);
     limiter.push(header('Z', 0));
   };
   receive(200);

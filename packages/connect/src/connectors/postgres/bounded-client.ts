@@ -1,6 +1,6 @@
-// Limits what a PostgreSQL server can make the driver hold in memory. The driver buffers each message, of up to
-// 4 GiB, and each result completely. A connector can name any server, and any database user can emit a logical
-// message of 1 GiB.
+// Limits what a PostgreSQL server can make the driver hold in memory. The driver buffers each message, of up
+// to 4 GiB, and each result completely. A connector can name any server, and any database user can emit a
+// logical message of 1 GiB.
 //
 //     socket ──> MessageLimiter ──> the driver's parser          message: type (1), length (4), payload
 //

@@ -7,8 +7,6 @@
 // Invariants:
 // - Only `committed` advances `durableEndOffset`.
 // - A flush writes only batches that are already durable in the write-ahead log (WAL).
-import { batchLastOffset } from '@moldau/protocol/records';
-import { DiskError } from '@moldau/runtime';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { CompactableLog, Dirtiness } from '../../compaction/compactor.ts';
 import {
@@ -17,7 +15,6 @@ import {
   type FoundBatch,
   type LogConfig,
   LogError,
-  type LogObserver,
   type LogSlice,
   type PartitionId,
   type PartitionLog,
@@ -28,7 +25,6 @@ import type { PartitionCheckpoint, WalRange } from '../checkpoint-file.ts';
 import { compactLog, findCleanableRange } from '../compaction/compact-log.ts';
 import type { LogContext, LogMember } from '../log-context.ts';
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/index-files.ts';
-import { scanSegment } from '../segment/segment-scan.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { DirectTarget, DirectWrite } from '../wal/group-commit.ts';
 import { runUnlessOffline } from './corruption.ts';
@@ -141,7 +137,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   }
 
   beginsSegment(offset: number): boolean {
-    return this.state.newSegments.has(offset);
+    return this.state.beginsSegment(offset);
   }
 
   directTarget(from: number): DirectTarget | undefined {
@@ -161,9 +157,9 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     if (state.removed) return;
     state.markDirtySince(sequence);
     if (upTo > tail.durable) {
+      state.context.memory.committed(this, upTo, upTo - tail.durable);
       tail.durable = upTo;
       state.durableEndOffset = tail.at(upTo - 1).lastOffset + 1;
-      state.context.memory.committed(this, upTo);
       state.observer?.durable(state.durableEndOffset);
     }
     if (start !== undefined) this.#onStartOffsetDurable(start);
@@ -236,8 +232,16 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   }
 
   async applyRetention(nowMs: number): Promise<number> {
-    if (this.state.closed) return 0;
-    const start = await this.#reading(findRetentionStart(this.state, nowMs));
+    return this.state.closed ? 0 : this.deleteExpired(await this.findRetentionStart(nowMs));
+  }
+
+  /** The first step of `applyRetention`. It reads files, but waits for no commit or checkpoint. */
+  findRetentionStart(nowMs: number): Promise<number> {
+    return this.#reading(findRetentionStart(this.state, nowMs));
+  }
+
+  /** The second step of `applyRetention`. */
+  async deleteExpired(start: number): Promise<number> {
     if (start > this.startOffset) await this.#moveStart(start);
     return this.#dropBelowStart();
   }
@@ -265,7 +269,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     const start = state.startOffset;
     try {
       await state.context.awaitCheckpoint(this);
-      const dropped = await this.#withIoLockUnlessOffline(async () => {
+      const drop = async (): Promise<number> => {
         if (state.removed) return 0;
         await this.#writer.flush();
         // If the log had no record above `start`, the checkpoint still refers to its last segment. An append
@@ -276,8 +280,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
         // a roll. If a transaction marker among them were deleted, its transaction would stay open.
         const replayed = checkpoints.map(({ snapshot }) => snapshot?.offset ?? start);
         return dropSegments(state, Math.min(start, ...referenced, ...replayed));
-      });
-      return dropped ?? 0;
+      };
+      return (await state.context.deletions.run(() => this.#withIoLockUnlessOffline(drop))) ?? 0;
     } catch (error) {
       throw error instanceof LogError ? error : state.context.writeFailed(error);
     }
@@ -370,91 +374,6 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     context.memory.released(held, unwritten);
     for (const segment of segments.known) context.cache.invalidate(segment);
   }
-}
-
-/**
- * Rebuilds an observer's state when a log is opened. Restores the newest usable snapshot and replays the
- * batches after it. Can be repeated after a failure, because it resets the observer first.
- * @throws LogError `CORRUPT` or `IO`
- */
-export async function replayInto(log: LogState, observer: LogObserver): Promise<void> {
-  const from = await restore(log, observer);
-  log.aborted.beginReplay(from);
-  if (from >= log.endOffset) return;
-  for (const segment of await log.segments.load()) {
-    const next = log.segments.after(segment);
-    if (next !== undefined && next.baseOffset <= from) continue;
-    await scanSegment(segment, {
-      from: await segment.indexes.locate(from),
-      verify: true,
-      onBatch: (bytes, at) => {
-        if (batchLastOffset(bytes, at) >= from) observer.replay(bytes, at);
-      },
-    });
-  }
-}
-
-/** Restores the newest usable snapshot. Returns the offset from which batches have to be replayed. */
-async function restore(log: LogState, observer: LogObserver): Promise<number> {
-  const newest = log.snapshots.newest;
-  if (newest !== undefined && !newest.stored) {
-    if (observer.restore(undefined, newest.offset)) return newest.offset;
-  }
-  if (newest !== undefined && log.endOffset > 0) {
-    for (const offset of await log.snapshots.list()) {
-      // A killed process can have left a newer snapshot. Its successor can have truncated the transaction
-      // indexes to the checkpoint's snapshot, and only a replay from there recreates those entries.
-      if (offset > Math.min(newest.offset, log.endOffset)) continue;
-      // A transaction would stay open if its marker was among the batches that cannot be replayed.
-      if (await mayLackBatchesFrom(log, offset, newest.offset)) break;
-      const content = await log.snapshots.read(offset);
-      if (content !== undefined && observer.restore(content, offset)) return offset;
-    }
-  }
-  const from = await findOldestReplayableOffset(log);
-  if (!observer.restore(undefined, from)) {
-    throw new LogError('FAILED', `${log.directory}: cannot initialize an empty producer state`);
-  }
-  return from;
-}
-
-/**
- * Returns the lowest offset from which the segments reach the log start offset without a gap or an error.
- * Without a snapshot, only the deleted batches in these segments describe their producers.
- */
-async function findOldestReplayableOffset(log: LogState): Promise<number> {
-  let oldest = log.startOffset;
-  // Compaction can have removed the marker of a transaction whose batches are deleted.
-  if (oldest === 0 || log.compaction.mark !== undefined) return oldest;
-  for (const segment of (await log.segments.load()).toReversed()) {
-    if (segment.baseOffset >= oldest) continue;
-    let endOffset = segment.baseOffset;
-    try {
-      await scanSegment(segment, {
-        from: { position: 0, lastOffset: undefined, baseOffset: segment.baseOffset },
-        verify: true,
-        onBatch: (bytes, at) => void (endOffset = batchLastOffset(bytes, at) + 1),
-      });
-    } catch (error) {
-      // Deleted batches must not take the partition offline. The replay reports an error in the others.
-      if (error instanceof LogError || error instanceof DiskError) break;
-      throw error;
-    }
-    if (endOffset < oldest) break;
-    oldest = segment.baseOffset;
-  }
-  return oldest;
-}
-
-/**
- * Returns true if a segment with batches at or after `offset` may have been deleted. An earlier segment does
- * not prove the opposite, because a power failure can undo its deletion and keep that of a later one.
- */
-async function mayLackBatchesFrom(log: LogState, offset: number, checkpointed: number): Promise<boolean> {
-  if (offset >= log.startOffset) return false;
-  // Only the snapshot that a checkpoint names keeps later segments from being deleted.
-  if (offset < checkpointed) return true;
-  return offset < ((await log.segments.load())[0]?.baseOffset ?? Infinity);
 }
 
 /**

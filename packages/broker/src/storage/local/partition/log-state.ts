@@ -29,13 +29,15 @@ import {
   type ProducerLastRecord,
 } from '../../partition-log.ts';
 import { Tail } from '../../tail.ts';
-import type { CompactionMark, PartitionCheckpoint } from '../checkpoint-file.ts';
+import type { CompactionMark, PartitionCheckpoint, SnapshotMark } from '../checkpoint-file.ts';
 import type { LogContext, LogMember } from '../log-context.ts';
 import { AbortedTransactions } from './aborted-transactions.ts';
 import { offsetName, parseOffsetName, partitionDirectoryName } from './partition-files.ts';
 import { SegmentList } from './segment-list.ts';
 
 const KEPT_SNAPSHOTS = 2;
+/** The logs share this empty list, because most of them are idle. */
+const NONE: readonly never[] = [];
 
 export class LogState {
   readonly context: LogContext;
@@ -71,8 +73,6 @@ export class LogState {
    * first WAL frame that changed this log after the latest sync began, or 0 if there is none.
    */
   dirtyAfter = 0;
-  /** Base offsets of the segments that have no batches on disk yet. */
-  readonly newSegments = new Set<number>();
   /** True if directory entries have changed since the last directory sync. */
   directoryChanged = false;
 
@@ -94,8 +94,8 @@ export class LogState {
     this.directory = `${context.directory}/${partitionDirectoryName(checkpoint.id)}`;
     this.config = config;
     this.openedMs = context.clock.now();
-    this.segments = new SegmentList(context.files, this.directory, checkpoint);
-    this.snapshots = new SnapshotFiles(context.disk, this.directory, checkpoint.snapshot);
+    this.segments = new SegmentList(context.files, this.directory, checkpoint, this);
+    this.snapshots = new SnapshotFiles(context, this.directory, checkpoint.snapshot);
     this.epochs = new LeaderEpochCache(checkpoint.epochs);
     this.aborted = new AbortedTransactions(this.segments, this.io, checkpoint, context.logger);
     this.compaction = new CompactionProgress(checkpoint.compaction);
@@ -109,10 +109,11 @@ export class LogState {
       this.isInaccessible = true;
       this.#markOffline(new Error(checkpoint.deferred.reason));
     }
-    // Recompute the size, because compaction may have replaced segments after the checkpoint.
-    this.segments.onLoaded = () => {
-      this.sizeInBytes = this.segments.known.reduce((sum, segment) => sum + segment.planned.size, 0);
-    };
+  }
+
+  /** Recomputes the size, because compaction may have replaced segments after the checkpoint. */
+  onSegmentsLoaded(): void {
+    this.sizeInBytes = this.segments.known.reduce((sum, segment) => sum + segment.planned.size, 0);
   }
 
   get startOffset(): number {
@@ -171,7 +172,6 @@ export class LogState {
     this.endOffset = end;
     this.epochs.truncateFromEnd(end);
     this.segments.truncate(end);
-    for (const offset of this.newSegments) if (offset > end) this.newSegments.delete(offset);
     this.snapshots.truncate(end);
     this.aborted.truncate(end);
     this.segments.replan(this.tail, this.config.indexIntervalBytes);
@@ -180,7 +180,12 @@ export class LogState {
   /** Starts a new segment at the end offset. */
   beginSegment(): void {
     this.segments.begin(this.endOffset);
-    this.newSegments.add(this.endOffset);
+  }
+
+  /** Returns true if a segment starts at `offset`, and has no batches on disk yet. */
+  beginsSegment(offset: number): boolean {
+    const segment = this.segments.find(offset);
+    return segment?.baseOffset === offset && segment.isNew;
   }
 
   /** Takes a producer snapshot and rolls the active segment. */
@@ -280,7 +285,7 @@ export class CompactionProgress {
   passes = 0;
   #cleanedTo: number;
   #gapsBelow: number;
-  readonly #running = new Mutex();
+  #running: Mutex | undefined;
 
   constructor(mark: CompactionMark | undefined) {
     this.#cleanedTo = mark?.cleanedTo ?? 0;
@@ -308,7 +313,7 @@ export class CompactionProgress {
 
   /** Runs `compaction` after any earlier ones. */
   run<Result>(compaction: () => Promise<Result>): Promise<Result> {
-    return this.#running.run(compaction);
+    return (this.#running ??= new Mutex()).run(compaction);
   }
 }
 
@@ -324,7 +329,7 @@ interface StartOffsetWaiter {
 export class LogStartOffset {
   #offset: number;
   #pending: number | undefined;
-  #waiters: StartOffsetWaiter[] = [];
+  #waiters: readonly StartOffsetWaiter[] = NONE;
 
   constructor(offset: number) {
     this.#offset = offset;
@@ -346,7 +351,8 @@ export class LogStartOffset {
   move(offset: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#pending = Math.max(offset, this.#pending ?? 0);
-      this.#waiters.push({ offset, done: (error) => (error === undefined ? resolve() : reject(error)) });
+      const done = (error: LogError | undefined): void => (error === undefined ? resolve() : reject(error));
+      this.#waiters = [...this.#waiters, { offset, done }];
     });
   }
 
@@ -370,12 +376,6 @@ export class LogStartOffset {
   }
 }
 
-export interface SnapshotMark {
-  readonly offset: number;
-  /** False if the producer state was empty, so that no snapshot file was written. */
-  readonly stored: boolean;
-}
-
 /**
  * Manages the producer snapshots of one partition. A snapshot is taken at each segment roll and checkpoint.
  * It is stored as `<offset>.snapshot` once all batches below its offset are in segments.
@@ -383,22 +383,30 @@ export interface SnapshotMark {
 export class SnapshotFiles {
   /** The snapshot in the latest durable checkpoint. */
   checkpointed: SnapshotMark | undefined;
-  readonly #disk: Disk;
+  readonly #context: Pick<LogContext, 'disk' | 'config'>;
   readonly #directory: string;
-  #pending: { readonly offset: number; readonly content: Uint8Array | undefined }[] = [];
+  #pending: readonly { readonly offset: number; readonly content: Uint8Array | undefined }[] = NONE;
   #newest: SnapshotMark | undefined;
   /**
    * The offsets of the latest files that this process has stored, or that a checkpoint has named. Any other
    * file can describe batches that a power failure has lost, if `durability` is `os`.
    */
-  #latest: number[];
+  #latest: readonly number[];
 
-  constructor(disk: Disk, directory: string, newest: SnapshotMark | undefined) {
-    this.#disk = disk;
+  constructor(
+    context: Pick<LogContext, 'disk' | 'config'>,
+    directory: string,
+    newest: SnapshotMark | undefined,
+  ) {
+    this.#context = context;
     this.#directory = directory;
     this.#newest = newest;
-    this.#latest = newest?.stored ? [newest.offset] : [];
+    this.#latest = newest?.stored ? [newest.offset] : NONE;
     this.checkpointed = newest;
+  }
+
+  get #disk(): Disk {
+    return this.#context.disk;
   }
 
   get newest(): SnapshotMark | undefined {
@@ -406,7 +414,8 @@ export class SnapshotFiles {
   }
 
   take(offset: number, content: Uint8Array | undefined): void {
-    if ((this.#pending.at(-1) ?? this.#newest)?.offset !== offset) this.#pending.push({ offset, content });
+    if ((this.#pending.at(-1) ?? this.#newest)?.offset !== offset)
+      this.#pending = [...this.#pending, { offset, content }];
   }
 
   /** Drops pending snapshots above `offset` after a failed commit. */
@@ -424,8 +433,11 @@ export class SnapshotFiles {
         this.#latest = [...this.#latest, offset].slice(-KEPT_SNAPSHOTS);
         changed = true;
       }
-      this.#pending.shift();
-      this.#newest = { offset, stored: content !== undefined };
+      this.#pending = this.#pending.slice(1);
+      this.#newest =
+        content === undefined || content.length > this.#context.config.inlineSnapshotBytes
+          ? { offset, stored: content !== undefined }
+          : { offset, stored: true, content: Buffer.from(content).toString('base64') };
     }
     return changed;
   }

@@ -78,7 +78,6 @@ export class PartitionWriter {
         await this.#log.segments.removeLeftoversBefore(segment);
       }
       await segment.write(batches, this.#log.config.indexIntervalBytes);
-      this.#log.newSegments.delete(segment.baseOffset);
       tail.written += batches.length;
       this.#log.context.memory.written(bytes);
       await segment.indexes.write(false);
@@ -172,7 +171,6 @@ export class PartitionWriter {
       // With `fsync` durability, the whole segment was synced above. No flush can have written to it since,
       // because this write holds the I/O mutex.
       if (this.#log.context.config.durability === 'fsync') segment.dirty = false;
-      this.#log.newSegments.delete(segment.baseOffset);
       tail.written = upTo;
       this.#log.context.memory.written(bytes);
       unlock();

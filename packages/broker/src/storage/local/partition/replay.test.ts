@@ -6,6 +6,7 @@ import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
 
 import {
   DIRECTORY,
+  FILES_ONLY,
   LocalLogFixture,
   TEST_CONFIG,
   appendMany,
@@ -18,7 +19,7 @@ const SEGMENTS = 200;
 
 /** Creates a log with one batch per segment, restarts, and opens it while recording disk operations. */
 async function restartWithManySegments(snapshotLost: boolean) {
-  const fixture = await LocalLogFixture.start({ flushBytes: 0, tailMaxBytes: 0 });
+  const fixture = await LocalLogFixture.start(FILES_ONLY);
   const config = { ...TEST_CONFIG, segmentBytes: 1 };
   const before = await fixture.open(0, config);
   fixture.observers[0]!.snapshot = Buffer.from('producers');
@@ -67,7 +68,7 @@ describe('opening a log with many small segments', () => {
 
 describe('opening a log whose newest snapshot is lost', () => {
   async function openAfterRetention(restoresFirstSegment: boolean, isNamed = true): Promise<string[]> {
-    const fixture = await LocalLogFixture.start({ flushBytes: 0, tailMaxBytes: 0 });
+    const fixture = await LocalLogFixture.start(FILES_ONLY);
     const config = { ...TEST_CONFIG, segmentBytes: 1, retentionMs: 1 };
     const log = await fixture.open(0, config);
     fixture.observers[0]!.snapshot = Buffer.from('producers');

@@ -122,13 +122,15 @@ export function scheduleDeletion({ context, config }: LogState, segments: readon
   context.clock.setTimer(context.isDiskFull() ? 0 : config.fileDeleteDelayMs, () => {
     for (const segment of segments) {
       // The next directory scan deletes any leftovers.
-      segment.destroy().catch((error: unknown) => {
-        context.metrics.maintenanceFailures.retention += 1;
-        context.logger?.warn(
-          { event: 'storage.segment_delete_failed', file: segment.log.path, err: error },
-          'failed to delete segment files',
-        );
-      });
+      context.deletions
+        .run(() => segment.destroy())
+        .catch((error: unknown) => {
+          context.metrics.maintenanceFailures.retention += 1;
+          context.logger?.warn(
+            { event: 'storage.segment_delete_failed', file: segment.log.path, err: error },
+            'failed to delete segment files',
+          );
+        });
     }
   });
 }

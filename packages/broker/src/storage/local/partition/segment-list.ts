@@ -23,6 +23,11 @@ import type { Tail } from '../../tail.ts';
 const SCAN_CONCURRENCY = 16;
 const SEGMENT_SUFFIX = /^(?:log|index|timeindex|txnindex|txncrc)$/;
 
+interface SegmentListOwner {
+  /** Called once all segments are loaded. */
+  onSegmentsLoaded(): void;
+}
+
 export class SegmentList {
   readonly #files: FilePool;
   readonly directory: string;
@@ -43,14 +48,15 @@ export class SegmentList {
   #leftovers: Set<string> | undefined;
   /** Segments that start below this offset may have offset gaps. */
   readonly #gapsBelow: number;
-  /** Called once all segments are loaded. */
-  onLoaded: () => void = () => {};
+  readonly #owner: SegmentListOwner | undefined;
 
   constructor(
     files: FilePool,
     directory: string,
     checkpoint: Pick<PartitionCheckpoint, 'active' | 'endOffset' | 'compaction'>,
+    owner?: SegmentListOwner,
   ) {
+    this.#owner = owner;
     const { active } = checkpoint;
     this.#files = files;
     this.directory = directory;
@@ -58,9 +64,8 @@ export class SegmentList {
     this.#checkpointBase = active?.baseOffset ?? checkpoint.endOffset;
     this.#mayHaveOlderSegments = checkpoint.endOffset > 0;
     this.#gapsBelow = checkpoint.compaction?.gapsBelow ?? 0;
-    if (active !== undefined) {
-      this.#segments.push(new Segment(files, directory, active.baseOffset, active.progress));
-    }
+    if (active !== undefined)
+      this.#segments = [new Segment(files, directory, active.baseOffset, active.progress)];
   }
 
   /** The segments that have been loaded so far, oldest first. */
@@ -74,7 +79,9 @@ export class SegmentList {
 
   begin(baseOffset: number): Segment {
     const segment = new Segment(this.#files, this.directory, baseOffset);
-    this.#segments.push(segment);
+    // The first push would reserve 17 slots, although most of many partitions have a single segment.
+    if (this.#segments.length === 0) this.#segments = [segment];
+    else this.#segments.push(segment);
     return segment;
   }
 
@@ -241,6 +248,6 @@ export class SegmentList {
       segment.hasTxnChecksums = withChecksums.has(segment.baseOffset);
     }
     this.#mayHaveOlderSegments = false;
-    this.onLoaded();
+    this.#owner?.onSegmentsLoaded();
   }
 }

@@ -17,6 +17,9 @@
 
 export const OFFSET_INDEX_ENTRY_BYTES = 8;
 const INITIAL_CAPACITY = 16;
+// Empty indexes share these arrays, because even an empty typed array takes 200 bytes.
+const NO_INTEGERS = new Uint32Array(0);
+const NO_TIMESTAMPS = new Float64Array(0);
 
 export interface IndexEntry {
   /** The last offset of the batch, relative to the segment's base offset. */
@@ -27,7 +30,7 @@ export interface IndexEntry {
 
 export class OffsetIndex {
   /** Alternating relative offsets and positions. */
-  #entries = new Uint32Array(0);
+  #entries = NO_INTEGERS;
   #count = 0;
 
   get count(): number {
@@ -107,8 +110,8 @@ export interface TimeEntry {
 }
 
 export class TimeIndex {
-  #timestamps = new Float64Array(0);
-  #offsets = new Uint32Array(0);
+  #timestamps = NO_TIMESTAMPS;
+  #offsets = NO_INTEGERS;
   #count = 0;
 
   get count(): number {

@@ -29,16 +29,10 @@ export interface WrittenBatch {
 
 export class Segment {
   readonly baseOffset: number;
-  readonly log: PooledFile;
-  /** The `.txnindex` file. It exists only if the segment contains abort markers. */
-  readonly txnIndex: PooledFile;
   /** Whether the `.txnindex` file exists. Undefined until checked. */
   hasTxnIndex: boolean | undefined;
-  /** The `.txncrc` file, with the checksums of the transaction index. */
-  readonly txnChecksums: PooledFile;
   /** True if the `.txncrc` file exists. Valid once the partition's segments are loaded. */
   hasTxnChecksums = false;
-  readonly indexes: SegmentIndexes;
   readonly written: SegmentProgress;
   planned: SegmentProgress;
   /** True if the `.log` file is known to exist. */
@@ -60,8 +54,15 @@ export class Segment {
   deleted = false;
   /** True once compaction has replaced this segment with a new segment that holds the surviving records. */
   replaced = false;
-  readonly #disk: Disk;
-  readonly #pathStem: string;
+  /** True until a batch is in the file, unless the file is from an earlier run. */
+  isNew: boolean;
+  readonly #files: FilePool;
+  readonly #directory: string;
+  // These are created on first use, because most segments of a large store are idle.
+  #log: PooledFile | undefined;
+  #txnIndex: PooledFile | undefined;
+  #txnChecksums: PooledFile | undefined;
+  #indexes: SegmentIndexes | undefined;
   /** The suffix of the file names, such as `.cleaned`. Empty while the segment is in the log. */
   #suffix: string;
   /** True if the file has no bytes after `written.size`. */
@@ -74,26 +75,49 @@ export class Segment {
     existing?: SegmentProgressState,
     suffix = '',
   ) {
-    this.#disk = files.disk;
+    this.#files = files;
     this.baseOffset = baseOffset;
-    this.#pathStem = `${directory}/${offsetName(baseOffset)}`;
+    this.#directory = directory;
     this.#suffix = suffix;
-    this.log = new PooledFile(files, this.path('.log'));
-    this.txnIndex = new PooledFile(files, this.path('.txnindex'));
-    this.txnChecksums = new PooledFile(files, this.path('.txncrc'));
     this.hasTxnIndex = existing === undefined ? false : undefined;
     this.written = new SegmentProgress(existing);
     this.planned = new SegmentProgress(existing);
     this.created = existing !== undefined;
     this.entryDurable = existing !== undefined;
     this.#trimmed = false;
-    this.indexes = new SegmentIndexes(this, files.disk, existing === undefined);
+    this.isNew = existing === undefined;
+  }
+
+  get log(): PooledFile {
+    return (this.#log ??= new PooledFile(this.#files, this.path('.log')));
+  }
+
+  /** The `.txnindex` file. It exists only if the segment contains abort markers. */
+  get txnIndex(): PooledFile {
+    return (this.#txnIndex ??= new PooledFile(this.#files, this.path('.txnindex')));
+  }
+
+  /** The `.txncrc` file, with the checksums of the transaction index. */
+  get txnChecksums(): PooledFile {
+    return (this.#txnChecksums ??= new PooledFile(this.#files, this.path('.txncrc')));
+  }
+
+  get indexes(): SegmentIndexes {
+    return (this.#indexes ??= new SegmentIndexes(this, this.#disk, this.isNew));
+  }
+
+  get #disk(): Disk {
+    return this.#files.disk;
+  }
+
+  get #pathStem(): string {
+    return `${this.#directory}/${offsetName(this.baseOffset)}`;
   }
 
   /** Opens an older segment found in the directory. All of its content is durable. */
   static async sealed(files: FilePool, directory: string, baseOffset: number): Promise<Segment> {
     const segment = new Segment(files, directory, baseOffset, new SegmentProgress());
-    const size = await files.disk.fileSize(segment.log.path);
+    const size = await files.disk.fileSize(segment.path('.log'));
     segment.written.size = size;
     segment.planned.size = size;
     segment.#trimmed = true;
@@ -160,11 +184,13 @@ export class Segment {
 
   /** Adds batches that are already in the file to the `written` state and the indexes. */
   commitWrite(batches: readonly WrittenBatch[], indexIntervalBytes: number): void {
+    const { indexes } = this;
     this.dirty = true;
+    this.isNew = false;
     for (const batch of batches) {
       const position = this.written.size;
       if (this.written.advance(batch, batch.length ?? batch.bytes!.length, indexIntervalBytes)) {
-        this.indexes.add(batch.lastOffset, position);
+        indexes.add(batch.lastOffset, position);
       }
     }
   }
@@ -188,7 +214,7 @@ export class Segment {
    * @throws LogError `CORRUPT` or DiskError `NOT_FOUND`
    */
   async check(): Promise<void> {
-    if (this.created) this.#checkSize(await this.#disk.fileSize(this.log.path));
+    if (this.created) this.#checkSize(await this.#disk.fileSize(this.#log?.path ?? this.path('.log')));
   }
 
   #checkSize(size: number): void {
@@ -271,9 +297,9 @@ export class Segment {
   }
 
   async close(): Promise<void> {
-    await this.log.close();
-    await this.txnIndex.close();
-    await this.txnChecksums.close();
+    await this.#log?.close();
+    await this.#txnIndex?.close();
+    await this.#txnChecksums?.close();
   }
 
   /** Deletes the files of a segment that is not in the log. */

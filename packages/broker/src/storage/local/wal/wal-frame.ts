@@ -291,6 +291,11 @@ class SectionReader {
   at = FRAME_FIXED_BYTES;
   bodyBytes = 0;
   readonly #view: Buffer;
+  /** The latest definition's topic, and the position of its bytes. */
+  #topic = '';
+  #topicId = '';
+  #topicAt = 0;
+  #topicEnd = 0;
 
   constructor(view: Buffer) {
     this.#view = view;
@@ -308,13 +313,8 @@ class SectionReader {
     if (defined) {
       if (!this.#has(DEFINITION_FIXED_BYTES + nameBytes)) return false;
       const partition = view.readInt32BE(this.at);
-      const topicId = view.toString('base64url', this.at + 4, this.at + 20);
-      const topic = view.toString(
-        'utf8',
-        this.at + DEFINITION_FIXED_BYTES,
-        this.at + DEFINITION_FIXED_BYTES + nameBytes,
-      );
-      this.definitions.set(walNumber, { topic, topicId, partition });
+      this.#readTopic(this.at + 4, this.at + DEFINITION_FIXED_BYTES + nameBytes);
+      this.definitions.set(walNumber, { topic: this.#topic, topicId: this.#topicId, partition });
       this.at += DEFINITION_FIXED_BYTES + nameBytes;
     }
     switch (kind) {
@@ -346,26 +346,38 @@ class SectionReader {
     }
   }
 
+  /** Consecutive partitions of a topic share its strings, which saves much of a large frame's time. */
+  #readTopic(start: number, end: number): void {
+    const view = this.#view;
+    let isSame = end - start === this.#topicEnd - this.#topicAt;
+    for (let i = 0; isSame && i < end - start; i++) isSame = view[start + i] === view[this.#topicAt + i];
+    if (isSame) return;
+    this.#topicAt = start;
+    this.#topicEnd = end;
+    this.#topicId = view.toString('base64url', start, start + 16);
+    this.#topic = view.toString('utf8', start + 16, end);
+  }
+
   #batches(): FrameBatchEntry[] | undefined {
     const view = this.#view;
     if (!this.#has(4)) return undefined;
     const count = view.readUInt32BE(this.at);
     this.at += 4;
     if (!this.#has(count * BATCH_ENTRY_BYTES)) return undefined;
-    const batches: FrameBatchEntry[] = [];
+    const batches = new Array<FrameBatchEntry>(count);
     for (let i = 0; i < count; i++) {
       const at = this.at;
       const baseOffset = getUint64(view, at);
       const length = view.readUInt32BE(at + 12);
       if (length < RECORD_BATCH_OVERHEAD) return undefined;
-      batches.push({
+      batches[i] = {
         baseOffset,
         lastOffset: baseOffset + view.readInt32BE(at + 8),
         length,
         leaderEpoch: view.readInt32BE(at + 16),
         crc: view.readUInt32BE(at + 20),
         beginsSegment: view.readUInt8(at + 24) === FLAG_BEGINS_SEGMENT,
-      });
+      };
       this.at += BATCH_ENTRY_BYTES;
     }
     return batches;
@@ -383,5 +395,7 @@ function putUint64(target: Buffer, at: number, value: number): number {
 }
 
 function getUint64(view: Buffer, at: number): number {
-  return view.readUInt32BE(at) * TWO_TO_32 + view.readUInt32BE(at + 4);
+  const high = view.readUInt32BE(at);
+  // V8 stores the result of the multiplication as a heap object, even if it is small.
+  return high === 0 ? view.readUInt32BE(at + 4) : high * TWO_TO_32 + view.readUInt32BE(at + 4);
 }

@@ -151,8 +151,7 @@ export interface WalScanResult {
 }
 
 const RESYNC_BLOCK_BYTES = 1024 * 1024;
-/** The size of the first read of a frame. Most headers fit in it. */
-const FIRST_READ_BYTES = 64 * 1024;
+const SCAN_BLOCK_BYTES = 256 * 1024;
 
 interface ScannedFile extends WalFile {
   /** The header at position 0, if it is valid. */
@@ -206,9 +205,9 @@ async function openFiles(
       continue;
     }
     opened.defer(() => file.close().catch(() => {}));
-    const first = await readHeader(file, 0, capacity);
-    const page = new Uint8Array(WAL_ALIGNMENT);
-    await file.read(page, 0);
+    const reader = new BlockReader({ file, capacity });
+    const page = await reader.view(0, WAL_ALIGNMENT);
+    const first = await readHeader(reader, 0);
     files.push({
       path,
       file,
@@ -223,20 +222,41 @@ async function openFiles(
   return { files, nextFileNumber };
 }
 
-async function readHeader(
-  file: DiskFile,
-  position: number,
-  capacity: number,
-): Promise<FrameHeader | undefined> {
-  let bytes = new Uint8Array(Math.min(FIRST_READ_BYTES, capacity - position));
-  bytes = bytes.subarray(0, await file.read(bytes, position));
-  const peeked = peekFrame(bytes);
-  if (peeked === undefined || position + peeked.headerBytes > capacity) return undefined;
-  if (peeked.headerBytes > bytes.length) {
-    bytes = new Uint8Array(peeked.headerBytes);
-    bytes = bytes.subarray(0, await file.read(bytes, position));
+async function readHeader(reader: BlockReader, position: number): Promise<FrameHeader | undefined> {
+  const peeked = peekFrame(await reader.view(position, FRAME_FIXED_BYTES));
+  if (peeked === undefined || position + peeked.headerBytes > reader.capacity) return undefined;
+  return decodeFrameHeader(await reader.view(position, peeked.headerBytes));
+}
+
+/** Reads a file in large blocks, because a WAL can have over 100,000 frames of one page each. */
+class BlockReader {
+  readonly capacity: number;
+  readonly #file: DiskFile;
+  readonly #blockBytes: number;
+  #block = new Uint8Array(0);
+  #start = 0;
+
+  constructor({ file, capacity }: Pick<WalFile, 'file' | 'capacity'>, blockBytes = WAL_ALIGNMENT) {
+    this.#file = file;
+    this.capacity = capacity;
+    this.#blockBytes = blockBytes;
   }
-  return decodeFrameHeader(bytes);
+
+  /** Returns fewer bytes at the end of the file. The view keeps its block in memory. */
+  async view(position: number, length: number): Promise<Uint8Array> {
+    if (position < this.#start || position + length > this.#start + this.#block.length) {
+      const block = new Uint8Array(Math.max(length, Math.min(this.#blockBytes, this.capacity - position)));
+      this.#block = block.subarray(0, await this.#file.read(block, position));
+      this.#start = position;
+    }
+    return this.#block.subarray(position - this.#start, position - this.#start + length);
+  }
+
+  /** Like `view`, but the result keeps little other memory alive. */
+  async read(position: number, length: number): Promise<Uint8Array> {
+    const bytes = await this.view(position, length);
+    return 2 * bytes.length < bytes.buffer.byteLength ? bytes.slice() : bytes;
+  }
 }
 
 class WalScan {
@@ -282,6 +302,7 @@ class WalScan {
    */
   async #scanFile(file: ScannedFile, endSequence: number): Promise<number> {
     const partitions = new Map<number, PartitionId>();
+    const reader = new BlockReader(file, SCAN_BLOCK_BYTES);
     let position = 0;
     let header = file.first;
     let previous = 0;
@@ -291,29 +312,28 @@ class WalScan {
       for (const [walNumber, id] of header.definitions) partitions.set(walNumber, id);
       const location = { file: file.file, position, length: header.headerBytes + header.bodyBytes };
       if (header.sequence >= this.expectedSequence) {
-        const body = await this.#readBody(file, position, header, partitions);
-        if (body === undefined) return position;
+        const body = await reader.read(position + header.headerBytes, header.bodyBytes);
+        if (!(await this.#verify(file, position, header, body, partitions))) return position;
         this.expectedSequence += 1;
         this.#failure = undefined;
         await this.#options.onFrame({ header, body, partitions, location });
       }
       previous = header.sequence;
       position += alignUp(location.length);
-      header = position < file.capacity ? await readHeader(file.file, position, file.capacity) : undefined;
+      header = position < file.capacity ? await readHeader(reader, position) : undefined;
     }
     return position;
   }
 
-  async #readBody(
+  async #verify(
     file: ScannedFile,
     position: number,
     header: FrameHeader,
+    body: Uint8Array,
     partitions: ReadonlyMap<number, PartitionId>,
-  ): Promise<Uint8Array | undefined> {
-    const body = new Uint8Array(header.bodyBytes);
-    const bytesRead = await file.file.read(body, position + header.headerBytes);
+  ): Promise<boolean> {
     let at = 0;
-    let reason = bytesRead < body.length ? 'the file ends in the middle of the frame' : undefined;
+    let reason = body.length < header.bodyBytes ? 'the file ends in the middle of the frame' : undefined;
     for (const section of header.sections) {
       if (reason !== undefined) break;
       if (section.kind === 'segment') {
@@ -327,9 +347,8 @@ class WalScan {
         for (const batch of section.batches) at += batch.length;
       }
     }
-    if (reason === undefined) return body;
-    this.#failure = { path: file.path, position, reason };
-    return undefined;
+    if (reason !== undefined) this.#failure = { path: file.path, position, reason };
+    return reason === undefined;
   }
 
   /**
@@ -387,7 +406,7 @@ class WalScan {
           peeked.epoch < this.#options.fromEpoch
         )
           continue;
-        const header = await readHeader(file.file, position + at, file.capacity);
+        const header = await readHeader(new BlockReader(file), position + at);
         if (header !== undefined && header.durableSequence >= this.expectedSequence) {
           return { sequence: header.sequence, position: position + at };
         }

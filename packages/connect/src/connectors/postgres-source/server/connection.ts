@@ -167,7 +167,11 @@ export class Server implements Disposable {
     const extra = kind === 'sql' ? {} : { replication: 'database', query_timeout: 0 };
     const connect = async (config: ClientConfig): Promise<BoundedClient> => {
       if (this.#isClosed) throw new Error('the source has stopped');
-      const client = new (withBounds(pg.Client))({ ...config, keepAliveInitialDelayMillis: 30_000, ...extra });
+      const client = new (withBounds(pg.Client))({
+        ...config,
+        keepAliveInitialDelayMillis: 30_000,
+        ...extra,
+      });
       this.#clients.add(client);
       // The next statement reports a broken connection.
       client.on('error', () => {}).on('end', () => this.#clients.delete(client));

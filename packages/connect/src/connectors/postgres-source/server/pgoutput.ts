@@ -47,7 +47,9 @@ export interface LogicalMessage {
   readonly isTransactional: boolean;
   readonly prefix: string;
   readonly content: Uint8Array;
-  /** True if the message exceeded MAX_MESSAGE_BYTES. The prefix and the content are then only their starts. */
+  /**
+   * True if the message exceeded MAX_MESSAGE_BYTES. The prefix and the content are then only their starts.
+   */
   readonly isCut?: boolean;
 }
 

@@ -14,7 +14,9 @@ import type { PendingTable } from './snapshot-plan.ts';
 
 const MAX_CHUNK_BYTES = 2 * 1024 * 1024;
 const MAX_CHUNK_ROWS = 10_000;
-/** A cursor cannot omit rows. If they suddenly grow to 1 MB, this many still fit into the limit of a result. */
+/**
+ * A cursor cannot omit rows. If they suddenly grow to 1 MB, this many still fit into the limit of a result.
+ */
 const MAX_FETCH_ROWS = 250;
 const FIRST_CHUNK_ROWS = 16;
 /** The SQLSTATEs of a missing table, column or schema, and of an operator that no longer fits. */

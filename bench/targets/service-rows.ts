@@ -1,0 +1,56 @@
+// The rows in which many small services use a single broker.
+import { memory } from '../../test/harness/process-tree.ts';
+import { SERVICE_RECORD_BYTES, Services } from '../load/services.ts';
+import type { Values } from '../measurement.ts';
+import type { Row, Session } from './session.ts';
+
+const PARTITIONS = 12;
+const SECONDS = 2;
+const PACED_SECONDS = 3;
+const PACED_RATE = 5000;
+/** More than any system writes in a round. */
+const WARM_BYTES = 100_000 * SERVICE_RECORD_BYTES;
+
+function serviceRow(
+  { id, title, clients }: { id: string; title: string; clients: number },
+  load: (services: Services, session: Session) => Promise<Values>,
+): Row {
+  return {
+    id,
+    title,
+    comparesDurability: true,
+    async measure(session) {
+      await using services = new Services(
+        session.address,
+        await session.createTopic(id, PARTITIONS),
+        clients,
+      );
+      await session.whenWarm(() => session.withWarmPages(WARM_BYTES, () => load(services, session)));
+    },
+  };
+}
+
+async function awaitRecords(services: Services, session: Session): Promise<Values> {
+  const cpuSeconds = session.startCpuMeter();
+  const { records, values } = await services.awaitRecords(SECONDS * session.setup.scale);
+  const cpuMicrosPerRecord = (1e6 * cpuSeconds()) / records;
+  return { ...values, cpuMicrosPerRecord, residentMegabytes: memory(session.server.pids()).resident / 1e6 };
+}
+
+export const SERVICE_ROWS: readonly Row[] = [
+  serviceRow(
+    { id: 'awaiting-64', title: '64 clients that each await one 300 B record', clients: 64 },
+    awaitRecords,
+  ),
+  serviceRow(
+    { id: 'awaiting-1', title: 'One client that awaits one 300 B record', clients: 1 },
+    awaitRecords,
+  ),
+  serviceRow({ id: 'paced-32', title: '32 clients at 5,000 records/s', clients: 32 }, (services, { setup }) =>
+    services.sendPaced(PACED_SECONDS * setup.scale, PACED_RATE, PARTITIONS),
+  ),
+  serviceRow(
+    { id: 'transactions-16', title: '16 clients that commit transactions', clients: 16 },
+    (services, { setup }) => services.commitTransactions(SECONDS * setup.scale),
+  ),
+];

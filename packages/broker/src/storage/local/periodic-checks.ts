@@ -1,0 +1,103 @@
+// The checks that visit every partition of the local store in the background: retention, and one check of the
+// files of each log. Opening a log does not look at files that it does not need.
+//
+// Invariants:
+// - Only one retention check runs at a time.
+// - However many partitions there are, a check yields to the event loop, and leaves threads for the commits.
+import { CooperativeScheduler, Fifo, forEachConcurrent } from '@moldau/primitives';
+import { expiryNow, type Timer } from '@moldau/runtime';
+import type { LogContext } from './log-context.ts';
+import type { LocalPartitionLog } from './partition/local-partition-log.ts';
+
+/** The delay between opening a log and checking its files. */
+const FILE_CHECK_DELAY_MS = 1000;
+/** The number of partitions whose files a retention check reads concurrently. */
+const RETENTION_CONCURRENCY = 3;
+
+export class PeriodicChecks {
+  readonly #context: LogContext;
+  readonly #logs: () => Iterable<LocalPartitionLog>;
+  readonly #scheduler: CooperativeScheduler;
+  /** The opened logs whose files have not been checked. */
+  readonly #unchecked = new Fifo<LocalPartitionLog>();
+  /** Set from the moment a check of the files is scheduled until it has ended. */
+  #fileCheckTimer: Timer | undefined;
+  /** Undefined while retention is running. */
+  #retentionTimer: Timer | undefined;
+  #isStopped = false;
+
+  /** @param logs returns the open logs */
+  constructor(context: LogContext, logs: () => Iterable<LocalPartitionLog>) {
+    this.#context = context;
+    this.#logs = logs;
+    this.#scheduler = new CooperativeScheduler(context.clock);
+    this.#scheduleRetention();
+  }
+
+  onOpened(log: LocalPartitionLog): void {
+    if (log.state.checkpoint.active === undefined || this.#isStopped) return;
+    this.#unchecked.push(log);
+    this.#fileCheckTimer ??= this.#context.clock.setTimer(FILE_CHECK_DELAY_MS, () => void this.#checkFiles());
+  }
+
+  /** Brings the next retention check forward. */
+  onDiskFull(): void {
+    if (this.#retentionTimer !== undefined) this.#scheduleRetention();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#retentionTimer?.cancel();
+    this.#fileCheckTimer?.cancel();
+  }
+
+  #scheduleRetention(): void {
+    this.#retentionTimer?.cancel();
+    if (this.#isStopped) return;
+    const { clock, config } = this.#context;
+    const fullDelayMs = this.#context.isDiskFull() ? config.diskFullRetentionMs : Infinity;
+    this.#retentionTimer = clock.setTimer(Math.min(config.retentionCheckIntervalMs, fullDelayMs), () => {
+      this.#retentionTimer = undefined;
+      void this.#applyRetention().finally(() => this.#scheduleRetention());
+    });
+  }
+
+  async #checkFiles(): Promise<void> {
+    while (this.#unchecked.length > 0 && !this.#isStopped) {
+      const log = this.#unchecked.shift()!;
+      if (log.state.removed) continue;
+      await log.checkFiles().catch((error: unknown) => {
+        this.#context.logger?.warn(
+          { event: 'storage.partition_check_failed', partition: log.state.directory, err: error },
+          'partition file check failed',
+        );
+      });
+    }
+    this.#fileCheckTimer = undefined;
+  }
+
+  async #applyRetention(): Promise<void> {
+    const nowMs = expiryNow(this.#context.clock);
+    // The deletions run side by side, so that they share their commits and checkpoints.
+    const deletions = new Set<Promise<unknown>>();
+    await forEachConcurrent([...this.#logs()], RETENTION_CONCURRENCY, async (log) => {
+      await this.#scheduler.yieldIfNeeded(this);
+      if (log.closed || this.#isStopped) return;
+      const onError = (error: unknown): void => this.#reportRetentionFailure(log, error);
+      const start = await log.findRetentionStart(nowMs).catch(onError);
+      if (start === undefined) return;
+      const deletion = log.deleteExpired(start).catch(onError);
+      deletions.add(deletion);
+      void deletion.then(() => deletions.delete(deletion));
+    });
+    await Promise.all(deletions);
+  }
+
+  #reportRetentionFailure(log: LocalPartitionLog, error: unknown): void {
+    this.#context.metrics.maintenanceFailures.retention += 1;
+    this.#context.logger?.warn(
+      { event: 'storage.retention_failed', partition: log.state.directory, err: error },
+      'log retention failed',
+    );
+  }
+}
