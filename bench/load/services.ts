@@ -1,7 +1,7 @@
 // Generates the load of many small services, each with its own connection of Moldau's client and its default
 // configs. The clients run in the benchmark's process, so they stay warm from one round to the next.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect, type Kafka, type Producer } from '@moldau/client';
+import { connect, type Kafka, type Producer, type TransactionalProducer } from '@moldau/client';
 import { percentile, type Values } from '../measurement.ts';
 
 export const SERVICE_RECORD_BYTES = 300;
@@ -12,6 +12,7 @@ export class Services implements AsyncDisposable {
   readonly #topic: string;
   readonly #clients: Kafka[];
   #producers: Producer[] | undefined;
+  #transactional: TransactionalProducer[] | undefined;
 
   constructor(address: string, topic: string, count: number) {
     this.#address = address;
@@ -33,10 +34,10 @@ export class Services implements AsyncDisposable {
 
   /** Each client commits one transaction of one record after the other. */
   async commitTransactions(seconds: number): Promise<Values> {
-    this.#producers ??= this.#clients.map((kafka, index) =>
+    this.#transactional ??= this.#clients.map((kafka, index) =>
       kafka.producer({ transactionalId: `service-${index}` }),
     );
-    const { perSecond } = await repeat(this.#producers, seconds, (producer) =>
+    const { perSecond } = await repeat(this.#transactional, seconds, (producer) =>
       producer.transaction((transaction) => transaction.send(this.#topic, { value: VALUE })),
     );
     return { transactionsPerSecond: perSecond };
@@ -86,10 +87,10 @@ export class Services implements AsyncDisposable {
 }
 
 /** Lets each producer repeat `step`. Returns the total rate, and the duration of each step in ms. */
-async function repeat(
-  producers: readonly Producer[],
+async function repeat<Client>(
+  producers: readonly Client[],
   seconds: number,
-  step: (producer: Producer) => Promise<unknown>,
+  step: (producer: Client) => Promise<unknown>,
 ) {
   const latencies: number[] = [];
   const startMs = performance.now();

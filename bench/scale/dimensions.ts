@@ -38,23 +38,6 @@ const STRIDE = 7919;
 
 const range = (length: number, from = 0): number[] => Array.from({ length }, (_, i) => from + i);
 
-/** Builds a batch with one record of 200 bytes. Clients are idempotent by default. */
-export function smallBatch(producerId?: number, timestamp = Date.now()): Uint8Array {
-  const producer = producerId === undefined ? {} : { producerId, producerEpoch: 0, baseSequence: 0 };
-  return buildBatch({ ...producer, records: [{ timestamp, value: VALUE }] });
-}
-
-async function produceAll(
-  client: WireClient,
-  name: string,
-  partitionData: { index: number; records: Uint8Array }[],
-) {
-  const topicData = [newTopicProduceData({ name, partitionData })];
-  const request = newProduceRequest({ transactionalId: null, acks: -1, timeoutMs: 60_000, topicData });
-  const { responses } = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
-  checkErrors('Produce', responses[0]!.partitionResponses);
-}
-
 export const DIMENSIONS = {
   partitions: {
     title: 'Partitions, each with one record of an idempotent producer',
@@ -131,3 +114,20 @@ export const DIMENSIONS = {
     },
   },
 } as const satisfies Record<string, Dimension>;
+
+/** Builds a batch with one record of 200 bytes. Clients are idempotent by default. */
+export function smallBatch(producerId?: number, timestamp = Date.now()): Uint8Array {
+  const producer = producerId === undefined ? {} : { producerId, producerEpoch: 0, baseSequence: 0 };
+  return buildBatch({ ...producer, records: [{ timestamp, value: VALUE }] });
+}
+
+async function produceAll(
+  client: WireClient,
+  name: string,
+  partitionData: { index: number; records: Uint8Array }[],
+) {
+  const topicData = [newTopicProduceData({ name, partitionData })];
+  const request = newProduceRequest({ transactionalId: null, acks: -1, timeoutMs: 60_000, topicData });
+  const { responses } = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
+  checkErrors('Produce', responses[0]!.partitionResponses);
+}

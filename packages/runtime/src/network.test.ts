@@ -143,6 +143,21 @@ function conformance(createFixture: () => { network: Network; run: Run }, hasHan
       );
     }));
 
+  it('keeps the order of small writes that fill the send buffer, and reports each once', () =>
+    withPair(async ({ client, server, serverHandler }) => {
+      server.pause();
+      const written = Array.from({ length: 1000 }, (_, index) => Buffer.alloc(12_345, index));
+      const allSent = Promise.withResolvers<void>();
+      let sent = 0;
+      for (const bytes of written)
+        client.write([bytes], () => ++sent === written.length && allSent.resolve());
+      assert(client.unsentBytes > 0);
+      server.resume();
+      await Promise.all([serverHandler.until((end) => end.length === 1000 * 12_345), allSent.promise]);
+      assert(serverHandler.bytes.equals(Buffer.concat(written)));
+      assert.deepEqual([sent, client.unsentBytes], [written.length, 0]);
+    }));
+
   it('reads into the buffer that the handler supplies until it is full', () =>
     withPair(async ({ client, serverHandler }) => {
       const buffer = new Uint8Array(3000);

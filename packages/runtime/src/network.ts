@@ -37,7 +37,7 @@ export interface Connection {
    * Sends the buffers in order. They must not change until they have been sent.
    *
    * @param onSent called once, after the buffers have been handed to the operating system or discarded. The
-   *   caller can then reuse them.
+   *   caller can then reuse them. The call can happen before `write` returns.
    * @returns false if the caller should wait for `drain`. Further writes are still queued, but use more
    *   memory.
    */

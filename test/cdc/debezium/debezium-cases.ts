@@ -203,8 +203,15 @@ function normalize(text: string): unknown {
     // The two order the tables differently.
     if (op === 'r') source.snapshot = source.snapshot !== 'false';
   }
-  for (const each of payload.data_collections ?? [])
-    each.data_collection = each.data_collection.replace(/^io\.debezium.*/, 'message');
+  // Debezium counts each logical message as its own collection, whose name is that of a Java object.
+  if (op === 'm') delete payload.transaction?.data_collection_order;
+  const isMessage = ({ data_collection: name }: Json): boolean => name.startsWith('io.debezium');
+  const messages = payload.data_collections?.filter(isMessage).length;
+  if (messages > 0)
+    payload.data_collections = [
+      ...payload.data_collections.filter((each: Json) => !isMessage(each)),
+      { data_collection: 'message', event_count: messages },
+    ];
   payload.data_collections?.sort((a: Json, b: Json) => a.data_collection.localeCompare(b.data_collection));
   return event;
 }

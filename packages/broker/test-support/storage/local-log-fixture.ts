@@ -55,6 +55,11 @@ export class LocalLogFixture {
     return fixture;
   }
 
+  /** Changes the config of the next store. */
+  configure(config: Partial<LocalLogConfig>): void {
+    Object.assign(this.#config, config);
+  }
+
   async openStore(): Promise<void> {
     this.store = await this.run(
       openLocalLogStore({

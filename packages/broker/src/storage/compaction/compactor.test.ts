@@ -67,3 +67,22 @@ it('compacts the other logs after the compaction of the dirtiest one has failed'
   await scheduler.run(compactor.stop());
   assert.deepEqual(attempts, ['failing', 'healthy', 'failing', 'healthy']);
 });
+
+it('checks each of many due logs only a few times', async () => {
+  const scheduler = SimulatedScheduler.fromSeed(1);
+  const compacted = new Set<number>();
+  let checks = 0;
+  const logs = Array.from({ length: 1000 }, (_, index): CompactableLog => ({
+    name: `a-${index}`,
+    config: { compacts: true },
+    closed: false,
+    dirtiness: async () => ({ isDue: ++checks > 0 && !compacted.has(index), ratio: 1 / (1 + index) }),
+    compact: async () => ({ compacted: compacted.add(index).size > 0 }) as never,
+  }));
+  const cleaner = (): never => ({ enabled: true, backoffMs: BACKOFF_MS }) as never;
+  const compactor = new Compactor({ clock: scheduler.clock, logger: undefined, logs: () => logs, cleaner });
+  await scheduler.runFor(1.5 * BACKOFF_MS);
+  await scheduler.run(compactor.stop());
+  assert.deepEqual([...compacted], [...logs.keys()]);
+  assert(checks < 60 * logs.length, `${checks} checks`);
+});

@@ -151,6 +151,8 @@ export interface WalScanResult {
 }
 
 const RESYNC_BLOCK_BYTES = 1024 * 1024;
+/** Most headers fit into this many bytes. */
+const HEADER_BLOCK_BYTES = 64 * 1024;
 const SCAN_BLOCK_BYTES = 256 * 1024;
 
 interface ScannedFile extends WalFile {
@@ -236,7 +238,7 @@ class BlockReader {
   #block = new Uint8Array(0);
   #start = 0;
 
-  constructor({ file, capacity }: Pick<WalFile, 'file' | 'capacity'>, blockBytes = WAL_ALIGNMENT) {
+  constructor({ file, capacity }: Pick<WalFile, 'file' | 'capacity'>, blockBytes = HEADER_BLOCK_BYTES) {
     this.#file = file;
     this.capacity = capacity;
     this.#blockBytes = blockBytes;

@@ -115,7 +115,7 @@ export class TableFormat {
     for (const field of this.#fields) {
       const text = tuple[field.index];
       const isKnown = text !== undefined && (text !== null || field.column.isIdentity);
-      const standIn = field.isRequired ? (field.default ?? field.format.zero) : null;
+      const standIn = field.isRequired ? (field.default ?? field.format.oldZero ?? field.format.zero) : null;
       setField(row, field.name, isKnown ? this.#convert(field, tuple, false) : standIn);
     }
     return row;

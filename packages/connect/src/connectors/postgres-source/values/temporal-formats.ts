@@ -68,7 +68,10 @@ export function timestampFormat(mode: Mode, precision: number): ValueFormat {
 
 export function zonedTimestampFormat(precision: number): ValueFormat {
   const parse = (text: string): string => toIsoTimestamp(text, precision < 0 ? 6 : precision);
-  return isoFormat('time.ZonedTimestamp', parse, '1970-01-01 00:00:00');
+  return {
+    ...isoFormat('time.ZonedTimestamp', parse, '1970-01-01 00:00:00'),
+    oldZero: '1970-01-01T00:00:00Z',
+  };
 }
 
 /** Keeps the offset, because PostgreSQL distinguishes equal times with different offsets. */

@@ -12,6 +12,8 @@ export interface ValueFormat {
   readonly parse: (text: string) => unknown;
   /** Stands in for a required value that PostgreSQL has not sent, as in the old row of a delete. */
   readonly zero: unknown;
+  /** Replaces `zero` in an old row, if Debezium writes that differently from a column's default. */
+  readonly oldZero?: unknown;
   /** The number of fraction digits that the text of every value has. */
   readonly scale?: number;
 }
