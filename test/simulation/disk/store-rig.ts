@@ -196,9 +196,10 @@ export class StoreRig {
     }
     try {
       const { unwritten } = this.store!.memoryUse;
+      const allowance = this.store!.memoryUsage().unwritten!.limitBytes - this.config.pressureBytes;
       model.append(batches);
       assert(
-        unwritten <= this.config.unwrittenMaxBytes,
+        unwritten <= this.config.unwrittenMaxBytes + allowance,
         `an append was added to ${unwritten} unwritten bytes`,
       );
       for (const { bytes } of batches) this.#appendedBytes += bytes.length;

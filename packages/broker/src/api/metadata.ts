@@ -222,7 +222,7 @@ function describeTopic(
  * because they share the same files.
  */
 export function offlineReplicas({ partitions }: BrokerContext, topic: TopicImage, index: number): number[] {
-  const isOffline = partitions.get(topic.id, index)?.log.offlineError !== undefined;
+  const isOffline = partitions.offlineError(topic.id, index) !== undefined;
   return isOffline ? [...topic.partitions[index]!.replicas] : [];
 }
 

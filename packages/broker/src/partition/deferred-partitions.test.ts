@@ -33,6 +33,7 @@ test('applies a new config and retention to a partition that is never used', () 
   simulate({}, async (cluster) => {
     const client = await restartAfterWrite(cluster, 'stop');
     await setConfig(client, topicResource('orders'), 'retention.ms', '1');
+    await cluster.running.health.report(0);
     assert.deepEqual(listOpen(cluster), []);
     await cluster.sleep(400_000);
     assert.equal(listOpen(cluster)[0]!.logStartOffset, 1);

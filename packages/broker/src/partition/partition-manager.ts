@@ -157,6 +157,12 @@ export class PartitionManager {
     return partition?.closed === false ? partition : undefined;
   }
 
+  /** Returns why the partition is offline, if it is. Unlike `get`, it does not open a deferred partition. */
+  offlineError(topicId: string, index: number): LogError | undefined {
+    const partition = this.#byId.get(topicId)?.opened[index]?.partition;
+    return partition?.closed === false ? partition.log.offlineError : undefined;
+  }
+
   /** Returns the topic's counters, or undefined if this process has not seen the topic yet. */
   traffic(topicId: string): TopicTraffic | undefined {
     return this.#byId.get(topicId)?.traffic;

@@ -130,7 +130,7 @@ export class ProcessHealth {
       if (nowMs - sinceMs >= OPEN_GRACE_MS) offline.push(name);
     for (const [name, topic] of metadata.image.topics) {
       topic.partitions.forEach(({ leader }, index) => {
-        if (leader < 0 || partitions.get(topic.id, index)?.log.offlineError !== undefined)
+        if (leader < 0 || partitions.offlineError(topic.id, index) !== undefined)
           offline.push(`${name}-${index}`);
       });
     }

@@ -191,7 +191,8 @@ interface CommitEntry<Owner extends TailOwner> {
   readonly owner: Owner;
   /** The tail index after the last batch of this commit. */
   readonly upTo: number;
-  readonly batches: number;
+  /** The memory that the commit keeps alive, in bytes. */
+  readonly weight: number;
 }
 
 /**
@@ -199,11 +200,16 @@ interface CommitEntry<Owner extends TailOwner> {
  * this many and they make up at least half of the queue.
  */
 const QUEUE_TRIM_THRESHOLD = 1024;
-/** The objects of a batch take about 300 bytes, so the limit counts a batch as at least this size. */
-const MIN_BATCH_BYTES = 1024;
+/** The memory of the objects that describe a batch. */
+const BATCH_OBJECT_BYTES = 320;
+/** Unwritten batches may weigh this many times their size before their weight counts instead. */
+const MAX_WEIGHT_RATIO = 3;
 
 /**
  * The memory budget of all tails. It tracks usage, evicts batches and signals backpressure.
+ *
+ * A batch keeps its objects and its whole request in memory, including the request's rejected batches. The
+ * limits therefore also apply to this weight.
  *
  * While `pressure` is true, the network layer stops reading from producers.
  */
@@ -213,8 +219,11 @@ export class TailMemory<Owner extends TailOwner> {
   #evictFrom = 0;
   #writeFrom = 0;
   #held = 0;
-  /** The number of batches in the entries from `#evictFrom` on. */
-  #queuedBatches = 0;
+  /** The weight of the entries from `#evictFrom` on, and of those from `#writeFrom` on. */
+  #heldWeight = 0;
+  #unwrittenWeight = 0;
+  /** The buffers that an entry's weight has included. A pooled buffer has another identity in each use. */
+  readonly #weighed = new WeakSet<object>();
   #unwritten = 0;
   #pressure = false;
   #allowanceBytes = 0;
@@ -236,12 +245,13 @@ export class TailMemory<Owner extends TailOwner> {
 
   /** The unwritten bytes beyond the allowance. Negative while some of the allowance is unused. */
   get excessBytes(): number {
-    return this.#unwritten - this.#allowanceBytes;
+    return Math.max(this.#unwritten, this.#unwrittenWeight / MAX_WEIGHT_RATIO) - this.#allowanceBytes;
   }
 
   /** Raises all limits by `bytes`, instead of by the previous allowance. */
   setAllowance(bytes: number): void {
     this.#allowanceBytes = bytes;
+    this.evict();
     this.#updatePressure();
   }
 
@@ -281,10 +291,20 @@ export class TailMemory<Owner extends TailOwner> {
     this.#updatePressure();
   }
 
-  /** @param batches the number of batches in the commit */
-  committed(owner: Owner, upTo: number, batches = 1): void {
-    this.#queue.push({ owner, upTo, batches });
-    this.#queuedBatches += batches;
+  /** Records that the batches from tail index `from` up to `upTo` are durable. */
+  committed(owner: Owner, from: number, upTo: number): void {
+    let weight = (upTo - from) * BATCH_OBJECT_BYTES;
+    for (let i = from; i < upTo; i++) {
+      const { bytes, memory } = owner.tail.at(i);
+      const buffer = memory ?? bytes.buffer;
+      if (this.#weighed.has(buffer)) continue;
+      this.#weighed.add(buffer);
+      weight += bytes.buffer.byteLength;
+    }
+    this.#queue.push({ owner, upTo, weight });
+    this.#heldWeight += weight;
+    this.#unwrittenWeight += weight;
+    if (owner.tail.written < upTo) this.#updatePressure();
   }
 
   /** Records that `bytes` have been written to a segment. */
@@ -302,40 +322,40 @@ export class TailMemory<Owner extends TailOwner> {
   released(held: number, unwritten: number): void {
     this.#held -= held;
     this.#unwritten -= unwritten;
+    this.#skipWritten();
     this.#updatePressure();
   }
 
   /** Evicts the oldest written batches until usage is within the limit. */
   evict(): void {
     const limit = this.#limits.tailMaxBytes + this.#allowanceBytes;
-    while (
-      this.#evictFrom < this.#queue.length &&
-      (this.#held > limit || this.#queuedBatches * MIN_BATCH_BYTES > limit)
-    ) {
-      const { owner, upTo, batches } = this.#queue[this.#evictFrom]!;
-      if (owner.tail.written < upTo) break;
+    this.#skipWritten();
+    while (this.#evictFrom < this.#writeFrom && Math.max(this.#held, this.#heldWeight) > limit) {
+      const { owner, upTo, weight } = this.#queue[this.#evictFrom++]!;
       this.#held -= owner.tail.evictTo(upTo);
-      this.#queuedBatches -= batches;
-      this.#evictFrom += 1;
+      this.#heldWeight -= weight;
     }
     this.#trimQueue();
   }
 
   /** The partition with the oldest durable batch that has not been written to a segment. */
   get oldestUnwritten(): Owner | undefined {
-    this.#writeFrom = Math.max(this.#writeFrom, this.#evictFrom);
-    while (this.#writeFrom < this.#queue.length) {
-      const { owner, upTo } = this.#queue[this.#writeFrom]!;
-      if (owner.tail.written < upTo) return owner;
-      this.#writeFrom += 1;
+    this.#skipWritten();
+    return this.#queue[this.#writeFrom]?.owner;
+  }
+
+  #skipWritten(): void {
+    for (; this.#writeFrom < this.#queue.length; this.#writeFrom++) {
+      const { owner, upTo, weight } = this.#queue[this.#writeFrom]!;
+      if (owner.tail.written < upTo) return;
+      this.#unwrittenWeight -= weight;
     }
-    return undefined;
   }
 
   #trimQueue(): void {
     if (this.#evictFrom < QUEUE_TRIM_THRESHOLD || this.#evictFrom * 2 < this.#queue.length) return;
     this.#queue.splice(0, this.#evictFrom);
-    this.#writeFrom = Math.max(0, this.#writeFrom - this.#evictFrom);
+    this.#writeFrom = this.#writeFrom - this.#evictFrom;
     this.#evictFrom = 0;
   }
 

@@ -44,17 +44,20 @@ export class NodeConnection implements Connection {
   #ended = false;
   /** The bytes that were passed to the socket's stream. */
   #totalBytesWritten = 0;
-  /** The descriptor of a plain socket. Negative for TLS, and on Windows. */
+  /** The descriptor for direct writes, or -1. */
   #fd = -1;
   /** Splits large writes into chunks. Set only for TLS sockets. */
   #chunkedWriter: ChunkedWriter | undefined;
 
-  attach(socket: net.Socket): void {
+  /**
+   * @param writesDirectly true only for an unmodified TCP socket, because a direct write bypasses its methods
+   */
+  attach(socket: net.Socket, writesDirectly = false): void {
     this.#socket = socket;
     if ((socket as unknown as SocketInternals).encrypted === true) {
       this.#chunkedWriter = new ChunkedWriter(socket);
       socket.on('data', (bytes: Uint8Array) => this.received(bytes));
-    } else if (process.platform !== 'win32')
+    } else if (writesDirectly && process.platform !== 'win32')
       this.#fd = (socket as unknown as SocketInternals)._handle?.fd ?? -1;
     // Read the addresses now, because they are unavailable after the socket closes.
     this.#remote = { host: normalizeHost(socket.remoteAddress), port: socket.remotePort ?? 0 };

@@ -49,7 +49,7 @@ export class NodeNetwork implements Network {
   ): Promise<Listener> {
     const server = net.createServer({ ...SOCKET_OPTIONS, pauseOnConnect: true }, (socket) => {
       const connection = new NodeConnection();
-      if (tls === undefined) connection.attach(adoptHandle(socket, connection, this.#readBuffer()));
+      if (tls === undefined) connection.attach(adoptHandle(socket, connection, this.#readBuffer()), true);
       else upgradeToTls(socket, connection, tls);
       const handler = accept(connection);
       if (handler === undefined) {
@@ -83,7 +83,7 @@ export class NodeNetwork implements Network {
       socket.once('connect', () => {
         removeAbortListener();
         socket.off('error', reject);
-        connection.attach(socket);
+        connection.attach(socket, true);
         connection.handler = open(connection);
         resolve(connection);
       });

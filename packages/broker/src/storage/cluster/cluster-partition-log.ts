@@ -183,14 +183,15 @@ export class ClusterPartitionLog
   /** Called when the tail's batches before index `upTo` have been committed. Advances `durableEndOffset`. */
   committed(upTo: number): void {
     const { tail } = this;
+    const from = tail.durable;
     let bytes = 0;
-    for (let i = tail.durable; i < upTo; i++) bytes += tail.at(i).bytes.length;
+    for (let i = from; i < upTo; i++) bytes += tail.at(i).bytes.length;
     this.durableEndOffset = tail.at(upTo - 1).lastOffset + 1;
     tail.durable = upTo;
     tail.written = upTo;
     this.unmergedRows += 1;
     this.bytesSinceIdleMerge += bytes;
-    this.#context.memory.committed(this, upTo);
+    this.#context.memory.committed(this, from, upTo);
     this.#context.memory.written(bytes);
     this.#observer.durable(this.durableEndOffset);
   }

@@ -194,3 +194,11 @@ export function retainedFileNames(partitions: Iterable<PartitionCheckpoint>): Re
       for (const name of deferred.ranges.flatMap(({ files }) => files)) names.add(name);
   return names;
 }
+
+/** Returns a generous estimate of what one partition adds to the checkpoint file and the two offset files. */
+export function estimateEntryBytes(
+  { topic }: PartitionId,
+  config: { readonly inlineSnapshotBytes: number },
+): number {
+  return 512 + 3 * topic.length + Math.ceil((config.inlineSnapshotBytes * 4) / 3);
+}

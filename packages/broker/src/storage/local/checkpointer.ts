@@ -15,7 +15,7 @@
 //   exception is an inaccessible partition, whose entry lists the WAL files that are retained for it.
 // - The checkpoint file is durable before a WAL file is reused.
 import { forEachConcurrent } from '@moldau/primitives';
-import type { Disk } from '@moldau/runtime';
+import type { Clock, Disk } from '@moldau/runtime';
 
 import type { LogError } from '../partition-log.ts';
 import {
@@ -37,6 +37,7 @@ import type { WalFiles } from './wal/wal-files.ts';
  */
 const SYNC_CONCURRENCY = 3;
 
+const REMOVAL_DELAY_MS = 5000;
 /** Writing this many entries of the checkpoint file costs no more than syncing the file. */
 const FREE_ENTRIES = 1000;
 /** With this interval for each further entry, the checkpoint file adds a few percent to the bytes written. */
@@ -63,6 +64,7 @@ export interface CheckpointMember extends TailOwner {
 
 export interface CheckpointerDeps {
   readonly disk: Disk;
+  readonly clock: Clock;
   readonly directory: string;
   readonly config: LocalLogConfig;
   readonly memory: TailMemory<CheckpointMember>;
@@ -72,6 +74,7 @@ export interface CheckpointerDeps {
   readonly carryOverSequence: number | undefined;
   /** Returns the latest checkpoint entry of every partition. */
   partitions(): Promise<readonly PartitionCheckpoint[]>;
+  readonly partitionCount: () => number;
   writeFailed(error: unknown): LogError;
   /**
    * Returns the error that stopped the storage engine, if any. No checkpoint may run after such an error,
@@ -97,6 +100,7 @@ export class Checkpointer {
   #flushing: Promise<void> | undefined;
   #running: Promise<void> | undefined;
   #rerun = false;
+  #removalDelay: Promise<unknown> | undefined;
   /** The part of the interval between checkpoints that pays for writing the entries of all partitions. */
   #entryIntervalBytes = 0;
   #stopped = false;
@@ -120,9 +124,17 @@ export class Checkpointer {
     this.changed = true;
   }
 
-  /** Resolves once a checkpoint records all partition removals so far. */
-  awaitRemovalsCheckpointed(): Promise<void> {
-    return this.changed ? this.awaitCheckpoint(undefined) : Promise.resolve();
+  /**
+   * Resolves once a checkpoint records all partition removals so far. A large store first waits for further
+   * removals, because a topic's deletion would otherwise rewrite the checkpoint file continuously.
+   */
+  async awaitRemovalsCheckpointed(): Promise<void> {
+    const { clock, partitionCount, config } = this.#deps;
+    if (partitionCount() > config.manyPartitions)
+      await (this.#removalDelay ??= new Promise<void>((resolve) =>
+        clock.setTimer(REMOVAL_DELAY_MS, resolve),
+      ).then(() => (this.#removalDelay = undefined)));
+    await this.awaitCheckpoint(undefined);
   }
 
   /**
@@ -132,7 +144,7 @@ export class Checkpointer {
   startDueWork(): void {
     if (this.#stopped) return;
     const { config, wal } = this.#deps;
-    if (this.#flushIsDue) this.flush();
+    this.flushIfDue();
     // The cost of a checkpoint grows with the number of partitions that it syncs, and with the size of its
     // file. Its interval therefore does too.
     const intervalBytes = Math.min(
@@ -154,8 +166,12 @@ export class Checkpointer {
     this.#flushing ??= this.#flush().finally(() => {
       this.#flushing = undefined;
       // Commits that arrived during the last write could not start a new flush, so check again.
-      if (!this.#stopped && this.#flushIsDue) this.flush();
+      this.flushIfDue();
     });
+  }
+
+  flushIfDue(): void {
+    if (!this.#stopped && this.#flushIsDue) this.flush();
   }
 
   get #flushIsDue(): boolean {

@@ -11,7 +11,7 @@
 // - Only one store uses a directory. The caller holds the directory's lock.
 // - On a full disk, the store rejects producers' batches, but can still delete records and partitions.
 // - After a failed write or fsync, the store rejects all appends.
-import { CooperativeScheduler, Mutex } from '@moldau/primitives';
+import { CooperativeScheduler, KeyedMutex } from '@moldau/primitives';
 import type { Clock, Disk } from '@moldau/runtime';
 import type { BrokerCollection } from '../../instrumentation/metrics/catalog.ts';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
@@ -29,14 +29,15 @@ import {
 import { StorageMetrics } from '../storage-metrics.ts';
 import { TailMemory } from '../tail.ts';
 import type { CarriedOverBatches } from './carry-over.ts';
-import type { PartitionCheckpoint } from './checkpoint-file.ts';
+import { estimateEntryBytes, type PartitionCheckpoint } from './checkpoint-file.ts';
 import { Checkpointer, type CheckpointMember } from './checkpointer.ts';
 import { DEFAULT_LOCAL_LOG_CONFIG, type LocalLogConfig, tailAllowance } from './config.ts';
 import { DiskState } from './disk-state.ts';
 import type { LogContext } from './log-context.ts';
-import { isAccessError, isCorruption, runUnlessInaccessible } from './partition/corruption.ts';
+import { isCorruption, runUnlessInaccessible } from './partition/corruption.ts';
 import { LocalPartitionLog } from './partition/local-partition-log.ts';
 import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
+import { removePartitionDirectory } from './partition/remove-directory.ts';
 import { isSelfContained, replayInto, restoreFromCheckpoint } from './partition/replay.ts';
 import { PartitionRecovery } from './partition-recovery.ts';
 import { PeriodicChecks } from './periodic-checks.ts';
@@ -48,9 +49,6 @@ import { TopicNameIndex } from './topic-names.ts';
 import { emptyCheckpoint, RECOVERY_CONFIG } from './wal-replay.ts';
 import { type CommitMember, GroupCommit } from './wal/group-commit.ts';
 import { WalFiles } from './wal/wal-files.ts';
-
-/** An estimate of one partition's entry in the checkpoint file. */
-const CHECKPOINT_ENTRY_BYTES = 1024;
 
 export interface LocalLogOptions {
   readonly disk: Disk;
@@ -95,7 +93,10 @@ export class LocalLogStore implements LogStore {
   readonly #startupFailures: Map<string, Error>;
   #onRecovered: ((id: PartitionId) => void) | undefined;
   #nextWalNumber = 1;
+  /** An estimate of the size of the checkpoint files. */
+  #entryBytes = 0;
   readonly #checks: PeriodicChecks;
+  readonly #deletions = new KeyedMutex<string>();
   readonly #scheduler: CooperativeScheduler;
   readonly #compactor: Compactor;
   #closing: Promise<void> | undefined;
@@ -114,6 +115,7 @@ export class LocalLogStore implements LogStore {
     this.#stored = recovered.partitions;
     this.#carried = recovered.carried;
     this.#names = new TopicNameIndex(this.#stored.values().map(({ id }) => id));
+    for (const { id } of this.#stored.values()) this.#entryBytes += estimateEntryBytes(id, config);
     this.#reserve = reserve;
     this.#memory = new TailMemory(config);
     this.#files = new FilePool(disk, config.maxOpenFiles);
@@ -138,6 +140,7 @@ export class LocalLogStore implements LogStore {
     const writeFailed = (error: unknown): LogError => this.#diskState.writeFailed(error);
     this.#checkpointer = new Checkpointer({
       disk: reserve.controlDisk,
+      clock,
       directory,
       config,
       memory: this.#memory,
@@ -145,6 +148,7 @@ export class LocalLogStore implements LogStore {
       wal: this.#wal,
       carryOverSequence: recovered.carried?.dirtyFrom,
       partitions: () => this.#checkpoints(),
+      partitionCount: () => this.#partitionCount,
       writeFailed,
       failure: () => (this.#diskState.failed ? this.#diskState.writeError : undefined),
       writeError: () => this.#diskState.writeError,
@@ -158,12 +162,14 @@ export class LocalLogStore implements LogStore {
       files: this.#files,
       memory: this.#memory,
       cache: new ReadCache(config),
-      deletions: new Mutex(),
+      runDeletion: (step, work) =>
+        this.#deletions.run(step, () => (this.#closing === undefined ? work() : undefined)),
       commit: this.#commit,
       metrics: this.#metrics,
       logger: options.logger,
       cleaner: () => ({ ...DEFAULT_CLEANER_CONFIG, ...options.cleaner?.() }),
       appendError: (topic) => this.#appendError(topic),
+      reserveEntry: (id) => void (this.#entryBytes += estimateEntryBytes(id, config)),
       isDiskFull: () => this.isDiskFull,
       markDirty: (log) => this.#checkpointer.markDirty(log),
       onInaccessible: () => {
@@ -267,17 +273,20 @@ export class LocalLogStore implements LogStore {
         await replayInto(log.state, observer).catch(() => replayInto(log.state, observer));
         this.#carried?.applyTo(key, log, observer);
       } catch (error) {
-        // Take only this partition offline.
-        if (isCorruption(error)) log.state.takeOffline(error);
-        else log.state.markInaccessible(error as Error);
-        // The log takes its batches anyway. Otherwise they would keep the WAL from being reused, which would
-        // block all partitions.
-        this.#carried?.applyTo(key, log, undefined);
+        this.#onReplayFailed(key, log, error);
       }
     }
     this.#addOpenLog(key, log, observer);
-    if (log.isInaccessible) this.#context.onInaccessible();
     return log;
+  }
+
+  #onReplayFailed(key: string, log: LocalPartitionLog, error: unknown): void {
+    // Take only this partition offline.
+    if (isCorruption(error)) log.state.takeOffline(error);
+    else log.state.markInaccessible(error as Error);
+    // The log takes its batches anyway. Otherwise they would keep the WAL from being reused, which would
+    // block all partitions.
+    this.#carried?.applyTo(key, log, undefined);
   }
 
   canOpenNow(id: PartitionId): boolean {
@@ -294,7 +303,11 @@ export class LocalLogStore implements LogStore {
     void this.#names.register(id, () => this.#removeStaleTopicPartitions(id));
     const log = new LocalPartitionLog(this.#context, this.#nextWalNumber++, checkpoint, config);
     log.state.aborted.beginReplay(checkpoint.endOffset);
-    this.#carried?.applyTo(key, log, observer);
+    try {
+      this.#carried?.applyTo(key, log, observer);
+    } catch (error) {
+      this.#onReplayFailed(key, log, error);
+    }
     this.#addOpenLog(key, log, observer);
     return log;
   }
@@ -307,14 +320,19 @@ export class LocalLogStore implements LogStore {
 
   #addOpenLog(key: string, log: LocalPartitionLog, observer: LogObserver): void {
     log.state.observer = observer;
-    this.#stored.delete(key);
+    log.hasReservedEntry = this.#stored.delete(key);
     this.#open.set(key, log);
     this.#updateAllowance();
     this.#checks.onOpened(log);
+    if (log.isInaccessible) this.#context.onInaccessible();
+  }
+
+  get #partitionCount(): number {
+    return this.#stored.size + this.#open.size;
   }
 
   #updateAllowance(): void {
-    this.#memory.setAllowance(tailAllowance(this.#config, this.#stored.size + this.#open.size));
+    this.#memory.setAllowance(tailAllowance(this.#config, this.#partitionCount));
   }
 
   onRecovered(listener: (id: PartitionId) => void): void {
@@ -369,8 +387,10 @@ export class LocalLogStore implements LogStore {
       throw reason;
     }
     this.#failedRemovals.delete(key);
+    const hadEntry = this.#stored.delete(key) || log.hasReservedEntry;
+    if (hadEntry) this.#entryBytes -= estimateEntryBytes(id, this.#config);
+    log.hasReservedEntry = false;
     this.#open.delete(key);
-    this.#stored.delete(key);
     this.#carried?.drop(key);
     this.#names.unregister(id);
     this.#updateAllowance();
@@ -433,6 +453,7 @@ export class LocalLogStore implements LogStore {
         if (hasTimeLeft() && !this.#removing.has(log))
           await runUnlessInaccessible(log.state, () => log.writeAllIndexes());
     }
+    await this.#deletions.idle();
     await this.#files.close();
     await this.#wal.close();
     await this.#reserve.close();
@@ -442,7 +463,12 @@ export class LocalLogStore implements LogStore {
     const notifyPressure = (): void => {
       for (const listener of this.#pressureListeners) listener(this.pressure);
     };
-    this.#memory.onPressure(notifyPressure);
+    this.#memory.onPressure(() => {
+      notifyPressure();
+      // The removal of a partition lowers the limits. Paused producers would cause no commit that starts a
+      // flush.
+      this.#checkpointer.flushIfDue();
+    });
     this.#commit.beforeCommit = (members) => {
       const pendingBytes = this.#pendingBytes;
       if (this.isDiskFull || !this.#reserve.covers(pendingBytes)) return this.#reserveSpace(members());
@@ -503,7 +529,7 @@ export class LocalLogStore implements LogStore {
 
   /** The space that recovery would need, and that the reserve therefore holds in addition to its margin. */
   get #pendingBytes(): number {
-    return this.#memory.unwrittenBytes + (this.#stored.size + this.#open.size) * CHECKPOINT_ENTRY_BYTES;
+    return this.#memory.unwrittenBytes + this.#entryBytes;
   }
 
   get #hasSpareSpace(): boolean {
@@ -541,31 +567,6 @@ export class LocalLogStore implements LogStore {
   async #removeStaleTopicPartitions({ topic, topicId }: PartitionId): Promise<void> {
     const ids = [...this.#stored.values().map(({ id }) => id), ...this.#open.values().map(({ id }) => id)];
     for (const id of ids) if (id.topic === topic && id.topicId !== topicId) await this.remove(id);
-  }
-}
-
-/**
- * Removes a partition directory. First renames it with the suffix `-delete`, which makes the removal durable,
- * then deletes its files. The empty directory remains as a marker that stops recovery from replaying the
- * partition's batches from the WAL. The caller must keep the marker until a checkpoint records the removal.
- * @throws DiskError
- */
-async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: PartitionId): Promise<void> {
-  const path = `${storeDirectory}/${partitionDirectoryName(id)}`;
-  const removed = `${storeDirectory}/${removedDirectoryName(id)}`;
-  if (await disk.exists(path)) {
-    await disk.rename(path, removed);
-  } else if (await disk.exists(storeDirectory)) {
-    await disk.makeDirectory(removed);
-  } else {
-    return;
-  }
-  await disk.syncDirectory(storeDirectory);
-  try {
-    for (const entry of await disk.list(removed)) await disk.remove(`${removed}/${entry.name}`);
-  } catch (error) {
-    // Each startup retries deleting inaccessible files.
-    if (!isAccessError(error)) throw error;
   }
 }
 

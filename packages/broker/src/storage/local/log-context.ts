@@ -1,8 +1,7 @@
 // The components shared by all logs of a local store.
-import type { Mutex } from '@moldau/primitives';
 import type { Clock, Disk } from '@moldau/runtime';
 import type { CleanerConfig } from '../compaction/compactor.ts';
-import type { LogError, StorageLogger } from '../partition-log.ts';
+import type { LogError, PartitionId, StorageLogger } from '../partition-log.ts';
 import type { StorageMetrics } from '../storage-metrics.ts';
 import type { TailMemory } from '../tail.ts';
 import type { CheckpointMember } from './checkpointer.ts';
@@ -23,10 +22,11 @@ export interface LogContext {
   readonly memory: TailMemory<CheckpointMember>;
   readonly cache: ReadCache;
   /**
-   * Serializes the deletions of segments. Thousands of partitions can expire together, and their file
-   * operations would otherwise queue ahead of the commits in the thread pool.
+   * Runs a step of deleting segments after the earlier steps of its kind, unless the store is closing by
+   * then. Thousands of partitions can expire together, and would otherwise fill the thread pool ahead of the
+   * commits.
    */
-  readonly deletions: Mutex;
+  runDeletion<Result>(step: 'rename' | 'remove', work: () => Promise<Result>): Promise<Result | undefined>;
   readonly commit: {
     /** Adds the partition's pending batches to the next group commit. */
     add(member: CommitMember): void;
@@ -42,6 +42,8 @@ export interface LogContext {
    * are waiting to be written.
    */
   appendError(topic: string): LogError | undefined;
+  /** Makes the space reserve grow by the checkpoint entry of a partition that had none. */
+  reserveEntry(id: PartitionId): void;
   /** True while the disk is full. */
   isDiskFull(): boolean;
   /** Records that the partition has data that is not yet part of a checkpoint. */

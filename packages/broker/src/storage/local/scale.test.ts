@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import {
   appendMany,
+  batchAt,
   DIRECTORY,
   KB,
   LocalLogFixture,
@@ -129,6 +130,79 @@ it('holds fewer bytes of small batches than of large ones', async () => {
     appendMany(log, 5, { size: 100 });
     await fixture.runFor(20);
   }
-  assert.equal(fixture.store.memoryUse.tails, 100 * 100);
+  assert(fixture.store.memoryUse.tails < 25 * KB);
   assert.deepEqual(await readAll(fixture, log), range(0, 600));
+});
+
+it('counts the whole buffer that a small batch keeps in memory', async () => {
+  const fixture = await LocalLogFixture.start();
+  const log = await fixture.open();
+  while (log.endOffset < 200) {
+    const batch = batchAt(log.endOffset, { size: 100 });
+    const request = new Uint8Array(1024 * KB);
+    request.set(batch.bytes);
+    log.append([{ ...batch, bytes: request.subarray(0, 100) }]);
+    await fixture.runFor(20);
+    const heldRequests = fixture.store.memoryUse.tails / 100;
+    assert(heldRequests <= 50, `${heldRequests} requests are in memory`);
+  }
+});
+
+it('relieves the backpressure that the removal of partitions causes', async () => {
+  const fixture = await LocalLogFixture.start({
+    flushBytes: 16 * KB,
+    pressureBytes: 32 * KB,
+    manyPartitions: 0,
+  });
+  const [log] = await openAll(fixture);
+  appendMany(log!, 100, { size: 2 * KB });
+  await fixture.runFor(100);
+  for (const partition of range(1, PARTITIONS)) await fixture.run(fixture.store.remove(idOf(partition)));
+  await fixture.runFor(1000);
+  assert.equal(fixture.store.pressure, false);
+});
+
+it('reserves enough space for the checkpoint of long names and large snapshots', async () => {
+  const fixture = await LocalLogFixture.start({ reserveBytes: 32 * KB, closeTimeoutMs: Infinity });
+  for (const partition of range(0, PARTITIONS)) {
+    const observer = Object.assign(new RecordingObserver(), { snapshot: new Uint8Array(512) });
+    const id = { ...idOf(partition), topic: 't'.repeat(240) };
+    appendMany(await fixture.run(fixture.store.open(id, TEST_CONFIG, observer)), 1);
+  }
+  await fixture.reopen();
+  assert((await fixture.content('reserve')).length > (await fixture.content('checkpoint')).length * 1.3);
+});
+
+it('copies the snapshot of an idle partition into a checkpoint that lacks it', async () => {
+  const fixture = await LocalLogFixture.start({ inlineSnapshotBytes: 0 });
+  appendMany(await fixture.open(0), 1);
+  fixture.observers[0]!.snapshot = Buffer.from('producers');
+  fixture.configure({ inlineSnapshotBytes: 512 });
+  await fixture.reopen();
+  assert.equal(fixture.store.canOpenNow(idOf(0)), false);
+  await fixture.open(0);
+  appendMany(await fixture.open(1), 1);
+  await fixture.reopen();
+  assert.equal(fixture.store.canOpenNow(idOf(0)), true);
+});
+
+it('changes no file after it has closed during a retention check', async () => {
+  const fixture = await LocalLogFixture.start({ retentionCheckIntervalMs: 60_000 });
+  for (const log of await openAll(fixture, { ...TEST_CONFIG, retentionMs: 1 })) appendMany(log, 1);
+  await fixture.run(fixture.stallAt(/rename.*\.log/));
+  await fixture.run(fixture.store.close());
+  fixture.calls.length = 0;
+  await fixture.runFor(100_000);
+  assert.deepEqual(fixture.calls, []);
+});
+
+it('records the removals of many partitions with few checkpoints', async () => {
+  const fixture = await LocalLogFixture.start({ manyPartitions: 10 });
+  for (const log of await openAll(fixture)) appendMany(log, 1);
+  for (const partition of range(0, 100)) await fixture.run(fixture.store.remove(idOf(partition)));
+  await fixture.runFor(10_000);
+  assert(fixture.count(`rename ${DIRECTORY}/checkpoint`) <= 2);
+  assert.deepEqual(await listDirectories(fixture), []);
+  await fixture.powerCut();
+  assert.equal((await fixture.run(fixture.store.listPartitions())).length, PARTITIONS - 100);
 });

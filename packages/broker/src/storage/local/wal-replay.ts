@@ -14,7 +14,7 @@
 // - Segments are not truncated until the log is synced, because later frames may refer to their trailing
 //   bytes.
 // - An error in the files of one partition affects no other partition.
-import { forEachConcurrent, Mutex } from '@moldau/primitives';
+import { forEachConcurrent } from '@moldau/primitives';
 import { batchMaxTimestamp } from '@moldau/protocol/records';
 import { type Clock, type Disk, DiskError } from '@moldau/runtime';
 import { DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
@@ -121,12 +121,13 @@ export class WalReplay {
       files: new FilePool(disk, config.maxOpenFiles),
       memory: new TailMemory(config),
       cache: new ReadCache(config),
-      deletions: new Mutex(),
+      runDeletion: (_step, work) => work(),
       commit: { nextSequence: 1, add: () => {} },
       logger: undefined,
       cleaner: () => DEFAULT_CLEANER_CONFIG,
       metrics: new StorageMetrics(),
       appendError: () => undefined,
+      reserveEntry: () => {},
       isDiskFull: () => false,
       markDirty: () => {},
       onInaccessible: () => {},

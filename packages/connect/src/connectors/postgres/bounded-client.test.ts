@@ -14,8 +14,24 @@ function header(type: string, size: number): Buffer {
   return bytes;
 }
 
+function message(type: string, hex: string): Buffer {
+  return Buffer.concat([header(type, hex.length / 2), Buffer.from(hex, 'hex')]);
+}
+
+test('rejects the messages that would make the driver loop or multiply its memory', () => {
+  for (const messages of [
+    [message('E', '')],
+    [message('N', '4d4100')],
+    [message('T', '0002'), message('D', '000200000000fffffffc')],
+    [message('T', '0002'), message('D', '0000')],
+    [message('T', 'ffff')],
+    Array.from({ length: 5 }, () => message('R', '0000000b')),
+  ])
+    assert.throws(() => new MessageLimiter(() => {}).push(Buffer.concat(messages)), RangeError);
+});
+
 test('forwards the same bytes wherever the chunks end', () => {
-  const stream = Buffer.concat([header('1', 0), header('D', 3), Buffer.from('abc'), header('n', 0)]);
+  const stream = Buffer.concat([header('1', 0), header('d', 3), Buffer.from('abc'), header('n', 0)]);
   for (let size = 1; size <= stream.length; size++) {
     const forwarded: Buffer[] = [];
     const limiter = new MessageLimiter((bytes) => forwarded.push(bytes));
@@ -30,19 +46,16 @@ test('cuts a replication message, and forwards the next one', () => {
   limiter.push(header('d', 1000 * MIB.length + 2));
   for (let count = 0; count < 1000; count++) limiter.push(MIB);
   limiter.push(Buffer.concat([Buffer.from('xx'), header('c', 0)]));
-  assert.deepEqual(forwarded.shift(), header('d', MAX_MESSAGE_BYTES + 1));
-  assert.deepEqual(forwarded.pop(), header('c', 0));
-  assert.equal(
-    forwarded.reduce((sum, { length }) => sum + length, 0),
-    MAX_MESSAGE_BYTES + 1,
-  );
+  assert.deepEqual(forwarded[0]!.subarray(0, 5), header('d', MAX_MESSAGE_BYTES + 1));
+  assert.deepEqual([forwarded[0]!.length, forwarded.slice(1)], [5 + MAX_MESSAGE_BYTES + 1, [header('c', 0)]]);
 });
 
 test('limits each result, unless its caller discards the values', () => {
   const limiter = new MessageLimiter(() => {});
+  const row = Buffer.concat([header('D', 6 + MIB.length), Buffer.from('000100100000', 'hex'), MIB]);
   const receive = (rows: number): void => {
-    for (let row = 0; row < rows; row++)
-      for (const bytes of [header('D', MIB.length), MIB]) limiter.push(bytes);
+    limiter.push(message('T', '0001'));
+    for (let count = 0; count < rows; count++) limiter.push(row);
     limiter.push(header('Z', 0));
   };
   receive(200);

@@ -7,7 +7,8 @@
 // Invariants:
 // - A replication message above the limit is cut to one byte more than the limit, which marks it as cut.
 // - Any other excess closes the connection with a ResponseTooLargeError.
-// - An exception in the driver's parser closes the connection instead of ending the process.
+// - A malformed message, or an exception in the driver's parser, closes the connection instead of ending the
+//   process.
 
 import { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';
@@ -16,10 +17,17 @@ import type { Client, ClientConfig } from 'pg';
 /** The largest payload that reaches the driver completely. No larger record can be published. */
 export const MAX_MESSAGE_BYTES = 64 * 1024 * 1024;
 const MAX_RESULT_BYTES = 256 * 1024 * 1024;
-/** The approximate memory of a row without its values. */
+/** The approximate memory of a row and of a value, apart from the text. */
 const ROW_BYTES = 64;
+const VALUE_BYTES = 24;
 const HEADER_BYTES = 5;
-const [COPY_DATA, DATA_ROW, READY_FOR_QUERY] = Buffer.from('dDZ');
+/** PostgreSQL's own limit. */
+const MAX_COLUMNS = 1664;
+const MAX_FIELDS = 128;
+/** SCRAM needs four. */
+const MAX_AUTHENTICATION_MESSAGES = 4;
+const [AUTHENTICATION, COPY_DATA, DATA_ROW, ERROR, NOTICE, READY_FOR_QUERY, ROW_DESCRIPTION] =
+  Buffer.from('RdDENZT');
 
 export interface BoundedClient extends Client {
   readonly limiter: MessageLimiter;
@@ -57,60 +65,97 @@ export class MessageLimiter {
   readonly #forward: (bytes: Buffer) => void;
   /** The start of a header that the previous chunk did not complete. */
   #partialHeader: Buffer | undefined;
-  /** The rest of the current message: first the bytes to forward, then those to drop. */
-  #toForward = 0;
+  /** A message that spans chunks. */
+  #message: Buffer | undefined;
+  #filled = 0;
+  /** The bytes of a cut message that are still to come. */
   #toDrop = 0;
   #resultBytes = 0;
+  #columns = 0;
+  #authenticationMessages = 0;
 
+  /** @param forward receives one complete, valid message at a time */
   constructor(forward: (bytes: Buffer) => void) {
     this.#forward = forward;
   }
 
-  /**
-   * Forwards a chunk without the dropped bytes. It can overwrite a length in the chunk.
-   *
-   * @throws ResponseTooLargeError, or RangeError for an invalid length
-   */
+  /** @throws ResponseTooLargeError, or RangeError for a malformed message */
   push(received: Buffer): void {
     const chunk = this.#partialHeader ? Buffer.concat([this.#partialHeader, received]) : received;
     this.#partialHeader = undefined;
-    let [start, at] = [0, 0];
-    while (at < chunk.length) {
-      const available = chunk.length - at;
-      if (this.#toForward > 0) {
-        const size = Math.min(this.#toForward, available);
-        this.#toForward -= size;
-        at += size;
-      } else if (this.#toDrop > 0) {
-        if (at > start) this.#forward(chunk.subarray(start, at));
-        const size = Math.min(this.#toDrop, available);
+    for (let at = 0; at < chunk.length;) {
+      if (this.#message !== undefined) at += this.#fill(this.#message, chunk, at);
+      else if (this.#toDrop > 0) {
+        const size = Math.min(this.#toDrop, chunk.length - at);
         this.#toDrop -= size;
-        start = at += size;
-      } else if (available >= HEADER_BYTES) {
-        this.#beginMessage(chunk, at);
-      } else {
-        this.#partialHeader = chunk.subarray(at);
-        break;
-      }
+        at += size;
+      } else if (chunk.length - at >= HEADER_BYTES) at += this.#begin(chunk, at);
+      else return void (this.#partialHeader = chunk.subarray(at));
     }
-    if (at > start) this.#forward(chunk.subarray(start, at));
   }
 
-  #beginMessage(chunk: Buffer, at: number): void {
-    const type = chunk[at];
+  /** Returns the number of bytes that it has consumed. */
+  #begin(chunk: Buffer, at: number): number {
     const size = chunk.readUInt32BE(at + 1) - 4;
     if (size < 0) throw new RangeError(`a message has the length ${size + 4}`);
-    if (size > MAX_MESSAGE_BYTES) {
-      if (type !== COPY_DATA) throw tooLarge(`a row or message of ${size} bytes`, MAX_MESSAGE_BYTES);
-      this.#toDrop = size - (MAX_MESSAGE_BYTES + 1);
-      chunk.writeUInt32BE(size - this.#toDrop + 4, at + 1);
+    if (size > MAX_MESSAGE_BYTES && chunk[at] !== COPY_DATA)
+      throw tooLarge(`a row or message of ${size} bytes`, MAX_MESSAGE_BYTES);
+    const kept = Math.min(size, MAX_MESSAGE_BYTES + 1);
+    if (at + HEADER_BYTES + size <= chunk.length) {
+      this.#accept(chunk.subarray(at, at + HEADER_BYTES + size));
+      return HEADER_BYTES + size;
     }
-    this.#toForward = HEADER_BYTES + size - this.#toDrop;
-    if (type === READY_FOR_QUERY) [this.#resultBytes, this.discardsValues] = [0, false];
-    else if (type !== COPY_DATA)
-      this.#resultBytes += ROW_BYTES + (type === DATA_ROW && this.discardsValues ? 0 : size);
-    if (this.#resultBytes > MAX_RESULT_BYTES) throw tooLarge('a result', MAX_RESULT_BYTES);
+    this.#toDrop = size - kept;
+    this.#message = Buffer.allocUnsafe(HEADER_BYTES + kept);
+    this.#message[0] = chunk[at]!;
+    this.#filled = this.#message.writeUInt32BE(kept + 4, 1);
+    return HEADER_BYTES;
   }
+
+  #fill(message: Buffer, chunk: Buffer, at: number): number {
+    const count = chunk.copy(message, this.#filled, at);
+    this.#filled += count;
+    if (this.#filled < message.length) return count;
+    this.#message = undefined;
+    this.#accept(message);
+    return count;
+  }
+
+  #accept(message: Buffer): void {
+    const type = message[0];
+    if (type === DATA_ROW) checkRow(message, this.#columns);
+    else if (type === ERROR || type === NOTICE) checkFields(message);
+    else if (type === ROW_DESCRIPTION) this.#columns = message.readUInt16BE(HEADER_BYTES);
+    // The driver computes a password hash for each such message.
+    else if (type === AUTHENTICATION && ++this.#authenticationMessages > MAX_AUTHENTICATION_MESSAGES)
+      throw new RangeError('the authentication has too many steps');
+    if (this.#columns > MAX_COLUMNS) throw new RangeError(`a result has ${this.#columns} columns`);
+    if (type === READY_FOR_QUERY) [this.#resultBytes, this.discardsValues] = [0, false];
+    else if (type === DATA_ROW && this.discardsValues) this.#resultBytes += ROW_BYTES;
+    else if (type !== COPY_DATA)
+      this.#resultBytes += ROW_BYTES + this.#columns * VALUE_BYTES + message.length;
+    if (this.#resultBytes > MAX_RESULT_BYTES) throw tooLarge('a result', MAX_RESULT_BYTES);
+    this.#forward(message);
+  }
+}
+
+/** The driver would follow a negative length backwards, and decode the same value again and again. */
+function checkRow(message: Buffer, columns: number): void {
+  let at = HEADER_BYTES + 2;
+  for (let column = 0; column < columns; column++) {
+    const size = message.readInt32BE(at);
+    if (size < -1) throw new RangeError(`a value has the length ${size}`);
+    at += 4 + Math.max(0, size);
+  }
+  if (at !== message.length || message.readUInt16BE(HEADER_BYTES) !== columns)
+    throw new RangeError(`a row does not have its ${columns} columns`);
+}
+
+/** The driver would search for the end of an error's fields forever. */
+function checkFields(message: Buffer): void {
+  for (let at = HEADER_BYTES, fields = 0; message[at] !== 0; at = message.indexOf(0, at) + 1)
+    if (!message.includes(0, at) || message[at]! > 0x7f || ++fields > MAX_FIELDS)
+      throw new RangeError('an error or notice has invalid fields');
 }
 
 function tooLarge(what: string, limit: number): ResponseTooLargeError {

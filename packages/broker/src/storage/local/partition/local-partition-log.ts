@@ -31,7 +31,13 @@ import { runUnlessOffline } from './corruption.ts';
 import { LogState } from './log-state.ts';
 import { findByTimestamp, findMaxTimestamp, readLog, readError } from './partition-reader.ts';
 import { PartitionWriter, syncPartition } from './partition-writer.ts';
-import { dropSegments, findRetentionStart, hasSegmentBelowStart, rollIfAllDeleted } from './retention.ts';
+import {
+  dropSegments,
+  findRetentionStart,
+  hasSegmentBelowStart,
+  MAX_DROPPED_SEGMENTS,
+  rollIfAllDeleted,
+} from './retention.ts';
 
 const MAX_RELATIVE_OFFSET = 0x7fffffff;
 
@@ -50,6 +56,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   readonly walNumber: number;
   definedInEpoch = 0;
   waiting = false;
+  /** True once the space reserve has room for the partition's checkpoint entry. */
+  hasReservedEntry = false;
   readonly state: LogState;
   readonly tail: Tail;
   readonly #writer: PartitionWriter;
@@ -126,6 +134,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     const { appendError: error } = state;
     if (error !== undefined) throw error;
     if (batches.length === 0) return;
+    if (!this.hasReservedEntry) state.context.reserveEntry(this.id);
+    this.hasReservedEntry = true;
     if (state.segments.active?.finished ?? true) state.beginSegment();
     else if (shouldRoll(state, batches)) state.sealActive();
     state.add(batches);
@@ -157,7 +167,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     if (state.removed) return;
     state.markDirtySince(sequence);
     if (upTo > tail.durable) {
-      state.context.memory.committed(this, upTo, upTo - tail.durable);
+      state.context.memory.committed(this, tail.durable, upTo);
       tail.durable = upTo;
       state.durableEndOffset = tail.at(upTo - 1).lastOffset + 1;
       state.observer?.durable(state.durableEndOffset);
@@ -281,7 +291,12 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
         const replayed = checkpoints.map(({ snapshot }) => snapshot?.offset ?? start);
         return dropSegments(state, Math.min(start, ...referenced, ...replayed));
       };
-      return (await state.context.deletions.run(() => this.#withIoLockUnlessOffline(drop))) ?? 0;
+      for (let total = 0; ;) {
+        const dropped =
+          (await state.context.runDeletion('rename', () => this.#withIoLockUnlessOffline(drop))) ?? 0;
+        total += dropped;
+        if (dropped < MAX_DROPPED_SEGMENTS) return total;
+      }
     } catch (error) {
       throw error instanceof LogError ? error : state.context.writeFailed(error);
     }

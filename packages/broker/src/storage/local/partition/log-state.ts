@@ -329,7 +329,7 @@ interface StartOffsetWaiter {
 export class LogStartOffset {
   #offset: number;
   #pending: number | undefined;
-  #waiters: readonly StartOffsetWaiter[] = NONE;
+  #waiters: StartOffsetWaiter[] | undefined;
 
   constructor(offset: number) {
     this.#offset = offset;
@@ -352,7 +352,7 @@ export class LogStartOffset {
     return new Promise((resolve, reject) => {
       this.#pending = Math.max(offset, this.#pending ?? 0);
       const done = (error: LogError | undefined): void => (error === undefined ? resolve() : reject(error));
-      this.#waiters = [...this.#waiters, { offset, done }];
+      (this.#waiters ??= []).push({ offset, done });
     });
   }
 
@@ -363,15 +363,15 @@ export class LogStartOffset {
 
   /** Resolves the waiters whose offset is durable. */
   notifyWaiters(): void {
-    const done = this.#waiters.filter((waiter) => waiter.offset <= this.#offset);
-    this.#waiters = this.#waiters.filter((waiter) => waiter.offset > this.#offset);
+    const done = this.#waiters?.filter((waiter) => waiter.offset <= this.#offset) ?? [];
+    this.#waiters = this.#waiters?.filter((waiter) => waiter.offset > this.#offset);
     for (const waiter of done) waiter.done(undefined);
   }
 
   discardPending(error: LogError): void {
     this.#pending = undefined;
-    const waiters = this.#waiters;
-    this.#waiters = [];
+    const waiters = this.#waiters ?? [];
+    this.#waiters = undefined;
     for (const waiter of waiters) waiter.done(error);
   }
 }
@@ -434,12 +434,17 @@ export class SnapshotFiles {
         changed = true;
       }
       this.#pending = this.#pending.slice(1);
-      this.#newest =
-        content === undefined || content.length > this.#context.config.inlineSnapshotBytes
-          ? { offset, stored: content !== undefined }
-          : { offset, stored: true, content: Buffer.from(content).toString('base64') };
+      this.setNewest(offset, content);
     }
     return changed;
+  }
+
+  /** Records the newest snapshot whose file exists, or that needs no file. */
+  setNewest(offset: number, content: Uint8Array | undefined): void {
+    this.#newest =
+      content === undefined || content.length > this.#context.config.inlineSnapshotBytes
+        ? { offset, stored: content !== undefined }
+        : { offset, stored: true, content: Buffer.from(content).toString('base64') };
   }
 
   /** Offsets of the stored snapshots, newest first. */

@@ -10,6 +10,9 @@
 import type { LogState } from './log-state.ts';
 import type { Segment } from '../segment/segment.ts';
 
+/** After this many segments, the other partitions get their turn. */
+export const MAX_DROPPED_SEGMENTS = 16;
+
 /**
  * Returns the start offset that retention allows, or 0 if nothing can be deleted. Rolls the active segment if
  * it can be deleted too.
@@ -92,9 +95,9 @@ export async function hasSegmentBelowStart(log: LogState): Promise<boolean> {
 }
 
 /**
- * Removes the segments that lie entirely below the offset `start`, and returns how many were removed. A
- * checkpoint must already record that start offset. The caller must hold the I/O mutex and must have flushed
- * the log.
+ * Removes up to `MAX_DROPPED_SEGMENTS` segments that lie entirely below the offset `start`, and returns how
+ * many were removed. A checkpoint must already record that start offset. The caller must hold the I/O mutex
+ * and must have flushed the log.
  */
 export async function dropSegments(log: LogState, start: number): Promise<number> {
   const { context } = log;
@@ -104,7 +107,7 @@ export async function dropSegments(log: LogState, start: number): Promise<number
     segment !== undefined && next !== undefined;
     [segment, next] = log.segments.known
   ) {
-    if (next.baseOffset > start) break;
+    if (next.baseOffset > start || dropped.length === MAX_DROPPED_SEGMENTS) break;
     log.segments.remove(segment);
     context.cache.invalidate(segment);
     await segment.retire();
@@ -122,8 +125,8 @@ export function scheduleDeletion({ context, config }: LogState, segments: readon
   context.clock.setTimer(context.isDiskFull() ? 0 : config.fileDeleteDelayMs, () => {
     for (const segment of segments) {
       // The next directory scan deletes any leftovers.
-      context.deletions
-        .run(() => segment.destroy())
+      context
+        .runDeletion('remove', () => segment.destroy())
         .catch((error: unknown) => {
           context.metrics.maintenanceFailures.retention += 1;
           context.logger?.warn(
