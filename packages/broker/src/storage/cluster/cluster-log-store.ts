@@ -30,7 +30,7 @@ import { StorageMetrics } from '../storage-metrics.ts';
 import { type Database, DatabaseError } from '../postgres/database.ts';
 import { lockOutOlder } from '../postgres/migrate.ts';
 import { HEALTH_VERSION } from '../postgres/schema.ts';
-import { TailMemory } from '../tail.ts';
+import { TailMemory } from '../tail-memory.ts';
 import type { PartitionBatches } from './bound-checksum.ts';
 import { type ClusterLogContext, ClusterPartitionLog } from './cluster-partition-log.ts';
 import { type ClusterLogConfig, DEFAULT_CLUSTER_LOG_CONFIG } from './config.ts';

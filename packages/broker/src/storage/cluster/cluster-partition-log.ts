@@ -30,7 +30,8 @@ import {
   type ReadLimits,
 } from '../partition-log.ts';
 import { DatabaseError } from '../postgres/database.ts';
-import { readTail, Tail, type TailMemory } from '../tail.ts';
+import { type TailMemory } from '../tail-memory.ts';
+import { readTail, Tail } from '../tail.ts';
 import { AbortedTransactions } from './aborted-transactions.ts';
 import {
   type CompactableRows,

@@ -5,7 +5,7 @@
 // - Journal: the PostgreSQL table that receives each commit, with the batches of many partitions together.
 // - Materialization: moving journal entries into per-partition rows of the `batches` table.
 // - Merge: combining many small rows of one partition into a larger row.
-import type { TailLimits } from '../tail.ts';
+import type { TailLimits } from '../tail-memory.ts';
 
 export interface ClusterLogConfig extends TailLimits {
   /**

@@ -1,9 +1,11 @@
 // The background work after commits: flushing and checkpointing.
 //
-// - A flush frees memory by writing tails (the in-memory batches of partitions) to segments. It starts with
-//   the partition that has waited longest.
+// - A flush frees memory by writing tails (the in-memory batches of partitions) to segments.
 // - A checkpoint makes full write-ahead log (WAL) files reusable. It syncs every partition that still depends
 //   on those files, then replaces the checkpoint file.
+//
+// A checkpoint of many partitions can take a minute. It then paces the commits, so that they do not fill the
+// WAL early and wait for the rest of that minute.
 //
 // On a full disk, flushing pauses. A checkpoint then skips the partitions that it cannot sync, so that it can
 // still free the space of the others.
@@ -25,10 +27,11 @@ import {
   type RemovedPartition,
   type WalRange,
 } from './checkpoint-file.ts';
+import { CommitPacer } from './commit-pacer.ts';
 import type { GroupCommit } from './wal/group-commit.ts';
 import type { LocalLogConfig } from './config.ts';
 import { isNoSpace } from './space-reserve.ts';
-import type { TailMemory, TailOwner } from '../tail.ts';
+import type { TailMemory, TailOwner } from '../tail-memory.ts';
 import type { WalFiles } from './wal/wal-files.ts';
 
 /**
@@ -37,6 +40,8 @@ import type { WalFiles } from './wal/wal-files.ts';
  */
 const SYNC_CONCURRENCY = 3;
 
+/** A checkpoint paces the commits if it syncs more than this part of `manyPartitions`. */
+const PACED_FRACTION = 0.1;
 const REMOVAL_DELAY_MS = 5000;
 /** Writing this many entries of the checkpoint file costs no more than syncing the file. */
 const FREE_ENTRIES = 1000;
@@ -100,6 +105,8 @@ export class Checkpointer {
   #flushing: Promise<void> | undefined;
   #running: Promise<void> | undefined;
   #rerun = false;
+  /** The pacer of the latest checkpoint, if it had many partitions. */
+  #pacer: CommitPacer | undefined;
   #removalDelay: Promise<unknown> | undefined;
   /** The part of the interval between checkpoints that pays for writing the entries of all partitions. */
   #entryIntervalBytes = 0;
@@ -161,6 +168,11 @@ export class Checkpointer {
     return commit.directBytes >= Math.max(config.directCheckpointBytes, this.#entryIntervalBytes);
   }
 
+  /** Returns a promise if the next commit must wait for the running checkpoint's progress. */
+  pace(): Promise<void> | undefined {
+    return this.#pacer?.wait(this.#deps.wal.usedBytes);
+  }
+
   /** Flushes tails to segments until at most half of `flushBytes` remains unwritten. */
   flush(): void {
     this.#flushing ??= this.#flush().finally(() => {
@@ -179,7 +191,7 @@ export class Checkpointer {
     return (
       this.#deps.writeError() === undefined &&
       memory.excessBytes > config.flushBytes &&
-      memory.oldestUnwritten !== undefined
+      memory.nextToFlush !== undefined
     );
   }
 
@@ -239,7 +251,7 @@ export class Checkpointer {
     const { memory, config } = this.#deps;
     try {
       while (memory.excessBytes > config.flushBytes / 2 && this.#deps.writeError() === undefined) {
-        const log = memory.oldestUnwritten;
+        const log = memory.nextToFlush;
         if (log === undefined) return;
         await log.flush();
       }
@@ -317,7 +329,14 @@ export class Checkpointer {
   /** Returns the logs that were synced. Rejects the waiters of a log that ran out of space. */
   async #syncLogs(logs: readonly CheckpointMember[], waiters: WaitersByLog): Promise<CheckpointMember[]> {
     const synced: CheckpointMember[] = [];
+    const { config, wal } = this.#deps;
+    const isLong = logs.length > config.manyPartitions * PACED_FRACTION;
+    using pacer = isLong
+      ? new CommitPacer(logs.length, wal.usedBytes, config.walMaxBytes - 2 * config.walFileBytes)
+      : undefined;
+    this.#pacer = pacer;
     await forEachConcurrent(logs.toReversed(), SYNC_CONCURRENCY, async (log) => {
+      pacer?.step();
       if (!this.#hasTimeLeft() || this.#deps.failure() !== undefined) return;
       if (!waiters.has(log) && !this.#deps.hasSpareSpace()) return;
       try {

@@ -27,7 +27,7 @@ import {
   type StorageMemory,
 } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
-import { TailMemory } from '../tail.ts';
+import { TailMemory } from '../tail-memory.ts';
 import type { CarriedOverBatches } from './carry-over.ts';
 import { estimateEntryBytes, type PartitionCheckpoint } from './checkpoint-file.ts';
 import { Checkpointer, type CheckpointMember } from './checkpointer.ts';
@@ -469,12 +469,8 @@ export class LocalLogStore implements LogStore {
       // flush.
       this.#checkpointer.flushIfDue();
     });
-    this.#commit.beforeCommit = (members) => {
-      const pendingBytes = this.#pendingBytes;
-      if (this.isDiskFull || !this.#reserve.covers(pendingBytes)) return this.#reserveSpace(members());
-      this.#reserve.refillInBackground(pendingBytes);
-      return undefined;
-    };
+    this.#commit.beforeCommit = (members) =>
+      this.#checkpointer.pace()?.then(() => this.#checkReserve(members)) ?? this.#checkReserve(members);
     this.#commit.onCommitted = () => this.#checkpointer.startDueWork();
     this.#commit.onFailure = (error) => {
       const reason = this.#diskState.writeFailed(error);
@@ -514,6 +510,13 @@ export class LocalLogStore implements LogStore {
       for (const log of this.#open.values()) log.discard(reason);
       this.#options.onFatal(reason);
     };
+  }
+
+  #checkReserve(members: () => readonly CommitMember[]): Promise<void> | undefined {
+    const pendingBytes = this.#pendingBytes;
+    if (this.isDiskFull || !this.#reserve.covers(pendingBytes)) return this.#reserveSpace(members());
+    this.#reserve.refillInBackground(pendingBytes);
+    return undefined;
   }
 
   /** Grows the reserve for a commit. Throws if the disk is full and the commit has batches of producers. */

@@ -3,7 +3,7 @@ import type { Clock, Disk } from '@moldau/runtime';
 import type { CleanerConfig } from '../compaction/compactor.ts';
 import type { LogError, PartitionId, StorageLogger } from '../partition-log.ts';
 import type { StorageMetrics } from '../storage-metrics.ts';
-import type { TailMemory } from '../tail.ts';
+import type { TailMemory } from '../tail-memory.ts';
 import type { CheckpointMember } from './checkpointer.ts';
 import type { LocalLogConfig } from './config.ts';
 import type { FilePool } from './segment/file-pool.ts';

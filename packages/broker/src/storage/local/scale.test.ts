@@ -206,3 +206,51 @@ it('records the removals of many partitions with few checkpoints', async () => {
   await fixture.powerCut();
   assert.equal((await fixture.run(fixture.store.listPartitions())).length, PARTITIONS - 100);
 });
+
+/**
+ * Appends to partition 0 as a producer does, and returns the most disk calls during which one append waited.
+ */
+async function findLongestWait(
+  fixture: LocalLogFixture,
+  log: PartitionLog,
+  batches: number,
+): Promise<number> {
+  let longest = 0;
+  for (let count = 0; count < batches; count++) {
+    const before = fixture.calls.length;
+    while (fixture.store.pressure) await fixture.runFor(1);
+    appendMany(log, 1, { size: 8 * KB });
+    while (log.durableEndOffset < log.endOffset) await fixture.runFor(1);
+    longest = Math.max(longest, fixture.calls.length - before);
+  }
+  return longest;
+}
+
+it('does not make a busy partition wait for the flush of many others', async () => {
+  const limits = {
+    flushBytes: 32 * KB,
+    pressureBytes: 64 * KB,
+    manyPartitions: 0,
+    tailBytesPerPartition: 220,
+  };
+  const fixture = await LocalLogFixture.start(limits);
+  const logs = await openAll(fixture);
+  for (const log of logs) appendMany(log, 1);
+  assert((await findLongestWait(fixture, logs[0]!, 100)) < PARTITIONS);
+  assert.deepEqual(await listDirectories(fixture), ['topic-0']);
+});
+
+it('paces the commits during a checkpoint of many partitions', async () => {
+  const wal = {
+    walFileBytes: 64 * KB,
+    walCheckpointBytes: 512 * KB,
+    walMaxBytes: 2048 * KB,
+    manyPartitions: 1000,
+  };
+  const fixture = await LocalLogFixture.start(wal);
+  const logs = await openAll(fixture);
+  for (const log of logs) appendMany(log, 1);
+  const longest = await findLongestWait(fixture, logs[0]!, 400);
+  assert.equal((await listDirectories(fixture)).length, PARTITIONS);
+  assert(longest < PARTITIONS, `an append waited for ${longest} calls`);
+});

@@ -20,7 +20,7 @@ import { type Clock, type Disk, DiskError } from '@moldau/runtime';
 import { DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
 import { type LogConfig, LogError, type PartitionId, partitionIdKey } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
-import { TailMemory } from '../tail.ts';
+import { TailMemory } from '../tail-memory.ts';
 import { addDurableBatch, type CarriedBatch, HeldBatches, type HeldPartition } from './carry-over.ts';
 import type { PartitionCheckpoint, WalRange } from './checkpoint-file.ts';
 import { type LocalLogConfig, tailAllowance } from './config.ts';

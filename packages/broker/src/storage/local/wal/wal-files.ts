@@ -85,6 +85,11 @@ export class WalFiles {
     return bytes;
   }
 
+  /** The size of the sealed files, and of the frames in the current one. */
+  get usedBytes(): number {
+    return this.sealedBytes + (this.#current?.end ?? 0);
+  }
+
   /** The sequence number of the last frame in the sealed files, or 0 if no file is sealed. */
   get sealedUpTo(): number {
     return this.#sealed.at(-1)?.lastSequence ?? 0;

@@ -1,0 +1,252 @@
+// The memory budget of the tails of all partitions. It tracks usage, chooses what to flush, evicts batches
+// and signals backpressure. While `pressure` is true, the network layer stops reading from producers.
+//
+//   commits, oldest first:   [p1: 3 batches][p2: 1][p1: 2] ... [p7: 4]
+//                             ^ evicted first, once written     ^ caught-up consumers read here
+//
+// There are two such queues. One has the commits of partitions with only a few unwritten bytes. Flushing
+// thousands of those takes many seconds and frees little, so the other commits do not wait behind them.
+//
+// A batch keeps its objects and its whole request in memory, including the request's rejected batches. The
+// limits therefore also apply to this weight.
+//
+// Invariants:
+// - Only written batches are evicted.
+// - Each queue includes a buffer in its weight once, with the first commit that refers to it.
+import type { StorageMemory } from './partition-log.ts';
+import type { Tail } from './tail.ts';
+
+/** The memory of the objects that describe a batch. */
+const BATCH_OBJECT_BYTES = 320;
+/** Unwritten batches may weigh this many times their size before their weight counts instead. */
+const MAX_WEIGHT_RATIO = 3;
+/** A partition is sparse while its unwritten batches are within both limits. */
+const SPARSE = { batches: 4, bytes: 4096 };
+/** The sparse partitions are flushed only while the others weigh less than this part of `pressureBytes`. */
+const DENSE_FRACTION = 1 / 16;
+/** After this many writes, backpressure ends as soon as the limit is kept, because the writes are small. */
+const MAX_WRITES_PER_PAUSE = 64;
+/** A queue is trimmed once at least this many entries, and at least half of all, have been evicted. */
+const QUEUE_TRIM_THRESHOLD = 1024;
+
+export interface TailLimits {
+  /**
+   * Limit on the batches in memory, across all partitions. This covers unwritten batches and recent batches
+   * cached for consumers.
+   */
+  readonly tailMaxBytes: number;
+  /**
+   * Backpressure starts when the unwritten bytes exceed this value, and stops when they fall to half of this
+   * value.
+   */
+  readonly pressureBytes: number;
+  /**
+   * Appends are rejected when the unwritten bytes exceed this value. This limit protects against callers that
+   * ignore backpressure (`TailMemory.pressure`).
+   */
+  readonly unwrittenMaxBytes: number;
+}
+
+/** The partition that a tail belongs to. */
+export interface TailOwner {
+  readonly tail: Tail;
+}
+
+export class TailMemory<Owner extends TailOwner> {
+  readonly #limits: TailLimits;
+  readonly #dense = new CommitQueue<Owner>();
+  readonly #sparse = new CommitQueue<Owner>();
+  #held = 0;
+  #unwritten = 0;
+  #allowanceBytes = 0;
+  #pressure = false;
+  #writesInPause = 0;
+  readonly #listeners = new Set<(pressure: boolean) => void>();
+
+  constructor(limits: TailLimits) {
+    this.#limits = limits;
+  }
+
+  /** Total size of the batches in memory. */
+  get heldBytes(): number {
+    return this.#held;
+  }
+
+  /** Total size of the batches that have not been written to a segment. */
+  get unwrittenBytes(): number {
+    return this.#unwritten;
+  }
+
+  /** The unwritten bytes beyond the allowance. Negative while some of the allowance is unused. */
+  get excessBytes(): number {
+    const weight = this.#dense.unwrittenWeight + this.#sparse.unwrittenWeight;
+    return Math.max(this.#unwritten, weight / MAX_WEIGHT_RATIO) - this.#allowanceBytes;
+  }
+
+  /** Raises all limits by `bytes`, instead of by the previous allowance. */
+  setAllowance(bytes: number): void {
+    this.#allowanceBytes = bytes;
+    this.#evict();
+    this.#updatePressure();
+  }
+
+  usage(): Omit<StorageMemory, 'read'> {
+    return {
+      unwritten: {
+        usedBytes: this.#unwritten,
+        limitBytes: this.#limits.pressureBytes + this.#allowanceBytes,
+      },
+      tail: { usedBytes: this.#held, limitBytes: this.#limits.tailMaxBytes + this.#allowanceBytes },
+    };
+  }
+
+  get pressure(): boolean {
+    return this.#pressure;
+  }
+
+  onPressure(listener: (pressure: boolean) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** True if appends must be rejected. */
+  get exhausted(): boolean {
+    return this.excessBytes > this.#limits.unwrittenMaxBytes;
+  }
+
+  appended(bytes: number): void {
+    this.#held += bytes;
+    this.#unwritten += bytes;
+    this.#updatePressure();
+  }
+
+  discarded(bytes: number): void {
+    this.released(bytes, bytes);
+  }
+
+  /** Records that the batches from tail index `from` up to `upTo` are durable. */
+  committed(owner: Owner, from: number, upTo: number): void {
+    (isSparse(owner.tail, upTo) ? this.#sparse : this.#dense).add(owner, from, upTo);
+    if (owner.tail.written < upTo) this.#updatePressure();
+  }
+
+  /** Records that `bytes` have been written to a segment. */
+  written(bytes: number): void {
+    this.#unwritten -= bytes;
+    this.#writesInPause += 1;
+    this.#evict();
+    this.#updatePressure();
+  }
+
+  /**
+   * Records that a tail has dropped batches, for example because the partition was removed or compacted.
+   * @param held the total size of the dropped batches
+   * @param unwritten the size of the dropped batches that were not yet in a segment
+   */
+  released(held: number, unwritten: number): void {
+    this.#held -= held;
+    this.#unwritten -= unwritten;
+    this.#dense.skipWritten();
+    this.#sparse.skipWritten();
+    this.#updatePressure();
+  }
+
+  /** The partition to flush next, or undefined if every durable batch is in a segment. */
+  get nextToFlush(): Owner | undefined {
+    const [dense, sparse] = [this.#dense.skipWritten(), this.#sparse.skipWritten()];
+    return this.#dense.unwrittenWeight > this.#limits.pressureBytes * DENSE_FRACTION
+      ? dense
+      : (sparse ?? dense);
+  }
+
+  /** Evicts the oldest written batches until usage is within the limit. */
+  #evict(): void {
+    const limit = this.#limits.tailMaxBytes + this.#allowanceBytes;
+    for (const queue of [this.#sparse, this.#dense]) {
+      queue.skipWritten();
+      while (
+        queue.hasWritten &&
+        Math.max(this.#held, this.#dense.heldWeight + this.#sparse.heldWeight) > limit
+      )
+        this.#held -= queue.evictOldest();
+    }
+  }
+
+  #updatePressure(): void {
+    const limit = this.#limits.pressureBytes;
+    const waitsForHalf = this.#pressure && this.#writesInPause < MAX_WRITES_PER_PAUSE;
+    const pressure = this.excessBytes > (waitsForHalf ? limit / 2 : limit);
+    if (pressure === this.#pressure) return;
+    this.#pressure = pressure;
+    this.#writesInPause = 0;
+    for (const listener of this.#listeners) listener(pressure);
+  }
+}
+
+function isSparse(tail: Tail, upTo: number): boolean {
+  if (tail.written >= upTo || upTo - tail.written > SPARSE.batches) return false;
+  let bytes = 0;
+  for (let i = tail.written; i < upTo; i++) bytes += tail.at(i).bytes.length;
+  return bytes <= SPARSE.bytes;
+}
+
+interface CommitEntry<Owner extends TailOwner> {
+  readonly owner: Owner;
+  /** The tail index after the last batch of this commit. */
+  readonly upTo: number;
+  /** The memory that the commit keeps alive, in bytes. */
+  readonly weight: number;
+}
+
+class CommitQueue<Owner extends TailOwner> {
+  /** The weight of the entries from `#evictFrom` on. */
+  heldWeight = 0;
+  /** The weight of the entries from `#writeFrom` on. */
+  unwrittenWeight = 0;
+  readonly #entries: CommitEntry<Owner>[] = [];
+  #evictFrom = 0;
+  #writeFrom = 0;
+  /** The buffers that an entry's weight has included. A pooled buffer has another identity in each use. */
+  readonly #weighed = new WeakSet<object>();
+
+  /** Whether `skipWritten` has passed an entry that is not evicted. */
+  get hasWritten(): boolean {
+    return this.#evictFrom < this.#writeFrom;
+  }
+
+  add(owner: Owner, from: number, upTo: number): void {
+    let weight = (upTo - from) * BATCH_OBJECT_BYTES;
+    for (let i = from; i < upTo; i++) {
+      const { bytes, memory } = owner.tail.at(i);
+      const buffer = memory ?? bytes.buffer;
+      if (this.#weighed.has(buffer)) continue;
+      this.#weighed.add(buffer);
+      weight += bytes.buffer.byteLength;
+    }
+    this.#entries.push({ owner, upTo, weight });
+    this.heldWeight += weight;
+    this.unwrittenWeight += weight;
+  }
+
+  /** Passes the written entries at the front. Returns the owner of the first unwritten one. */
+  skipWritten(): Owner | undefined {
+    for (; this.#writeFrom < this.#entries.length; this.#writeFrom++) {
+      const { owner, upTo, weight } = this.#entries[this.#writeFrom]!;
+      if (owner.tail.written < upTo) return owner;
+      this.unwrittenWeight -= weight;
+    }
+    return undefined;
+  }
+
+  /** Returns the size of the evicted batches. Requires `hasWritten`. */
+  evictOldest(): number {
+    const { owner, upTo, weight } = this.#entries[this.#evictFrom++]!;
+    this.heldWeight -= weight;
+    if (this.#evictFrom >= QUEUE_TRIM_THRESHOLD && this.#evictFrom * 2 >= this.#entries.length) {
+      this.#entries.splice(0, this.#evictFrom);
+      this.#writeFrom -= this.#evictFrom;
+      this.#evictFrom = 0;
+    }
+    return owner.tail.evictTo(upTo);
+  }
+}
