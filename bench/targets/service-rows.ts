@@ -19,6 +19,8 @@ function serviceRow(
     id,
     title,
     comparesDurability: true,
+    // The memory is that of this load, without the buffers that larger batches leave.
+    ...(id === 'awaiting-64' && { needsFreshServer: true }),
     async measure(session) {
       await using services = new Services(
         session.address,

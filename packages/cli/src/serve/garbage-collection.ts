@@ -1,23 +1,25 @@
-// Tunes V8's garbage collector for a broker. See docs/internals/performance.md for the measurements.
+// Tunes V8's garbage collector for a broker, so that its memory follows its load. See
+// docs/decisions/node-flags.md.
+//
+// V8 lets the old generation grow by as little as 10% under light load, and frequent collections then
+// determine the p99 latency. Under heavy load it allows 300%, and most of a large broker's memory is then
+// garbage. It also lets the young generation reach 128 MB, where a minor collection takes several ms for each
+// MB that survives.
 //
 // Invariants: no timer of this module keeps the process alive.
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-/**
- * How much the old generation may grow between two major collections. V8 itself allows as little as 10% under
- * light load, so that frequent collections determine the p99 latency. Under heavy load it allows 300%, so
- * that most of a large broker's memory is garbage.
- */
-const GROWTH_BYTES = 40 * 2 ** 20;
+const MB = 2 ** 20;
+const INTERVAL_MS = 250;
+/** The rate of garbage is an average over about this time. */
+const AVERAGE_MS = 10_000;
+/** Between two major collections, the old generation may grow by this much, or for this long. */
+const GROWTH = { bytes: 40 * MB, seconds: 8 };
 /** The growth in percent is one of these values, so that the flag rarely changes. */
 const GROWTH_PERCENTS = [200, 100, 50, 25, 15] as const;
-/**
- * The young generation stops growing once it can hold this much. V8 would let it reach 64 MB, and a minor
- * collection takes several ms for each MB that survives.
- */
-const MAX_YOUNG_BYTES = 3.5 * 2 ** 20;
-const INTERVAL_MS = 250;
+/** The young generation stops growing at the first capacity, or at the second if much garbage outlives it. */
+const YOUNG = { bytes: 3.5 * MB, busyBytes: 15 * MB, busyBytesPerSecond: 8 * MB };
 /** The delay before the first collection. An idle broker has then finished its background startup work. */
 const STARTUP_GC_DELAY_MS = 10_000;
 /** The broker is idle if its event loop utilization is below this fraction. */
@@ -33,26 +35,33 @@ export function tuneGarbageCollection(engine: 'local' | 'cluster'): void {
     if (flags.get(name) !== value) setFlagsFromString(`--${name}=${value}`);
     flags.set(name, value);
   };
+  let [oldBytes, garbagePerSecond] = [0, 0];
   const adjust = (): void => {
     const spaces = new Map(getHeapSpaceStatistics().map((space) => [space.space_name, space]));
-    set('heap-growing-percent', chooseGrowthPercent(spaces.get('old_space')!.space_used_size));
-    // A cluster's requests wait for remote services, and would outlive a small young generation.
-    if (engine === 'cluster') return;
-    // V8 reads `--max-semi-space-size` only at startup.
-    const young = spaces.get('new_space')!;
-    set(
-      'semi-space-growth-factor',
-      young.space_used_size + young.space_available_size >= MAX_YOUNG_BYTES ? 1 : 2,
-    );
+    const [old, young] = [spaces.get('old_space')!, spaces.get('new_space')!];
+    const freedBytes = Math.max(0, oldBytes - old.space_used_size);
+    garbagePerSecond += (1000 * freedBytes - INTERVAL_MS * garbagePerSecond) / AVERAGE_MS;
+    oldBytes = old.space_used_size;
+    const youngBytes = young.space_used_size + young.space_available_size;
+    const { growthPercent, growsYoung } = chooseGrowth({ oldBytes, youngBytes, garbagePerSecond });
+    set('heap-growing-percent', growthPercent);
+    // V8 reads `--max-semi-space-size` only at startup. A cluster's requests wait for remote services, and
+    // would outlive a small young generation.
+    set('semi-space-growth-factor', growsYoung || engine === 'cluster' ? 2 : 1);
   };
   adjust();
   setInterval(adjust, INTERVAL_MS).unref();
 }
 
-function chooseGrowthPercent(oldBytes: number): number {
-  return (
-    GROWTH_PERCENTS.find((percent) => (oldBytes * percent) / 100 <= GROWTH_BYTES) ?? GROWTH_PERCENTS.at(-1)!
-  );
+/** @param heap the use of the old generation, the young one's capacity, and what major collections free */
+export function chooseGrowth(heap: { oldBytes: number; youngBytes: number; garbagePerSecond: number }) {
+  const { oldBytes, youngBytes, garbagePerSecond } = heap;
+  const growthBytes = Math.max(GROWTH.bytes, GROWTH.seconds * garbagePerSecond);
+  const fits = (percent: number): boolean => (oldBytes * percent) / 100 <= growthBytes;
+  return {
+    growthPercent: GROWTH_PERCENTS.find(fits) ?? GROWTH_PERCENTS.at(-1)!,
+    growsYoung: youngBytes < (garbagePerSecond > YOUNG.busyBytesPerSecond ? YOUNG.busyBytes : YOUNG.bytes),
+  };
 }
 
 /**

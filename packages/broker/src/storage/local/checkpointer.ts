@@ -251,6 +251,8 @@ export class Checkpointer {
     const { memory, config } = this.#deps;
     try {
       while (memory.excessBytes > config.flushBytes / 2 && this.#deps.writeError() === undefined) {
+        // Flushing thousands of small partitions would outlast a shutdown's time limit.
+        if (this.#stopped) return;
         const log = memory.nextToFlush;
         if (log === undefined) return;
         await log.flush();

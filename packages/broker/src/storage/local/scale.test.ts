@@ -254,3 +254,12 @@ it('paces the commits during a checkpoint of many partitions', async () => {
   assert.equal((await listDirectories(fixture)).length, PARTITIONS);
   assert(longest < PARTITIONS, `an append waited for ${longest} calls`);
 });
+
+it('does not wait for a flush of many partitions when it closes', async () => {
+  const fixture = await LocalLogFixture.start({ flushBytes: KB, closeTimeoutMs: 0 });
+  for (const log of await openAll(fixture)) appendMany(log, 1);
+  await fixture.run(fixture.store.close());
+  assert((await listDirectories(fixture)).length < PARTITIONS / 10);
+  await fixture.powerCut();
+  for (const log of await openAll(fixture)) assert.deepEqual(await readAll(fixture, log), [0]);
+});

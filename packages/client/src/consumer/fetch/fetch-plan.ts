@@ -78,8 +78,7 @@ export function planFetches(
       leaderless.push(partition);
       continue;
     }
-    const usesFollower = partition.preferredUntil > now && image.brokers.has(partition.preferredReplica);
-    const broker = usesFollower ? partition.preferredReplica : info.leader;
+    const broker = chooseBroker(partition, image, now);
     let plan = brokers.get(broker);
     if (plan === undefined) {
       plan = { requested: new Map(), partitions: new Map(), draining: [], hasTopicIds: true };
@@ -105,4 +104,11 @@ export function planFetches(
     });
   }
   return { brokers, leaderless, nextRetry };
+}
+
+/** Returns the ID of the broker to fetch the partition from, or -1 if it has no known leader. */
+export function chooseBroker(partition: AssignedPartition, image: ClusterImage, now: number): number {
+  if (partition.preferredUntil > now && image.brokers.has(partition.preferredReplica))
+    return partition.preferredReplica;
+  return image.topics.get(partition.topic)?.partitions[partition.partition]?.leader ?? -1;
 }

@@ -34,7 +34,7 @@ import { acquireConnectionKey, type ConnectionKeyLease } from '../../cluster/con
 import { brokerError, KafkaError } from '../../errors/kafka-error.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
 import type { ByteBudget } from './byte-budget.ts';
-import { type BrokerPlan, partitionAllowance, planFetches } from './fetch-plan.ts';
+import { type BrokerPlan, chooseBroker, partitionAllowance, planFetches } from './fetch-plan.ts';
 import {
   type FetchEvents,
   FetchResponseHandler,
@@ -137,9 +137,13 @@ export class Fetcher {
   }
 
   /** Called when records of the partition were read or processed. */
-  onDrained({ buffer, paused }: AssignedPartition): void {
-    if (buffer.unreadBytes < this.#allowance || (this.#budgetExhausted && (paused || this.#hasCapacity)))
-      this.wake();
+  onDrained(partition: AssignedPartition): void {
+    const { buffer, paused } = partition;
+    if (this.#budgetExhausted && (paused || this.#hasCapacity)) return this.wake();
+    if (this.#wakeScheduled || buffer.unreadBytes >= this.#allowance) return;
+    // A plan visits every partition, and the response of the fetch in flight causes one anyway.
+    const broker = chooseBroker(partition, this.#cluster.image, this.#cluster.clock.monotonic());
+    if (this.#brokerStates.get(broker)?.inFlight !== true) this.wake();
   }
 
   /** Called when a reader starts waiting for records. */
