@@ -6,27 +6,39 @@ import type { Row, Session } from './session.ts';
 
 const PARTITIONS = 12;
 const SECONDS = 2;
+/** V8 needs about this long on a fresh server, and its compiler's CPU time is not visible by itself. */
+const FRESH_WARM_UP_MS = 20_000;
 const PACED_SECONDS = 3;
 const PACED_RATE = 5000;
 /** More than any system writes in a round. */
 const WARM_BYTES = 100_000 * SERVICE_RECORD_BYTES;
 
 function serviceRow(
-  { id, title, clients }: { id: string; title: string; clients: number },
+  {
+    id,
+    title,
+    clients,
+    needsFreshServer,
+  }: Pick<Row, 'id' | 'title' | 'needsFreshServer'> & { clients: number },
   load: (services: Services, session: Session) => Promise<Values>,
 ): Row {
   return {
     id,
     title,
     comparesDurability: true,
-    // The memory is that of this load, without the buffers that larger batches leave.
-    ...(id === 'awaiting-64' && { needsFreshServer: true }),
+    ...(needsFreshServer && { needsFreshServer }),
     async measure(session) {
       await using services = new Services(
         session.address,
         await session.createTopic(id, PARTITIONS),
         clients,
       );
+      if (needsFreshServer)
+        for (
+          const endMs = performance.now() + FRESH_WARM_UP_MS * session.setup.scale;
+          performance.now() < endMs;
+        )
+          await load(services, session);
       await session.whenWarm(() => session.withWarmPages(WARM_BYTES, () => load(services, session)));
     },
   };
@@ -40,8 +52,14 @@ async function awaitRecords(services: Services, session: Session): Promise<Value
 }
 
 export const SERVICE_ROWS: readonly Row[] = [
+  // On a fresh server, the memory is that of this load, without the buffers that larger batches leave.
   serviceRow(
-    { id: 'awaiting-64', title: '64 clients that each await one 300 B record', clients: 64 },
+    {
+      id: 'awaiting-64',
+      title: '64 clients that each await one 300 B record',
+      clients: 64,
+      needsFreshServer: true,
+    },
     awaitRecords,
   ),
   serviceRow(
