@@ -17,11 +17,11 @@ test('warms up until the rate stops rising', async () => {
 });
 
 test('continues at a flat rate while a JIT compiler is busy', async () => {
-  assert.equal(await countRuns(60, [100, 40], [100, 20], [100, 2]), 3);
+  assert.equal(await countRuns(60, [100, 40], [100, 2], [100, 20], [100, 2], [100, 2], [100, 2]), 6);
 });
 
 test('does not count the recovery from a slow run as a gain', async () => {
-  assert.equal(await countRuns(60, [100, 40], [50, 20], [100, 2]), 3);
+  assert.equal(await countRuns(60, [100, 40], [50, 2], [50, 2], [100, 2]), 4);
 });
 
 test('stops at the time limit if the load never becomes steady', async () => {

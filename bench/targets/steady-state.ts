@@ -17,12 +17,16 @@ export interface Trial {
 const MAX_GAIN = 1.1;
 const MAX_COMPILER_CORE = 5;
 
+/** A JIT compiler that has been busy can pause for a run and then continue. */
+const IDLE_RUNS_AFTER_COMPILING = 3;
+
 /** Calls `run` until a run is no faster than the earlier ones and compiles little, or for `limitSeconds`. */
 export async function untilSteady(limitSeconds: number, run: () => Promise<Trial>): Promise<void> {
-  let best = 0;
+  let [best, missingIdleRuns] = [0, 2];
   for (let elapsed = 0; elapsed < limitSeconds;) {
     const { recordsPerSecond, compilerCore, seconds } = await run();
-    if (elapsed > 0 && recordsPerSecond <= best * MAX_GAIN && compilerCore <= MAX_COMPILER_CORE) return;
+    missingIdleRuns = compilerCore > MAX_COMPILER_CORE ? IDLE_RUNS_AFTER_COMPILING : missingIdleRuns - 1;
+    if (missingIdleRuns <= 0 && recordsPerSecond <= best * MAX_GAIN) return;
     best = Math.max(best, recordsPerSecond);
     elapsed += seconds;
   }
