@@ -196,7 +196,7 @@ export class StoreRig {
     }
     try {
       const { unwritten } = this.store!.memoryUse;
-      const allowance = this.store!.memoryUsage().unwritten!.limitBytes - this.config.pressureBytes;
+      const allowance = this.store!.memoryUsage().unwritten.limitBytes - this.config.pressureBytes;
       model.append(batches);
       assert(
         unwritten <= this.config.unwrittenMaxBytes + allowance,
