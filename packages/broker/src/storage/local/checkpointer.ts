@@ -42,6 +42,7 @@ const SYNC_CONCURRENCY = 3;
 
 /** A checkpoint paces the commits if it syncs more than this part of `manyPartitions`. */
 const PACED_FRACTION = 0.1;
+/** How long a store with more than `manyPartitions` collects removals for one checkpoint. */
 const REMOVAL_DELAY_MS = 5000;
 /** Writing this many entries of the checkpoint file costs no more than syncing the file. */
 const FREE_ENTRIES = 1000;

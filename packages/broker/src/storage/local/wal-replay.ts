@@ -21,9 +21,10 @@ import { DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
 import { type LogConfig, LogError, type PartitionId, partitionIdKey } from '../partition-log.ts';
 import { StorageMetrics } from '../storage-metrics.ts';
 import { TailMemory } from '../tail-memory.ts';
-import { addDurableBatch, type CarriedBatch, HeldBatches, type HeldPartition } from './carry-over.ts';
+import { addDurableBatch } from './carry-over.ts';
 import type { PartitionCheckpoint, WalRange } from './checkpoint-file.ts';
 import { type LocalLogConfig, tailAllowance } from './config.ts';
+import { type CarriedBatch, HeldBatches, type HeldPartition } from './held-batches.ts';
 import type { LogContext } from './log-context.ts';
 import { isCorruption } from './partition/corruption.ts';
 import { LocalPartitionLog } from './partition/local-partition-log.ts';
@@ -45,6 +46,10 @@ import {
 
 /** Flushing is mostly waiting for the disk, so several partitions are flushed concurrently. */
 const FLUSH_CONCURRENCY = 16;
+/**
+ * The part of the limit that remains held after an overflow, so that not every frame sorts the partitions.
+ */
+const HELD_LOW_WATERMARK = 0.75;
 const NO_EPOCHS: PartitionCheckpoint['epochs'] = [];
 
 export interface RecoveryOptions {
@@ -266,7 +271,7 @@ export class WalReplay {
     const partitions = Math.max(this.partitions.size, this.#logs.size + this.#held.partitions.size);
     const maxHeldBytes = config.flushBytes + tailAllowance(config, partitions);
     if (this.#held.bytes > maxHeldBytes)
-      for (const id of this.#held.findExcess(maxHeldBytes * 0.75)) this.#log(id);
+      for (const id of this.#held.findExcess(maxHeldBytes * HELD_LOW_WATERMARK)) this.#log(id);
     if (this.#bytesInFrames > this.#held.bytes + config.flushBytes) {
       this.#held.releaseFrames();
       this.#bytesInFrames = this.#held.bytes;
