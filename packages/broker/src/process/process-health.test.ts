@@ -36,9 +36,8 @@ function createFixture() {
     },
     partitions: {
       unopened: () => state.unopened,
-      get: (_id: string, index: number) => ({
-        log: { offlineError: index === state.corruptIndex ? new Error('corrupt') : undefined },
-      }),
+      offlineError: (_id: string, index: number) =>
+        index === state.corruptIndex ? new Error('corrupt') : undefined,
     },
   };
   const health = new ProcessHealth(sources as never, () => state.isRemoved);
