@@ -31,7 +31,7 @@ export function rejectOptions(message: string): never {
 export const OUT_FLAG = flag.text('the directory for the report (default: bench/results)', 'DIR');
 export const NOTE_FLAG = flag.text('Markdown notes to include in the report', 'FILE');
 
-const SYSTEMS = [
+export const SYSTEMS = [
   'moldau',
   'moldau-os',
   'kafka',

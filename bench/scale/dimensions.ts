@@ -15,6 +15,7 @@ import {
   waitForCoordinator,
 } from '../../test/harness/requests.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
+import { createNumberedTopics, range } from './populate.ts';
 
 export interface Dimension {
   readonly title: string;
@@ -28,7 +29,6 @@ export interface Dimension {
 
 const VALUE = new Uint8Array(200);
 const PARTITIONS_PER_TOPIC = 50;
-const TOPICS_PER_REQUEST = 100;
 const BATCHES_PER_REQUEST = 50_000;
 /** A partition with more segments rolls only large ones. */
 const SEGMENTS_PER_PARTITION = 500;
@@ -36,20 +36,13 @@ const PRODUCE_VERSION = 12;
 /** A prime, so that the load visits all partitions in a scattered order. */
 const STRIDE = 7919;
 
-const range = (length: number, from = 0): number[] => Array.from({ length }, (_, i) => from + i);
-
 export const DIMENSIONS = {
   partitions: {
     title: 'Partitions, each with one record of an idempotent producer',
     sizes: [12_500, 50_000, 200_000],
     async fill(client, size) {
       // The default limit of 200,000 partitions includes those of the benchmark's other topics.
-      const names = range(size / PARTITIONS_PER_TOPIC - 1).map((index) => `topic-${index}`);
-      for (let from = 0; from < names.length; from += TOPICS_PER_REQUEST)
-        checkErrors(
-          'CreateTopics',
-          await createTopics(client, names.slice(from, from + TOPICS_PER_REQUEST), PARTITIONS_PER_TOPIC),
-        );
+      const names = await createNumberedTopics(client, size / PARTITIONS_PER_TOPIC - 1, PARTITIONS_PER_TOPIC);
       await forEachConcurrent(names, 5, async (name) =>
         checkErrors('Produce', await produceBatch(client, name, range(PARTITIONS_PER_TOPIC), smallBatch(1))),
       );

@@ -30,7 +30,7 @@ const FILLED_TOPIC_INTERVAL = 10;
 const TOPICS_PER_REQUEST = 100;
 const COMMITS_IN_FLIGHT = 200;
 
-const range = (length: number, from = 0): number[] => Array.from({ length }, (_, i) => from + i);
+export const range = (length: number, from = 0): number[] => Array.from({ length }, (_, i) => from + i);
 
 /**
  * Populates the empty broker that listens on `port` of 127.0.0.1 without authentication.
@@ -38,12 +38,7 @@ const range = (length: number, from = 0): number[] => Array.from({ length }, (_,
  */
 export async function populate(port: number, population = FULL_POPULATION): Promise<void> {
   using client = await WireClient.open(port);
-  for (let from = 0; from < population.topics; from += TOPICS_PER_REQUEST) {
-    const names = range(Math.min(TOPICS_PER_REQUEST, population.topics - from), from).map(
-      (i) => `topic-${i}`,
-    );
-    await createTopics(client, names, population.partitionsPerTopic);
-  }
+  await createNumberedTopics(client, population.topics, population.partitionsPerTopic);
   const values = range(RECORDS_PER_PARTITION).map((i) => Buffer.from(`record-${i}`));
   for (let topic = 0; topic < population.topics; topic += FILLED_TOPIC_INTERVAL)
     await produce(client, `topic-${topic}`, range(population.partitionsPerTopic), values);
@@ -56,6 +51,14 @@ export async function populate(port: number, population = FULL_POPULATION): Prom
 
 export async function createTopics(client: WireClient, names: readonly string[], numPartitions: number) {
   checkErrors('CreateTopics', await sendCreateTopics(client, names, numPartitions));
+}
+
+/** Creates `topic-0`, `topic-1` and so on, and returns their names. */
+export async function createNumberedTopics(client: WireClient, count: number, partitions: number): Promise<string[]> {
+  const names = range(count).map((index) => `topic-${index}`);
+  for (let from = 0; from < count; from += TOPICS_PER_REQUEST)
+    await createTopics(client, names.slice(from, from + TOPICS_PER_REQUEST), partitions);
+  return names;
 }
 
 /** Appends one batch of `values` to each of the partitions. */

@@ -16,7 +16,7 @@ import { librdkafkaLoad } from '../load/librdkafka.ts';
 import { LoadJvm } from '../load/load-jvm.ts';
 import { checkDataDir, coresInUse, machine } from '../machine.ts';
 import type { Metric } from '../measurement.ts';
-import { applyDefaults, comparisonFlags, type ComparisonOptions, readOptions } from '../options.ts';
+import { applyDefaults, comparisonFlags, type ComparisonOptions, readOptions, SYSTEMS } from '../options.ts';
 import { pin } from '../../test/harness/process-tree.ts';
 import { describeValue, log, readNote, readResult, type RunResult, today, writeResult } from '../report.ts';
 import { findKafka } from '../systems/kafka.ts';
@@ -30,19 +30,7 @@ import { SINGLE_NODE_ROWS } from './single-node-rows.ts';
 import { targetsChart, targetsMarkdown } from './targets-report.ts';
 import { warmUp } from './warm-up.ts';
 
-const DEFAULTS = {
-  name: 'targets',
-  rounds: 5,
-  systems: [
-    'moldau',
-    'moldau-os',
-    'kafka',
-    'kafka-fsync',
-    'moldau-cluster',
-    'moldau-loopback',
-    'kafka-cluster',
-  ],
-} as const;
+const DEFAULTS = { name: 'targets', rounds: 5, systems: SYSTEMS } as const;
 const ROW_IDS = [...new Set([...SINGLE_NODE_ROWS, ...CLUSTER_ROWS].map(({ id }) => id))];
 const FLAGS = {
   rows: flag.choices('only these rows', ROW_IDS, []),

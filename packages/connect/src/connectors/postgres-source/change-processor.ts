@@ -11,7 +11,7 @@ import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
 import { MAX_MESSAGE_BYTES } from '../postgres/bounded-client.ts';
 import { matches, qualify } from './capture-config.ts';
-import { type Origin, toEventTime } from './events/event-writer.ts';
+import { type Origin, toEventTime, wallClockEventTime } from './events/event-writer.ts';
 import type { TableFormat } from './events/table-format.ts';
 import { compilePatterns } from './postgres-source-configs.ts';
 import { describeRelation, type Table } from './server/catalog.ts';
@@ -88,7 +88,7 @@ export class ChangeProcessor {
         if (message.kind !== 'message' || message.isTransactional) return this.#applyChange(message);
         this.#addMessage(message, {
           xid: null,
-          time: toEventTime(Math.floor(this.#context.clock.now()) * 1000),
+          time: wallClockEventTime(this.#context.clock.now()),
           previousLsn: position.lsn,
         });
         return position.advance(message.lsn);

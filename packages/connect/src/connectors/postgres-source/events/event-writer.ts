@@ -92,7 +92,7 @@ export class EventWriter {
 
   /** Sets the processing time of the following events. */
   setTime(ms: number): void {
-    this.#now = toEventTime(Math.floor(ms) * 1000);
+    this.#now = wallClockEventTime(ms);
   }
 
   drain(): SourceRecord[] {
@@ -247,3 +247,6 @@ export class EventWriter {
 export function toEventTime(us: number): EventTime {
   return { ms: Math.floor(us / 1000), us, ns: new ExactNumber(us === 0 ? '0' : `${us}000`) };
 }
+
+/** @param ms milliseconds since the Unix epoch */
+export const wallClockEventTime = (ms: number): EventTime => toEventTime(Math.floor(ms) * 1000);

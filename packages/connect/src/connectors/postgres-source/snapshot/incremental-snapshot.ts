@@ -15,7 +15,7 @@
 //   stream lacks what they wrote before the table was added to the publication.
 
 import { qualify } from '../capture-config.ts';
-import { type Origin, toEventTime } from '../events/event-writer.ts';
+import { type Origin, wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
 import type { CurrentTable, Table } from '../server/catalog.ts';
 import type { Connection, TextRow } from '../server/connection.ts';
@@ -160,7 +160,7 @@ export class IncrementalSnapshot {
     if (table === undefined) throw new TableChangedError('A table has been dropped.');
     const origin = {
       xid: null,
-      time: toEventTime(Math.floor(clock.now()) * 1000),
+      time: wallClockEventTime(clock.now()),
       previousLsn: position.lsn,
     };
     const target = { pending, table, format: this.#context.createFormat(table), visibility, origin };

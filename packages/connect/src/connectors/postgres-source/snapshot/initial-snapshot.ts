@@ -4,7 +4,7 @@
 // PostgreSQL cannot restore that snapshot after a restart. Each chunk is therefore committed with its cursor,
 // and the incremental snapshot continues from there. It also takes over if a table is altered meanwhile.
 
-import { BATCH_RECORDS, toEventTime } from '../events/event-writer.ts';
+import { BATCH_RECORDS, wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
 import type { CurrentTable } from '../server/catalog.ts';
 import { type Connection, quoteLiteral } from '../server/connection.ts';
@@ -25,7 +25,7 @@ export async function initialSnapshot(context: SnapshotContext, name: string): P
   await connection.query(
     `begin isolation level repeatable read read only; set transaction snapshot ${quoteLiteral(name)}; set local lock_timeout = '10s'`,
   );
-  const origin = { xid: null, time: toEventTime(Math.floor(clock.now()) * 1000), previousLsn: null };
+  const origin = { xid: null, time: wallClockEventTime(clock.now()), previousLsn: null };
   const chunks = readChunks(context, connection);
   const read = (): Promise<TableChunk | undefined> => {
     const next = chunks.next().then(({ value }) => value as TableChunk | undefined);
