@@ -5,7 +5,8 @@
 //                             ^ evicted first, once written     ^ caught-up consumers read here
 //
 // There are two such queues. One has the commits of partitions with only a few unwritten bytes. Flushing
-// thousands of those takes many seconds and frees little, so the other commits do not wait behind them.
+// thousands of those takes many seconds and frees little, so the other commits do not wait behind them. A
+// partition that has exceeded the limits stays out of that queue until the commits before it are written.
 //
 // A batch keeps its objects and its whole request in memory, including the request's rejected batches. The
 // limits therefore also apply to this weight.
@@ -21,7 +22,7 @@ const BATCH_OBJECT_BYTES = 320;
 /** Unwritten batches may weigh this many times their size before their weight counts instead. */
 const MAX_WEIGHT_RATIO = 3;
 /** A partition is sparse while its unwritten batches are within both limits. */
-const SPARSE = { batches: 4, bytes: 4096 };
+const SPARSE = { batches: 16, bytes: 4096 };
 /** The sparse partitions are flushed only while the others weigh less than this part of `pressureBytes`. */
 const DENSE_FRACTION = 1 / 16;
 /** After this many writes, backpressure ends as soon as the limit is kept, because the writes are small. */
@@ -56,6 +57,8 @@ export class TailMemory<Owner extends TailOwner> {
   readonly #limits: TailLimits;
   readonly #dense = new CommitQueue<Owner>();
   readonly #sparse = new CommitQueue<Owner>();
+  /** The value of `#sparse.added` when a partition last exceeded the limits of a sparse one. */
+  readonly #denseSince = new WeakMap<Owner, number>();
   #held = 0;
   #unwritten = 0;
   #allowanceBytes = 0;
@@ -126,7 +129,13 @@ export class TailMemory<Owner extends TailOwner> {
 
   /** Records that the batches from tail index `from` up to `upTo` are durable. */
   committed(owner: Owner, from: number, upTo: number): void {
-    (isSparse(owner.tail, upTo) ? this.#sparse : this.#dense).add(owner, from, upTo);
+    if (!isSparse(owner.tail, upTo)) {
+      this.#denseSince.set(owner, this.#sparse.added);
+      this.#dense.add(owner, from, upTo);
+    } else {
+      const isBusy = this.#sparse.passed < (this.#denseSince.get(owner) ?? 0);
+      (isBusy ? this.#dense : this.#sparse).add(owner, from, upTo);
+    }
     if (owner.tail.written < upTo) this.#updatePressure();
   }
 
@@ -203,6 +212,8 @@ class CommitQueue<Owner extends TailOwner> {
   heldWeight = 0;
   /** The weight of the entries from `#writeFrom` on. */
   unwrittenWeight = 0;
+  /** The number of entries that have ever been added. */
+  added = 0;
   readonly #entries: CommitEntry<Owner>[] = [];
   #evictFrom = 0;
   #writeFrom = 0;
@@ -214,7 +225,13 @@ class CommitQueue<Owner extends TailOwner> {
     return this.#evictFrom < this.#writeFrom;
   }
 
+  /** The number of entries that `skipWritten` has ever passed. */
+  get passed(): number {
+    return this.added - (this.#entries.length - this.#writeFrom);
+  }
+
   add(owner: Owner, from: number, upTo: number): void {
+    this.added += 1;
     let weight = (upTo - from) * BATCH_OBJECT_BYTES;
     for (let i = from; i < upTo; i++) {
       const { bytes, memory } = owner.tail.at(i);

@@ -108,6 +108,7 @@ export class Checkpointer {
   #rerun = false;
   /** The pacer of the latest checkpoint, if it had many partitions. */
   #pacer: CommitPacer | undefined;
+  #mayPace = true;
   #removalDelay: Promise<unknown> | undefined;
   /** The part of the interval between checkpoints that pays for writing the entries of all partitions. */
   #entryIntervalBytes = 0;
@@ -172,6 +173,12 @@ export class Checkpointer {
   /** Returns a promise if the next commit must wait for the running checkpoint's progress. */
   pace(): Promise<void> | undefined {
     return this.#pacer?.wait(this.#deps.wal.usedBytes);
+  }
+
+  /** Lets the last commits before a shutdown use the free space of the WAL at once. */
+  stopPacing(): void {
+    this.#mayPace = false;
+    this.#pacer?.[Symbol.dispose]();
   }
 
   /** Flushes tails to segments until at most half of `flushBytes` remains unwritten. */
@@ -333,7 +340,7 @@ export class Checkpointer {
   async #syncLogs(logs: readonly CheckpointMember[], waiters: WaitersByLog): Promise<CheckpointMember[]> {
     const synced: CheckpointMember[] = [];
     const { config, wal } = this.#deps;
-    const isLong = logs.length > config.manyPartitions * PACED_FRACTION;
+    const isLong = this.#mayPace && logs.length > config.manyPartitions * PACED_FRACTION;
     using pacer = isLong
       ? new CommitPacer(logs.length, wal.usedBytes, config.walMaxBytes - 2 * config.walFileBytes)
       : undefined;

@@ -424,6 +424,7 @@ export class LocalLogStore implements LogStore {
 
   async #close(): Promise<void> {
     this.#checks.stop();
+    this.#checkpointer.stopPacing();
     // No removal is repeated from now on, so a commit that waits for a free WAL file would wait forever.
     for (const reason of this.#failedRemovals.values()) this.#wal.fail(reason);
     await this.#recovery.stop();

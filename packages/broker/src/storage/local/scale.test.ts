@@ -240,6 +240,42 @@ it('does not make a busy partition wait for the flush of many others', async () 
   assert.deepEqual(await listDirectories(fixture), ['topic-0']);
 });
 
+for (const smallBatches of [1, 5])
+  it(`flushes only busy partitions if each of the others has ${smallBatches} small batches`, async () => {
+    const limits = { flushBytes: 64 * KB, pressureBytes: 128 * KB, manyPartitions: 0 };
+    const fixture = await LocalLogFixture.start({ ...limits, tailBytesPerPartition: 220 * smallBatches });
+    const logs = await openAll(fixture);
+    for (let count = 0; count < smallBatches; count++) {
+      for (const log of logs) appendMany(log, 1);
+      await fixture.runFor(20);
+    }
+    // Each request has a large batch for partition 0 and a small one for partition 1.
+    for (let count = 0; count < 300; count++) {
+      while (fixture.store.pressure) await fixture.runFor(1);
+      const large = batchAt(logs[0]!.endOffset, { size: 8 * KB });
+      const small = batchAt(logs[1]!.endOffset);
+      const memory = new Uint8Array(Buffer.concat([large.bytes, small.bytes]));
+      logs[0]!.append([{ ...large, bytes: Buffer.from(memory.buffer, 0, large.bytes.length) }]);
+      logs[1]!.append([{ ...small, bytes: Buffer.from(memory.buffer, large.bytes.length) }]);
+      while (logs[0]!.durableEndOffset < logs[0]!.endOffset) await fixture.runFor(1);
+    }
+    assert((await listDirectories(fixture)).length < PARTITIONS / 10);
+  });
+
+it('does not pace the last commit before it closes', async () => {
+  const wal = { walFileBytes: 64 * KB, walCheckpointBytes: 512 * KB, walMaxBytes: 2048 * KB };
+  const limits = { manyPartitions: 1000, closeTimeoutMs: 0, directMaxPartitions: 0 };
+  const fixture = await LocalLogFixture.start({ ...wal, ...limits });
+  const logs = await openAll(fixture);
+  for (const log of logs) appendMany(log, 1);
+  while (fixture.count(`makeDirectory ${DIRECTORY}/topic-`) < 3) await findLongestWait(fixture, logs[0]!, 1);
+  appendMany(logs[0]!, 100, { size: 8 * KB });
+  while (logs[0]!.durableEndOffset < logs[0]!.endOffset) await fixture.runFor(1);
+  appendMany(logs[1]!, 1);
+  await fixture.run(fixture.store.close());
+  assert((await listDirectories(fixture)).length < PARTITIONS / 10);
+});
+
 it('paces the commits during a checkpoint of many partitions', async () => {
   const wal = {
     walFileBytes: 64 * KB,
