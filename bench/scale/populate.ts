@@ -54,7 +54,11 @@ export async function createTopics(client: WireClient, names: readonly string[],
 }
 
 /** Creates `topic-0`, `topic-1` and so on, and returns their names. */
-export async function createNumberedTopics(client: WireClient, count: number, partitions: number): Promise<string[]> {
+export async function createNumberedTopics(
+  client: WireClient,
+  count: number,
+  partitions: number,
+): Promise<string[]> {
   const names = range(count).map((index) => `topic-${index}`);
   for (let from = 0; from < count; from += TOPICS_PER_REQUEST)
     await createTopics(client, names.slice(from, from + TOPICS_PER_REQUEST), partitions);
