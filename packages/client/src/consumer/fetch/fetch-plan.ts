@@ -101,6 +101,7 @@ export function planFetches(
       offset: partition.fetchOffset,
       leaderEpoch: info.leaderEpoch,
       maxBytes: Math.max(allowance, partition.oversizedBatchBytes),
+      isEndUnknown: partition.highWatermark < 0,
     });
   }
   return { brokers, leaderless, nextRetry };

@@ -41,6 +41,15 @@ test('opens the session with a full request, then sends only changes', () => {
   assert.deepEqual(summarize(third), { at: '7/2', fetch: [], forget: ['t-1'] });
 });
 
+test('asks again for the end offset of a partition that is assigned again', () => {
+  const session = new FetchSessionHandler();
+  const [key, partition] = toFetch('t', 0, 9);
+  session.next(new Map([[key, partition]]), true);
+  session.handleResponse(7);
+  const request = session.next(new Map([[key, { ...partition, isEndUnknown: true }]]), true);
+  assert.deepEqual(summarize(request), { at: '7/0', fetch: ['t-0@9'], forget: [] });
+});
+
 test('forgets a recreated topic and fetches it by its new id', () => {
   const session = new FetchSessionHandler();
   session.next(new Map([toFetch('t', 0, 9)]), true);

@@ -23,6 +23,8 @@ export interface PartitionToFetch {
   readonly offset: number;
   readonly leaderEpoch: number;
   readonly maxBytes: number;
+  /** True until the consumer has received the partition's end offset, for example after a rebalance. */
+  readonly isEndUnknown?: boolean;
 }
 
 /** The session-related fields of a Fetch request. */
@@ -51,6 +53,9 @@ export class FetchSessionHandler {
   next(requested: ReadonlyMap<string, PartitionToFetch>, withIds: boolean): SessionRequest {
     if (this.#epoch !== INITIAL_EPOCH && withIds !== this.#withIds) this.#epoch = INITIAL_EPOCH;
     this.#withIds = withIds;
+    // An incremental response omits the end offset that the broker has already sent in this session.
+    for (const [key, { isEndUnknown }] of requested)
+      if (isEndUnknown && this.#sent.has(key)) this.#epoch = INITIAL_EPOCH;
     const full = this.#epoch === INITIAL_EPOCH;
     const changed: PartitionToFetch[] = [];
     const forgotten: PartitionToFetch[] = [];
