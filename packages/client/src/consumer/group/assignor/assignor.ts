@@ -27,6 +27,9 @@ export interface MemberSubscription {
 /** For each existing topic, the replica racks of each partition. */
 export type GroupTopics = ReadonlyMap<string, readonly (readonly string[])[]>;
 
+/** A member's partitions, and optional data from the leader's assignor to the member's. */
+export type MemberAssignment = readonly TopicPartition[] & { readonly userData?: Uint8Array };
+
 /** Partitions by member id. Every member has an entry. */
 export type GroupAssignment = Map<string, TopicPartition[]>;
 
@@ -46,6 +49,7 @@ export interface Assignor {
   readonly ignoresSubscriptions?: boolean;
   /** Returns the user data for the member's subscription. */
   userData(generation: number): Uint8Array | null;
+  readonly onAssignment?: (userData: Uint8Array | null) => void;
   assign(topics: GroupTopics, members: readonly MemberSubscription[]): GroupAssignment;
 }
 

@@ -8,8 +8,13 @@
 // partition whose topic it did not subscribe to.
 
 import { clientError, type KafkaError } from '../../../errors/kafka-error.ts';
-import type { TopicPartition } from '../../../record.ts';
-import type { GroupAssignment, GroupTopics, MemberSubscription, AsyncAssignor } from './assignor.ts';
+import type {
+  GroupAssignment,
+  GroupTopics,
+  MemberAssignment,
+  MemberSubscription,
+  AsyncAssignor,
+} from './assignor.ts';
 
 /** A group member, as passed to a custom assignor. */
 export interface SubscribedMember {
@@ -29,7 +34,7 @@ export interface SubscribedMember {
 export interface CustomAssignor {
   /** The protocol name sent in JoinGroup. Members that use other client libraries must send the same name. */
   readonly name: string;
-  /** Data that this member sends to the group leader, such as a weight or a zone. */
+  /** Data that this member sends to the group leader, such as a weight or a zone. Read for each rebalance. */
   readonly userData?: Uint8Array;
   /**
    * Computes the assignment. Called on the group leader in every rebalance. It can be asynchronous but must
@@ -37,15 +42,20 @@ export interface CustomAssignor {
    *
    * If this method throws, the leader's consumer fails and another member becomes the leader.
    * @param topics the partition count of each subscribed topic that exists
-   * @returns the partitions by member id
+   * @returns the partitions by member id. A member's list can have a `userData` property for `onAssignment`.
    */
   assign(
     topics: ReadonlyMap<string, number>,
     members: readonly SubscribedMember[],
   ): PartitionsByMember | Promise<PartitionsByMember>;
+  /**
+   * Called on every member at the end of each rebalance, before the `assigned` listeners, with the `userData`
+   * of its assignment. It must not throw.
+   */
+  onAssignment?(userData: Uint8Array | null): void;
 }
 
-type PartitionsByMember = ReadonlyMap<string, readonly TopicPartition[]>;
+type PartitionsByMember = ReadonlyMap<string, MemberAssignment>;
 
 export function adaptCustomAssignor(custom: CustomAssignor): AsyncAssignor {
   return {
@@ -53,6 +63,7 @@ export function adaptCustomAssignor(custom: CustomAssignor): AsyncAssignor {
     cooperative: false,
     ignoresSubscriptions: true,
     userData: () => custom.userData ?? null,
+    onAssignment: (userData) => custom.onAssignment?.(userData),
     assignAsync: (topics, members) => assignAndValidate(custom, topics, members),
   };
 }
@@ -69,7 +80,7 @@ async function assignAndValidate(
   const publicMembers = members.map(({ memberId, groupInstanceId, topics: subscribed, userData, rack }) => {
     return { memberId, groupInstanceId, topics: subscribed, userData, rack };
   });
-  let assigned: [string, readonly TopicPartition[]][];
+  let assigned: [string, MemberAssignment][];
   try {
     assigned = [...(await custom.assign(partitionCounts, publicMembers))];
   } catch (error) {
@@ -81,6 +92,8 @@ async function assignAndValidate(
   for (const [memberId, partitions] of assigned) {
     const memberPartitions = assignment.get(memberId);
     if (memberPartitions === undefined) throw invalid(`assigned partitions to unknown member ${memberId}`);
+    const { userData } = partitions;
+    if (userData !== undefined) Object.assign(memberPartitions, { userData });
     for (const { topic, partition } of partitions) {
       const name = `${topic}-${partition}`;
       if (subscribed.get(memberId)?.has(topic) !== true)

@@ -120,6 +120,8 @@ export type ClassicEffect =
    */
   | { readonly type: 'watch topics'; readonly attempt: number; readonly topics: readonly string[] }
   | { readonly type: 'coordinator moved' }
+  /** Passes the leader's user data to a custom assignor. */
+  | { readonly type: 'notify assignor'; readonly notify: () => void }
   | { readonly type: 'state'; readonly state: MembershipState };
 
 type Phase =
@@ -439,6 +441,9 @@ export class ClassicMember {
     this.#joinRetry.succeeded();
     this.#everStable = true;
     this.#phase = 'stable';
+    const { onAssignment } = this.#assignor;
+    if (onAssignment !== undefined)
+      this.#effects.push({ type: 'notify assignor', notify: () => onAssignment(received.userData ?? null) });
     const assigned = new PartitionSet(partitions);
     const { owned } = this.ownership;
     const revoked = owned.minus(assigned);

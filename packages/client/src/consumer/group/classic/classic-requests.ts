@@ -15,7 +15,7 @@ import {
 
 import type { TopicPartition } from '../../../record.ts';
 import type { GroupMetadata, GroupOptions } from '../../membership.ts';
-import type { Assignor, AsyncAssignor } from '../assignor/assignor.ts';
+import type { Assignor, AsyncAssignor, MemberAssignment } from '../assignor/assignor.ts';
 import { encodeAssignment, decodeAssignment, encodeSubscription } from './subscription-codec.ts';
 
 const PROTOCOL_TYPE = 'consumer';
@@ -70,7 +70,7 @@ export const buildSyncGroupRequest = (
 export const parseAssignment = (
   { protocolName, assignment }: SyncGroupResponse,
   protocol: string,
-): TopicPartition[] | undefined =>
+): MemberAssignment | undefined =>
   protocolName === null || protocolName === protocol ? decodeAssignment(assignment) : undefined;
 
 export const buildHeartbeatRequest = (member: GroupMetadata): HeartbeatRequest =>

@@ -125,6 +125,9 @@ export class RunningClassicMember implements Member {
       case 'coordinator moved':
         this.#cluster.invalidateCoordinator('group', this.#options.groupId);
         break;
+      case 'notify assignor':
+        effect.notify();
+        break;
       case 'state':
         this.#handler.changed(effect.state);
         break;

@@ -17,7 +17,7 @@ import {
 } from '@moldau/protocol/messages/records/consumer-protocol-subscription';
 
 import type { TopicPartition } from '../../../record.ts';
-import type { MemberSubscription } from '../assignor/assignor.ts';
+import type { MemberAssignment, MemberSubscription } from '../assignor/assignor.ts';
 import { partitionsByTopic } from '../partition-set.ts';
 
 /**
@@ -65,10 +65,13 @@ export function decodeSubscription(
   };
 }
 
-export function encodeAssignment(partitions: readonly TopicPartition[]): Uint8Array {
+export function encodeAssignment(partitions: MemberAssignment): Uint8Array {
   return writeVersioned(
     consumerProtocolAssignment,
-    newConsumerProtocolAssignment({ assignedPartitions: partitionsByTopic(partitions) }),
+    newConsumerProtocolAssignment({
+      assignedPartitions: partitionsByTopic(partitions),
+      userData: partitions.userData ?? null,
+    }),
     ASSIGNMENT_VERSION,
   );
 }
@@ -77,10 +80,12 @@ export function encodeAssignment(partitions: readonly TopicPartition[]): Uint8Ar
  * Decodes an assignment, or returns undefined if it is malformed. Empty bytes mean that the leader assigned
  * no partitions.
  */
-export function decodeAssignment(bytes: Uint8Array): TopicPartition[] | undefined {
+export function decodeAssignment(bytes: Uint8Array): MemberAssignment | undefined {
   if (bytes.length === 0) return [];
   const decoded = readVersioned(consumerProtocolAssignment, bytes);
-  return decoded === undefined ? undefined : flatten(decoded.assignedPartitions);
+  if (decoded === undefined) return undefined;
+  const { assignedPartitions, userData } = decoded;
+  return Object.assign(flatten(assignedPartitions), userData?.length ? { userData } : {});
 }
 
 const flatten = (
