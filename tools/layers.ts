@@ -31,6 +31,7 @@ const packages: Record<string, readonly string[]> = {
   schemas: ['primitives', 'runtime'],
   registry: ['client', 'http', 'metrics', 'primitives', 'protocol', 'runtime', 'schemas'],
   scheduler: ['client', 'metrics', 'primitives', 'protocol', 'runtime'],
+  streams: ['client', 'primitives', 'runtime'],
   connect: ['client', 'http', 'metrics', 'primitives', 'runtime', 'schemas'],
   console: ['client', 'http', 'primitives', 'runtime', 'scheduler', 'schemas'],
   cli: [
@@ -47,6 +48,7 @@ const packages: Record<string, readonly string[]> = {
     'scheduler',
     'schemas',
     'storage-tools',
+    'streams',
     'testing',
   ],
 };
@@ -57,6 +59,7 @@ const packagesInTests: Record<string, readonly string[]> = {
   connect: ['testing', 'broker'],
   console: ['testing', 'broker', 'connect'],
   registry: ['testing', 'broker'],
+  streams: ['testing'],
 };
 
 /** Each package's modules, top first. A module is a directory or a file directly in `src/`. */
@@ -98,6 +101,23 @@ const modules: Record<string, readonly string[]> = {
     'topic.ts',
     'serde',
     'errors',
+  ],
+  streams: [
+    'index.ts',
+    'admin.ts',
+    'application.ts',
+    'test-driver.ts',
+    'runtime',
+    'config.ts',
+    'dsl',
+    'task',
+    'operators',
+    'topology',
+    'state',
+    'api',
+    'arguments.ts',
+    'durations.ts',
+    'streams-error.ts',
   ],
 };
 

@@ -144,6 +144,15 @@ export const SIMULATIONS = {
       return [];
     },
   },
+  streams: {
+    description: 'A stream processing application for weeks, with crashes, zombies and lost state',
+    weight: 2,
+    regressions: [1_000_001],
+    run: async (swarm) => {
+      await (await import('./streams/streams-simulation.ts')).runStreamsSimulation(swarm);
+      return [];
+    },
+  },
 } satisfies Record<string, Simulation>;
 
 export type Kind = keyof typeof SIMULATIONS;

@@ -1,8 +1,13 @@
 // The history of a run, and its first failure.
 //
 // Invariant: `fail` never throws, because the code under test would catch an error from a handler.
+import { mock } from 'node:test';
+import type { Swarm } from '@moldau/broker/test-support/swarm';
 import type { Clock } from '@moldau/runtime';
-import { DAY, HOUR, MINUTE, SECOND } from '../world.ts';
+import type { BrokersOptions } from '../brokers.ts';
+import { DAY, HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
+
+const MAX_CALLBACKS_PER_MINUTE = 300_000;
 
 export class Journal {
   readonly lines: string[] = [];
@@ -25,6 +30,31 @@ export class Journal {
 
   fail(message: string, cause?: unknown): void {
     this.#failure.reject(new Error(message, { cause }));
+  }
+}
+
+/** Runs `body` in simulated time until it ends or the journal fails, and adds the journal to the history. */
+export async function runWithJournal(
+  swarm: Swarm,
+  options: BrokersOptions,
+  body: (world: World, journal: Journal) => Promise<void>,
+): Promise<void> {
+  let journal: Journal | undefined;
+  const onUnhandled = (error: unknown): void =>
+    journal?.fail(`unhandled rejection: ${formatError(error)}`, error);
+  mock.method(process, 'emitWarning', () => {});
+  process.on('unhandledRejection', onUnhandled);
+  try {
+    await simulate(options, async (world) => {
+      journal = new Journal(world.clock);
+      world.maxCallbacksPerMinute = MAX_CALLBACKS_PER_MINUTE;
+      const run = Promise.race([journal.failed, body(world, journal)]);
+      await run.finally(() => journal!.lines.push(...world.brokers.cluster.logged.slice(-5)));
+    });
+  } finally {
+    mock.reset();
+    process.off('unhandledRejection', onUnhandled);
+    swarm.history.push(...(journal?.lines ?? []));
   }
 }
 

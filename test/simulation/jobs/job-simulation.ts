@@ -6,18 +6,16 @@
 //
 // Invariants: once the faults have ended, every owed record is delivered, and every delivered job has either
 // succeeded or become a dead letter. The same seed gives the same history.
-import { mock } from 'node:test';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { json, type Kafka, PermanentError, type Producer, string, topic } from '@moldau/client';
 import { Scheduler } from '@moldau/scheduler';
 import type { ApplicationProcess } from '../application-process.ts';
-import { formatDuration, formatError, Journal } from '../applications/journal.ts';
+import { formatDuration, type Journal, runWithJournal } from '../applications/journal.ts';
 import { pick } from '../applications/plan.ts';
-import { DAY, HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
+import { DAY, HOUR, MINUTE, SECOND, type World } from '../world.ts';
 import { type Change, PARTITIONS, ScheduleLedger } from './schedule-ledger.ts';
 
 const STEPS = 25;
-const MAX_CALLBACKS_PER_MINUTE = 300_000;
 /** Covers a transaction timeout, a session timeout and the retries of a job. */
 const PROGRESS_BOUND_MS = 6 * MINUTE;
 const DELAYS_MS = [50, 2 * SECOND, 30 * SECOND, 10 * MINUTE, 2 * DAY, 45 * DAY];
@@ -34,23 +32,7 @@ export async function runJobSimulation(swarm: Swarm): Promise<void> {
     brokers: (engine === 'local' ? 1 : 2) + Number(swarm.enables('more-brokers', 0.3)),
     schedulerBytes: swarm.limit('scheduler-bytes', 40_000_000, 600, 3000),
   };
-  let journal: Journal | undefined;
-  const onUnhandled = (error: unknown): void =>
-    journal?.fail(`unhandled rejection: ${formatError(error)}`, error);
-  mock.method(process, 'emitWarning', () => {});
-  process.on('unhandledRejection', onUnhandled);
-  try {
-    await simulate(options, async (world) => {
-      journal = new Journal(world.clock);
-      world.maxCallbacksPerMinute = MAX_CALLBACKS_PER_MINUTE;
-      const run = Promise.race([journal.failed, new JobSystem(world, swarm, journal).run()]);
-      await run.finally(() => journal!.lines.push(...world.brokers.cluster.logged.slice(-5)));
-    });
-  } finally {
-    mock.reset();
-    process.off('unhandledRejection', onUnhandled);
-    swarm.history.push(...(journal?.lines ?? []));
-  }
+  await runWithJournal(swarm, options, (world, journal) => new JobSystem(world, swarm, journal).run());
 }
 
 class JobSystem {

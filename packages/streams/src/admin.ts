@@ -1,0 +1,61 @@
+// Describes and resets applications, for the CLI. Not a public API.
+//
+// Invariant: a reset deletes the metadata topic last, so an interrupted reset can be repeated.
+
+import type { Kafka } from '@moldau/client';
+import { codeOf } from './runtime/environment.ts';
+import { describeTopics, listInternalTopics } from './runtime/internal-topics.ts';
+import { MetadataTopic } from './runtime/metadata-topic.ts';
+import type { Description } from './topology/description.ts';
+
+export interface ApplicationDescription {
+  readonly id: string;
+  /** Undefined if the application has never completed a start. */
+  readonly description: Description | undefined;
+  /** The internal topics that exist. The metadata topic is the last one. */
+  readonly topics: readonly string[];
+  readonly instances: number;
+}
+
+/** Returns undefined if there is no application with this id. */
+export async function describeApplication(
+  kafka: Kafka,
+  id: string,
+  signal?: AbortSignal,
+): Promise<ApplicationDescription | undefined> {
+  const metadata = new MetadataTopic(kafka, id);
+  if ((await describeTopics(kafka, [metadata.name], signal)).size === 0) return undefined;
+  const description = await metadata.readDescription(signal);
+  const internal = await describeTopics(
+    kafka,
+    description ? listInternalTopics(id, description) : [],
+    signal,
+  );
+  const group = await kafka.admin.groups.describe(id, { signal }).catch(ignoreMissingGroup);
+  return {
+    id,
+    description,
+    topics: [...internal.keys(), metadata.name],
+    instances: group?.members.length ?? 0,
+  };
+}
+
+/**
+ * Deletes the offsets and the internal topics. Each instance discards its local state at its next start.
+ *
+ * @throws KafkaError NON_EMPTY_GROUP if an instance is running
+ */
+export async function resetApplication(
+  kafka: Kafka,
+  { id, topics }: ApplicationDescription,
+  signal?: AbortSignal,
+): Promise<void> {
+  await kafka.admin.groups.delete(id, { signal }).catch(ignoreMissingGroup);
+  (await kafka.admin.topics.delete(topics.slice(0, -1), { signal })).orThrow();
+  await kafka.admin.topics.delete(topics.at(-1)!, { signal });
+}
+
+function ignoreMissingGroup(error: unknown): undefined {
+  if (codeOf(error) === 'GROUP_ID_NOT_FOUND') return undefined;
+  throw error;
+}

@@ -1,0 +1,143 @@
+// The public types of a running application.
+
+import type { DeadLetter } from '@moldau/client';
+import type { TopologyBuilder } from './streams-and-tables.ts';
+
+/** The result of `connect()` in @moldau/client. */
+export interface KafkaClient {
+  readonly admin: object;
+  readonly cluster: object;
+  consumer(options: never): unknown;
+  producer(options: never): unknown;
+}
+
+/** Durations are in milliseconds, and sizes in bytes. */
+export interface StreamsOptions {
+  /**
+   * Identifies the application (`application.id`). Instances with the same id share the work. It is also the
+   * consumer group, and `ID.` is the prefix of the internal topics and the transactional ids.
+   */
+  readonly id: string;
+  /**
+   * Where the instance keeps its state, in a subdirectory named after `id`. The state is restored from Kafka
+   * if the directory is lost. Default: `.moldau-state` in the working directory.
+   */
+  readonly stateDirectory?: string;
+  /**
+   * Where a new stream starts (`auto.offset.reset`). A table always starts at the beginning. Default:
+   * `earliest`.
+   */
+  readonly from?: 'earliest' | 'latest';
+  /**
+   * What happens to a record that cannot be decoded, or for which a callback throws. The record changes no
+   * state. With `deadLetter(topic)`, its dead letter is a part of the transaction. Default: `stop`.
+   */
+  readonly onFailure?: DeadLetter | 'skip' | 'stop';
+  /** The address at which other instances reach this one. `locate()` returns it. Default: none. */
+  readonly endpoint?: string;
+  /** How many other instances keep a copy of each task's state (`num.standby.replicas`). Default: 0. */
+  readonly standbys?: number;
+  /** The shortest time between the starts of two commits, unless the buffers are full. Default: 100. */
+  readonly commitInterval?: number;
+  /** The memory for committed state. The rest is on disk. Default: 32 MiB. */
+  readonly cacheBytes?: number;
+  /** The time after which the tasks of an unresponsive instance move to others. Default: 15,000. */
+  readonly sessionTimeout?: number;
+  /** The replication factor of new internal topics. Default: the broker's. */
+  readonly replicationFactor?: number;
+  /** The compression of outputs and internal topics. Default: `none`. */
+  readonly compression?: 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd';
+  /** A record fails if it causes a larger output or store entry. Default: 1,000,000. */
+  readonly maxRecordBytes?: number;
+  /**
+   * A record fails if its event time is more than this ahead of the wall clock, because it would close every
+   * window. Default: 3,600,000, like the broker's `message.timestamp.after.max.ms`.
+   */
+  readonly maxTimestampLead?: number;
+  /**
+   * Receives the log events. Default: warnings become process warnings, at most one of each kind per minute.
+   */
+  readonly onEvent?: (event: StreamsEvent) => void;
+  /** Closes the application when it is aborted. */
+  readonly signal?: AbortSignal;
+}
+
+export interface StreamsEvent {
+  readonly level: 'info' | 'warn';
+  /** A stable name, such as `streams.restoring`. */
+  readonly event: string;
+  readonly message: string;
+  readonly error?: unknown;
+}
+
+/** One instance of a stream processing application. */
+export interface StreamsApplication extends TopologyBuilder, AsyncDisposable {
+  readonly id: string;
+  /**
+   * Creates the internal topics and joins the other instances. Resolves when this instance has restored its
+   * tasks and is processing records.
+   *
+   * @throws StreamsError INVALID_ARGUMENT, INVALID_TOPICS, INCOMPATIBLE_CHANGE, DATA_LOST or STATE_FAILED, or
+   *   a KafkaError
+   */
+  start(): Promise<void>;
+  /**
+   * Resolves when the application has been closed. Rejects if an error stops it after `start()` has resolved.
+   * Unless you handle that rejection, it ends the process.
+   */
+  readonly stopped: Promise<void>;
+  /** A snapshot of the instance's tasks and counters. */
+  readonly status: StreamsStatus;
+  /**
+   * Commits, leaves the group and releases the state directory. Safe to call more than once. Never rejects.
+   *
+   * With `leave: false`, the tasks wait `sessionTimeout` for this instance to start again, instead of moving.
+   * `timeout` limits the wait for the brokers, in ms, and defaults to the client's `closeTimeout`.
+   */
+  close(options?: { readonly leave?: boolean; readonly timeout?: number }): Promise<void>;
+}
+
+export interface StreamsStatus {
+  /** `stalled` means that the instance has work but makes no progress. `reason` describes the cause. */
+  readonly state:
+    | 'created'
+    | 'starting'
+    | 'rebalancing'
+    | 'restoring'
+    | 'running'
+    | 'stalled'
+    | 'closed'
+    | 'failed';
+  readonly reason?: string;
+  readonly tasks: readonly TaskStatus[];
+  /** The totals since the start. A record that is processed again after a failed commit counts again. */
+  readonly counters: StreamsCounters;
+  /** The memory that the stores' caches use, in bytes. */
+  readonly cacheBytes: number;
+}
+
+export interface TaskStatus {
+  /** The first input topic and the partition, such as `clicks-3`. */
+  readonly id: string;
+  readonly state: 'restoring' | 'running' | 'standby';
+  /** The offsets that are yet to be read: of the inputs if the task is running, or else of the changelogs. */
+  readonly lag: number;
+  /** The number of committed entries in each store. */
+  readonly entries: Readonly<Record<string, number>>;
+}
+
+export interface StreamsCounters {
+  /** Input records, including those of repartition topics. */
+  readonly processed: number;
+  /** Records that missed a window because it had closed. */
+  readonly late: number;
+  /** Records that an operator ignored because their key or value was null. */
+  readonly dropped: number;
+  /** Records that were skipped or sent to the dead-letter topic. */
+  readonly failed: number;
+  /** Records that were read from changelogs and global tables. */
+  readonly restored: number;
+  readonly commits: number;
+  readonly failedCommits: number;
+  readonly rebalances: number;
+}

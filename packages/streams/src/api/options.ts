@@ -1,0 +1,100 @@
+// The public options of operators. Durations are in milliseconds.
+
+/** A typed topic that accepts keys of type `K` and values of type `V`. */
+export interface OutputTopic<K, V> {
+  readonly name: string;
+  readonly key: { readonly serialize: (key: K) => Uint8Array | null };
+  readonly value: { readonly serialize: (value: V) => Uint8Array | null };
+}
+
+export interface SourceOptions<K, V> {
+  /**
+   * Returns a record's event time, as a Date or in ms since the Unix epoch. Default: the record's own
+   * timestamp, which is also the third argument.
+   */
+  readonly timestamp?: (value: V, key: K, timestamp: number) => number | Date;
+}
+
+export interface Named {
+  /**
+   * Names the operator's store and internal topics. It must be unique in the application, and has at most 100
+   * letters, digits, hyphens and underscores. A new name starts with an empty store.
+   */
+  readonly name: string;
+}
+
+export interface AggregateOptions<K, V, A> extends Named {
+  /** Returns the aggregate of no records. */
+  readonly initial: () => A;
+  /** Returns the new aggregate, or null to delete it. It may modify `aggregate`. */
+  readonly add: (aggregate: A, value: V, key: K) => NoInfer<A> | null;
+}
+
+export interface SessionAggregateOptions<K, V, A> extends AggregateOptions<K, V, A> {
+  /** Combines two sessions when an out-of-order record connects them. */
+  readonly merge: (earlier: A, later: A, key: K) => NoInfer<A>;
+}
+
+export interface TableAggregateOptions<K, V, A> extends AggregateOptions<K, V, A> {
+  /** Removes a row's previous value from the aggregate. It may return null to delete the aggregate. */
+  readonly subtract: (aggregate: A, value: V, key: K) => NoInfer<A> | null;
+}
+
+export interface LatenessOptions<K, V> {
+  /** How long a window accepts out-of-order records after its end, in event time. */
+  readonly grace: number;
+  /**
+   * After this time without a record, event time follows the wall clock, so that the last windows close.
+   * Default: never.
+   */
+  readonly idleTimeout?: number;
+  /** Receives each record that has missed a window. Default: such records are only counted. */
+  readonly late?: OutputTopic<K, V>;
+}
+
+export interface WindowOptions<K, V> extends LatenessOptions<K, V> {
+  /** `updates` emits a result for each record, and `final` one when the window closes. Default: `updates`. */
+  readonly emit?: 'updates' | 'final';
+  /**
+   * How long queries find a window, in event time from the start of a time window or the end of a session.
+   * Default: one day, or until the window closes if that is later.
+   */
+  readonly retention?: number;
+}
+
+export interface TimeWindowOptions<K, V> extends WindowOptions<K, V> {
+  /** The length of a window. Windows are aligned with the Unix epoch. */
+  readonly size: number;
+  /** The time between the starts of two windows. Less than `size` makes them overlap. Default: `size`. */
+  readonly advance?: number;
+}
+
+export interface SessionOptions<K, V> extends WindowOptions<K, V> {
+  /** Records that are at most this far apart belong to one session. */
+  readonly gap: number;
+}
+
+export interface StreamJoinOptions<K, V> extends Named, LatenessOptions<K, V> {
+  /**
+   * How far a record of the other stream may be from a record of this one: in both directions, or `before`
+   * and `after` it. The bounds are inclusive.
+   */
+  readonly within: number | { readonly before: number; readonly after: number };
+}
+
+export interface AsyncOptions extends Named {
+  /** The maximum number of calls in progress on one instance. Default: 16. */
+  readonly concurrency?: number;
+  /** The time after which a call fails with TIMED_OUT, and its signal is aborted. Default: 30,000. */
+  readonly timeout?: number;
+}
+
+export interface RepartitionOptions extends Named {
+  /** Default: that of the topics with which the stream is joined, or else that of its input. */
+  readonly partitions?: number;
+}
+
+export interface CdcOptions<K, V> extends Partial<Named> {
+  /** Returns the row's primary key. For a deletion, the row may have no other columns. */
+  readonly key: (row: V) => K;
+}

@@ -1,0 +1,197 @@
+// The application object: its lifecycle, its status and its log events.
+//
+//   created --start()--> running --close(), or the client closes--> closed
+//                           +----------------- an error ----------> failed
+//
+// Invariant: an error that stops the application is reported exactly once: by `start()` if that has not
+// resolved yet, and otherwise by `stopped`.
+
+import { join } from 'node:path';
+import type { Kafka } from '@moldau/client';
+import type {
+  KafkaClient,
+  StreamsApplication,
+  StreamsEvent,
+  StreamsOptions,
+  StreamsStatus,
+} from './api/application.ts';
+import { checkInteger, checkOptions, invalidArgument } from './arguments.ts';
+import { type Config, resolveConfig } from './config.ts';
+import { Builder } from './dsl/builder.ts';
+import { Graph } from './dsl/graph.ts';
+import { Instance } from './runtime/instance.ts';
+import { LocalReader } from './runtime/local-reader.ts';
+import { LocalState } from './state/local-state.ts';
+import { StateDatabase } from './state/state-database.ts';
+import { messageOf, StreamsError } from './streams-error.ts';
+import { createCounters } from './task/counters.ts';
+
+const WARNING_INTERVAL_MS = 60_000;
+
+export class Application extends Builder implements StreamsApplication {
+  readonly id: string;
+  readonly #kafka: Kafka;
+  readonly #config: Config;
+  readonly #graph: Graph;
+  readonly #reader: LocalReader;
+  readonly #openDatabase: (directory: string) => StateDatabase;
+  readonly #counters = createCounters();
+  readonly #stopped = Promise.withResolvers<void>();
+  /** The monotonic time of the last process warning for each event. */
+  readonly #warnedAtMs = new Map<string, number>();
+  #started: Promise<void> | undefined;
+  #ended: Pick<StreamsStatus, 'state' | 'reason'> | undefined;
+  #running: Promise<unknown> = Promise.resolve();
+
+  /** @param openDatabase the simulation replaces it, to keep a killed process's state in memory */
+  constructor(
+    kafka: KafkaClient,
+    options: StreamsOptions,
+    openDatabase = (path: string) => StateDatabase.open(path),
+  ) {
+    if (typeof kafka?.consumer !== 'function')
+      throw invalidArgument(
+        'the first argument of streams() must be the result of connect() in @moldau/client.',
+      );
+    const config = resolveConfig(options);
+    const reader = new LocalReader();
+    const graph = new Graph(config.id, reader);
+    super(graph);
+    this.id = config.id;
+    this.#kafka = kafka as Kafka;
+    this.#config = config;
+    this.#graph = graph;
+    this.#reader = reader;
+    this.#openDatabase = openDatabase;
+    if (config.signal?.aborted === true) this.#onAbort();
+    config.signal?.addEventListener('abort', this.#onAbort);
+  }
+
+  get stopped(): Promise<void> {
+    return this.#stopped.promise;
+  }
+
+  get status(): StreamsStatus {
+    const { instance } = this.#reader;
+    const counters = { ...this.#counters };
+    if (instance === undefined)
+      return { state: 'created', ...this.#ended, tasks: [], counters, cacheBytes: 0 };
+    return { ...instance.status, counters, cacheBytes: instance.env.state.bytes };
+  }
+
+  start(): Promise<void> {
+    return (this.#started ??= this.#start());
+  }
+
+  async close(options: { readonly leave?: boolean; readonly timeout?: number } = {}): Promise<void> {
+    checkOptions('close()', options, ['leave', 'timeout']);
+    if (options.timeout !== undefined) checkInteger('timeout', options.timeout, 0);
+    const { instance } = this.#reader;
+    if (instance === undefined) this.#end(undefined);
+    else instance.close(options);
+    await this.#running;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  readonly #onAbort = (): void => void this.close();
+
+  async #start(): Promise<void> {
+    const closedError = (): Error =>
+      new StreamsError('INVALID_STATE', 'the application was closed before it had started.');
+    if (this.#ended !== undefined) throw closedError();
+    const ready = Promise.withResolvers<void>();
+    let hasStarted = false;
+    const run = async (): Promise<void> => {
+      const instance = (this.#reader.instance = this.#createInstance());
+      instance.onTurn = () => {
+        if (instance.tasks?.isRunning !== true || instance.globals?.isReady !== true) return;
+        hasStarted = true;
+        instance.onTurn = () => {};
+        ready.resolve();
+      };
+      await instance.run();
+    };
+    this.#running = run().then(
+      () => {
+        ready.reject(closedError());
+        this.#end(undefined);
+      },
+      (error: unknown) => {
+        ready.reject(error);
+        if (!hasStarted) this.stopped.catch(() => {});
+        this.#end({ error });
+      },
+    );
+    await ready.promise;
+  }
+
+  #createInstance(): Instance {
+    const [kafka, config] = [this.#kafka, this.#config];
+    const topology = this.#graph.build();
+    const database = this.#openDatabase(join(config.stateDirectory, config.id));
+    try {
+      const state = new LocalState(database, config.cacheBytes);
+      const log = (event: StreamsEvent): void => this.#log(event);
+      return new Instance({
+        kafka,
+        clock: kafka.cluster.clock,
+        config,
+        topology,
+        state,
+        counters: this.#counters,
+        log,
+      });
+    } catch (error) {
+      database.close();
+      throw error;
+    }
+  }
+
+  #end(failure: { readonly error: unknown } | undefined): void {
+    this.#reader.instance = undefined;
+    this.#config.signal?.removeEventListener('abort', this.#onAbort);
+    this.#ended ??= failure ? { state: 'failed', reason: messageOf(failure.error) } : { state: 'closed' };
+    if (failure) this.#stopped.reject(failure.error);
+    else this.#stopped.resolve();
+  }
+
+  #log(event: StreamsEvent): void {
+    const { onEvent } = this.#config;
+    try {
+      if (onEvent !== undefined) return onEvent(event);
+    } catch (error) {
+      // The caller can be in the middle of a step or a commit.
+      return this.#reader.instance?.env.fail(error);
+    }
+    const nowMs = this.#kafka.cluster.clock.monotonic();
+    if (
+      event.level !== 'warn' ||
+      nowMs - (this.#warnedAtMs.get(event.event) ?? -Infinity) < WARNING_INTERVAL_MS
+    )
+      return;
+    this.#warnedAtMs.set(event.event, nowMs);
+    process.emitWarning(`${this.id}: ${event.message}`, { code: event.event });
+  }
+}
+
+/**
+ * Creates an instance of a stream processing application. Define its topology, and then call `start()`.
+ *
+ *     const app = streams(kafka, { id: 'shop-stats' });
+ *     const perMinute = app.stream(clicks)
+ *       .groupBy((click) => click.page)
+ *       .window({ size: minutes(1), grace: seconds(10) })
+ *       .count({ name: 'clicks-per-minute' });
+ *     await app.start();
+ *
+ * Outputs, state and offsets are committed together, so each record takes effect exactly once. It works with
+ * Moldau, and with Apache Kafka 2.5 or later.
+ *
+ * @throws StreamsError INVALID_ARGUMENT if an option is invalid
+ */
+export function streams(kafka: KafkaClient, options: StreamsOptions): StreamsApplication {
+  return new Application(kafka, options);
+}

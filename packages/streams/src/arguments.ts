@@ -1,0 +1,41 @@
+// Validates the arguments of the public API, for callers without TypeScript.
+
+import { StreamsError } from './streams-error.ts';
+
+/** @throws StreamsError INVALID_ARGUMENT if `options` is not an object, or has a property not in `known` */
+export function checkOptions(method: string, options: unknown, known: readonly string[]): void {
+  if (typeof options !== 'object' || options === null)
+    throw invalidArgument(`${method} needs an object with the options ${known.join(', ')}.`);
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined)
+    throw invalidArgument(`${method} has no option \`${unknown}\`. Its options are ${known.join(', ')}.`);
+}
+
+export function checkInteger(name: string, value: unknown, min: number): number {
+  if (Number.isSafeInteger(value) && (value as number) >= min) return value as number;
+  throw invalidArgument(`\`${name}\` must be an integer of at least ${min}, got ${String(value)}.`);
+}
+
+export function checkFunction(name: string, value: unknown): void {
+  if (typeof value !== 'function') throw invalidArgument(`${name} must be a function, got ${typeof value}.`);
+}
+
+/** A name has no period, so that the topics of two applications never have the same name. */
+export function checkName(name: unknown): string {
+  if (typeof name === 'string' && /^[\w-]{1,100}$/.test(name)) return name;
+  throw invalidArgument(
+    `\`name\` must have 1 to 100 letters, digits, hyphens or underscores, got ${JSON.stringify(name)}.`,
+  );
+}
+
+export function checkTopic(method: string, topic: unknown): void {
+  const { name, key, value } = (topic ?? {}) as { name?: unknown; key?: unknown; value?: unknown };
+  if (typeof name !== 'string' || typeof key !== 'object' || typeof value !== 'object')
+    throw invalidArgument(
+      `${method} needs a typed topic, such as topic('clicks', { key: string(), value: json() }).`,
+    );
+}
+
+export function invalidArgument(message: string): StreamsError {
+  return new StreamsError('INVALID_ARGUMENT', message);
+}

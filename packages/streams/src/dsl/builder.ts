@@ -1,0 +1,95 @@
+// The methods with which a topology begins. The application and the test driver inherit them.
+
+import { type AnyTopic, bytes, json, nullable, type Topic } from '@moldau/client';
+import type { CdcOptions, Named, SourceOptions } from '../api/options.ts';
+import type { KeyValueStore } from '../api/processor.ts';
+import type { GlobalTable, StoredTable, Stream, TopologyBuilder } from '../api/streams-and-tables.ts';
+import { checkFunction, checkOptions, checkTopic } from '../arguments.ts';
+import { storedTableNode, storeLookup, type TableNode } from '../operators/tables.ts';
+import { passThrough } from '../operators/topics.ts';
+import { toMermaid } from '../topology/mermaid.ts';
+import type { Node, Source } from '../topology/node.ts';
+import { keepUnavailableColumns, readChangeEvents } from './change-events.ts';
+import type { Graph } from './graph.ts';
+import { tableQueries } from './queries.ts';
+import { DslStream, PROCESSOR_STORE_KIND, statelessNode, storedTable } from './streams-and-tables.ts';
+
+export class Builder implements TopologyBuilder {
+  readonly #graph: Graph;
+
+  constructor(graph: Graph) {
+    this.#graph = graph;
+  }
+
+  stream<K, V>(topic: Topic<string, K, V>, options: SourceOptions<K, V> = {}): Stream<K, V> {
+    checkOptions('stream()', options, ['timestamp']);
+    return new DslStream(this.#graph, sourceNode('stream', topic, options.timestamp)) as never;
+  }
+
+  table<K, V>(
+    topic: Topic<string, K, V>,
+    options: SourceOptions<K, NonNullable<V>> & Partial<Named> = {},
+  ): StoredTable<NonNullable<K>, NonNullable<V>> {
+    checkOptions('table()', options, ['name', 'timestamp']);
+    const graph = this.#graph;
+    const source = graph.add(sourceNode('table', topic, options.timestamp));
+    const store = graph.defineStore(storeName(topic, options), 'a table', [topic.name]);
+    return storedTable(graph, storedTableNode(source, store)) as never;
+  }
+
+  globalTable<K, V>(
+    topic: Topic<string, K, V>,
+    options: Partial<Named> = {},
+  ): GlobalTable<NonNullable<K>, NonNullable<V>> {
+    checkOptions('globalTable()', options, ['name']);
+    const graph = this.#graph;
+    const source = sourceNode('global', topic, undefined);
+    const store = graph.defineStore(storeName(topic, options), 'a global table');
+    const node = graph.add<TableNode>({
+      ...source,
+      label: 'globalTable',
+      stores: [store],
+      roots: [store.name],
+      lookup: (context) => storeLookup(context, store.name),
+    });
+    return { isGlobal: true, graph, node, ...tableQueries(graph.reader, store.name) } as never;
+  }
+
+  cdcTable<K, V extends object>(
+    topic: string | { readonly name: string },
+    options: CdcOptions<K, V>,
+  ): StoredTable<K, V> {
+    checkOptions('cdcTable()', options, ['key', 'name']);
+    checkFunction('`key`', options.key);
+    const graph = this.#graph;
+    const typed = typeof topic === 'string' ? { name: topic, value: json() } : topic;
+    // The connector's keys are structs whose bytes depend on its converter, so the rows are repartitioned.
+    const events = { ...typed, key: nullable(bytes()) } as AnyTopic;
+    const source = graph.add(sourceNode('table', events, undefined));
+    const store = graph.defineStore(storeName(typed, options), 'a table', [typed.name]);
+    const keyOf = options.key as (row: object) => unknown;
+    const rows = graph.add(statelessNode('cdcTable', source, (next) => readChangeEvents(keyOf, next)));
+    const node = storedTableNode(graph.repartition(rows, store.name), store, keepUnavailableColumns);
+    return storedTable(graph, node) as never;
+  }
+
+  store<K, V>(name: string): KeyValueStore<K, V> {
+    this.#graph.defineStore(name, PROCESSOR_STORE_KIND);
+    return { name, ...tableQueries(this.#graph.reader, name) } as never;
+  }
+
+  toMermaid(): string {
+    return toMermaid(this.#graph.preview());
+  }
+}
+
+function sourceNode(kind: Source['kind'], topic: AnyTopic, timestamp: Source['timestamp']): Node {
+  checkTopic(kind === 'global' ? 'globalTable()' : `${kind}()`, topic);
+  if (timestamp !== undefined) checkFunction('`timestamp`', timestamp);
+  const source = { topic: topic.name, key: topic.key, value: topic.value, kind, timestamp };
+  return { label: 'stream', parents: [], source, create: passThrough };
+}
+
+function storeName(topic: { readonly name: string }, { name }: Partial<Named>): string {
+  return name ?? topic.name.replaceAll('.', '-');
+}

@@ -1,0 +1,54 @@
+// Converts the change events of `moldau cdc` and Debezium to the changes of a table.
+
+import type { Combine } from '../operators/tables.ts';
+import type { Forward } from '../topology/node.ts';
+
+/** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
+const UNAVAILABLE = '__debezium_unavailable_value';
+const UNAVAILABLE_BYTES = Buffer.from(UNAVAILABLE);
+const UNAVAILABLE_BASE64 = UNAVAILABLE_BYTES.toString('base64');
+
+interface ChangeEvent {
+  readonly op?: unknown;
+  readonly before?: object | null;
+  readonly after?: object | null;
+  /** Set if the JSON converter has `schemas.enable`. */
+  readonly payload?: ChangeEvent | null;
+}
+
+/** Forwards each event as its row's key, and the row or null. */
+export function readChangeEvents(keyOf: (row: object) => unknown, forward: Forward): Forward {
+  return (_key, value, timestamp) => {
+    const envelope = value as ChangeEvent | null;
+    const event = envelope?.payload === undefined ? envelope : envelope.payload;
+    // A tombstone follows the event of each deletion.
+    if (event === null) return;
+    const { op, before, after } = event;
+    if (op === 't')
+      throw new TypeError('the table was truncated, and the event does not name the deleted rows');
+    const row = op === 'd' ? before : op === 'c' || op === 'r' || op === 'u' ? after : undefined;
+    if (typeof row !== 'object' || row === null)
+      throw new TypeError('the value is not a change event with `op`, `before` and `after`');
+    const key = keyOf(row) ?? null;
+    if (key === null)
+      throw new TypeError('`key` returned nothing; it must return the primary key of the row');
+    forward(key, op === 'd' ? null : row, timestamp);
+  };
+}
+
+/** Takes the columns that an update has omitted from the previous row. */
+export const keepUnavailableColumns: Combine = (old, row) => {
+  if (old === null || row === null || !Object.values(row as object).some(isUnavailable)) return row;
+  return Object.fromEntries(
+    Object.entries(row as object).map(([column, value]) => [
+      column,
+      isUnavailable(value) ? (old as Record<string, unknown>)[column] : value,
+    ]),
+  );
+};
+
+function isUnavailable(value: unknown): boolean {
+  if (Array.isArray(value)) return value.length === 1 && isUnavailable(value[0]);
+  if (value instanceof Uint8Array) return UNAVAILABLE_BYTES.equals(value);
+  return value === UNAVAILABLE || value === UNAVAILABLE_BASE64;
+}

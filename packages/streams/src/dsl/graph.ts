@@ -1,0 +1,78 @@
+// The nodes and names that an application has defined so far.
+//
+// Invariant: once the topology is built, nothing can be added.
+
+import { checkName, invalidArgument } from '../arguments.ts';
+import { repartitionNodes } from '../operators/topics.ts';
+import { StreamsError } from '../streams-error.ts';
+import type { Node, StoreDefinition } from '../topology/node.ts';
+import { repartitionTopic, Topology } from '../topology/topology.ts';
+import type { StateReader } from './queries.ts';
+
+const MAX_ID_LENGTH = 100;
+
+export class Graph {
+  readonly id: string;
+  readonly reader: StateReader;
+  readonly #nodes: Node[] = [];
+  readonly #stores = new Map<string, StoreDefinition>();
+  readonly #topics = new Set<string>();
+  #topology: Topology | undefined;
+
+  constructor(id: string, reader: StateReader) {
+    if (typeof id !== 'string' || !/^\w[\w.-]*$/.test(id) || id.length > MAX_ID_LENGTH)
+      throw invalidArgument(
+        `\`id\` must have 1 to ${MAX_ID_LENGTH} letters, digits, periods, hyphens or underscores, and must ` +
+          `not start with a period or a hyphen, got ${JSON.stringify(id)}.`,
+      );
+    this.id = id;
+    this.reader = reader;
+  }
+
+  /** Has no effect if the graph has the node. */
+  add<N extends Node>(node: N): N {
+    if (this.#nodes.includes(node)) return node;
+    if (this.#topology !== undefined)
+      throw new StreamsError('INVALID_STATE', 'define the whole topology before the application starts.');
+    const topic = node.source?.topic;
+    if (topic !== undefined && this.#topics.has(topic))
+      throw invalidArgument(
+        node.source!.kind === 'repartition'
+          ? `two operators need the topic ${topic}. Give one of them another \`name\`.`
+          : `the topic ${topic} is read twice. Read it once, and apply several operators to the result.`,
+      );
+    if (topic !== undefined) this.#topics.add(topic);
+    this.#nodes.push(node);
+    return node;
+  }
+
+  /** Returns the node that reads the new topic. */
+  repartition(parent: Node, name: string, partitions?: number): Node {
+    const [writer, reader] = repartitionNodes(parent, repartitionTopic(this.id, name), { partitions });
+    this.add(writer);
+    return this.add(reader);
+  }
+
+  defineStore(name: unknown, kind: string, reflects?: readonly string[]): StoreDefinition {
+    const definition = { name: checkName(name), kind, ...(reflects && { reflects }) };
+    if (this.#stores.has(definition.name))
+      throw invalidArgument(
+        `two stores have the name ${definition.name}. Give one of them another \`name\`.`,
+      );
+    this.#stores.set(definition.name, definition);
+    return definition;
+  }
+
+  findStore(name: string): StoreDefinition | undefined {
+    return this.#stores.get(name);
+  }
+
+  /** Returns the topology so far. */
+  preview(): Topology {
+    return this.#topology ?? new Topology(this.id, this.#nodes);
+  }
+
+  build(): Topology {
+    return (this.#topology = this.preview());
+  }
+}

@@ -1,0 +1,172 @@
+// Implements queries on the committed entries of stores. Each operator's header describes its layout.
+//
+// Invariant: a query never returns a part of the result without saying so. It fails if a partition is
+// missing, unless the caller has asked for the local ones.
+
+import type {
+  KeyLocation,
+  QueryableSessions,
+  QueryableTable,
+  QueryableWindows,
+  ScanOptions,
+  TimeRange,
+  WindowRow,
+} from '../api/queries.ts';
+import { checkOptions, invalidArgument } from '../arguments.ts';
+import { closedSessionsPrefix, openSessionsKey, type Session } from '../operators/session-windows.ts';
+import { TIME_WINDOW_PREFIXES } from '../operators/time-windows.ts';
+import {
+  AFTER_ALL,
+  decodeKey,
+  decodeTime,
+  decodeValue,
+  encodeKey,
+  encodeTime,
+  SEPARATOR,
+  TIME_LENGTH,
+  toKeyRange,
+} from '../state/encoding.ts';
+import type { Row } from '../state/state-database.ts';
+import type { Store } from '../state/store.ts';
+
+/** Gives access to stores. Each method calls `read` at a moment when they hold committed state. */
+export interface StateReader {
+  locate(name: string, key: unknown, options: ScanOptions): Promise<KeyLocation>;
+  readKey<T>(name: string, key: unknown, options: ScanOptions, read: (store: Store) => T): Promise<T>;
+  readAll<T>(name: string, options: ScanOptions, read: (stores: readonly Store[]) => T): Promise<T>;
+}
+
+const PAGE_ROWS = 1024;
+
+export function tableQueries(reader: StateReader, name: string): QueryableTable<unknown, unknown> {
+  return {
+    locate: (key, options = {}) => reader.locate(name, key, options),
+    async get(key, options = {}) {
+      checkOptions('get()', options, ['timeout']);
+      const entry = await reader.readKey(name, key, options, (store) => store.getCommitted(encodeKey(key)));
+      return entry && decodeValue(entry.value);
+    },
+    async *range(options = {}) {
+      checkOptions('range()', options, ['from', 'to', 'local', 'timeout']);
+      for await (const [key, { value, timestamp }] of scanAll(
+        reader,
+        name,
+        options,
+        [''],
+        toKeyRange(options),
+      ))
+        yield { key: decodeKey(key), value: decodeValue(value), timestamp };
+    },
+  };
+}
+
+export function windowQueries(
+  reader: StateReader,
+  name: string,
+  size: number,
+): QueryableWindows<unknown, unknown> {
+  const toStarts = (range: TimeRange): [string, string] => {
+    const [from, to] = toPeriod(range);
+    return [encodeTime(from - size + 1), encodeTime(to + 1)];
+  };
+  const toRow = (text: string, value: string | number): WindowRow<unknown, unknown> => {
+    const start = decodeTime(text, 0);
+    return { key: decodeKey(text.slice(TIME_LENGTH)), start, end: start + size, value: decodeValue(value) };
+  };
+  return {
+    locate: (key, options = {}) => reader.locate(name, key, options),
+    async get(key, options = {}) {
+      checkOptions('get()', options, ['from', 'to', 'timeout']);
+      const [from, to] = toStarts(options);
+      return await reader.readKey(name, key, options, (store) => {
+        const id = encodeKey(key);
+        const rows: WindowRow<unknown, unknown>[] = [];
+        for (const prefix of TIME_WINDOW_PREFIXES)
+          // Jumps to the key in each window that exists.
+          for (let next = from + id; ;) {
+            const [row] = store.scan(prefix + next, prefix + to, 1, 'committed');
+            if (row === undefined) break;
+            const [found, start] = [row[0].slice(1), decodeTime(row[0], 1)];
+            const wanted = encodeTime(start) + id;
+            if (found === wanted) rows.push(toRow(found, row[1].value));
+            next = found < wanted ? wanted : encodeTime(start + 1) + id;
+          }
+        return rows.sort((a, b) => a.start - b.start);
+      });
+    },
+    async *range(options = {}) {
+      checkOptions('range()', options, ['from', 'to', 'local', 'timeout']);
+      for await (const [text, { value }] of scanAll(
+        reader,
+        name,
+        options,
+        TIME_WINDOW_PREFIXES,
+        toStarts(options),
+      ))
+        yield toRow(text, value);
+    },
+  };
+}
+
+export function sessionQueries(reader: StateReader, name: string): QueryableSessions<unknown, unknown> {
+  return {
+    locate: (key, options = {}) => reader.locate(name, key, options),
+    async get(key, options = {}) {
+      checkOptions('get()', options, ['from', 'to', 'timeout']);
+      const [from, to] = toPeriod(options);
+      const sessions = await reader.readKey(name, key, options, (store): Session[] => {
+        const prefix = closedSessionsPrefix(encodeKey(key));
+        const open = store.getCommitted(openSessionsKey(encodeKey(key)));
+        return [
+          ...store
+            .scan(prefix, prefix + AFTER_ALL, Infinity, 'committed')
+            .map(([text, entry]): Session => [
+              decodeTime(text, prefix.length),
+              entry.timestamp,
+              decodeValue(entry.value),
+            ]),
+          ...(open === undefined ? [] : (decodeValue(open.value) as Session[])),
+        ];
+      });
+      return sessions
+        .filter(([start, end]) => end >= from && start <= to)
+        .map(([start, end, value]) => ({ key, start, end, value }))
+        .sort((a, b) => a.start - b.start);
+    },
+  };
+}
+
+/** Merges the rows of all partitions and prefixes in order. The rows' keys have no prefix. */
+async function* scanAll(
+  reader: StateReader,
+  name: string,
+  options: ScanOptions,
+  prefixes: readonly string[],
+  [first, to]: readonly [string, string],
+): AsyncGenerator<Row> {
+  for (let from = first; from < to;) {
+    const pages = await reader.readAll(name, options, (stores) => {
+      const limit = Math.ceil(PAGE_ROWS / stores.length) + 16;
+      return stores.flatMap((store) =>
+        prefixes.map((prefix) => {
+          const rows = store
+            .scan(prefix + from, prefix + to, limit, 'committed')
+            .map(([key, entry]): Row => [key.slice(prefix.length), entry]);
+          return { rows, end: rows.length < limit ? to : rows.at(-1)![0] + SEPARATOR };
+        }),
+      );
+    });
+    // Only the rows before the end of the shortest page are known to be complete.
+    const end = pages.reduce((min, page) => (page.end < min ? page.end : min), to);
+    const rows = pages.flatMap((page) => page.rows.filter(([key]) => key < end));
+    yield* rows.sort(([a], [b]) => (a < b ? -1 : Number(a > b)));
+    from = end;
+  }
+}
+
+function toPeriod({ from = 0, to = Infinity }: TimeRange): [from: number, to: number] {
+  const period = [from, to].map((time) => (time instanceof Date ? time.getTime() : time));
+  if (period.some((time) => typeof time !== 'number' || Number.isNaN(time)))
+    throw invalidArgument('`from` and `to` must be Dates, or milliseconds since the Unix epoch.');
+  return [Math.ceil(period[0]!), Math.floor(period[1]!)];
+}

@@ -1,0 +1,502 @@
+// Implements streams and tables. Each method validates its arguments and adds nodes to the graph. The types
+// of keys and values exist only in api/streams-and-tables.ts.
+//
+// Invariant: a stream whose key may have changed is repartitioned before it reaches a store or a join.
+
+import type { AnyTopic } from '@moldau/client';
+import type {
+  AsyncOptions,
+  Named,
+  RepartitionOptions,
+  SessionOptions,
+  StreamJoinOptions,
+  TimeWindowOptions,
+} from '../api/options.ts';
+import type { Processor } from '../api/processor.ts';
+import {
+  checkFunction,
+  checkInteger,
+  checkName,
+  checkOptions,
+  checkTopic,
+  invalidArgument,
+} from '../arguments.ts';
+import { asyncMapNode } from '../operators/async-map.ts';
+import { rejectPromise } from '../operators/callbacks.ts';
+import { foreignKeyJoin } from '../operators/foreign-key-join.ts';
+import { processorNode } from '../operators/processor.ts';
+import { sessionWindowNode } from '../operators/session-windows.ts';
+import { streamJoinNode } from '../operators/stream-join.ts';
+import {
+  aggregateNode,
+  type Combine,
+  type JoinKind,
+  lookupJoinNode,
+  storedTableNode,
+  tableJoinNode,
+  type TableNode,
+  viewNode,
+} from '../operators/tables.ts';
+import { timeWindowNode } from '../operators/time-windows.ts';
+import { discard, passThrough, sinkNode } from '../operators/topics.ts';
+import { encodeKey } from '../state/encoding.ts';
+import type { Forward, Node, TaskContext } from '../topology/node.ts';
+import { repartitionTopic } from '../topology/topology.ts';
+import { aggregateMethods } from './aggregates.ts';
+import type { Graph } from './graph.ts';
+import { sessionQueries, tableQueries, windowQueries } from './queries.ts';
+import { resolveSessions, resolveStreamJoin, resolveTimeWindows } from './window-options.ts';
+
+type Callback = (first: unknown, second: unknown, third?: unknown) => unknown;
+interface KeyValue {
+  readonly key?: unknown;
+  readonly value?: unknown;
+}
+
+const DEFAULT_CONCURRENCY = 16;
+const DEFAULT_CALL_TIMEOUT_MS = 30_000;
+export const PROCESSOR_STORE_KIND = "a processor's entries";
+
+export class DslStream {
+  readonly #graph: Graph;
+  readonly #node: Node;
+  readonly #isRekeyed: boolean;
+
+  constructor(graph: Graph, node: Node, isRekeyed = false) {
+    this.#graph = graph;
+    this.#node = graph.add(node);
+    this.#isRekeyed = isRekeyed;
+  }
+
+  filter(predicate: Callback): DslStream {
+    const accepts = checked('filter()', predicate);
+    return this.#then(
+      'filter',
+      (next) => (key, value, time) => void (accepts(value, key) && next(key, value, time)),
+    );
+  }
+
+  mapValues(callback: Callback): DslStream {
+    const map = checked('mapValues()', callback);
+    return this.#then('mapValues', (next) => (key, value, time) => next(key, map(value, key), time));
+  }
+
+  map(callback: Callback): DslStream {
+    const map = checked('map()', callback);
+    return this.#then('map', (next) => (key, value, time) => forwardPair(next, map(value, key), time), true);
+  }
+
+  selectKey(callback: Callback): DslStream {
+    const select = checked('selectKey()', callback);
+    return this.#then(
+      'selectKey',
+      (next) => (key, value, time) => next(select(value, key), value, time),
+      true,
+    );
+  }
+
+  flatMapValues(callback: Callback): DslStream {
+    const map = checked('flatMapValues()', callback);
+    return this.#then('flatMapValues', (next) => (key, value, time) => {
+      for (const each of map(value, key) as Iterable<unknown>) next(key, each ?? null, time);
+    });
+  }
+
+  flatMap(callback: Callback): DslStream {
+    const map = checked('flatMap()', callback);
+    const create =
+      (next: Forward): Forward =>
+      (key, value, time) => {
+        for (const pair of map(value, key) as Iterable<unknown>) forwardPair(next, pair, time);
+      };
+    return this.#then('flatMap', create, true);
+  }
+
+  mapAsync(map: Callback, options: AsyncOptions): DslStream {
+    checkFunction('the first argument of mapAsync()', map);
+    checkOptions('mapAsync()', options, ['name', 'concurrency', 'timeout']);
+    const concurrency = checkInteger('concurrency', options.concurrency ?? DEFAULT_CONCURRENCY, 1);
+    const timeout = checkInteger('timeout', options.timeout ?? DEFAULT_CALL_TIMEOUT_MS, 1);
+    const store = this.#graph.defineStore(options.name, 'the records that wait for a call');
+    const node = asyncMapNode(this.#node, store, { map, concurrency, timeout });
+    return new DslStream(this.#graph, node, this.#isRekeyed);
+  }
+
+  peek(callback: Callback): DslStream {
+    const peek = checked('peek()', callback);
+    return this.#then('peek', (next) => (key, value, time) => {
+      peek(value, key, time);
+      next(key, value, time);
+    });
+  }
+
+  branch(predicates: Readonly<Record<string, Callback>>): Record<string, DslStream> {
+    const names = Object.keys(predicates);
+    if (names.includes('rest'))
+      throw invalidArgument('branch() reserves the name `rest` for the other records.');
+    const tests = names.map((name) => checked('branch()', predicates[name]!));
+    const tagged = this.#then('branch', (next) => (key, value, time) => {
+      const index = tests.findIndex((accepts) => accepts(value, key));
+      next(key, [index < 0 ? names.length : index, value], time);
+    });
+    const select = (name: string, index: number): DslStream =>
+      tagged.#then(name.replaceAll(/[^\w -]/g, '_'), (next) => (key, pair, time) => {
+        const [chosen, value] = pair as [number, unknown];
+        if (chosen === index) next(key, value, time);
+      });
+    return Object.fromEntries([...names, 'rest'].map((name, index) => [name, select(name, index)]));
+  }
+
+  merge(other: DslStream): DslStream {
+    this.#checkOther('merge()', other);
+    const node = { label: 'merge', parents: [this.#node, other.#node], create: passThrough };
+    return new DslStream(this.#graph, node, this.#isRekeyed || other.#isRekeyed);
+  }
+
+  repartition(options: RepartitionOptions): DslStream {
+    checkOptions('repartition()', options, ['name', 'partitions']);
+    const { name, partitions } = options;
+    if (partitions !== undefined) checkInteger('partitions', partitions, 1);
+    return new DslStream(this.#graph, this.#graph.repartition(this.#node, checkName(name), partitions));
+  }
+
+  process(processor: Processor<unknown, unknown, unknown, unknown>): DslStream {
+    checkOptions('process()', processor, ['name', 'stores', 'idleTimeout', 'onRecord', 'onTimer']);
+    checkFunction('`onRecord`', processor.onRecord);
+    if (processor.onTimer !== undefined) checkFunction('`onTimer`', processor.onTimer);
+    if (processor.idleTimeout !== undefined) checkInteger('idleTimeout', processor.idleTimeout, 1);
+    const graph = this.#graph;
+    const own = (processor.stores ?? []).map(({ name }) => graph.findStore(name));
+    if (!own.every((store) => store?.kind === PROCESSOR_STORE_KIND))
+      throw invalidArgument('`stores` takes only the results of store() of the same application.');
+    const timers = graph.defineStore(processor.name, "a processor's timers");
+    const stores = [timers, ...own.filter((store) => store !== undefined)];
+    return new DslStream(graph, processorNode(this.#partitioned(timers.name), stores, processor), true);
+  }
+
+  groupBy(select: Callback) {
+    return this.selectKey(select).groupByKey();
+  }
+
+  groupByKey() {
+    const graph = this.#graph;
+    const defineStore = (name: string, kind: string) =>
+      [this.#keyed(checkName(name)), graph.defineStore(name, kind)] as const;
+    const windowed = (node: Node, omitsNull: boolean) => {
+      const results = new DslStream(graph, node, true);
+      return {
+        toStream: (): DslStream => (omitsNull ? results.filter((value) => value !== null) : results),
+        to: (topic: AnyTopic): void => addSink(graph, node, topic, true),
+      };
+    };
+    return {
+      ...aggregateMethods(undefined, ({ label, name, add }) =>
+        storedTable(graph, aggregateNode(label, ...defineStore(name, `the result of ${label}()`), add)),
+      ),
+      window(options: TimeWindowOptions<unknown, unknown>) {
+        const config = resolveTimeWindows(options);
+        const { size, advance, isFinal } = config;
+        return aggregateMethods(undefined, ({ label, name, add }) => {
+          const kind = `the ${isFinal ? 'final ' : ''}results of ${label}() for ${size} ms every ${advance} ms`;
+          const node = timeWindowNode(`window ${label}`, ...defineStore(name, kind), config, add);
+          return { ...windowed(node, label !== 'count'), ...windowQueries(graph.reader, name, size) };
+        });
+      },
+      session(options: SessionOptions<unknown, unknown>) {
+        const config = resolveSessions(options);
+        return aggregateMethods('merge', ({ label, name, add, other: merge }) => {
+          const kind = `the results of ${label}() for sessions with a gap of ${config.gap} ms`;
+          const node = sessionWindowNode(`session ${label}`, ...defineStore(name, kind), config, {
+            add,
+            merge,
+          });
+          return { ...windowed(node, false), ...sessionQueries(graph.reader, name) };
+        });
+      },
+    };
+  }
+
+  toTable(options: Named): DslTable {
+    checkOptions('toTable()', options, ['name']);
+    const store = this.#graph.defineStore(options.name, 'a table');
+    return storedTable(this.#graph, storedTableNode(this.#keyed(store.name), store));
+  }
+
+  join(table: DslTable, joiner: Callback, options?: Partial<Named>): DslStream {
+    return this.#joinTable('inner', table, joiner, options);
+  }
+
+  leftJoin(table: DslTable, joiner: Callback, options?: Partial<Named>): DslStream {
+    return this.#joinTable('left', table, joiner, options);
+  }
+
+  joinGlobal(table: DslGlobalTable, select: Callback, joiner: Callback): DslStream {
+    return this.#joinGlobal('inner', table, select, joiner);
+  }
+
+  leftJoinGlobal(table: DslGlobalTable, select: Callback, joiner: Callback): DslStream {
+    return this.#joinGlobal('left', table, select, joiner);
+  }
+
+  joinStream(other: DslStream, joiner: Callback, options: StreamJoinOptions<unknown, unknown>): DslStream {
+    return this.#joinStream('inner', other, joiner, options);
+  }
+
+  leftJoinStream(
+    other: DslStream,
+    joiner: Callback,
+    options: StreamJoinOptions<unknown, unknown>,
+  ): DslStream {
+    return this.#joinStream('left', other, joiner, options);
+  }
+
+  outerJoinStream(
+    other: DslStream,
+    joiner: Callback,
+    options: StreamJoinOptions<unknown, unknown>,
+  ): DslStream {
+    return this.#joinStream('outer', other, joiner, options);
+  }
+
+  to(topic: AnyTopic): void {
+    addSink(this.#graph, this.#node, topic, false);
+  }
+
+  #then(
+    label: string,
+    create: (next: Forward, context: TaskContext) => Forward,
+    isRekeyed = this.#isRekeyed,
+  ): DslStream {
+    return new DslStream(this.#graph, statelessNode(label, this.#node, create), isRekeyed);
+  }
+
+  /** Returns a node that has all records of a key in one partition. */
+  #partitioned(name: string): Node {
+    return this.#isRekeyed ? this.#graph.repartition(this.#node, name) : this.#node;
+  }
+
+  /** Like `#partitioned()`, for an operator that ignores records without a key. */
+  #keyed(name: string): Node {
+    if (!this.#isRekeyed) return this.#node;
+    const withKeys = this.#then(
+      'filter',
+      (next, context) => (key, value, time) =>
+        key === null ? context.count('dropped') : next(key, value, time),
+    );
+    return withKeys.#partitioned(name);
+  }
+
+  #joinTable(
+    kind: 'inner' | 'left',
+    table: DslTable,
+    joiner: Callback,
+    options: Partial<Named> = {},
+  ): DslStream {
+    if (!(table instanceof DslTable) || table.graph !== this.#graph)
+      throw invalidArgument(
+        'join() needs a table of the same application. See also joinStream() and joinGlobal().',
+      );
+    checkOptions('join()', options, ['name']);
+    const name = options.name === undefined ? `${table.node.roots[0]}-join` : checkName(options.name);
+    const stream = kind === 'inner' ? this.#keyed(name) : this.#partitioned(name);
+    const node = lookupJoinNode(kind, stream, table.node, (_, key) => key, checked('join()', joiner));
+    return new DslStream(this.#graph, node);
+  }
+
+  #joinGlobal(kind: 'inner' | 'left', table: DslGlobalTable, select: Callback, joiner: Callback): DslStream {
+    if (table?.isGlobal !== true || table.graph !== this.#graph)
+      throw invalidArgument('joinGlobal() needs a global table of the same application.');
+    const [keyOf, join] = [checked('joinGlobal()', select), checked('joinGlobal()', joiner)];
+    return new DslStream(
+      this.#graph,
+      lookupJoinNode(kind, this.#node, table.node, keyOf, join),
+      this.#isRekeyed,
+    );
+  }
+
+  #joinStream(
+    kind: JoinKind,
+    other: DslStream,
+    joiner: Callback,
+    options: StreamJoinOptions<unknown, unknown>,
+  ): DslStream {
+    this.#checkOther('joinStream()', other);
+    const config = { kind, ...resolveStreamJoin(options) };
+    const description = `the records of a join (${kind}) from -${config.before} ms to +${config.after} ms`;
+    const store = this.#graph.defineStore(options.name, description);
+    const parents = [
+      this.#partitioned(`${store.name}-left`),
+      other.#partitioned(`${store.name}-right`),
+    ] as const;
+    return new DslStream(
+      this.#graph,
+      streamJoinNode(parents, store, config, checked('joinStream()', joiner)),
+    );
+  }
+
+  #checkOther(method: string, other: DslStream): void {
+    if (!(other instanceof DslStream) || other.#graph !== this.#graph)
+      throw invalidArgument(`${method} needs a stream of the same application.`);
+  }
+}
+
+export interface DslGlobalTable {
+  readonly isGlobal: true;
+  readonly graph: Graph;
+  readonly node: TableNode;
+}
+
+export class DslTable {
+  readonly graph: Graph;
+  readonly node: TableNode;
+
+  constructor(graph: Graph, node: TableNode) {
+    this.graph = graph;
+    this.node = graph.add(node);
+  }
+
+  filter(predicate: Callback): DslTable {
+    const accepts = checked('filter()', predicate);
+    return new DslTable(
+      this.graph,
+      viewNode('filter', this.node, (value, key) => (accepts(value, key) ? value : null)),
+    );
+  }
+
+  mapValues(map: Callback): DslTable {
+    return new DslTable(this.graph, viewNode('mapValues', this.node, checked('mapValues()', map)));
+  }
+
+  groupBy(callback: Callback) {
+    const select = checked('groupBy()', callback);
+    const { graph } = this;
+    // Each record holds the value to add and the value to subtract.
+    const create =
+      (next: Forward): Forward =>
+      (key, value, time, old) => {
+        const [from, to] = [old, value].map((row) => (row === null ? null : select(row, key)));
+        if (from !== null && to !== null && encodeKey(from) === encodeKey(to))
+          return next(to, [value, old], time);
+        if (from !== null) next(from, [null, old], time);
+        if (to !== null) next(to, [value, null], time);
+      };
+    return aggregateMethods('subtract', ({ label, name, add, other: subtract }) => {
+      const store = graph.defineStore(name, `the result of ${label}() on a table`, this.node.roots);
+      const changes = graph.repartition(graph.add(statelessNode('groupBy', this.node, create)), store.name);
+      const apply: Combine = (aggregate, change, key) => {
+        const [added, removed] = change as [unknown, unknown];
+        const rest = removed === null || aggregate === null ? aggregate : subtract(aggregate, removed, key);
+        return added === null ? rest : add(rest, added, key);
+      };
+      return storedTable(graph, aggregateNode(label, changes, store, apply));
+    });
+  }
+
+  join(other: DslTable, joiner: Callback): DslTable {
+    return this.#join('inner', other, joiner);
+  }
+
+  leftJoin(other: DslTable, joiner: Callback): DslTable {
+    return this.#join('left', other, joiner);
+  }
+
+  outerJoin(other: DslTable, joiner: Callback): DslTable {
+    return this.#join('outer', other, joiner);
+  }
+
+  joinByForeignKey(other: DslTable, foreignKey: Callback, joiner: Callback, options: Named): DslTable {
+    return this.#joinByForeignKey('inner', other, [foreignKey, joiner], options);
+  }
+
+  leftJoinByForeignKey(other: DslTable, foreignKey: Callback, joiner: Callback, options: Named): DslTable {
+    return this.#joinByForeignKey('left', other, [foreignKey, joiner], options);
+  }
+
+  toStream(): DslStream {
+    return new DslStream(this.graph, { label: 'toStream', parents: [this.node], create: passThrough });
+  }
+
+  to(topic: AnyTopic): void {
+    addSink(this.graph, this.node, topic, true);
+  }
+
+  #join(kind: JoinKind, other: DslTable, joiner: Callback): DslTable {
+    this.#checkOther(other);
+    // Each change would arrive on both sides, with two different previous values.
+    const shared = this.node.roots.find((root) => other.node.roots.includes(root));
+    if (shared !== undefined)
+      throw invalidArgument(`both sides of a join come from the table ${shared}. Use mapValues() instead.`);
+    return new DslTable(this.graph, tableJoinNode(kind, this.node, other.node, checked('join()', joiner)));
+  }
+
+  #joinByForeignKey(
+    kind: 'inner' | 'left',
+    other: DslTable,
+    callbacks: [Callback, Callback],
+    options: Named,
+  ): DslTable {
+    this.#checkOther(other);
+    checkOptions('joinByForeignKey()', options, ['name']);
+    const { graph } = this;
+    const [foreignKeyOf, joiner] = callbacks.map((each) => checked('joinByForeignKey()', each));
+    const result = graph.defineStore(
+      options.name,
+      `the result of a foreign-key join (${kind})`,
+      this.node.roots,
+    );
+    const nodes = foreignKeyJoin({
+      kind,
+      left: this.node,
+      right: other.node,
+      foreignKeyOf: foreignKeyOf!,
+      joiner: joiner!,
+      result,
+      subscriptions: graph.defineStore(
+        `${result.name}-subscriptions`,
+        'the subscriptions of a foreign-key join',
+      ),
+      requestTopic: repartitionTopic(graph.id, `${result.name}-requests`),
+      responseTopic: repartitionTopic(graph.id, `${result.name}-responses`),
+    });
+    for (const node of nodes) graph.add(node);
+    return storedTable(graph, nodes.at(-1) as TableNode);
+  }
+
+  #checkOther(other: DslTable): void {
+    if (!(other instanceof DslTable) || other.graph !== this.graph)
+      throw invalidArgument('a table can be joined only with a table of the same application.');
+  }
+}
+
+/** Returns a table with the queries of its store. */
+export function storedTable(graph: Graph, node: TableNode): DslTable {
+  return Object.assign(new DslTable(graph, node), tableQueries(graph.reader, node.roots[0]!));
+}
+
+export function statelessNode(
+  label: string,
+  parent: Node,
+  create: (next: Forward, context: TaskContext) => Forward,
+): Node {
+  return {
+    label,
+    parents: [parent],
+    create: (context, next = discard) => ({ inputs: [create(next, context)] }),
+  };
+}
+
+function addSink(graph: Graph, parent: Node, topic: AnyTopic, isTable: boolean): void {
+  checkTopic('to()', topic);
+  graph.add(sinkNode(parent, topic, isTable));
+}
+
+function checked(method: string, callback: Callback): Callback {
+  checkFunction(`the callback of ${method}`, callback);
+  return (first, second, third) => rejectPromise(callback(first, second, third));
+}
+
+function forwardPair(next: Forward, pair: unknown, timestamp: number): void {
+  if (typeof pair !== 'object' || pair === null || !('key' in pair && 'value' in pair))
+    throw new TypeError('the callback must return records as { key, value }');
+  next((pair as KeyValue).key ?? null, (pair as KeyValue).value ?? null, timestamp);
+}

@@ -1,0 +1,63 @@
+// Validates the options of windows and windowed joins, and applies their defaults.
+
+import type { AnyTopic } from '@moldau/client';
+import type {
+  LatenessOptions,
+  SessionOptions,
+  StreamJoinOptions,
+  TimeWindowOptions,
+  WindowOptions,
+} from '../api/options.ts';
+import { checkInteger, checkOptions, checkTopic, invalidArgument } from '../arguments.ts';
+import { days } from '../durations.ts';
+import type { SessionConfig } from '../operators/session-windows.ts';
+import type { StreamJoinConfig } from '../operators/stream-join.ts';
+import type { TimeWindowConfig, WindowConfig } from '../operators/time-windows.ts';
+
+/** Each record updates this many windows at most. */
+const MAX_OVERLAPPING_WINDOWS = 10_000;
+const LATENESS = ['grace', 'idleTimeout', 'late'];
+const WINDOW = [...LATENESS, 'emit', 'retention'];
+
+export function resolveTimeWindows(options: TimeWindowOptions<unknown, unknown>): TimeWindowConfig {
+  checkOptions('window()', options, ['size', 'advance', ...WINDOW]);
+  const size = checkInteger('size', options.size, 1);
+  const advance = checkInteger('advance', options.advance ?? size, Math.ceil(size / MAX_OVERLAPPING_WINDOWS));
+  if (advance > size) throw invalidArgument(`\`advance\` (${advance}) must not exceed \`size\` (${size}).`);
+  return { size, advance, ...resolveWindow(options, size) };
+}
+
+export function resolveSessions(options: SessionOptions<unknown, unknown>): SessionConfig {
+  checkOptions('session()', options, ['gap', ...WINDOW]);
+  const gap = checkInteger('gap', options.gap, 1);
+  return { gap, ...resolveWindow(options, gap) };
+}
+
+export function resolveStreamJoin(
+  options: StreamJoinOptions<unknown, unknown>,
+): Omit<StreamJoinConfig, 'kind'> {
+  checkOptions('a join of streams', options, ['name', 'within', ...LATENESS]);
+  const { within } = options;
+  const isPair = typeof within === 'object' && within !== null;
+  return {
+    before: isPair ? checkInteger('within.before', within.before, 0) : checkInteger('within', within, 0),
+    after: isPair ? checkInteger('within.after', within.after, 0) : within,
+    ...resolveLateness(options),
+  };
+}
+
+/** @param length the size of a window, or the gap of a session */
+function resolveWindow(options: WindowOptions<unknown, unknown>, length: number): WindowConfig {
+  const lateness = resolveLateness(options);
+  const { emit = 'updates', retention = Math.max(days(1), length + lateness.grace) } = options;
+  if (emit !== 'updates' && emit !== 'final')
+    throw invalidArgument(`\`emit\` must be 'updates' or 'final', got ${JSON.stringify(emit)}.`);
+  checkInteger('retention', retention, length + lateness.grace);
+  return { ...lateness, isFinal: emit === 'final', retention };
+}
+
+function resolveLateness({ grace, idleTimeout, late }: LatenessOptions<unknown, unknown>) {
+  if (late !== undefined) checkTopic('`late`', late);
+  if (idleTimeout !== undefined) checkInteger('idleTimeout', idleTimeout, 1);
+  return { grace: checkInteger('grace', grace, 0), idleTimeout, late: late as AnyTopic | undefined };
+}

@@ -1,0 +1,177 @@
+// Maps values with an asynchronous function. The records wait in a store, so a slow call delays neither a
+// commit nor a rebalance. After a failover, the new owner repeats the calls whose results were not committed.
+//
+//   input --> q SEQUENCE --> calls: at most `concurrency`, and one for each key --> results, in input order
+//
+// Invariants:
+// - A call starts only after its record's step has succeeded, so an undone record causes no call.
+// - The concurrency limit holds for all tasks of an instance together.
+
+import { Fifo, KeyedMutex } from '@moldau/primitives';
+import { decodeValue, encodeKey, encodeTime, encodeValue } from '../state/encoding.ts';
+import type { Store } from '../state/store.ts';
+import { StreamsError } from '../streams-error.ts';
+import type { Backlog, Forward, Node, Operator, StoreDefinition, TaskContext } from '../topology/node.ts';
+import { RESULTS_PER_STEP } from './time-queue.ts';
+import { discard } from './topics.ts';
+
+export interface AsyncConfig {
+  readonly concurrency: number;
+  /** The time limit of one call, in ms. */
+  readonly timeout: number;
+  readonly map: (value: unknown, key: unknown, signal: AbortSignal) => unknown;
+}
+
+/** A task reads ahead this many records for each permitted call. */
+const BACKLOG_PER_CALL = 10;
+
+type Waiting = [key: unknown, value: unknown, headers: [string, Uint8Array | null][] | null, origin: number];
+type Outcome = { readonly result: unknown } | { readonly error: unknown };
+
+export function asyncMapNode(parent: Node, definition: StoreDefinition, config: AsyncConfig): Node {
+  const permits = new Permits(config.concurrency);
+  return {
+    label: 'mapAsync',
+    parents: [parent],
+    stores: [definition],
+    create: (context, forward = discard) =>
+      new AsyncMap(context, context.store(definition.name), { ...config, permits }, forward),
+  };
+}
+
+class AsyncMap implements Operator, Backlog {
+  readonly backlog = this;
+  readonly limit: number;
+  readonly inputs: readonly Forward[] = [(key, value, timestamp) => this.#enqueue(key, value, timestamp)];
+  readonly #context: TaskContext;
+  readonly #store: Store;
+  readonly #config: AsyncConfig & { readonly permits: Permits };
+  readonly #forward: Forward;
+  readonly #keys = new KeyedMutex<string | number>();
+  readonly #outcomes = new Map<number, Outcome>();
+  readonly #running = new Set<AbortController>();
+  /** The sequence number of the first record whose call has not been queued. */
+  #started = 0;
+
+  constructor(
+    context: TaskContext,
+    store: Store,
+    config: AsyncConfig & { permits: Permits },
+    forward: Forward,
+  ) {
+    this.#context = context;
+    this.#store = store;
+    this.#config = config;
+    this.#forward = forward;
+    this.limit = BACKLOG_PER_CALL * config.concurrency;
+    context.signal.addEventListener('abort', () => this.#running.forEach((call) => call.abort()));
+  }
+
+  get size(): number {
+    return this.#store.progress.sequence - this.#store.progress.head;
+  }
+
+  get origin(): number {
+    return this.size === 0 ? Infinity : this.#read(this.#store.progress.head)[3];
+  }
+
+  resume(): void {
+    const [context, store] = [this.#context, this.#store];
+    // An outcome is kept until its step has ended, because that step could be undone.
+    for (let done = store.progress.head - 1; this.#outcomes.delete(done);) done--;
+    for (let budget = RESULTS_PER_STEP; this.#outcomes.has(store.progress.head); budget--) {
+      if (budget === 0) return context.requestResume();
+      const { head } = store.progress;
+      const outcome = this.#outcomes.get(head)!;
+      const [key, value, headers, origin] = this.#read(head);
+      const { timestamp } = store.get(queueKey(head))!;
+      context.delete(store, queueKey(head));
+      store.setProgress({ ...store.progress, head: head + 1 }, context);
+      context.origin = origin;
+      context.isolate(store, key, value, timestamp, () => {
+        context.headers = headers ?? undefined;
+        if ('error' in outcome) throw outcome.error;
+        this.#forward(key, outcome.result ?? null, timestamp);
+      });
+    }
+    const { head, sequence } = store.progress;
+    this.#started = Math.max(this.#started, head);
+    while (this.#started < Math.min(sequence, head + this.limit)) this.#start(this.#started++);
+  }
+
+  #enqueue(key: unknown, value: unknown, timestamp: number): void {
+    const [context, store] = [this.#context, this.#store];
+    const { sequence } = store.progress;
+    // Rejects an invalid key now, while the failure can be attributed to this record.
+    encodeKey(key);
+    const headers = context.headers && Array.from(context.headers, (pair) => [...pair]);
+    context.put(
+      store,
+      queueKey(sequence),
+      encodeValue([key, value, headers ?? null, context.origin]),
+      timestamp,
+    );
+    store.setProgress({ ...store.progress, sequence: sequence + 1 }, context);
+    context.requestResume();
+  }
+
+  #read(sequence: number): Waiting {
+    return decodeValue(this.#store.get(queueKey(sequence))!.value) as Waiting;
+  }
+
+  #start(sequence: number): void {
+    const [key, value] = this.#read(sequence);
+    void this.#keys.run(key === null ? sequence : encodeKey(key), async () => {
+      await this.#config.permits.acquire();
+      const outcome = await this.#call(key, value).then(
+        (result) => ({ result }),
+        (error: unknown) => ({ error }),
+      );
+      this.#config.permits.release();
+      this.#outcomes.set(sequence, outcome);
+      this.#context.requestResume();
+    });
+  }
+
+  async #call(key: unknown, value: unknown): Promise<unknown> {
+    this.#context.signal.throwIfAborted();
+    const { map, timeout } = this.#config;
+    const call = new AbortController();
+    const aborted = new Promise((_, reject) =>
+      call.signal.addEventListener('abort', () => reject(call.signal.reason)),
+    );
+    const timer = this.#context.setTimer(timeout, () =>
+      call.abort(new StreamsError('TIMED_OUT', `the call took more than its \`timeout\` of ${timeout} ms.`)),
+    );
+    this.#running.add(call);
+    try {
+      return await Promise.race([aborted, (async () => await map(value, key, call.signal))()]);
+    } finally {
+      timer.cancel();
+      this.#running.delete(call);
+    }
+  }
+}
+
+const queueKey = (sequence: number): string => `q${encodeTime(sequence)}`;
+
+/** A counting semaphore that serves its callers in order. */
+class Permits {
+  #free: number;
+  readonly #waiting = new Fifo<() => void>();
+
+  constructor(count: number) {
+    this.#free = count;
+  }
+
+  async acquire(): Promise<void> {
+    if (this.#free > 0) this.#free--;
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+  }
+
+  release(): void {
+    const next = this.#waiting.shift();
+    if (next === undefined) this.#free++;
+    else next();
+  }
+}

@@ -1,0 +1,151 @@
+// Joins a table with the rows of another table that its values refer to (KIP-213).
+//
+//   left table --> subscribe --[requests, by foreign key]--> respond <-- right table
+//        |                                                      |
+//        +------------> resolve <--[responses, by origin]-------+
+//
+// The store of `respond` has the subscriptions. The store of `resolve` has the result.
+//
+//   s FOREIGN-KEY SEPARATOR KEY --> the partition of the left row
+//   p FOREIGN-KEY               --> the next subscription to notify of a change of the right row
+//
+// Invariants:
+// - A response counts only if the left row still has its foreign key. It is joined with the current left row,
+//   so responses from different partitions can arrive in any order.
+// - Every subscription gets a response, so a result never outlives its rows.
+
+import { decodeKey, decodeValue, encodeKey, encodeValue, SEPARATOR } from '../state/encoding.ts';
+import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
+import { type Joiner, storeLookup, type TableNode } from './tables.ts';
+import { RESULTS_PER_STEP } from './time-queue.ts';
+import { discard, repartitionNodes } from './topics.ts';
+
+export interface ForeignKeyJoin {
+  readonly kind: 'inner' | 'left';
+  readonly left: TableNode;
+  readonly right: TableNode;
+  readonly foreignKeyOf: (value: unknown, key: unknown) => unknown;
+  readonly joiner: Joiner;
+  readonly result: StoreDefinition;
+  readonly subscriptions: StoreDefinition;
+  readonly requestTopic: string;
+  readonly responseTopic: string;
+}
+
+/** The encoded foreign key that the left row had when it was joined, or null if the row was deleted. */
+type Expected = string | null;
+/** Without `expected`, the request needs no response. */
+type Request = [isSubscribed: boolean, key: unknown, partition: number, expected?: Expected];
+type Response = [partition: number, expected: Expected, right: unknown];
+
+/** Returns the nodes of the join. The last one is the resulting table. */
+export function foreignKeyJoin(join: ForeignKeyJoin): [...Node[], TableNode] {
+  const subscribe = subscribeNode(join);
+  const requests = repartitionNodes(subscribe, join.requestTopic);
+  const respond = respondNode(join, requests[1]);
+  const partitionOf = ([partition]: Response): number => partition;
+  const responses = repartitionNodes(respond, join.responseTopic, { partitionOf });
+  return [subscribe, ...requests, respond, ...responses, resolveNode(join, responses[1])];
+}
+
+function subscribeNode({ kind, left, foreignKeyOf }: ForeignKeyJoin): Node {
+  return {
+    label: 'subscribe',
+    parents: [left],
+    create({ partition }, forward = discard) {
+      const input: Forward = (key, value, timestamp, old) => {
+        if (value === null && old === null) return;
+        const [previous, next] = [old, value].map((row) => (row === null ? null : foreignKeyOf(row, key)));
+        const expected = value === null ? null : encodeKey(next);
+        const send = (foreignKey: unknown, request: Request): void => forward(foreignKey, request, timestamp);
+        // As in Kafka Streams, the tombstone of an inner join is at least as new as the row that it had
+        // joined.
+        if (next === null && kind === 'inner') return send(previous, [false, key, partition, expected]);
+        if (previous !== null && encodeKey(previous) !== expected) send(previous, [false, key, partition]);
+        send(next, [next !== null, key, partition, expected]);
+      };
+      return { inputs: [input] };
+    },
+  };
+}
+
+function respondNode({ right, subscriptions }: ForeignKeyJoin, requests: Node): Node {
+  return {
+    label: 'respond',
+    parents: [requests, right],
+    stores: [subscriptions],
+    create(context, forward = discard) {
+      const store = context.store(subscriptions.name);
+      const lookup = right.lookup(context);
+      const onRequest: Forward = (foreignKey, request, timestamp) => {
+        const [isSubscribed, key, partition, expected] = request as Request;
+        const subscription = `s${encodeKey(foreignKey)}${SEPARATOR}${encodeKey(key)}`;
+        if (isSubscribed) context.put(store, subscription, partition, 0);
+        else context.delete(store, subscription);
+        if (expected === undefined) return;
+        const row = foreignKey === null ? undefined : lookup(foreignKey);
+        const response: Response = [partition, expected, isSubscribed ? (row?.value ?? null) : null];
+        forward(key, response, Math.max(timestamp, row?.timestamp ?? 0));
+      };
+      /** A row can have millions of subscriptions, so they are notified in steps. */
+      const notify = (id: string, from: string, value: unknown, timestamp: number): void => {
+        const rows = store.scan(`s${id}${SEPARATOR}${from}`, `s${id}\u0002`, RESULTS_PER_STEP + 1);
+        const keyOf = (subscription: string): string => subscription.slice(id.length + 2);
+        if (rows.length > RESULTS_PER_STEP) {
+          context.put(store, `p${id}`, encodeValue(keyOf(rows.pop()![0])), timestamp);
+          context.requestResume();
+        }
+        for (const [subscription, { value: partition }] of rows)
+          forward(
+            decodeKey(keyOf(subscription)),
+            [partition as number, id, value] satisfies Response,
+            timestamp,
+          );
+      };
+      const resume = (): void => {
+        for (const [key, { value: from, timestamp }] of store.scan('p', 'q', 1)) {
+          context.delete(store, key);
+          context.requestResume();
+          const id = key.slice(1);
+          context.isolate(store, decodeKey(id), null, timestamp, (foreignKey) =>
+            notify(id, decodeValue(from) as string, lookup(foreignKey)?.value ?? null, timestamp),
+          );
+        }
+      };
+      const onChange: Forward = (key, value, timestamp) => notify(encodeKey(key), '', value, timestamp);
+      return { inputs: [onRequest, onChange], resume };
+    },
+  };
+}
+
+function resolveNode(
+  { kind, left, foreignKeyOf, joiner, result }: ForeignKeyJoin,
+  responses: Node,
+): TableNode {
+  return {
+    label: kind === 'inner' ? 'joinByForeignKey' : 'leftJoinByForeignKey',
+    parents: [responses],
+    lookups: [left],
+    stores: [result],
+    roots: [result.name],
+    lookup: (context) => storeLookup(context, result.name),
+    create(context, forward) {
+      const store = context.store(result.name);
+      const lookup = left.lookup(context);
+      const input: Forward = (key, response, timestamp) => {
+        const [, expected, right] = response as Response;
+        const row = lookup(key);
+        if (expected !== (row === undefined ? null : encodeKey(foreignKeyOf(row.value, key)))) return;
+        const exists = row !== undefined && (right !== null || kind === 'left');
+        const value = exists ? joiner(row.value, right, key) : null;
+        const id = encodeKey(key);
+        const old = store.get(id);
+        if (value !== null) context.put(store, id, encodeValue(value), timestamp);
+        else if (old === undefined) return;
+        else context.delete(store, id);
+        forward?.(key, value, timestamp, old === undefined ? null : decodeValue(old.value));
+      };
+      return { inputs: [input] };
+    },
+  };
+}

@@ -1,0 +1,140 @@
+// Runs an application's own processor, with key-value stores and durable timers.
+//
+//   e TIME KEY, w TIME KEY   --> a timer in event time or wall-clock time
+//   E KEY, W KEY             --> the time of the key's timer
+//
+// Invariant: a key has at most one timer of each kind. A timer is removed in the transaction of its results.
+
+import type { ProcessorContext, Processor, StateStore, Timer } from '../api/processor.ts';
+import { decodeKey, decodeValue, encodeKey, encodeValue, toKeyRange } from '../state/encoding.ts';
+import type { Store } from '../state/store.ts';
+import type { Forward, Node, StoreDefinition, TaskContext } from '../topology/node.ts';
+import { rejectPromise, toTimestamp } from './callbacks.ts';
+import { EventClock } from './event-clock.ts';
+import { TimeQueue } from './time-queue.ts';
+import { discard } from './topics.ts';
+
+type AnyProcessor = Processor<unknown, unknown, unknown, unknown>;
+
+/** @param stores the store of the timers, followed by the processor's own */
+export function processorNode(
+  parent: Node,
+  stores: readonly StoreDefinition[],
+  processor: AnyProcessor,
+): Node {
+  const node: Node = {
+    label: `process ${processor.name}`,
+    parents: [parent],
+    stores,
+    create(context, forward = discard) {
+      const store = context.store(stores[0]!.name);
+      const queues = { event: new TimeQueue(context, store, 'e'), wall: new TimeQueue(context, store, 'w') };
+      const { idleTimeout } = processor;
+      const clock = new EventClock(context, store, { node, idleTimeout }, () => queues.event.earliest);
+      const views = new Map(
+        stores.slice(1).map(({ name }) => [name, storeView(context, name, () => current)]),
+      );
+      /** The timestamp of the record or timer that is being processed. */
+      let current: number | undefined;
+      const checkActive = (): void => {
+        if (current === undefined)
+          throw new TypeError('the context is valid only during a call of the processor');
+      };
+      const timeKey = (id: string, kind: Timer<unknown>['clock']): string =>
+        (kind === 'event' ? 'E' : 'W') + id;
+      const cancel = (id: string, kind: Timer<unknown>['clock']): void => {
+        checkActive();
+        if (kind !== 'event' && kind !== 'wall') throw new TypeError("a timer's clock is 'event' or 'wall'");
+        const entry = store.get(timeKey(id, kind));
+        if (entry === undefined) return;
+        queues[kind].delete(entry.timestamp, id);
+        context.delete(store, timeKey(id, kind));
+      };
+      const api: ProcessorContext<unknown, unknown, unknown> = {
+        get eventTime() {
+          return clock.time;
+        },
+        get wallTime() {
+          return context.now;
+        },
+        forward(key, value, timestamp) {
+          checkActive();
+          forward(key ?? null, value ?? null, timestamp === undefined ? current! : toTimestamp(timestamp));
+        },
+        store({ name }) {
+          checkActive();
+          if (!views.has(name)) throw new TypeError(`add the store ${name} to the processor's \`stores\``);
+          return views.get(name) as never;
+        },
+        setTimer(key, at, kind = 'event') {
+          if (processor.onTimer === undefined) throw new TypeError('the processor has no `onTimer`');
+          const [id, time] = [encodeKey(key), toTimestamp(at)];
+          cancel(id, kind);
+          queues[kind].add(time, id);
+          context.put(store, timeKey(id, kind), 0, time);
+          if (time <= context.now) context.requestResume();
+        },
+        cancelTimer: (key, kind = 'event') => cancel(encodeKey(key), kind),
+      };
+      const call = (timestamp: number, callback: () => unknown): void => {
+        current = timestamp;
+        try {
+          rejectPromise(callback());
+        } finally {
+          current = undefined;
+        }
+      };
+      const fire = (kind: Timer<unknown>['clock']) => (time: number, id: string) => {
+        context.delete(store, timeKey(id, kind));
+        context.isolate(store, decodeKey(id), null, time, (key) =>
+          call(time, () => processor.onTimer?.({ key, time, clock: kind }, api)),
+        );
+      };
+      const [onEventTime, onWallTime] = [fire('event'), fire('wall')];
+      const resume = (): void => {
+        queues.event.drain(clock.time, onEventTime);
+        queues.wall.drain(context.now, onWallTime);
+      };
+      const input: Forward = (key, value, timestamp) => {
+        clock.observe(timestamp);
+        const headers = context.headers ?? [];
+        call(timestamp, () => processor.onRecord({ key, value, timestamp, headers }, api));
+        queues.event.drain(clock.time, onEventTime);
+      };
+      return { inputs: [input], resume, clock };
+    },
+  };
+  return node;
+}
+
+/** The rows that `range()` reads at once. */
+const PAGE_ROWS = 256;
+
+function storeView(
+  context: TaskContext,
+  name: string,
+  timestamp: () => number | undefined,
+): StateStore<unknown, unknown> {
+  const store: Store = context.store(name);
+  const put = (key: unknown, value: unknown): void => {
+    const at = timestamp();
+    if (at === undefined) throw new TypeError('a store can be changed only during a call of the processor');
+    if (value === null) context.delete(store, encodeKey(key));
+    else context.put(store, encodeKey(key), encodeValue(value), at);
+  };
+  return {
+    get(key) {
+      const entry = store.get(encodeKey(key));
+      return entry && decodeValue(entry.value);
+    },
+    put,
+    delete: (key) => put(key, null),
+    *range(bounds = {}) {
+      const [first, to] = toKeyRange(bounds);
+      let from = first;
+      for (let rows; (rows = store.scan(from, to, PAGE_ROWS)).length > 0; from = `${rows.at(-1)![0]}\u0001`)
+        for (const [key, { value, timestamp }] of rows)
+          yield { key: decodeKey(key), value: decodeValue(value), timestamp };
+    },
+  };
+}

@@ -1,0 +1,114 @@
+// Joins two streams within a window. A left record at time t matches the right records of its key from
+// t - before to t + after.
+//
+//   SIDE KEY SEPARATOR TIME SEQUENCE --> a record; SIDE is l or r
+//   x TIME RECORD-KEY                --> the expiry of that record
+//   u END RECORD-KEY                 --> a record that has no match yet, and the end of its window
+//
+// Invariants:
+// - A record without a match is emitted only after its window and the grace period have ended (KIP-633).
+// - A record is kept as long as a record that is not late can match it.
+
+import type { AnyTopic } from '@moldau/client';
+import {
+  decodeKey,
+  decodeValue,
+  encodeKey,
+  encodeTime,
+  encodeValue,
+  SEPARATOR,
+  TIME_LENGTH,
+} from '../state/encoding.ts';
+import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
+import { EventClock } from './event-clock.ts';
+import type { Joiner, JoinKind } from './tables.ts';
+import { TimeQueue } from './time-queue.ts';
+import { discard, writeTo } from './topics.ts';
+
+/** Durations are in ms. */
+export interface StreamJoinConfig {
+  readonly kind: JoinKind;
+  readonly before: number;
+  readonly after: number;
+  readonly grace: number;
+  readonly idleTimeout: number | undefined;
+  readonly late: AnyTopic | undefined;
+}
+
+export function streamJoinNode(
+  parents: readonly [left: Node, right: Node],
+  definition: StoreDefinition,
+  { kind, before, after, grace, idleTimeout, late }: StreamJoinConfig,
+  joiner: Joiner,
+): Node {
+  const node: Node = {
+    label: kind === 'inner' ? 'joinStream' : `${kind}JoinStream`,
+    parents,
+    stores: [definition],
+    sinks: late ? [late.name] : [],
+    create(context, forward = discard) {
+      const store = context.store(definition.name);
+      const expiries = new TimeQueue(context, store, 'x');
+      const unmatched = new TimeQueue(context, store, 'u');
+      const clock = new EventClock(
+        context,
+        store,
+        { node, idleTimeout },
+        () => unmatched.earliest + grace + 1,
+      );
+      const onLate = late ? writeTo(context, late) : discard;
+      const emitLeft: Forward = (key, value, timestamp) => forward(key, joiner(value, null, key), timestamp);
+      const emitRight: Forward = (key, value, timestamp) => forward(key, joiner(null, value, key), timestamp);
+      const onUnmatched = (_end: number, recordKey: string): void => {
+        const { value, timestamp } = store.get(recordKey)!;
+        const key = decodeKey(recordKey.slice(1, -1 - 2 * TIME_LENGTH));
+        context.isolate(
+          store,
+          key,
+          decodeValue(value),
+          timestamp,
+          recordKey[0] === 'l' ? emitLeft : emitRight,
+        );
+      };
+      const resume = (): void => {
+        if (unmatched.drain(clock.time - grace - 1, onUnmatched))
+          expiries.drain(clock.time - before - after - grace - 1, (_, key) => context.delete(store, key));
+      };
+      const side = (isLeft: boolean): Forward => {
+        const [own, other] = isLeft ? ['l', 'r'] : ['r', 'l'];
+        const [back, ahead] = isLeft ? [before, after] : [after, before];
+        const isKept = kind === 'outer' || (kind === 'left' && isLeft);
+        const isOtherKept = kind === 'outer' || (kind === 'left' && !isLeft);
+        return (key, value, timestamp) => {
+          clock.observe(timestamp);
+          if (key === null && value !== null && isKept)
+            return (isLeft ? emitLeft : emitRight)(key, value, timestamp);
+          if (key === null || value === null) return context.count('dropped');
+          resume();
+          if (timestamp + ahead + grace < clock.time) {
+            context.count('late');
+            return onLate(key, value, timestamp);
+          }
+          const id = encodeKey(key) + SEPARATOR;
+          const { observed, time, sequence, head } = store.progress;
+          store.setProgress({ observed, time, sequence: sequence + 1, head }, context);
+          const recordKey = own + id + encodeTime(timestamp) + encodeTime(sequence);
+          const encoded = encodeValue(value);
+          context.put(store, recordKey, encoded, timestamp);
+          expiries.add(timestamp, recordKey);
+          const [from, to] = [encodeTime(timestamp - back), encodeTime(timestamp + ahead + 1)];
+          const matches = store.scan(other + id + from, other + id + to, Infinity);
+          if (matches.length === 0 && isKept) unmatched.add(timestamp + ahead, recordKey);
+          for (const [matchKey, match] of matches) {
+            if (isOtherKept) unmatched.delete(match.timestamp + back, matchKey);
+            const matched = decodeValue(match.value);
+            const result = isLeft ? joiner(value, matched, key) : joiner(matched, value, key);
+            forward(key, result, Math.max(timestamp, match.timestamp));
+          }
+        };
+      };
+      return { inputs: [side(true), side(false)], resume, clock };
+    },
+  };
+  return node;
+}

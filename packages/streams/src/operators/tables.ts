@@ -1,0 +1,189 @@
+// The operators that produce tables: stored tables, aggregates, views and joins by key. They follow Kafka
+// Streams' KTable, including the timestamps of their results.
+//
+//   ENCODED KEY --> value, timestamp
+//
+// Invariant: a table forwards each change with the key's previous value, which downstream aggregates
+// subtract.
+
+import { decodeValue, encodeKey, encodeValue } from '../state/encoding.ts';
+import type { Forward, Lookup, Node, Operator, StoreDefinition, TaskContext } from '../topology/node.ts';
+import { discard } from './topics.ts';
+
+export interface TableNode extends Node {
+  lookup(context: TaskContext): Lookup;
+  /** The stores from which `lookup` reads. */
+  readonly roots: readonly string[];
+}
+
+/** Returns the new value of a key, or null to delete it. `old` is null for a new key. */
+export type Combine = (old: unknown, value: unknown, key: unknown) => unknown;
+export type Joiner = (left: unknown, right: unknown, key: unknown) => unknown;
+export type JoinKind = 'inner' | 'left' | 'outer';
+
+/** Keeps the latest value of each key. */
+export function storedTableNode(parent: Node, definition: StoreDefinition, combine?: Combine): TableNode {
+  return withStore('table', parent, definition, (context, forward) => {
+    const store = context.store(definition.name);
+    const needsOld = forward !== undefined || combine !== undefined;
+    const input: Forward = (key, received, timestamp) => {
+      if (key === null) return context.count('dropped');
+      const id = encodeKey(key);
+      const entry = needsOld ? store.get(id) : undefined;
+      const old = entry === undefined ? null : decodeValue(entry.value);
+      const value = combine === undefined ? received : combine(old, received, key);
+      if (value === null) context.delete(store, id);
+      else context.put(store, id, encodeValue(value), timestamp);
+      forward?.(key, value, timestamp, old);
+    };
+    return { inputs: [input] };
+  });
+}
+
+/** Combines each record with its key's aggregate. */
+export function aggregateNode(
+  label: string,
+  parent: Node,
+  definition: StoreDefinition,
+  add: Combine,
+): TableNode {
+  return withStore(label, parent, definition, (context, forward) => {
+    const store = context.store(definition.name);
+    const input: Forward = (key, value, timestamp) => {
+      if (key === null || value === null) return context.count('dropped');
+      const id = encodeKey(key);
+      const entry = store.get(id);
+      const result = add(entry === undefined ? null : decodeValue(entry.value), value, key);
+      const latest = Math.max(timestamp, entry?.timestamp ?? 0);
+      if (result === null) context.delete(store, id);
+      else context.put(store, id, encodeValue(result), latest);
+      // `add` may have modified the previous value, so it is decoded again.
+      forward?.(key, result, latest, entry === undefined ? null : decodeValue(entry.value));
+    };
+    return { inputs: [input] };
+  });
+}
+
+/**
+ * Maps the values of a table without storing them.
+ *
+ * @param map returns null to omit the row
+ */
+export function viewNode(
+  label: 'filter' | 'mapValues',
+  parent: TableNode,
+  map: (value: unknown, key: unknown) => unknown,
+): TableNode {
+  const apply = (value: unknown, key: unknown): unknown => (value === null ? null : map(value, key));
+  return {
+    label,
+    parents: [parent],
+    roots: parent.roots,
+    create(_context, forward) {
+      if (forward === undefined) return { inputs: [discard] };
+      const input: Forward = (key, value, timestamp, old) => {
+        const [next, previous] = [apply(value, key), apply(old, key)];
+        if (next !== null || previous !== null || label !== 'filter') forward(key, next, timestamp, previous);
+      };
+      return { inputs: [input] };
+    },
+    lookup(context) {
+      const lookup = parent.lookup(context);
+      return (key) => {
+        const row = lookup(key);
+        const value = row === undefined ? null : map(row.value, key);
+        return value === null ? undefined : { value, timestamp: row!.timestamp };
+      };
+    },
+  };
+}
+
+/** Joins two tables by their keys. */
+export function tableJoinNode(kind: JoinKind, left: TableNode, right: TableNode, joiner: Joiner): TableNode {
+  const join = (key: unknown, l: unknown, r: unknown): unknown => {
+    const exists =
+      kind === 'outer' ? l !== null || r !== null : l !== null && (kind === 'left' || r !== null);
+    return exists ? joiner(l, r, key) : null;
+  };
+  return {
+    label: kind === 'inner' ? 'join' : `${kind}Join`,
+    parents: [left, right],
+    lookups: [left, right],
+    roots: [...left.roots, ...right.roots],
+    create(context, forward) {
+      if (forward === undefined) return { inputs: [discard, discard] };
+      const side = (lookupOther: Lookup, isLeft: boolean): Forward => {
+        const needsOther = kind === 'inner' || (kind === 'left' && !isLeft);
+        return (key, value, timestamp, old) => {
+          const row = lookupOther(key);
+          if (row === undefined && (needsOther || (value === null && old === null))) return;
+          const other = row === undefined ? null : row.value;
+          const result = (own: unknown): unknown => (isLeft ? join(key, own, other) : join(key, other, own));
+          forward(key, result(value), Math.max(timestamp, row?.timestamp ?? 0), result(old));
+        };
+      };
+      return { inputs: [side(right.lookup(context), true), side(left.lookup(context), false)] };
+    },
+    lookup(context) {
+      const [lookupLeft, lookupRight] = [left.lookup(context), right.lookup(context)];
+      return (key) => {
+        const [l, r] = [lookupLeft(key), lookupRight(key)];
+        const value = join(key, l === undefined ? null : l.value, r === undefined ? null : r.value);
+        return value === null
+          ? undefined
+          : { value, timestamp: Math.max(l?.timestamp ?? 0, r?.timestamp ?? 0) };
+      };
+    },
+  };
+}
+
+/**
+ * Joins each record of a stream with the current row of a table.
+ *
+ * @param keyOf returns the table key of a record
+ */
+export function lookupJoinNode(
+  kind: 'inner' | 'left',
+  stream: Node,
+  table: TableNode,
+  keyOf: (value: unknown, key: unknown) => unknown,
+  joiner: Joiner,
+): Node {
+  return {
+    label: kind === 'inner' ? 'join' : 'leftJoin',
+    parents: [stream],
+    lookups: [table],
+    create(context, forward = discard) {
+      const lookup = table.lookup(context);
+      const input: Forward = (key, value, timestamp) => {
+        if (value === null) return context.count('dropped');
+        const tableKey = keyOf(value, key);
+        const row = tableKey === null ? undefined : lookup(tableKey);
+        if (row !== undefined) forward(key, joiner(value, row.value, key), timestamp);
+        else if (kind === 'left') forward(key, joiner(value, null, key), timestamp);
+        else if (tableKey === null) context.count('dropped');
+      };
+      return { inputs: [input] };
+    },
+  };
+}
+
+/** Reads the rows of the store `name`. */
+export function storeLookup(context: TaskContext, name: string): Lookup {
+  const store = context.store(name);
+  return (key) => {
+    const entry = store.get(encodeKey(key));
+    return entry && { value: decodeValue(entry.value), timestamp: entry.timestamp };
+  };
+}
+
+function withStore(
+  label: string,
+  parent: Node,
+  definition: StoreDefinition,
+  create: (context: TaskContext, forward: Forward | undefined) => Operator,
+): TableNode {
+  const { name } = definition;
+  const lookup = (context: TaskContext): Lookup => storeLookup(context, name);
+  return { label, parents: [parent], stores: [definition], roots: [name], create, lookup };
+}

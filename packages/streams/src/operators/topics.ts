@@ -1,0 +1,80 @@
+// The operators that write topics, and the nodes on both sides of a repartition topic.
+//
+// A repartition record has the encoded key and value as text, the event time as its timestamp, and the
+// headers of the input record.
+
+import { type AnyTopic, type Serde, string } from '@moldau/client';
+import { decodeKey, decodeValue, encodeKey, encodeValue } from '../state/encoding.ts';
+import type { Forward, Node, Operator, Output, TaskContext } from '../topology/node.ts';
+
+/** @param isTable whether null is a tombstone, even if the serde would write it as text */
+export function sinkNode(parent: Node, topic: AnyTopic, isTable: boolean): Node {
+  return {
+    label: 'to',
+    parents: [parent],
+    sinks: [topic.name],
+    create: (context) => ({ inputs: [writeTo(context, topic, isTable)] }),
+  };
+}
+
+export function writeTo(context: TaskContext, topic: AnyTopic, isTable = false): Forward {
+  const { name } = topic;
+  return (key, value, timestamp) => {
+    const keyBytes = key === null ? null : topic.key.serialize(key, name, 'key');
+    const valueBytes = isTable && value === null ? null : topic.value.serialize(value, name, 'value');
+    context.emit(name, withHeaders(context, { key: keyBytes, value: valueBytes, timestamp }));
+  };
+}
+
+/**
+ * Returns the node that writes a repartition topic, and the node that reads it.
+ *
+ * @param partitionOf returns a record's partition. Default: that of its key.
+ */
+export function repartitionNodes(
+  parent: Node,
+  topic: string,
+  options: { readonly partitions?: number | undefined; readonly partitionOf?: (value: never) => number } = {},
+): [writer: Node, reader: Node] {
+  const { partitions, partitionOf } = options;
+  const write =
+    (context: TaskContext): Forward =>
+    (key, value, timestamp) => {
+      const output = {
+        key: key === null ? null : encodeKey(key),
+        value: String(encodeValue(value)),
+        timestamp,
+        partition: partitionOf?.(value as never) ?? context.partitionFor(topic, key),
+      };
+      context.emit(topic, withHeaders(context, output));
+    };
+  const writer: Node = {
+    label: 'repartition',
+    parents: [parent],
+    sinks: [topic],
+    create: (context) => ({ inputs: [write(context)] }),
+  };
+  const source = { topic, kind: 'repartition', key: KEYS, value: VALUES, writer, partitions } as const;
+  return [writer, { label: 'stream', parents: [], source, create: passThrough }];
+}
+
+/** Creates the operator of a source, or of a merge of at most two parents. */
+export function passThrough(_context: TaskContext, forward: Forward = discard): Operator {
+  return { inputs: [forward, forward] };
+}
+
+export function discard(): void {}
+
+function withHeaders({ headers }: TaskContext, output: Output): Output {
+  if (headers === undefined) return output;
+  // These headers name the schema of the input record's bytes, so they would make the output unreadable.
+  return { ...output, headers: [...headers].filter(([name]) => !/^__(?:key|value)_schema_id$/.test(name)) };
+}
+
+const readsOnly = (name: string, decode: (text: string) => unknown): Serde<unknown> => ({
+  name,
+  serialize: () => null,
+  deserialize: (bytes) => (bytes === null ? null : decode(string().deserialize(bytes))),
+});
+const KEYS = readsOnly('repartition key', decodeKey);
+const VALUES = readsOnly('repartition value', decodeValue);

@@ -1,0 +1,169 @@
+// Connects one active task to the consumer, and prepares its part of each transaction.
+//
+//   restoring --run()--> running
+//
+// Invariant: every transaction that has a change or an output of the task also has all its offsets. The group
+// coordinator rejects those offsets from a former owner, which aborts the transaction.
+
+import type {
+  Consumer,
+  ConsumerRecord,
+  FetchedRecords,
+  OwnedPartition,
+  TopicPartition,
+} from '@moldau/client';
+import type { RawRecord } from '@moldau/client/internal';
+import type { SealedChanges } from '../state/store.ts';
+import type { Input } from '../task/input.ts';
+import type { Task } from '../task/task.ts';
+import type { Output } from '../topology/node.ts';
+import type { Subtopology } from '../topology/topology.ts';
+import { BATCH_RECORDS } from './feed.ts';
+import type { CommittedInput } from './metadata-topic.ts';
+import type { InputPartition, StartOffset, TaskToRecover } from './recovery.ts';
+import type { Replica } from './restorer.ts';
+
+export type InputConsumer = Consumer<ConsumerRecord<string, Uint8Array | null, Uint8Array | null>>;
+
+/** A task's part of one transaction. */
+export interface TaskCommit {
+  readonly outputs: ReadonlyMap<string, readonly Output[]>;
+  readonly changes: readonly (readonly [Replica, SealedChanges])[];
+  readonly offsets: readonly (readonly [InputPartition, CommittedInput])[];
+}
+
+interface Channel {
+  readonly place: InputPartition;
+  readonly input: Input;
+  handle: OwnedPartition | undefined;
+  lag: number;
+  /** The offsets in the last transaction, or -1 if there has been none. */
+  sealed: { readonly offset: number; readonly settled: number };
+}
+
+export class AssignedTask implements TaskToRecover {
+  readonly id: string;
+  readonly subtopology: Subtopology;
+  readonly partition: number;
+  readonly inputs: readonly InputPartition[];
+  readonly replicas: ReadonlyMap<string, Replica>;
+  /** Undefined until the stores are restored. */
+  task: Task | undefined;
+  readonly #consumer: InputConsumer;
+  #channels: readonly Channel[] = [];
+  #isBlocked = false;
+
+  constructor(
+    consumer: InputConsumer,
+    definition: TaskToRecover & { subtopology: Subtopology; partition: number },
+  ) {
+    this.#consumer = consumer;
+    this.id = definition.id;
+    this.subtopology = definition.subtopology;
+    this.partition = definition.partition;
+    this.inputs = definition.inputs;
+    this.replicas = definition.replicas;
+  }
+
+  get lag(): number {
+    return this.#channels.reduce((sum, { lag, input }) => sum + lag + input.size, 0);
+  }
+
+  run(task: Task, offsets: readonly StartOffset[]): void {
+    this.task = task;
+    this.#channels = this.inputs.map((place, index) => {
+      const { offset, isInGroup } = offsets[index]!;
+      const input = task.inputs.find(({ source }) => source === place.source)!;
+      input.add([], offset);
+      input.isBehind = true;
+      this.#consumer.seek(place, offset);
+      const sealed = isInGroup ? { offset, settled: task.settledOffset(input) } : { offset: -1, settled: -1 };
+      return { place, input, handle: undefined, lag: 0, sealed };
+    });
+    this.#consumer.resume(this.inputs);
+  }
+
+  add({ partition, records, nextOffset }: FetchedRecords<RawRecord>): void {
+    const channel = this.#channelOf(partition);
+    if (channel === undefined) return;
+    channel.handle = partition;
+    channel.input.add(records, nextOffset);
+    if (channel.input.size >= BATCH_RECORDS) this.#consumer.source.hold(partition);
+  }
+
+  /** @param position every record before it has been added */
+  setPosition(place: TopicPartition, position: number, lag: number): void {
+    const channel = this.#channelOf(place);
+    if (channel === undefined) return;
+    channel.input.add([], position);
+    channel.input.isBehind = lag > 0;
+    channel.lag = lag;
+  }
+
+  /** Stops the delivery to the inputs that have enough records. */
+  holdFullInputs(): void {
+    for (const { handle, input } of this.#channels)
+      if (input.size >= BATCH_RECORDS) this.#consumer.source.hold(handle!);
+  }
+
+  /** Does steps while `mayContinue` is true. Returns whether there was one. */
+  work(mayContinue: () => boolean): boolean {
+    const task = this.task!;
+    let steps = 0;
+    while (!(this.#isBlocked = !task.step()) && (++steps % STEPS_PER_CHECK !== 0 || mayContinue()));
+    return steps > 0;
+  }
+
+  /**
+   * Frees the consumer's buffers. An input stays held only while its task is blocked, because the consumer
+   * does not hurry to refill the buffer of a held partition.
+   */
+  releaseInputs(): void {
+    const { source } = this.#consumer;
+    for (const { handle, input } of this.#channels) {
+      if (handle === undefined) continue;
+      source.done(handle, input.position);
+      if (!this.#isBlocked || input.size < BATCH_RECORDS) source.release(handle);
+    }
+  }
+
+  /** Returns whether each input has been processed up to its offset in `ends`. */
+  hasReached(ends: readonly number[]): boolean {
+    return this.#channels.every(({ input }, index) => this.task!.settledOffset(input) >= ends[index]!);
+  }
+
+  /** Takes what has changed since the previous call. Returns undefined if nothing has. */
+  seal(): TaskCommit | undefined {
+    const { task } = this;
+    if (task === undefined) return undefined;
+    const outputs = task.takeOutputs();
+    const changes: [Replica, SealedChanges][] = [];
+    const versions = [...this.replicas].map(([name, replica]) => {
+      const sealed = replica.store.seal();
+      if (sealed !== undefined) changes.push([replica, sealed]);
+      return [name, (sealed ?? replica.store).header.version] as const;
+    });
+    let hasMoved = false;
+    for (const channel of this.#channels) {
+      const next = { offset: channel.input.position, settled: task.settledOffset(channel.input) };
+      hasMoved ||= next.offset !== channel.sealed.offset || next.settled !== channel.sealed.settled;
+      channel.sealed = next;
+    }
+    if (!hasMoved && outputs.size === 0 && changes.length === 0) return undefined;
+    const stores = Object.fromEntries(versions);
+    const offsets = this.#channels.map(({ place, sealed: { offset, settled } }) => {
+      return [
+        place,
+        { offset, topicId: place.topicId, stores, ...(settled < offset && { settled }) },
+      ] as const;
+    });
+    return { outputs, changes, offsets };
+  }
+
+  #channelOf({ topic }: TopicPartition): Channel | undefined {
+    return this.#channels.find(({ place }) => place.topic === topic);
+  }
+}
+
+/** Reading the clock costs as much as a simple step. */
+const STEPS_PER_CHECK = 16;

@@ -1,0 +1,196 @@
+// Commits the outputs, the changelog records and the offsets of all tasks in one Kafka transaction.
+//
+// The tasks buffer everything in memory, so a transaction is open only while it is being sent. A slow
+// operator can therefore neither make it time out, nor hold back `read_committed` consumers.
+//
+// Invariants:
+// - A store learns of a commit only after the coordinator has confirmed it.
+// - A failed transaction is never repeated. Its outcome can be unknown, so the tasks are recovered instead.
+
+import type { Transaction, TransactionalProducer } from '@moldau/client';
+import type { GroupMetadata } from '@moldau/client/internal';
+import { partitionKey } from '@moldau/primitives';
+import { seconds } from '../durations.ts';
+import { toChangelogRecords } from '../state/changelog.ts';
+import { messageOf } from '../streams-error.ts';
+import type { TaskCommit } from './assigned-task.ts';
+import { codeOf, type Environment, retry } from './environment.ts';
+import { RECORD_OVERHEAD_BYTES } from './internal-topics.ts';
+import type { MetadataTopic } from './metadata-topic.ts';
+import { setPosition } from './restorer.ts';
+
+/** After a crash, the open transaction blocks its partitions for this long. */
+const TRANSACTION_TIMEOUT_MS = seconds(15);
+const PURGE_INTERVAL_MS = seconds(30);
+const BUFFER_BYTES = 16 * 1024 * 1024;
+
+/** The errors that a rebalance, a timeout or another process causes. */
+const RECOVERABLE: ReadonlySet<string | undefined> = new Set([
+  ...[
+    'ILLEGAL_GENERATION',
+    'UNKNOWN_MEMBER_ID',
+    'REBALANCE_IN_PROGRESS',
+    'GROUP_ID_NOT_FOUND',
+    'STALE_MEMBER_EPOCH',
+  ],
+  ...['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH', 'INVALID_PRODUCER_ID_MAPPING', 'UNKNOWN_PRODUCER_ID'],
+  ...['TRANSACTION_ABORTABLE', 'INVALID_TXN_STATE', 'OUT_OF_ORDER_SEQUENCE_NUMBER'],
+  ...['ABORTED', 'TIMED_OUT', 'BUFFER_FULL'],
+]);
+
+/** Identifies the instance that has used a state directory last. */
+interface Identity {
+  readonly transactionalId: string;
+  readonly memberId?: string;
+}
+
+export class Committer {
+  readonly #env: Environment;
+  readonly #metadata: MetadataTopic;
+  #identity: Identity;
+  #producer: TransactionalProducer;
+  /** The committed offsets of the repartition topics since the last purge. */
+  readonly #purgeable = new Map<string, { topic: string; partition: number; before: number }>();
+  #purgeAtMs = 0;
+
+  constructor(env: Environment, metadata: MetadataTopic) {
+    this.#env = env;
+    this.#metadata = metadata;
+    const stored = env.state.database.identity;
+    this.#identity = stored === undefined ? this.#newIdentity() : (JSON.parse(stored) as Identity);
+    this.#producer = this.#createProducer();
+  }
+
+  get status(): TransactionalProducer['status'] {
+    return this.#producer.status;
+  }
+
+  /** The member id with which the previous process, or this one, has joined the group. */
+  get memberId(): string | undefined {
+    return this.#identity.memberId;
+  }
+
+  set memberId(memberId: string) {
+    if (memberId !== this.#identity.memberId) this.#store({ ...this.#identity, memberId });
+  }
+
+  /** Aborts the transaction that the previous process with this state directory has left open. */
+  async start(signal: AbortSignal): Promise<void> {
+    await retry(this.#env, signal, () => this.#producer.transaction(() => {}, { signal }));
+  }
+
+  /**
+   * Returns the error if the tasks must be recovered.
+   *
+   * @throws KafkaError if a later transaction would fail too
+   */
+  async commit(parts: readonly TaskCommit[], group: GroupMetadata, signal: AbortSignal): Promise<unknown> {
+    const changes = parts.flatMap((part) => part.changes);
+    let ends: number[];
+    try {
+      ends = await this.#producer.transaction((tx) => this.#send(tx, parts, group), { retries: 0, signal });
+    } catch (error) {
+      const { retriable, fatal } = error as { retriable?: boolean; fatal?: boolean };
+      if (retriable !== true && !RECOVERABLE.has(codeOf(error))) throw error;
+      if (fatal === true) this.#replaceProducer();
+      return error;
+    }
+    for (const [index, [replica, sealed]] of changes.entries()) {
+      replica.store.commit(sealed);
+      // The broker does not always return the offset. The previous position is safe too.
+      if (ends[index]! > 0) setPosition(replica, ends[index]!);
+    }
+    for (const [{ topic, partition, source }, { offset }] of parts.flatMap(({ offsets }) => offsets))
+      if (source.kind === 'repartition' && offset > 0)
+        this.#purgeable.set(partitionKey({ topic, partition }), { topic, partition, before: offset });
+    return undefined;
+  }
+
+  /** Deletes the processed records of the repartition topics from time to time. */
+  purge(nowMs: number, signal: AbortSignal): void {
+    if (nowMs < this.#purgeAtMs || this.#purgeable.size === 0) return;
+    this.#purgeAtMs = nowMs + PURGE_INTERVAL_MS;
+    const targets = [...this.#purgeable];
+    this.#purgeable.clear();
+    const env = this.#env;
+    env.kafka.admin.topics
+      .deleteRecords(
+        targets.map(([, target]) => target),
+        { signal },
+      )
+      .then((results) => results.orThrow())
+      .catch((error: unknown) => {
+        if (signal.aborted) return;
+        for (const [key, target] of targets) if (!this.#purgeable.has(key)) this.#purgeable.set(key, target);
+        const message = `cannot delete the processed records of a repartition topic: ${messageOf(error)}`;
+        env.log({ level: 'warn', event: 'streams.purge_failed', message, error });
+      });
+  }
+
+  close(timeout: number): Promise<void> {
+    return this.#producer.close({ timeout });
+  }
+
+  /** Returns the offset after the records of each changed store. */
+  async #send(tx: Transaction, parts: readonly TaskCommit[], group: GroupMetadata): Promise<number[]> {
+    const offsets = parts.flatMap((part) => part.offsets);
+    const metadata = this.#metadata;
+    for (const { outputs } of parts) for (const [topic, records] of outputs) void tx.sendMany(topic, records);
+    void tx.sendMany(
+      metadata.name,
+      offsets.map(([place, committed]) => metadata.toOffsetRecord(place, committed)),
+    );
+    const ends = parts
+      .flatMap(({ changes }) => changes)
+      .map(async ([{ topic, partition }, sealed]) => {
+        const result = await tx.sendMany(topic, toChangelogRecords(sealed, partition));
+        return (result as { partitions: { lastOffset: number }[] }).partitions[0]!.lastOffset + 1;
+      });
+    void tx.sendOffsets(
+      group,
+      offsets.map(([{ topic, partition }, { offset, ...rest }]) => ({
+        topic,
+        partition,
+        offset,
+        metadata: JSON.stringify(rest),
+      })),
+    );
+    return await Promise.all(ends);
+  }
+
+  /** The new id also ends a conflict with a process that has a copy of the state directory. */
+  #replaceProducer(): void {
+    void this.#producer.close({ timeout: 0 });
+    this.#identity = { ...this.#identity, ...this.#newIdentity() };
+    this.#producer = this.#createProducer();
+  }
+
+  #newIdentity(): Identity {
+    const { kafka, topology } = this.#env;
+    const parts = [0, 1, 2].map(() =>
+      kafka.cluster.random
+        .integer(2 ** 24)
+        .toString(16)
+        .padStart(6, '0'),
+    );
+    return { transactionalId: `${topology.id}.${parts.join('')}` };
+  }
+
+  #createProducer(): TransactionalProducer {
+    const { kafka, config } = this.#env;
+    this.#store(this.#identity);
+    const maxRequestSize = Math.max(1024 * 1024, config.maxRecordBytes + RECORD_OVERHEAD_BYTES);
+    return kafka.producer({
+      transactionalId: this.#identity.transactionalId,
+      transactionTimeout: TRANSACTION_TIMEOUT_MS,
+      compression: config.compression,
+      maxRequestSize,
+      bufferMemory: Math.max(BUFFER_BYTES, 2 * maxRequestSize),
+    });
+  }
+
+  #store(identity: Identity): void {
+    this.#identity = identity;
+    this.#env.state.database.identity = JSON.stringify(identity);
+  }
+}

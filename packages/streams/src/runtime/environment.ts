@@ -1,0 +1,66 @@
+// What all parts of a running instance share, and how they retry.
+
+import type { Kafka } from '@moldau/client';
+import { backoff, sleep } from '@moldau/primitives';
+import type { Clock } from '@moldau/runtime';
+import type { StreamsEvent } from '../api/application.ts';
+import type { Config } from '../config.ts';
+import type { LocalState } from '../state/local-state.ts';
+import { messageOf } from '../streams-error.ts';
+import type { Counters } from '../task/counters.ts';
+import type { Topology } from '../topology/topology.ts';
+
+export interface Environment {
+  readonly kafka: Kafka;
+  readonly clock: Clock;
+  readonly config: Config;
+  readonly topology: Topology;
+  readonly state: LocalState;
+  readonly counters: Counters;
+  /** The errors of the operations that are being retried. */
+  readonly problems: Map<object, string>;
+  log(event: StreamsEvent): void;
+  /** Makes the instance look for work. */
+  wake(): void;
+  /** Stops the application. */
+  fail(error: unknown): void;
+}
+
+export const RETRY_BACKOFF = { initial: 100, max: 5000 };
+
+/** Repeats `work` while it fails with a retriable error. Rejects as soon as `signal` is aborted. */
+export async function retry<T>(env: Environment, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  try {
+    for (let failures = 1; ; failures++) {
+      signal.throwIfAborted();
+      try {
+        const result = await work();
+        signal.throwIfAborted();
+        return result;
+      } catch (error) {
+        if (signal.aborted || (error as { retriable?: unknown } | undefined)?.retriable !== true) throw error;
+        env.problems.set(work, messageOf(error));
+        await sleep(env.clock, backoff(RETRY_BACKOFF, failures, env.kafka.cluster.random), signal);
+      }
+    }
+  } finally {
+    env.problems.delete(work);
+  }
+}
+
+/**
+ * Returns the code of a KafkaError. `instanceof` does not work, because the application's client and this
+ * package each bundle their own class.
+ */
+export const codeOf = (error: unknown): string | undefined => (error as { code?: string } | undefined)?.code;
+
+/** Returns the high watermarks of partitions, in their order. They include open transactions. */
+export async function listEnds(
+  kafka: Kafka,
+  partitions: readonly { readonly topic: string; readonly partition: number }[],
+  signal: AbortSignal | undefined,
+): Promise<number[]> {
+  const specs = partitions.map(({ topic, partition }) => ({ topic, partition, at: 'latest' as const }));
+  const results = await kafka.admin.offsets.list(specs, { isolation: 'read_uncommitted', signal });
+  return results.orThrow().map(({ offset }) => offset);
+}

@@ -1,0 +1,177 @@
+// Keeps every partition of the global tables' topics in local stores.
+//
+// Invariants:
+// - No task runs until the tables have the records that existed at the start.
+// - A table is rebuilt if it may have missed a deletion: its position is gone, or it was out of date for so
+//   long that compaction could have removed a tombstone.
+
+import { type ConsumerRecord, nullable, type TopicPartition } from '@moldau/client';
+import { hours, minutes } from '../durations.ts';
+import { applyGlobalRecord } from '../state/changelog.ts';
+import type { Store } from '../state/store.ts';
+import { messageOf, StreamsError } from '../streams-error.ts';
+import { codeOf, type Environment, listEnds, retry } from './environment.ts';
+import { Feed } from './feed.ts';
+import { describeTopics, requireTopics } from './internal-topics.ts';
+
+/** Half the default of `delete.retention.ms`. */
+const MAX_OUTDATED_MS = hours(12);
+/** How often to look for new partitions, and to note that the tables are up to date. */
+const CHECK_INTERVAL_MS = minutes(0.5);
+const BATCHES_PER_TURN = 4;
+
+export class GlobalTables {
+  /** By topic. */
+  readonly stores = new Map<string, Store>();
+  feed: Feed<ConsumerRecord> | undefined;
+  readonly #env: Environment;
+  readonly #signal: AbortSignal;
+  #counts = new Map<string, number>();
+  /** The offsets that the tables must reach before they are used. Undefined until they are known. */
+  #ends: (TopicPartition & { readonly end: number })[] | undefined = [];
+  #checkAtMs = 0;
+
+  constructor(env: Environment, signal: AbortSignal) {
+    this.#env = env;
+    this.#signal = signal;
+    for (const { source, stores } of env.topology.globals)
+      this.stores.set(source!.topic, env.state.open(stores![0]!.name, 0));
+    if (this.stores.size > 0) this.#open();
+  }
+
+  get isReady(): boolean {
+    return this.#ends?.length === 0;
+  }
+
+  /** Applies some records. Returns whether there were any. */
+  turn(): boolean {
+    const { feed } = this;
+    if (feed === undefined) return false;
+    const { clock } = this.#env;
+    if (this.isReady && [...this.stores.values()].some((store) => this.#isOutdated(store))) {
+      this.#open();
+      return true;
+    }
+    const hasWorked = feed.pull(BATCHES_PER_TURN);
+    // The pull can have started a rebuild.
+    if (feed !== this.feed) return true;
+    const wasReady = this.isReady;
+    this.#ends = this.#ends!.filter((place) => (feed.consumer.position(place) ?? 0) < place.end);
+    if (this.isReady && (!wasReady || clock.monotonic() >= this.#checkAtMs)) this.#check(wasReady);
+    return hasWorked;
+  }
+
+  close(): void {
+    void this.feed?.consumer.close().catch(() => {});
+    this.feed = undefined;
+  }
+
+  #open(): void {
+    const env = this.#env;
+    this.close();
+    this.#ends = undefined;
+    const names = [...this.stores.keys()];
+    const lookUp = async () => {
+      const topics = await describeTopics(env.kafka, names, this.#signal);
+      requireTopics(topics, names);
+      const places = [...topics].flatMap(([topic, { partitions: length }]) =>
+        Array.from({ length }, (_, partition) => ({ topic, partition })),
+      );
+      return { topics, places, ends: await listEnds(env.kafka, places, this.#signal) };
+    };
+    retry(env, this.#signal, lookUp)
+      .then(({ topics, places, ends }) => {
+        for (const [topic, store] of this.stores) {
+          const topicId = topics.get(topic)!.id;
+          if (store.position.topicId === topicId && !this.#isOutdated(store)) continue;
+          store.clear();
+          store.position = { topicId, offsets: {}, caughtUpAt: env.clock.now() };
+        }
+        this.#counts = new Map([...topics].map(([topic, { partitions }]) => [topic, partitions]));
+        this.feed = this.#createFeed(places);
+        this.#ends = places.map((place, index) => ({ ...place, end: ends[index]! }));
+        env.wake();
+      })
+      .catch((error: unknown) => this.#signal.aborted || env.fail(error));
+  }
+
+  #isOutdated({ position }: Store): boolean {
+    return this.#env.clock.now() - (position.caughtUpAt ?? -Infinity) > MAX_OUTDATED_MS;
+  }
+
+  /** @param wasReady false at the end of a bootstrap */
+  #check(wasReady: boolean): void {
+    const { clock, kafka } = this.#env;
+    const { consumer } = this.feed!;
+    this.#checkAtMs = clock.monotonic() + CHECK_INTERVAL_MS;
+    if (!wasReady || consumer.status.state === 'running')
+      for (const store of this.stores.values())
+        store.position = { ...store.position, caughtUpAt: clock.now() };
+    const { topics } = kafka.cluster.image;
+    if ([...this.#counts].some(([topic, count]) => (topics.get(topic)?.partitions.length ?? 0) > count))
+      this.#open();
+  }
+
+  #createFeed(places: readonly TopicPartition[]): Feed<ConsumerRecord> {
+    const { kafka, topology, counters } = this.#env;
+    const assign = places.map(({ topic: name, partition }) => {
+      const { key, value } = topology.globals.find(({ source }) => source!.topic === name)!.source!;
+      const offset = this.stores.get(name)!.position.offsets[partition];
+      return {
+        topic: { name, key: nullable(key), value: nullable(value) },
+        partition,
+        ...(offset && { offset }),
+      };
+    });
+    const consumer = kafka.consumer({
+      assign,
+      from: 'earliest',
+      onDeserializationError: (error) => {
+        this.#onFailure(error.record, error.cause);
+        return this.#env.config.onFailure === 'stop' ? 'stop' : 'skip';
+      },
+      onOffsetReset: ({ topic }) => {
+        this.stores.get(topic)!.position = { topicId: undefined, offsets: {} };
+        if (this.feed?.consumer === consumer) this.#open();
+      },
+    });
+    return new Feed(consumer, ({ partition: place, records, nextOffset }) => {
+      const store = this.stores.get(place.topic)!;
+      for (const record of records)
+        try {
+          applyGlobalRecord(store, record);
+        } catch (error) {
+          if (codeOf(error) === 'STATE_FAILED') throw error;
+          if (this.#onFailure(record, error)) return;
+        }
+      store.position = {
+        ...store.position,
+        offsets: { ...store.position.offsets, [place.partition]: nextOffset },
+      };
+      counters.restored += records.length;
+      consumer.source.done(place, nextOffset);
+    });
+  }
+
+  /**
+   * Returns whether the application stops. There is no dead letter, because every instance would send one.
+   */
+  #onFailure(record: TopicPartition & { readonly offset: number }, cause: unknown): boolean {
+    const env = this.#env;
+    const place = `offset ${record.offset} of ${record.topic}-${record.partition}`;
+    const error = new StreamsError(
+      'RECORD_FAILED',
+      `cannot decode the record at ${place}: ${messageOf(cause)}`,
+      cause,
+    );
+    if (env.config.onFailure === 'stop') {
+      this.close();
+      this.#ends = undefined;
+      env.fail(error);
+      return true;
+    }
+    env.counters.failed++;
+    env.log({ level: 'warn', event: 'streams.record_failed', message: error.message, error });
+    return false;
+  }
+}

@@ -1,0 +1,390 @@
+// One running instance of an application. A single loop does all its work, so nothing else needs a lock.
+//
+//           +-------------------------------- loop ---------------------------------+
+//           | replace the tasks? -> flush -> restore -> process -> start a commit   |
+//           +-----------------------------------------------------------------------+
+//   rebalance:      commit --> close the tasks --> join --> recover the assigned tasks
+//   failed commit:             close the tasks ----------> recover the same tasks
+//
+// Processing continues while one commit is in flight. Rebalances are eager: no transaction spans two
+// generations of the group, and a task that stays keeps its cache.
+//
+// Invariant: the tasks are closed only when no commit is in flight.
+
+import type { CustomAssignor } from '@moldau/client';
+import type { RawRecord } from '@moldau/client/internal';
+import { backoff, sleep } from '@moldau/primitives';
+import type { StreamsStatus } from '../api/application.ts';
+import { messageOf } from '../streams-error.ts';
+import type { Description } from '../topology/description.ts';
+import type { InputConsumer } from './assigned-task.ts';
+import {
+  type Assignment,
+  ASSIGNOR_NAME,
+  assignTasks,
+  type MemberReport,
+  parseReport,
+  taskId,
+} from './assignor.ts';
+import { Committer } from './committer.ts';
+import { codeOf, type Environment, RETRY_BACKOFF } from './environment.ts';
+import { Feed, WOKEN } from './feed.ts';
+import { GlobalTables } from './global-tables.ts';
+import { dataLost, prepareTopics } from './internal-topics.ts';
+import { MetadataTopic } from './metadata-topic.ts';
+import { type Generation, MAX_UNCOMMITTED_BYTES, TaskManager } from './task-manager.ts';
+
+/** Also the precision of wall-clock timers. */
+const IDLE_WAIT_MS = 100;
+const HEARTBEAT_MS = 1000;
+const CLEANUP_INTERVAL_MS = 10_000;
+/** Consecutive failed commits after which the instance is `stalled`. */
+const STALL_THRESHOLD = 3;
+
+export class Instance {
+  readonly env: Environment;
+  /** Undefined before the first assignment, and during a rebalance. */
+  tasks: TaskManager | undefined;
+  globals: GlobalTables | undefined;
+  /** Called after each turn of the loop. */
+  onTurn = (): void => {};
+  readonly #metadata: MetadataTopic;
+  readonly #closing = new AbortController();
+  readonly #ended = new AbortController();
+  #closeOptions: { readonly leave?: boolean; readonly timeout?: number } = {};
+  #failure: { readonly error: unknown } | undefined;
+  #committer: Committer | undefined;
+  #feed: Feed<RawRecord> | undefined;
+  #generation: Generation | undefined;
+  #lastAssignment: Assignment | undefined;
+  /** Ends the revocation that is waiting for the last commit. */
+  #endRevocation: (() => void) | undefined;
+  #commit: { readonly done: Promise<void>; readonly abort: AbortController } | undefined;
+  #commitFailures = { count: 0, message: '' };
+  #mayCommit = false;
+  #commitAtMs = 0;
+  #recoverAtMs = 0;
+  #cleanUpAtMs = 0;
+  #woken: AbortController | undefined;
+  #isWoken = false;
+
+  constructor(env: Omit<Environment, 'wake' | 'fail' | 'problems'>) {
+    this.env = { ...env, problems: new Map(), wake: () => this.#wake(), fail: (error) => this.#fail(error) };
+    this.#metadata = new MetadataTopic(env.kafka, env.topology.id);
+  }
+
+  get status(): Pick<StreamsStatus, 'state' | 'reason' | 'tasks'> {
+    const manager = this.tasks?.isStopped === false ? this.tasks : undefined;
+    const tasks = manager?.status ?? [];
+    const consumers = [this.#feed, manager?.restorer.feed, this.globals?.feed].map(
+      (feed) => feed?.consumer.status,
+    );
+    const { count, message } = this.#commitFailures;
+    const reason =
+      [...consumers, this.#committer?.status].flatMap((each) =>
+        each?.state === 'stalled' ? each.reason : [],
+      )[0] ??
+      (count >= STALL_THRESHOLD ? `${count} commits in a row have failed: ${message}` : undefined) ??
+      this.env.problems.values().next().value;
+    if (reason !== undefined) return { state: 'stalled', reason, tasks };
+    if (manager === undefined) return { state: this.#lastAssignment ? 'rebalancing' : 'starting', tasks };
+    return { state: manager.isRunning && this.globals!.isReady ? 'running' : 'restoring', tasks };
+  }
+
+  /** Runs until `close()` or a failure, and then releases everything. */
+  async run(): Promise<void> {
+    const { env } = this;
+    const { signal } = this.#closing;
+    try {
+      const description = await prepareTopics(env, this.#metadata, signal);
+      this.#committer = new Committer(env, this.#metadata);
+      await this.#committer.start(signal);
+      this.globals = new GlobalTables(env, signal);
+      this.#join(description);
+      while (!signal.aborted) {
+        if (this.tasks?.isStopped === true || this.#endRevocation !== undefined) await this.#closeTasks();
+        else if (this.#turn(description)) await new Promise<void>((resolve) => env.clock.defer(resolve));
+        else await this.#wait();
+      }
+    } catch (error) {
+      if (!signal.aborted) this.#fail(error);
+    }
+    await this.#shutDown();
+    if (this.#failure !== undefined) throw this.#failure.error;
+  }
+
+  /** Makes `run()` end. */
+  close(options: { readonly leave?: boolean; readonly timeout?: number } = {}): void {
+    if (this.#closing.signal.aborted) return;
+    this.#closeOptions = options;
+    this.#closing.abort();
+    this.tasks?.stop();
+    this.#wake();
+    // This also ends a commit that waits for an unreachable broker.
+    const { clock, kafka } = this.env;
+    void sleep(clock, options.timeout ?? kafka.cluster.closeTimeout, this.#ended.signal).then(() =>
+      this.#committer?.close(0),
+    );
+  }
+
+  get #consumer(): InputConsumer {
+    return this.#feed!.consumer;
+  }
+
+  #join(description: Description): void {
+    const { kafka, config, topology } = this.env;
+    const consumer: InputConsumer = kafka.consumer({
+      group: topology.id,
+      topics: topology.sources.map(({ topic }) => topic),
+      assignors: [this.#createAssignor(description)],
+      from: 'error',
+      autoCommit: false,
+      sessionTimeout: config.sessionTimeout,
+      heartbeatInterval: Math.min(HEARTBEAT_MS, Math.floor(config.sessionTimeout / 3)),
+      onRebalance: {
+        assigned(partitions) {
+          // Each task seeks to its own offsets when it has been recovered.
+          consumer.pause(partitions);
+          for (const partition of partitions) consumer.seek(partition, 0);
+        },
+        revoked: () =>
+          new Promise((resolve) => {
+            this.#endRevocation = resolve;
+            this.#setGeneration(undefined, true);
+            if (this.#closing.signal.aborted && this.tasks === undefined) resolve();
+          }),
+        lost: () => this.#setGeneration(undefined, false),
+      },
+    });
+    this.#feed = new Feed(consumer, (batch) => this.tasks?.add(batch));
+    consumer.start();
+    // The lock on the state directory proves that this member is gone. Without its removal, the rebalance
+    // would wait for its session to expire.
+    const { memberId } = this.#committer!;
+    if (memberId !== undefined)
+      kafka.admin.groups
+        .removeMembers(topology.id, [{ memberId }], { signal: this.#closing.signal })
+        .catch(() => {});
+  }
+
+  #createAssignor({ revision }: Description): CustomAssignor {
+    const { topology, config, state } = this.env;
+    const subtopologies = topology.subtopologies.map(({ sources, stores }) => ({
+      inputs: sources.map(({ topic }) => topic).sort(),
+      stores: stores.map(({ name }) => name),
+    }));
+    const report = (): MemberReport => {
+      const { owners = [], self, standby = [] } = this.#lastAssignment ?? {};
+      const active = owners.flatMap(([topic, members]) => {
+        const own = subtopologies.find(({ inputs }) => inputs.includes(topic));
+        return members.flatMap((member, partition) => (own && member === self ? taskId(own, partition) : []));
+      });
+      const versions = Object.fromEntries(Array.from(state.stores, ({ id, header }) => [id, header.version]));
+      const { endpoint, standbys } = config;
+      const { outputs } = topology;
+      return {
+        revision,
+        endpoint,
+        standbys,
+        subtopologies,
+        outputs,
+        active: [...new Set(active)],
+        standby,
+        versions,
+      };
+    };
+    return {
+      name: ASSIGNOR_NAME,
+      get userData() {
+        return Buffer.from(JSON.stringify(report()));
+      },
+      assign(counts, members) {
+        const valid = members.flatMap(({ memberId, userData, topics }) => {
+          const parsed = parseReport(userData, topics);
+          return parsed === undefined ? [] : { memberId, parsed };
+        });
+        return new Map(
+          assignTasks(
+            valid.map(({ parsed }) => parsed),
+            counts,
+          ).map(({ partitions, ...assignment }, index) => [
+            valid[index]!.memberId,
+            Object.assign(partitions, { userData: Buffer.from(JSON.stringify(assignment)) }),
+          ]),
+        );
+      },
+      onAssignment: (userData) => {
+        try {
+          const assignment = JSON.parse(Buffer.from(userData ?? []).toString()) as Assignment;
+          const group = this.#consumer.groupMetadata!;
+          this.#committer!.memberId = group.memberId;
+          this.#lastAssignment = assignment;
+          this.env.counters.rebalances++;
+          this.#setGeneration({ ...assignment, group }, false);
+        } catch (error) {
+          this.#fail(error);
+        }
+      },
+    };
+  }
+
+  /** @param mayCommit whether the current tasks still belong to this instance until they are closed */
+  #setGeneration(generation: Generation | undefined, mayCommit: boolean): void {
+    this.#generation = generation;
+    this.#recoverAtMs = 0;
+    this.#mayCommit &&= mayCommit;
+    if (!mayCommit) this.#commit?.abort.abort();
+    this.tasks?.stop();
+    this.#wake();
+  }
+
+  /** Returns whether there is more work. */
+  #turn(description: Description): boolean {
+    const { clock, state, config } = this.env;
+    const consumer = this.#consumer;
+    const nowMs = clock.monotonic();
+    this.#isWoken = false;
+    // The client closes its consumers first.
+    if (consumer.status.state === 'closed') return (this.close(), true);
+    if (this.tasks === undefined && this.#generation !== undefined && nowMs >= this.#recoverAtMs) {
+      this.tasks = new TaskManager(this.env, {
+        consumer,
+        metadata: this.#metadata,
+        description,
+        generation: this.#generation,
+      });
+      this.#mayCommit = true;
+    }
+    const { tasks } = this;
+    let hasWorked = state.maintain(nowMs);
+    if (state.isFull) return true;
+    if (this.globals!.turn()) hasWorked = true;
+    if (tasks?.restorer.turn() === true) hasWorked = true;
+    // Without tasks, the pull only reports a failure of the consumer.
+    if (tasks === undefined) this.#feed!.pull(1);
+    else if (this.globals!.isReady && tasks.turn(() => this.#feed!.pull(Infinity))) hasWorked = true;
+    const isDue = nowMs >= this.#commitAtMs || (tasks?.uncommittedBytes ?? 0) >= MAX_UNCOMMITTED_BYTES;
+    if (tasks !== undefined && this.#commit === undefined && isDue && this.#startCommit(tasks))
+      this.#commitAtMs = nowMs + config.commitInterval;
+    this.#cleanUp(nowMs);
+    this.onTurn();
+    return hasWorked;
+  }
+
+  #cleanUp(nowMs: number): void {
+    const { tasks } = this;
+    tasks?.logProgress(nowMs);
+    this.#committer!.purge(nowMs, this.#closing.signal);
+    if (nowMs < this.#cleanUpAtMs || tasks?.isRunning !== true) return;
+    this.#cleanUpAtMs = nowMs + CLEANUP_INTERVAL_MS;
+    this.env.state.dropUnused(new Set([...tasks.stores, ...this.globals!.stores.values()]), nowMs);
+  }
+
+  /** Returns false if there is nothing to commit. */
+  #startCommit(tasks: TaskManager): boolean {
+    const parts = this.#mayCommit ? tasks.seal() : [];
+    if (parts.length === 0) return false;
+    const abort = new AbortController();
+    const done = this.#committer!.commit(parts, tasks.generation.group, abort.signal)
+      .then((error) => this.#onCommitEnded(tasks, error))
+      .catch((error: unknown) => this.#fail(error))
+      .finally(() => {
+        this.#commit = undefined;
+        this.#wake();
+      });
+    this.#commit = { done, abort };
+    return true;
+  }
+
+  #onCommitEnded(tasks: TaskManager, error: unknown): void {
+    const { counters, clock, kafka } = this.env;
+    if (error === undefined) {
+      counters.commits++;
+      this.#commitFailures.count = 0;
+      return;
+    }
+    counters.failedCommits++;
+    this.#commitFailures = { count: this.#commitFailures.count + 1, message: messageOf(error) };
+    const message = `a commit has failed, so its records are processed again: ${messageOf(error)}`;
+    this.env.log({ level: 'warn', event: 'streams.commit_failed', message, error });
+    this.#mayCommit = false;
+    tasks.stop();
+    if (tasks.generation !== this.#generation) return;
+    this.#consumer.pause(this.#consumer.assignment);
+    this.#recoverAtMs =
+      clock.monotonic() + backoff(RETRY_BACKOFF, this.#commitFailures.count, kafka.cluster.random);
+  }
+
+  async #closeTasks(): Promise<void> {
+    const { tasks } = this;
+    await this.#commit?.done;
+    if (tasks !== undefined && this.#startCommit(tasks)) await this.#commit!.done;
+    tasks?.close();
+    this.tasks = undefined;
+    this.#endRevocation?.();
+    this.#endRevocation = undefined;
+  }
+
+  /** Waits for records, for a call of `wake()`, or until something can be due. */
+  async #wait(): Promise<void> {
+    const { clock } = this.env;
+    if (this.#isWoken) return await new Promise<void>((resolve) => clock.defer(resolve));
+    const woken = (this.#woken = new AbortController());
+    const untilCommit = this.#commitAtMs - clock.monotonic();
+    const timeout = sleep(
+      clock,
+      untilCommit > 0 ? Math.min(untilCommit + 1, IDLE_WAIT_MS) : IDLE_WAIT_MS,
+      woken.signal,
+    );
+    const takesInput = this.globals!.isReady && (this.tasks?.uncommittedBytes ?? 0) < MAX_UNCOMMITTED_BYTES;
+    const feeds = [takesInput ? this.#feed : undefined, this.tasks?.restorer.feed, this.globals!.feed];
+    await Promise.all([
+      timeout.then(() => woken.abort(WOKEN)),
+      ...feeds.flatMap((feed) => feed?.wait(woken) ?? []),
+    ]);
+    this.#woken = undefined;
+  }
+
+  #wake(): void {
+    this.#isWoken = true;
+    this.#woken?.abort(WOKEN);
+  }
+
+  #fail(error: unknown): void {
+    const code = codeOf(error);
+    // What was processed before a failed record is correct, and the offset then points to that record.
+    this.#mayCommit &&= code === 'RECORD_FAILED';
+    // The client was closed, or `close()` has ended a commit.
+    if (code !== 'CLOSED') this.#failure ??= { error: explain(this.env.topology.id, error) };
+    this.close();
+  }
+
+  async #shutDown(): Promise<void> {
+    const { state } = this.env;
+    const { leave = true, timeout } = this.#closeOptions;
+    await this.#closeTasks();
+    this.globals?.close();
+    await Promise.all([
+      this.#feed?.consumer.close({ leave, ...(timeout !== undefined && { timeout }) }).catch(() => {}),
+      this.#committer?.close(0),
+    ]);
+    this.#ended.abort();
+    try {
+      if (codeOf(this.#failure?.error) !== 'STATE_FAILED') state.flush();
+    } catch (error) {
+      this.#failure ??= { error };
+    }
+    state.database.close();
+  }
+}
+
+/** The consumer's own advice, to seek, omits what that means for the state. */
+function explain(id: string, error: unknown): unknown {
+  if (codeOf(error) !== 'OFFSET_OUT_OF_RANGE' && codeOf(error) !== 'LOG_TRUNCATED') return error;
+  const { topic, partition, offset } = error as { topic: string; partition: number; offset: number };
+  return dataLost(
+    id,
+    `offset ${offset} of ${topic}-${partition} no longer exists, so records were deleted before they were ` +
+      `processed. To continue without them, run "moldau groups seek ${id} --topic ${topic} --to earliest".`,
+  );
+}

@@ -1,0 +1,178 @@
+// Checks an application's topics at startup, creates its internal topics, and publishes its description.
+//
+// Invariants:
+// - Nothing is created for a topology that is rejected, apart from the metadata topic.
+// - An internal topic that has existed is never created again, because its records would be missing.
+
+import type { Kafka } from '@moldau/client';
+import { hours } from '../durations.ts';
+import { StreamsError } from '../streams-error.ts';
+import { describeTopology, type Description } from '../topology/description.ts';
+import { changelogTopic, type PartitionCounts } from '../topology/topology.ts';
+import type { Environment } from './environment.ts';
+import { METADATA_PARTITIONS, type MetadataTopic } from './metadata-topic.ts';
+
+export interface TopicInfo {
+  readonly id: string | undefined;
+  readonly partitions: number;
+}
+
+interface NewTopic {
+  readonly topic: string;
+  readonly partitions: number;
+  readonly configs: Readonly<Record<string, string | number>>;
+}
+
+/** Only closed segments are compacted or purged, so they must not take long to close. */
+const SEGMENTS = { 'segment.bytes': 50 * 1024 * 1024, 'segment.ms': hours(1) };
+const COMPACTED = { ...SEGMENTS, 'cleanup.policy': 'compact' };
+/** The application deletes the records that it has processed. Their timestamps are event times. */
+const REPARTITION = {
+  ...SEGMENTS,
+  'cleanup.policy': 'delete',
+  'retention.ms': -1,
+  'retention.bytes': -1,
+  'message.timestamp.type': 'CreateTime',
+};
+/** The space that a record needs beyond its key and value: headers, and the error of a dead letter. */
+export const RECORD_OVERHEAD_BYTES = 48 * 1024;
+
+/** @throws StreamsError INVALID_TOPICS, INCOMPATIBLE_CHANGE or DATA_LOST, or a KafkaError */
+export async function prepareTopics(
+  env: Environment,
+  metadata: MetadataTopic,
+  signal: AbortSignal,
+): Promise<Description> {
+  const { kafka, topology } = env;
+  const changelogs = topology.stores.map(({ name }) => changelogTopic(topology.id, name));
+  const inputs = topology.nodes.flatMap(({ source }) => source ?? []);
+  const existing = await describeTopics(
+    kafka,
+    [metadata.name, ...inputs.map(({ topic }) => topic), ...changelogs],
+    signal,
+  );
+  requireTopics(
+    existing,
+    inputs.flatMap(({ topic, kind }) => (kind === 'repartition' ? [] : topic)),
+  );
+  await ensureTopics(
+    env,
+    [{ topic: metadata.name, partitions: METADATA_PARTITIONS, configs: COMPACTED }],
+    existing,
+    signal,
+  );
+
+  const previous = await metadata.readDescription(signal);
+  const counts = topology.countPartitions(toCounts(existing));
+  const description = describeTopology(topology, counts, previous);
+  const internal: NewTopic[] = [
+    ...topology.sources
+      .filter(({ kind }) => kind === 'repartition')
+      .map(({ topic }) => ({ topic, partitions: counts.get(topic)!, configs: REPARTITION })),
+    ...topology.stores.map(({ name }) => ({
+      topic: changelogTopic(topology.id, name),
+      partitions: counts.get(topology.sourcesOfStore(name)[0]!.topic)!,
+      configs: COMPACTED,
+    })),
+  ];
+  const known = new Set(previous === undefined ? [] : listInternalTopics(topology.id, previous));
+  const vanished = internal
+    .map(({ topic }) => topic)
+    .filter((topic) => known.has(topic) && !existing.has(topic));
+  // Another instance may have created them since the first request.
+  const found = await describeTopics(kafka, vanished, signal);
+  const lost = vanished.find((topic) => !found.has(topic));
+  if (lost !== undefined) throw dataLost(topology.id, `the internal topic ${lost} was deleted.`);
+  await ensureTopics(env, internal, existing, signal);
+  await checkOutputs(env, signal);
+  if (description !== previous) await metadata.writeDescription(description, signal);
+  // The group leader reads the partition counts from the client's cache.
+  await kafka.cluster.topics(
+    topology.sources.map(({ topic }) => topic),
+    { signal },
+  );
+  await kafka.cluster.refreshMetadata();
+  return description;
+}
+
+/** Omits the topics that do not exist. */
+export async function describeTopics(
+  kafka: Kafka,
+  names: readonly string[],
+  signal: AbortSignal | undefined,
+): Promise<Map<string, TopicInfo>> {
+  const found = new Map<string, TopicInfo>();
+  for (const { item, value, error } of await kafka.admin.topics.describe(names, { signal })) {
+    if (error === undefined) found.set(item, { id: value.id, partitions: value.partitions.length });
+    else if (error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
+  }
+  return found;
+}
+
+/** @throws StreamsError INVALID_TOPICS if one of the topics does not exist */
+export function requireTopics(existing: ReadonlyMap<string, TopicInfo>, names: readonly string[]): void {
+  const missing = names.filter((name) => !existing.has(name));
+  if (missing.length > 0)
+    throw new StreamsError(
+      'INVALID_TOPICS',
+      `the application needs the topic ${missing.join(', ')}, which does not exist. Create an input topic ` +
+        `first, for example with "moldau topics create ${missing[0]}".`,
+    );
+}
+
+export function toCounts(topics: ReadonlyMap<string, TopicInfo>): PartitionCounts {
+  return new Map([...topics].map(([name, { partitions }]) => [name, partitions]));
+}
+
+/** Returns the changelog and repartition topics of all topologies that the application has had. */
+export function listInternalTopics(id: string, { stores, repartitionTopics }: Description): string[] {
+  const topics = [...stores.map(({ name }) => changelogTopic(id, name)), ...repartitionTopics];
+  // The description is not trusted to name the topics of others.
+  const isOwn = (topic: string): boolean =>
+    topic.startsWith(`${id}.`) && /^[\w-]+-(?:changelog|repartition)$/.test(topic.slice(id.length + 1));
+  return topics.filter(isOwn);
+}
+
+export function dataLost(id: string, problem: string): StreamsError {
+  const advice = `To process all input again, stop every instance and run "moldau streams reset ${id}".`;
+  return new StreamsError('DATA_LOST', `${problem} ${advice}`);
+}
+
+async function ensureTopics(
+  { kafka, config }: Environment,
+  topics: readonly NewTopic[],
+  existing: ReadonlyMap<string, TopicInfo>,
+  signal: AbortSignal,
+): Promise<void> {
+  const { replicationFactor, maxRecordBytes } = config;
+  const missing = topics
+    .filter(({ topic }) => !existing.has(topic))
+    .map(({ configs, ...rest }) => ({
+      ...rest,
+      ...(replicationFactor !== undefined && { replicationFactor }),
+      configs: {
+        ...configs,
+        'max.message.bytes': Math.max(1024 * 1024, maxRecordBytes + RECORD_OVERHEAD_BYTES),
+      },
+    }));
+  const { errors } = await kafka.admin.topics.create(missing, { signal });
+  for (const error of errors) if (error.code !== 'TOPIC_ALREADY_EXISTS') throw error;
+  const actual = await describeTopics(
+    kafka,
+    topics.map(({ topic }) => topic),
+    signal,
+  );
+  for (const { topic, partitions } of topics) {
+    const count = actual.get(topic)?.partitions ?? partitions;
+    if (count === partitions) continue;
+    const message = `the internal topic ${topic} has ${count} partitions, and needs ${partitions}.`;
+    throw new StreamsError('INVALID_TOPICS', message);
+  }
+}
+
+/** A missing output would otherwise fail a commit much later. */
+async function checkOutputs({ kafka, topology, config }: Environment, signal: AbortSignal): Promise<void> {
+  const deadLetters = typeof config.onFailure === 'object' ? config.onFailure.topic : undefined;
+  const outputs = [...topology.outputs, ...(typeof deadLetters === 'string' ? [deadLetters] : [])];
+  await kafka.cluster.topics(outputs, { autoCreate: true, signal });
+}

@@ -1,0 +1,305 @@
+// Runs the tasks and standbys of one assignment, until a rebalance or a failed commit ends it. Its successor
+// recovers each task again, which takes a few requests if the local state is up to date.
+//
+// Invariants:
+// - After `stop()`, nothing touches the consumer or a store, apart from a last commit and `close()`.
+// - A task that is being restored never delays the others.
+
+import type { FetchedRecords, TopicPartition } from '@moldau/client';
+import { type GroupMetadata, partitionForKey, type RawRecord } from '@moldau/client/internal';
+import { partitionKey } from '@moldau/primitives';
+import type { TaskStatus } from '../api/application.ts';
+import type { Store } from '../state/store.ts';
+import { Partitioning } from '../task/partitioning.ts';
+import { Task, type TaskHost } from '../task/task.ts';
+import { type Description, describeTopology } from '../topology/description.ts';
+import { changelogTopic, type Subtopology } from '../topology/topology.ts';
+import { AssignedTask, type InputConsumer, type TaskCommit } from './assigned-task.ts';
+import { type Assignment, taskId } from './assignor.ts';
+import { type Environment, retry } from './environment.ts';
+import { describeTopics, requireTopics, toCounts, type TopicInfo } from './internal-topics.ts';
+import type { MetadataTopic } from './metadata-topic.ts';
+import { recoverTask } from './recovery.ts';
+import { type Replica, Restorer } from './restorer.ts';
+import { TimeBarrier } from './time-barrier.ts';
+
+/** An assignment, and the generation of the group for which it holds. */
+export interface Generation extends Assignment {
+  readonly group: GroupMetadata;
+}
+
+export interface TaskManagerOptions {
+  readonly consumer: InputConsumer;
+  readonly metadata: MetadataTopic;
+  readonly description: Description;
+  readonly generation: Generation;
+}
+
+/** The tasks pause until the next commit when their buffers have this size. */
+export const MAX_UNCOMMITTED_BYTES = 8 * 1024 * 1024;
+/** Between two turns, the event loop handles I/O and the application's other work. */
+const TURN_MS = 10;
+const MAX_CHECKS_PER_TURN = 1000;
+const PROGRESS_INTERVAL_MS = 10_000;
+
+export class TaskManager {
+  readonly generation: Generation;
+  readonly restorer: Restorer;
+  /** Undefined until the topics are known. */
+  partitioning: Partitioning | undefined;
+  readonly #env: Environment;
+  readonly #options: TaskManagerOptions;
+  readonly #stopped = new AbortController();
+  readonly #tasks: AssignedTask[] = [];
+  readonly #byInput = new Map<string, AssignedTask>();
+  readonly #standbys = new Map<string, ReadonlyMap<string, Replica>>();
+  readonly #loading = new Set<Task>();
+  #barriers: readonly TimeBarrier[] = [];
+  #nextTask = 0;
+  #progressAtMs: number;
+
+  constructor(env: Environment, options: TaskManagerOptions) {
+    this.#env = env;
+    this.#options = options;
+    this.generation = options.generation;
+    this.restorer = new Restorer(env);
+    this.#progressAtMs = env.clock.monotonic() + PROGRESS_INTERVAL_MS;
+    this.#inBackground(this.#open());
+  }
+
+  get isStopped(): boolean {
+    return this.#stopped.signal.aborted;
+  }
+
+  /** Whether all tasks have been restored. */
+  get isRunning(): boolean {
+    return this.partitioning !== undefined && this.#tasks.every(({ task }) => task !== undefined);
+  }
+
+  get uncommittedBytes(): number {
+    return this.#tasks.reduce((sum, { task }) => sum + (task?.uncommittedBytes ?? 0), 0);
+  }
+
+  get stores(): Store[] {
+    const replicas = [...this.#tasks.map((each) => each.replicas), ...this.#standbys.values()];
+    return replicas.flatMap((each) => [...each.values()].map(({ store }) => store));
+  }
+
+  get status(): TaskStatus[] {
+    const describe = (
+      id: string,
+      state: TaskStatus['state'],
+      replicas: ReadonlyMap<string, Replica>,
+    ): TaskStatus => ({
+      id,
+      state,
+      lag: [...replicas.values()].reduce((sum, replica) => sum + this.restorer.lagOf(replica), 0),
+      entries: Object.fromEntries([...replicas].map(([name, { store }]) => [name, store.digest.entries])),
+    });
+    return [
+      ...this.#tasks.map(({ id, task, replicas, lag }) =>
+        task === undefined
+          ? describe(id, 'restoring', replicas)
+          : { ...describe(id, 'running', replicas), lag },
+      ),
+      ...[...this.#standbys].map(([id, replicas]) => describe(id, 'standby', replicas)),
+    ];
+  }
+
+  /** Returns the active task that reads a partition. */
+  findTask(place: TopicPartition): AssignedTask | undefined {
+    return this.#byInput.get(partitionKey(place));
+  }
+
+  hasStandby(name: string, partition: number): boolean {
+    return [...this.#standbys.values()].some((replicas) => replicas.get(name)?.partition === partition);
+  }
+
+  add(batch: FetchedRecords<RawRecord>): void {
+    const assigned = this.isStopped ? undefined : this.findTask(batch.partition);
+    assigned?.add(batch);
+    if (assigned !== undefined) this.#checkPartitioner(assigned, batch.records[0]!);
+  }
+
+  /**
+   * Processes records for a short time. Returns whether there was work.
+   *
+   * @param pull delivers the consumer's buffered batches to `add()`
+   */
+  turn(pull: () => void): boolean {
+    const { clock } = this.#env;
+    const running = this.#tasks.filter(({ task }) => task !== undefined);
+    for (const assigned of running) assigned.holdFullInputs();
+    pull();
+    for (const lag of this.#options.consumer.lag) this.findTask(lag)?.setPosition(lag, lag.position, lag.lag);
+    const [now, startedAt] = [Math.floor(clock.now()), clock.monotonic()];
+    for (const { task } of running) task!.setTime(now, startedAt);
+    let [checks, space, hasWorked] = [0, MAX_UNCOMMITTED_BYTES - this.uncommittedBytes, false];
+    for (let count = 0; count < running.length && space > 0; count++) {
+      const assigned = running[this.#nextTask++ % running.length]!;
+      const task = assigned.task!;
+      const limit = task.uncommittedBytes + space;
+      const hasTime = (): boolean =>
+        ++checks < MAX_CHECKS_PER_TURN && clock.monotonic() - startedAt < TURN_MS;
+      const worked = assigned.work(() => task.uncommittedBytes < limit && hasTime());
+      space = limit - task.uncommittedBytes;
+      if (task.notReady !== undefined) this.#loadSerde(task);
+      hasWorked ||= worked;
+      if (worked && !hasTime()) break;
+    }
+    for (const assigned of running) assigned.releaseInputs();
+    for (const barrier of this.#barriers) barrier.turn(startedAt);
+    return hasWorked;
+  }
+
+  /** Reports the restorations from time to time. */
+  logProgress(nowMs: number): void {
+    if (nowMs < this.#progressAtMs || this.isRunning) return;
+    this.#progressAtMs = nowMs + PROGRESS_INTERVAL_MS;
+    for (const { id, state, lag } of this.status)
+      if (state === 'restoring') {
+        const message = `the task ${id} is being restored, with ${lag} offsets left`;
+        this.#env.log({ level: 'info', event: 'streams.restoring', message });
+      }
+  }
+
+  seal(): TaskCommit[] {
+    return this.#tasks.flatMap((assigned) => assigned.seal() ?? []);
+  }
+
+  stop(): void {
+    this.#stopped.abort();
+    this.restorer.close();
+    this.#env.wake();
+  }
+
+  /** Discards what is not committed. No commit may be in flight. */
+  close(): void {
+    this.stop();
+    for (const { task } of this.#tasks) task?.close();
+  }
+
+  async #open(): Promise<void> {
+    const env = this.#env;
+    const { topology } = env;
+    const { signal } = this.#stopped;
+    const names = [
+      ...topology.sources.map(({ topic }) => topic),
+      ...topology.stores.map(({ name }) => changelogTopic(topology.id, name)),
+    ];
+    const topics = await retry(env, signal, () => describeTopics(env.kafka, names, signal));
+    signal.throwIfAborted();
+    requireTopics(topics, names);
+    const owners = new Map(this.generation.owners);
+    // The leader may know of added partitions before this instance's broker does.
+    const known = [...toCounts(topics)].map(
+      ([name, count]) => [name, Math.max(count, owners.get(name)?.length ?? 0)] as const,
+    );
+    const counts = topology.countPartitions(new Map(known));
+    describeTopology(topology, counts, this.#options.description);
+    const partitioning = (this.partitioning = new Partitioning(topology, counts));
+    for (const subtopology of topology.subtopologies)
+      for (let partition = 0; partition < partitioning.countTasks(subtopology); partition++)
+        this.#openTask(subtopology, partition, topics, owners);
+    this.#barriers = [...Map.groupBy(this.#tasks, ({ subtopology }) => subtopology)].map(
+      ([subtopology, tasks]) => new TimeBarrier(env, { subtopology, partitioning }, tasks, signal),
+    );
+    env.wake();
+  }
+
+  #openTask(
+    subtopology: Subtopology,
+    partition: number,
+    topics: ReadonlyMap<string, TopicInfo>,
+    owners: ReadonlyMap<string, readonly number[]>,
+  ): void {
+    const { topology, state } = this.#env;
+    const id = taskId({ inputs: subtopology.sources.map(({ topic }) => topic).sort() }, partition);
+    const hasPartition = (topic: string): boolean => partition < this.partitioning!.count(topic);
+    const inputs = subtopology.sources
+      .filter(({ topic }) => hasPartition(topic))
+      .map((source) => ({ topic: source.topic, partition, source, topicId: topics.get(source.topic)!.id }));
+    const isActive = inputs.every(({ topic }) => owners.get(topic)?.[partition] === this.generation.self);
+    if (!isActive && !this.generation.standby.includes(id)) return;
+    const replicas = new Map<string, Replica>();
+    for (const { name } of subtopology.stores) {
+      const topic = changelogTopic(topology.id, name);
+      if (hasPartition(topology.sourcesOfStore(name)[0]!.topic))
+        replicas.set(name, {
+          store: state.open(name, partition),
+          topic,
+          topicId: topics.get(topic)!.id,
+          partition,
+        });
+    }
+    if (!isActive) {
+      this.#standbys.set(id, replicas);
+      return replicas.forEach((replica) => this.restorer.follow(replica));
+    }
+    const assigned = new AssignedTask(this.#options.consumer, {
+      id,
+      subtopology,
+      partition,
+      inputs,
+      replicas,
+    });
+    this.#tasks.push(assigned);
+    for (const input of inputs) this.#byInput.set(partitionKey(input), assigned);
+    this.#inBackground(this.#recover(assigned));
+  }
+
+  async #recover(assigned: AssignedTask): Promise<void> {
+    const env = this.#env;
+    const { clock, config, topology, counters, state } = env;
+    const { signal } = this.#stopped;
+    const offsets = await recoverTask({ ...this.#options, env, restorer: this.restorer, signal }, assigned);
+    signal.throwIfAborted();
+    const host: TaskHost = {
+      ...config,
+      topology,
+      counters,
+      partitioning: this.partitioning!,
+      reordersRecords: true,
+      openStore: (name, partition) => state.open(name, partition),
+      setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
+      wake: () => env.wake(),
+      onFailed: (error) =>
+        env.log({ level: 'warn', event: 'streams.record_failed', message: error.message, error }),
+    };
+    assigned.run(
+      new Task(host, assigned.subtopology, assigned.partition, clock.now(), clock.monotonic()),
+      offsets,
+    );
+    env.log({ level: 'info', event: 'streams.task_running', message: `the task ${assigned.id} is running` });
+    env.wake();
+  }
+
+  #loadSerde(task: Task): void {
+    if (this.#loading.has(task)) return;
+    this.#loading.add(task);
+    const loaded = retry(this.#env, this.#stopped.signal, task.notReady!.load).then(() => {
+      task.notReady = undefined;
+      this.#loading.delete(task);
+      this.#env.wake();
+    });
+    this.#inBackground(loaded);
+  }
+
+  /** librdkafka's default partitioner differs from Java's, which queries and repartitions assume. */
+  #checkPartitioner({ subtopology }: AssignedTask, { topic, partition, key }: RawRecord): void {
+    const { topology } = this.#env;
+    if (key === null || partitionForKey(key, this.partitioning!.count(topic)) === partition) return;
+    const isUsed = subtopology.stores.some(({ name }) =>
+      topology.sourcesOfStore(name).some((source) => source.topic === topic && source.kind !== 'repartition'),
+    );
+    if (!isUsed) return;
+    const message =
+      `the keys of ${topic} are not partitioned with murmur2, so queries and joins can miss them. Change ` +
+      "the producer's partitioner, or read the topic with stream() and repartition()";
+    this.#env.log({ level: 'warn', event: 'streams.unexpected_partition', message });
+  }
+
+  #inBackground(work: Promise<void>): void {
+    work.catch((error: unknown) => this.isStopped || this.#env.fail(error));
+  }
+}

@@ -1,0 +1,67 @@
+// The records of a store's changelog topic. They are text, so any consumer can show them.
+//
+//   key          value
+//   STORE KEY    TIMESTAMP SPACE ENCODED-VALUE      an entry
+//   STORE KEY    null                               a deletion
+//   !            JSON                               the header, which ends each transaction
+//
+// The topic is compacted and has no retention time. Expired windows are deleted with tombstones, so no state
+// is lost while an application is idle.
+
+import { encodeKey, encodeValue } from './encoding.ts';
+import type { Header, SealedChanges, Store } from './store.ts';
+
+/** No store key has this text. */
+const HEADER_KEY = '!';
+
+interface ChangelogRecord {
+  readonly partition: number;
+  readonly key: string;
+  readonly value: string | null;
+}
+
+export function* toChangelogRecords(changes: SealedChanges, partition: number): Generator<ChangelogRecord> {
+  const { slots, entries, header } = changes;
+  for (let index = 0; index < slots.length; index++) {
+    const entry = entries[index];
+    const value = entry === undefined ? null : `${entry.timestamp} ${entry.value}`;
+    yield { partition, key: slots[index]!.key, value };
+  }
+  yield { partition, key: HEADER_KEY, value: JSON.stringify(header) };
+}
+
+/** A record that another program wrote never throws. The store then fails its check against the header. */
+export function applyChangelogRecord(store: Store, key: string, value: string | null): void {
+  if (key === HEADER_KEY) return store.restoreHeader(parseHeader(value) ?? { ...store.header, entries: -1 });
+  if (value === null) return store.restore(key, undefined);
+  const space = value.indexOf(' ');
+  const text = value.slice(space + 1);
+  const isNumber = text[0] === '-' || (text[0]! >= '0' && text[0]! <= '9');
+  store.restore(key, {
+    value: isNumber ? Number(text) : text,
+    timestamp: Number(value.slice(0, space)) || 0,
+  });
+}
+
+/**
+ * A global table has no changelog. Its own topic restores it.
+ *
+ * @throws TypeError if the record is not plain data
+ */
+export function applyGlobalRecord(
+  store: Store,
+  { key, value, timestamp }: { readonly key: unknown; readonly value: unknown; readonly timestamp: number },
+): void {
+  if (key !== null)
+    store.restore(encodeKey(key), value === null ? undefined : { value: encodeValue(value), timestamp });
+}
+
+function parseHeader(text: string | null): Header | undefined {
+  try {
+    const { version, entries, checksum, observed, time, sequence, head } = JSON.parse(text!) as Header;
+    const header = { version, entries, checksum, observed, time, sequence, head };
+    return Object.values(header).every(Number.isSafeInteger) ? header : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,58 @@
+// An ordered set of strings, as a list of sorted chunks. Keys are sorted only when they are first read, so a
+// store that is never scanned pays nothing.
+//
+// Invariant: no chunk is empty, and each chunk's keys sort before those of the next.
+
+const MAX_CHUNK_KEYS = 256;
+
+export class SortedKeys {
+  readonly #chunks: string[][] = [];
+  #unsorted: string[] = [];
+
+  /** The key must not be in the set yet. */
+  add(key: string): void {
+    this.#unsorted.push(key);
+  }
+
+  /** Calls `visit` for each key from `from` on, in order, until it returns false. */
+  visit(from: string, visit: (key: string) => boolean): void {
+    if (this.#unsorted.length > 0) {
+      for (const key of this.#unsorted) this.#insert(key);
+      this.#unsorted = [];
+    }
+    const first = this.#findChunk(from);
+    for (let index = first; index < this.#chunks.length; index++) {
+      const chunk = this.#chunks[index]!;
+      for (let at = index === first ? lowerBound(chunk, from) : 0; at < chunk.length; at++)
+        if (!visit(chunk[at]!)) return;
+    }
+  }
+
+  #insert(key: string): void {
+    const index = this.#findChunk(key);
+    const chunk = (this.#chunks[index] ??= []);
+    chunk.splice(lowerBound(chunk, key), 0, key);
+    if (chunk.length > MAX_CHUNK_KEYS) this.#chunks.splice(index + 1, 0, chunk.splice(MAX_CHUNK_KEYS / 2));
+  }
+
+  /** Returns the index of the last chunk that starts at or before `key`, or 0. */
+  #findChunk(key: string): number {
+    let low = 0;
+    for (let high = this.#chunks.length - 1; low < high;) {
+      const middle = (low + high + 1) >>> 1;
+      if (this.#chunks[middle]![0]! <= key) low = middle;
+      else high = middle - 1;
+    }
+    return low;
+  }
+}
+
+function lowerBound(keys: readonly string[], key: string): number {
+  let low = 0;
+  for (let high = keys.length; low < high;) {
+    const middle = (low + high) >>> 1;
+    if (keys[middle]! < key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

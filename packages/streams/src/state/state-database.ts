@@ -1,0 +1,221 @@
+// The SQLite database in which one instance keeps the committed state of all its stores. It is a cache of the
+// changelogs: losing the file, or its last transactions, only costs a restoration.
+//
+//   stores     id, name, checkpoint     a row without a name is being deleted
+//   entries    store, key, value, timestamp
+//   instance   the identity of the process that used the file last
+//
+// Invariants:
+// - One process at a time holds the file's lock. A second process on the same directory takes the next file.
+// - A store's entries and its checkpoint change in one SQLite transaction.
+// - Every failure is a StreamsError with the code STATE_FAILED, so that it is never blamed on a record.
+
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
+import { messageOf, StreamsError } from '../streams-error.ts';
+import type { Encoded } from './encoding.ts';
+
+export interface Entry {
+  readonly value: Encoded;
+  /** Milliseconds since the Unix epoch. */
+  readonly timestamp: number;
+}
+
+export type Row = readonly [key: string, entry: Entry];
+
+const FORMAT_VERSION = 1;
+const MAX_INSTANCES_PER_DIRECTORY = 256;
+const PAGE_CACHE_KIB = 16 * 1024;
+/** A statement with many rows is three times as fast as one statement for each. */
+const ROWS_PER_STATEMENT = 64;
+const ROWS_PER_CLEANUP = 5000;
+const [SQLITE_BUSY, SQLITE_CORRUPT, SQLITE_NOTADB] = [5, 11, 26];
+
+const SCHEMA = `
+  CREATE TABLE IF NOT EXISTS stores (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT UNIQUE, checkpoint TEXT);
+  CREATE TABLE IF NOT EXISTS entries (
+    store INTEGER, key TEXT, value, timestamp INTEGER, PRIMARY KEY (store, key)
+  ) WITHOUT ROWID;
+  CREATE TABLE IF NOT EXISTS instance (id INTEGER PRIMARY KEY, identity TEXT);
+  PRAGMA user_version = ${FORMAT_VERSION};`;
+const upsertRows = (count: number): string =>
+  `INSERT OR REPLACE INTO entries VALUES ${Array.from({ length: count }, () => '(?, ?, ?, ?)').join()}`;
+const [UPSERT_ONE, UPSERT_MANY] = [upsertRows(1), upsertRows(ROWS_PER_STATEMENT)];
+
+export class StateDatabase {
+  readonly #database: DatabaseSync;
+  readonly #path: string;
+  readonly #statements = new Map<string, StatementSync>();
+  #isCorrupt = false;
+
+  /** @param path the file of `database`. Default: a new database in memory. */
+  constructor(database = new DatabaseSync(':memory:'), path = ':memory:') {
+    this.#database = database;
+    this.#path = path;
+    const version = database.prepare('PRAGMA user_version').get()!['user_version'];
+    if (version !== 0 && version !== FORMAT_VERSION)
+      throw new Error(`the file has the format ${String(version)}; delete it to restore the state`);
+    database.exec(SCHEMA);
+  }
+
+  /** Opens the first file in `directory` that no other instance has locked. Replaces a corrupt file. */
+  static open(directory: string): StateDatabase {
+    for (let index = 0; index < MAX_INSTANCES_PER_DIRECTORY; index++) {
+      const path = join(directory, `state-${index}.db`);
+      try {
+        mkdirSync(directory, { recursive: true, mode: 0o700 });
+        try {
+          return openFile(path);
+        } catch (error) {
+          if (!isCorruption(error)) throw error;
+          removeFile(path);
+          return openFile(path);
+        }
+      } catch (error) {
+        if (resultCode(error) !== SQLITE_BUSY) throw stateError(path, error);
+      }
+    }
+    throw stateError(directory, `${MAX_INSTANCES_PER_DIRECTORY} instances are using the directory`);
+  }
+
+  /** The text that the previous user of the file has stored. */
+  get identity(): string | undefined {
+    return this.#all<[string]>('SELECT identity FROM instance')[0]?.[0];
+  }
+
+  set identity(identity: string) {
+    this.#run('INSERT OR REPLACE INTO instance VALUES (1, ?)', identity);
+  }
+
+  listStores(): { id: number; name: string; checkpoint: string | null }[] {
+    const rows = this.#all<[number, string, string | null]>('SELECT * FROM stores WHERE name IS NOT NULL');
+    return rows.map(([id, name, checkpoint]) => ({ id, name, checkpoint }));
+  }
+
+  /** Returns the id of a new, empty store. */
+  createStore(name: string): number {
+    return this.#all<[number]>('INSERT INTO stores (name) VALUES (?) RETURNING id', name)[0]![0];
+  }
+
+  /** Returns at once. `cleanUp()` deletes the entries. */
+  dropStore(id: number): void {
+    this.#run('UPDATE stores SET name = NULL WHERE id = ?', id);
+  }
+
+  /** Deletes some entries of a dropped store. Returns false if there was nothing to do. */
+  cleanUp(): boolean {
+    const id = this.#all<[number]>('SELECT id FROM stores WHERE name IS NULL LIMIT 1')[0]?.[0];
+    if (id === undefined) return false;
+    const sql = `SELECT key FROM entries WHERE store = ? ORDER BY key LIMIT 1 OFFSET ${ROWS_PER_CLEANUP}`;
+    const end = this.#all<[string]>(sql, id)[0]?.[0];
+    if (end !== undefined) this.#run('DELETE FROM entries WHERE store = ? AND key < ?', id, end);
+    else {
+      this.#run('DELETE FROM entries WHERE store = ?', id);
+      this.#run('DELETE FROM stores WHERE id = ?', id);
+    }
+    return true;
+  }
+
+  get(store: number, key: string): Entry | undefined {
+    try {
+      const statement = this.#prepare('SELECT value, timestamp FROM entries WHERE store = ? AND key = ?');
+      const row = statement.get(store, key) as unknown as [Encoded, number] | undefined;
+      return row && { value: row[0], timestamp: row[1] };
+    } catch (error) {
+      throw this.#failure(error);
+    }
+  }
+
+  /** Returns at most `limit` rows from `from` up to, but excluding, `to`. */
+  scan(store: number, from: string, to: string, limit: number): Row[] {
+    const sql =
+      'SELECT key, value, timestamp FROM entries WHERE store = ? AND key >= ? AND key < ? ORDER BY key LIMIT ?';
+    const rows = this.#all<[string, Encoded, number]>(sql, store, from, to, limit);
+    return rows.map(([key, value, timestamp]) => [key, { value, timestamp }]);
+  }
+
+  /** Applies changes atomically. A change without an entry deletes its key. */
+  write(store: number, changes: Iterable<readonly [string, Entry | undefined]>, checkpoint: string): void {
+    this.#run('BEGIN');
+    try {
+      const values: SQLInputValue[] = [];
+      for (const [key, entry] of changes) {
+        if (entry === undefined) this.#run('DELETE FROM entries WHERE store = ? AND key = ?', store, key);
+        else if (values.push(store, key, entry.value, entry.timestamp) === 4 * ROWS_PER_STATEMENT)
+          this.#run(UPSERT_MANY, ...values.splice(0));
+      }
+      while (values.length > 0) this.#run(UPSERT_ONE, ...values.splice(0, 4));
+      this.#run('UPDATE stores SET checkpoint = ? WHERE id = ?', checkpoint, store);
+      this.#run('COMMIT');
+    } finally {
+      if (this.#database.isTransaction) this.#run('ROLLBACK');
+    }
+  }
+
+  /** Releases the lock. Deletes the file if it is corrupt. */
+  close(): void {
+    if (this.#database.isOpen) this.#database.close();
+    if (this.#isCorrupt) removeFile(this.#path);
+  }
+
+  #all<Columns>(sql: string, ...values: SQLInputValue[]): Columns[] {
+    try {
+      return this.#prepare(sql).all(...values) as Columns[];
+    } catch (error) {
+      throw this.#failure(error);
+    }
+  }
+
+  #run(sql: string, ...values: SQLInputValue[]): void {
+    try {
+      this.#prepare(sql).run(...values);
+    } catch (error) {
+      throw this.#failure(error);
+    }
+  }
+
+  #prepare(sql: string): StatementSync {
+    let statement = this.#statements.get(sql);
+    if (statement === undefined) {
+      statement = this.#database.prepare(sql);
+      statement.setReturnArrays(true);
+      this.#statements.set(sql, statement);
+    }
+    return statement;
+  }
+
+  #failure(error: unknown): StreamsError {
+    this.#isCorrupt ||= isCorruption(error);
+    return stateError(this.#path, error);
+  }
+}
+
+function openFile(path: string): StateDatabase {
+  const database = new DatabaseSync(path);
+  try {
+    database.exec(
+      'PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;' +
+        `PRAGMA cache_size = -${PAGE_CACHE_KIB}; PRAGMA wal_autocheckpoint = 8000;`,
+    );
+    return new StateDatabase(database, path);
+  } catch (error) {
+    database.close();
+    throw error;
+  }
+}
+
+function removeFile(path: string): void {
+  for (const suffix of ['-wal', '']) rmSync(path + suffix, { force: true });
+}
+
+/** Returns SQLite's primary result code. */
+const resultCode = (error: unknown): number => ((error as { errcode?: number }).errcode ?? 0) & 0xff;
+const isCorruption = (error: unknown): boolean => [SQLITE_CORRUPT, SQLITE_NOTADB].includes(resultCode(error));
+
+function stateError(path: string, error: unknown): StreamsError {
+  const advice = isCorruption(error)
+    ? 'The next start restores the state from the changelogs.'
+    : 'Check the free space and the permissions, or choose another `stateDirectory`.';
+  return new StreamsError('STATE_FAILED', `cannot use ${path}: ${messageOf(error)}. ${advice}`, error);
+}

@@ -1,0 +1,369 @@
+// One partition of a state store: an ordered map with uncommitted and committed values (KIP-892).
+//
+//   put() --> current --seal()--> in a Kafka transaction --commit()--> committed --flush()--> SQLite
+//                ^                                                      |     ^
+//                +---------------------- rollBack() --------------------+     +-- restore(), from the changelog
+//
+// A slot caches one key's current and committed entry. Operators read the former, and queries the latter.
+//
+// Invariants:
+// - Only committed entries reach SQLite.
+// - SQLite has every change before the offsets of its checkpoint (KIP-1035). It can also have later changes,
+//   so replaying the changelog from there to its end gives the committed state.
+// - At most one transaction is sealed at a time.
+// - `digest` describes the committed entries. Each transaction writes it to the changelog in the header.
+
+import { type Encoded } from './encoding.ts';
+import { SortedKeys } from './sorted-keys.ts';
+import type { Entry, Row, StateDatabase } from './state-database.ts';
+
+/** A summary of entries that detects missing, surplus and outdated ones. */
+export interface Digest {
+  readonly entries: number;
+  readonly checksum: number;
+}
+
+/** The state of the operator that owns the store, apart from its entries. */
+export interface Progress {
+  /** The highest timestamp of the operator's records, or -1. */
+  readonly observed: number;
+  /** The event time at which the operator closes windows, or -1. */
+  readonly time: number;
+  /** The next unused sequence number. */
+  readonly sequence: number;
+  /** For a queue, the sequence number of its first entry. */
+  readonly head: number;
+}
+
+/** The last changelog record of each transaction. */
+export interface Header extends Digest, Progress {
+  /** The number of transactions that have changed the store. */
+  readonly version: number;
+}
+
+/** Where the committed state is in the topic from which the store is restored. */
+export interface Position {
+  readonly topicId: string | undefined;
+  /** The next offset to restore, by partition. */
+  readonly offsets: Readonly<Record<number, number>>;
+  /** For a global table, when it last had every record, in ms since the Unix epoch. */
+  readonly caughtUpAt?: number;
+}
+
+/** The changes of one transaction. An undefined entry is a deletion. */
+export interface SealedChanges {
+  readonly slots: readonly Slot[];
+  readonly entries: readonly (Entry | undefined)[];
+  readonly header: Header;
+}
+
+/** Reverts the changes of a record that has failed. */
+export interface UndoLog {
+  remember(target: Undoable, previous: unknown): void;
+}
+
+export interface Undoable {
+  undo(previous: unknown): void;
+}
+
+interface Checkpoint {
+  readonly position: Position;
+  readonly header: Header;
+  /** Describes the entries in SQLite. */
+  readonly stored: Digest;
+}
+
+const EMPTY: Checkpoint = {
+  position: { topicId: undefined, offsets: {} },
+  header: { version: 0, entries: 0, checksum: 0, observed: -1, time: -1, sequence: 0, head: 0 },
+  stored: { entries: 0, checksum: 0 },
+};
+/** The heap that a slot and its entry take, without their text. */
+const SLOT_BYTES = 200;
+const ROWS_PER_FLUSH = 4096;
+const ROWS_PER_SCAN = 1024;
+
+export class Store implements Undoable {
+  /** The name of the store and its partition, such as `counts/3`. */
+  readonly id: string;
+  position: Position;
+  /** The header of the last committed or restored transaction. */
+  header: Header;
+  /** The memory of the cache, in bytes. */
+  bytes = 0;
+  readonly #database: StateDatabase;
+  #databaseId: number;
+  #progress: Progress;
+  #slots = new Map<string, Slot>();
+  /** The keys whose slots may differ from SQLite. */
+  #written = new SortedKeys();
+  #changed: Slot[] = [];
+  #unflushed: string[] = [];
+  #flush: { readonly keys: string[]; at: number; readonly position: Position; header: Header } | undefined;
+  #checkpoint: Checkpoint;
+  #entries: number;
+  #checksum: number;
+  /** How many of the entries in SQLite have a slot. If all have, a missing key needs no query. */
+  #cachedRows = 0;
+  #sealedProgress: Progress;
+
+  constructor(database: StateDatabase, id: string, stored?: { id: number; checkpoint: string | null }) {
+    this.id = id;
+    this.#database = database;
+    this.#databaseId = stored?.id ?? database.createStore(id);
+    this.#checkpoint = stored?.checkpoint ? (JSON.parse(stored.checkpoint) as Checkpoint) : EMPTY;
+    ({ position: this.position, header: this.header } = this.#checkpoint);
+    ({ entries: this.#entries, checksum: this.#checksum } = this.#checkpoint.stored);
+    this.#progress = this.#sealedProgress = this.header;
+  }
+
+  get progress(): Progress {
+    return this.#progress;
+  }
+
+  get digest(): Digest {
+    return { entries: this.#entries, checksum: this.#checksum };
+  }
+
+  /** Whether the committed entries are those that the last header describes. */
+  get isConsistent(): boolean {
+    return this.#entries === this.header.entries && this.#checksum === this.header.checksum;
+  }
+
+  get(key: string): Entry | undefined {
+    return this.#slot(key).current;
+  }
+
+  getCommitted(key: string): Entry | undefined {
+    const slot = this.#slots.get(key);
+    return slot === undefined ? this.#load(key) : slot.committed;
+  }
+
+  /** Sets or deletes an entry. */
+  put(key: string, entry: Entry | undefined, undoLog: UndoLog): void {
+    const slot = this.#slot(key);
+    undoLog.remember(slot, slot.current);
+    this.bytes += sizeOf(entry) - sizeOf(slot.current);
+    slot.current = entry;
+    if (slot.isChanged) return;
+    slot.isChanged = true;
+    this.#changed.push(slot);
+    this.#index(slot);
+  }
+
+  setProgress(progress: Progress, undoLog: UndoLog): void {
+    undoLog.remember(this, this.#progress);
+    this.#progress = progress;
+  }
+
+  undo(previous: unknown): void {
+    this.#progress = previous as Progress;
+  }
+
+  /** Returns the first `limit` entries from `from` up to, but excluding, `to`. */
+  scan(from: string, to: string, limit: number, view: 'current' | 'committed' = 'current'): Row[] {
+    const rows: Row[] = [];
+    for (let start = from; rows.length < limit && start < to;) {
+      const pageSize = Math.min(ROWS_PER_SCAN, limit - rows.length + 16);
+      const isEmpty = this.#checkpoint.stored.entries === 0;
+      const stored = isEmpty ? [] : this.#database.scan(this.#databaseId, start, to, pageSize);
+      const end = stored.length < pageSize ? to : `${stored.at(-1)![0]}\u0001`;
+      let next = 0;
+      this.#written.visit(start, (key) => {
+        if (key >= end) return false;
+        for (; next < stored.length && stored[next]![0] <= key; next++)
+          if (stored[next]![0] !== key) rows.push(stored[next]!);
+        const entry = this.#slots.get(key)![view];
+        if (entry !== undefined) rows.push([key, entry]);
+        return rows.length < limit;
+      });
+      if (rows.length < limit) rows.push(...stored.slice(next));
+      start = end;
+    }
+    rows.length = Math.min(rows.length, limit);
+    return rows;
+  }
+
+  /** Takes the changes since the previous call. Returns undefined if there are none. */
+  seal(): SealedChanges | undefined {
+    const slots: Slot[] = [];
+    const entries: (Entry | undefined)[] = [];
+    let [count, checksum] = [this.#entries, this.#checksum];
+    for (const slot of this.#changed) {
+      slot.isChanged = false;
+      if (slot.current === slot.committed) continue;
+      slots.push(slot);
+      entries.push(slot.current);
+      count += Number(slot.current !== undefined) - Number(slot.committed !== undefined);
+      checksum = (checksum + hash(slot.key, slot.current) - hash(slot.key, slot.committed)) | 0;
+    }
+    this.#changed = [];
+    if (slots.length === 0 && this.#progress === this.#sealedProgress) return undefined;
+    const { observed, time, sequence, head } = (this.#sealedProgress = this.#progress);
+    const version = this.header.version + 1;
+    return { slots, entries, header: { version, entries: count, checksum, observed, time, sequence, head } };
+  }
+
+  /** Marks sealed changes as committed. */
+  commit({ slots, entries, header }: SealedChanges): void {
+    for (let index = 0; index < slots.length; index++) this.#setCommitted(slots[index]!, entries[index]);
+    this.header = header;
+  }
+
+  /** Discards all changes that are not committed, including sealed ones. */
+  rollBack(): void {
+    for (const slot of this.#slots.values()) {
+      slot.current = slot.committed;
+      slot.isChanged = false;
+    }
+    this.#changed = [];
+    this.#progress = this.#sealedProgress = this.header;
+  }
+
+  /** Applies a committed change from a topic. The store must have no uncommitted changes. */
+  restore(key: string, entry: Entry | undefined): void {
+    const slot = this.#slot(key);
+    this.bytes += sizeOf(entry) - sizeOf(slot.current);
+    slot.current = entry;
+    this.#index(slot);
+    this.#setCommitted(slot, entry);
+  }
+
+  restoreHeader(header: Header): void {
+    this.header = this.#progress = this.#sealedProgress = header;
+  }
+
+  /**
+   * Writes some committed changes to SQLite. Returns true while more calls are needed to write those that
+   * existed at the first call.
+   */
+  flush(): boolean {
+    if (this.#flush === undefined) {
+      const { position, header } = this;
+      const isCurrent = position === this.#checkpoint.position && header === this.#checkpoint.header;
+      if (isCurrent && this.#unflushed.length === 0) return false;
+      // Sorted keys touch each page of the B-tree once.
+      this.#flush = { keys: this.#unflushed.sort(), at: 0, position, header };
+      this.#unflushed = [];
+    }
+    const flush = this.#flush;
+    const changes: [string, Entry | undefined][] = [];
+    let { entries, checksum } = this.#checkpoint.stored;
+    for (const key of flush.keys.slice(flush.at, (flush.at += ROWS_PER_FLUSH))) {
+      const slot = this.#slots.get(key)!;
+      const storedHash = hash(key, slot.committed);
+      const added = Number(storedHash !== 0) - Number(slot.storedHash !== 0);
+      if (storedHash !== 0 || added !== 0) changes.push([key, slot.committed]);
+      entries += added;
+      this.#cachedRows += added;
+      checksum = (checksum + storedHash - slot.storedHash) | 0;
+      slot.storedHash = storedHash;
+      slot.isUnflushed = false;
+    }
+    const hasMore = flush.at < flush.keys.length;
+    const { position, header } = hasMore ? this.#checkpoint : flush;
+    this.#checkpoint = { position, header, stored: { entries, checksum } };
+    this.#database.write(this.#databaseId, changes, JSON.stringify(this.#checkpoint));
+    if (!hasMore) this.#flush = undefined;
+    return hasMore;
+  }
+
+  /** Removes the slots from the cache that are the same as in SQLite. */
+  evict(): void {
+    const slots = this.#slots;
+    this.#emptyCache();
+    for (const slot of slots.values()) {
+      if (!slot.isChanged && !slot.isUnflushed && slot.current === slot.committed) continue;
+      this.#cache(slot);
+      this.#written.add(slot.key);
+    }
+  }
+
+  /** Deletes all entries, so that a restoration can start at the beginning. */
+  clear(): void {
+    this.drop();
+    this.#databaseId = this.#database.createStore(this.id);
+    this.#checkpoint = EMPTY;
+    this.position = EMPTY.position;
+    this.restoreHeader(EMPTY.header);
+    this.#entries = this.#checksum = 0;
+  }
+
+  /** Deletes the store from SQLite. */
+  drop(): void {
+    this.#database.dropStore(this.#databaseId);
+    this.#emptyCache();
+    [this.#changed, this.#unflushed, this.#flush] = [[], [], undefined];
+  }
+
+  #slot(key: string): Slot {
+    return this.#slots.get(key) ?? this.#cache(new Slot(key, this.#load(key)));
+  }
+
+  #load(key: string): Entry | undefined {
+    if (this.#cachedRows === this.#checkpoint.stored.entries) return undefined;
+    return this.#database.get(this.#databaseId, key);
+  }
+
+  #cache(slot: Slot): Slot {
+    this.#slots.set(slot.key, slot);
+    this.bytes += SLOT_BYTES + slot.key.length + sizeOf(slot.current);
+    if (slot.storedHash !== 0) this.#cachedRows++;
+    return slot;
+  }
+
+  #emptyCache(): void {
+    this.#slots = new Map();
+    this.#written = new SortedKeys();
+    this.bytes = this.#cachedRows = 0;
+  }
+
+  #index(slot: Slot): void {
+    if (!slot.isIndexed) this.#written.add(slot.key);
+    slot.isIndexed = true;
+  }
+
+  #setCommitted(slot: Slot, entry: Entry | undefined): void {
+    this.#entries += Number(entry !== undefined) - Number(slot.committed !== undefined);
+    this.#checksum = (this.#checksum + hash(slot.key, entry) - hash(slot.key, slot.committed)) | 0;
+    slot.committed = entry;
+    if (!slot.isUnflushed) this.#unflushed.push(slot.key);
+    slot.isUnflushed = true;
+  }
+}
+
+class Slot implements Undoable {
+  readonly key: string;
+  current: Entry | undefined;
+  committed: Entry | undefined;
+  /** The hash of the entry in SQLite, or 0 if there is none. */
+  storedHash: number;
+  isChanged = false;
+  isUnflushed = false;
+  isIndexed = false;
+
+  constructor(key: string, stored: Entry | undefined) {
+    this.key = key;
+    this.current = this.committed = stored;
+    this.storedHash = hash(key, stored);
+  }
+
+  undo(previous: unknown): void {
+    this.current = previous as Entry | undefined;
+  }
+}
+
+const sizeOfValue = (value: Encoded): number => (typeof value === 'number' ? 0 : value.length);
+const sizeOf = (entry: Entry | undefined): number => (entry === undefined ? 0 : sizeOfValue(entry.value));
+
+/**
+ * Returns a positive integer for an entry, and 0 for none. It reads no text, so it costs almost nothing. Two
+ * versions of an entry nearly always differ in their timestamp, their number or their length.
+ */
+function hash(key: string, entry: Entry | undefined): number {
+  if (entry === undefined) return 0;
+  const { value, timestamp } = entry;
+  const content = typeof value === 'number' ? value | 0 : value.length;
+  const mixed = Math.imul(Math.imul(timestamp | 0, 0x9e3779b1) ^ content ^ (key.length << 20), 0x85ebca6b);
+  return ((mixed ^ (mixed >>> 15)) >>> 3) + 1;
+}

@@ -1,0 +1,43 @@
+// The error class of this package. Errors of the Kafka client pass through unchanged.
+
+/**
+ * - `INVALID_ARGUMENT`: an option or the topology is invalid.
+ * - `INVALID_STATE`: the call is not allowed now, such as adding an operator after `start()`.
+ * - `INVALID_TOPICS`: a topic is missing, or has the wrong number of partitions.
+ * - `INCOMPATIBLE_CHANGE`: the topology does not fit the application's existing state.
+ * - `RECORD_FAILED`: a record cannot be decoded, or an operator has thrown. `cause` is that error.
+ * - `DATA_LOST`: offsets, unread input or a part of a changelog are missing.
+ * - `STATE_FAILED`: the state directory cannot be read or written.
+ * - `NOT_LOCAL`: another instance has the queried state. Use `locate()` to find it.
+ * - `TIMED_OUT`: the queried state was not available in time, or an asynchronous operator took too long.
+ */
+export type StreamsErrorCode =
+  | 'INVALID_ARGUMENT'
+  | 'INVALID_STATE'
+  | 'INVALID_TOPICS'
+  | 'INCOMPATIBLE_CHANGE'
+  | 'RECORD_FAILED'
+  | 'DATA_LOST'
+  | 'STATE_FAILED'
+  | 'NOT_LOCAL'
+  | 'TIMED_OUT';
+
+/** An error of a stream processing application. */
+export class StreamsError extends Error {
+  override readonly name = 'StreamsError';
+  readonly code: StreamsErrorCode;
+
+  constructor(code: StreamsErrorCode, message: string, cause?: unknown) {
+    super(`${code}: ${message}`, cause === undefined ? undefined : { cause });
+    this.code = code;
+  }
+}
+
+/** Returns the message of any thrown value. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : inspectThrown(error);
+}
+
+function inspectThrown(value: unknown): string {
+  return typeof value === 'object' && value !== null ? 'an object that is not an Error' : String(value);
+}

@@ -1,0 +1,18 @@
+// The counters of an instance, which its tasks and its runtime increment.
+
+import type { StreamsCounters } from '../api/application.ts';
+
+export type Counters = { -readonly [Name in keyof StreamsCounters]: number };
+
+export function createCounters(): Counters {
+  return {
+    processed: 0,
+    late: 0,
+    dropped: 0,
+    failed: 0,
+    restored: 0,
+    commits: 0,
+    failedCommits: 0,
+    rebalances: 0,
+  };
+}

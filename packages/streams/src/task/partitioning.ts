@@ -1,0 +1,35 @@
+// Finds the partition of a key, as the Java producer does for the input topics of its co-partition set.
+
+import { partitionForKey } from '@moldau/client/internal';
+import { encodeKey } from '../state/encoding.ts';
+import type { Source } from '../topology/node.ts';
+import type { PartitionCounts, Subtopology, Topology } from '../topology/topology.ts';
+
+export class Partitioning {
+  readonly #counts: PartitionCounts;
+  readonly #leaders: ReadonlyMap<string, Source | undefined>;
+
+  constructor(topology: Topology, counts: PartitionCounts) {
+    this.#counts = counts;
+    this.#leaders = new Map(topology.sources.map(({ topic }) => [topic, topology.leadingInput(topic)]));
+  }
+
+  count(topic: string): number {
+    return this.#counts.get(topic)!;
+  }
+
+  countTasks({ sources }: Subtopology): number {
+    return Math.max(...sources.map(({ topic }) => this.count(topic)));
+  }
+
+  /** @throws the error of the key serde */
+  partitionOf(topic: string, key: unknown): number {
+    const count = this.count(topic);
+    if (count === 1) return 0;
+    const input = this.#leaders.get(topic);
+    const bytes =
+      input?.key.serialize(key, input.topic, 'key') ??
+      Buffer.from(typeof key === 'string' ? key : encodeKey(key));
+    return partitionForKey(bytes, count);
+  }
+}

@@ -1,0 +1,408 @@
+// Runs one subtopology on one partition. It turns input records into changes of stores and output records,
+// and performs no I/O apart from reading its stores.
+//
+//   step():  work that is due (closed windows, timers, results of calls), or else the earliest input record
+//               |
+//               +-- throws --> undo its changes and outputs --> dead letter, skip, or stop
+//
+// Invariants:
+// - A step takes effect completely or not at all.
+// - Inputs are merged by timestamp. The task waits for an input that is behind (KIP-695).
+// - While records wait for asynchronous calls, only the input that they came from continues. The other inputs
+//   would otherwise get ahead of them.
+
+import { type DeadLetter, SerdeNotReadyError } from '@moldau/client';
+import { deadLetterRecord, NO_HEADERS, type RawRecord } from '@moldau/client/internal';
+import { toTimestamp } from '../operators/callbacks.ts';
+import { type Encoded, encodeValue } from '../state/encoding.ts';
+import type { Store, Undoable } from '../state/store.ts';
+import { messageOf, StreamsError } from '../streams-error.ts';
+import type {
+  Backlog,
+  Forward,
+  Node,
+  Operator,
+  OperatorClock,
+  Output,
+  TaskContext,
+} from '../topology/node.ts';
+import { changelogTopic, type Subtopology, type Topology } from '../topology/topology.ts';
+import type { Counters } from './counters.ts';
+import { Input } from './input.ts';
+import type { Partitioning } from './partitioning.ts';
+
+export interface TaskHost {
+  readonly topology: Topology;
+  readonly partitioning: Partitioning;
+  readonly counters: Counters;
+  readonly onFailure: DeadLetter | 'skip' | 'stop';
+  readonly maxRecordBytes: number;
+  readonly maxTimestampLead: number;
+  /** False if all partitions are in one place, so that a repartition keeps the order of records. */
+  readonly reordersRecords: boolean;
+  openStore(name: string, partition: number): Store;
+  setTimer(delayMs: number, callback: () => void): { cancel(): void };
+  /** Called when the task has work again. */
+  wake(): void;
+  /** Called for each record that is skipped or sent to the dead-letter topic. */
+  onFailed(error: StreamsError): void;
+}
+
+/** The heap that a buffered record takes, without its key and value. */
+const RECORD_BYTES = 150;
+
+export class Task implements TaskContext {
+  readonly subtopology: Subtopology;
+  readonly partition: number;
+  readonly inputs: readonly Input[];
+  /** The task's own stores by name. Global tables are not among them. */
+  readonly stores = new Map<string, Store>();
+  readonly clocks: readonly OperatorClock[];
+  now: number;
+  monotonic: number;
+  headers: TaskContext['headers'];
+  origin = -1;
+  undoCount = 0;
+  /** The size of the outputs and changes since `takeOutputs()`. */
+  uncommittedBytes = 0;
+  /**
+   * Set while the task cannot continue until a serde has loaded something. The caller loads and clears it.
+   */
+  notReady: SerdeNotReadyError | undefined;
+  readonly #host: TaskHost;
+  readonly #stopped = new AbortController();
+  readonly #resumable: readonly Operator[];
+  readonly #backlogs: readonly Backlog[];
+  #outputs: Output[] = [];
+  #outputTopics: string[] = [];
+  /** Pairs of an `Undoable` and its previous value. Those from `#undoLength` on are obsolete. */
+  readonly #undoLog: unknown[] = [];
+  #undoLength = 0;
+  #isResumeDue = true;
+  #lastInput: Input | undefined;
+
+  constructor(host: TaskHost, subtopology: Subtopology, partition: number, now: number, monotonic: number) {
+    this.#host = host;
+    this.subtopology = subtopology;
+    this.partition = partition;
+    this.now = now;
+    this.monotonic = monotonic;
+    const { topology, partitioning } = host;
+    // Merged topics can differ in their number of partitions.
+    const nodes = subtopology.nodes.filter((node) =>
+      topology.feeds(node).some(({ topic }) => partition < partitioning.count(topic)),
+    );
+    const operators = new Map<Node, Operator>();
+    for (const node of nodes.toReversed()) {
+      for (const { name } of node.stores ?? []) this.stores.set(name, host.openStore(name, partition));
+      const targets = nodes.flatMap((child) =>
+        child.parents.flatMap((parent, index) =>
+          parent === node ? operators.get(child)!.inputs[index]! : [],
+        ),
+      );
+      operators.set(node, node.create(this, fanOut(targets)));
+    }
+    this.inputs = subtopology.sources.flatMap((source) => {
+      const operator = operators.get(nodes.find((node) => node.source === source)!);
+      return operator === undefined ? [] : new Input(source, operator.inputs[0]!);
+    });
+    const all = [...operators.values()].reverse();
+    this.#resumable = all.filter((operator) => operator.resume !== undefined);
+    this.#backlogs = all.flatMap(({ backlog }) => backlog ?? []);
+    this.clocks = all.flatMap(({ clock }) => clock ?? []);
+  }
+
+  get signal(): AbortSignal {
+    return this.#stopped.signal;
+  }
+
+  /** The number of records that wait for asynchronous calls. */
+  get waitingRecords(): number {
+    let count = 0;
+    for (const { size } of this.#backlogs) count += size;
+    return count;
+  }
+
+  /** Returns an offset before which every record of the input has produced all its immediate outputs. */
+  settledOffset(input: Input): number {
+    if (this.#lastInput !== undefined && this.#lastInput !== input) return input.position;
+    return Math.min(input.position, ...this.#backlogs.map(({ origin }) => origin));
+  }
+
+  /** Starts a turn of steps. Timers that are due by the wall clock fire in its first step. */
+  setTime(now: number, monotonic: number): void {
+    this.now = now;
+    this.monotonic = monotonic;
+    this.#isResumeDue = true;
+  }
+
+  /**
+   * Does one unit of work. Returns false if there is none.
+   *
+   * @throws StreamsError RECORD_FAILED if the policy is to stop, or STATE_FAILED
+   */
+  step(): boolean {
+    if (this.notReady !== undefined) return false;
+    if (this.#isResumeDue) {
+      this.#isResumeDue = false;
+      if (this.#resume()) return true;
+    }
+    let next: Input | undefined;
+    for (const input of this.inputs) {
+      if (input.size === 0) {
+        if (input.isBehind) return false;
+        continue;
+      }
+      if (input.timestamp < 0 && !this.#decode(input)) return true;
+      if (next === undefined || input.timestamp < next.timestamp) next = input;
+    }
+    if (next === undefined) return false;
+    for (const { size, limit } of this.#backlogs)
+      if (size >= limit || (size > 0 && next !== this.#lastInput)) return false;
+    this.#process(next);
+    return true;
+  }
+
+  /** Returns the output records since the previous call, by topic. */
+  takeOutputs(): Map<string, Output[]> {
+    const topics = this.#outputTopics;
+    const outputs = Map.groupBy(this.#outputs, (_, index) => topics[index]!);
+    [this.#outputs, this.#outputTopics, this.uncommittedBytes] = [[], [], 0];
+    return outputs;
+  }
+
+  /** Aborts the asynchronous calls, and discards what is not committed. */
+  close(): void {
+    this.#stopped.abort();
+    for (const store of this.stores.values()) store.rollBack();
+  }
+
+  store(name: string): Store {
+    const isGlobal = this.#host.topology.globals.some(({ stores }) => stores![0]!.name === name);
+    return this.#host.openStore(name, isGlobal ? 0 : this.partition);
+  }
+
+  put(store: Store, key: string, value: Encoded, timestamp: number): void {
+    this.#reserve(store.id, key, typeof value === 'number' ? null : value);
+    store.put(key, { value, timestamp }, this);
+  }
+
+  delete(store: Store, key: string): void {
+    this.uncommittedBytes += key.length;
+    store.put(key, undefined, this);
+  }
+
+  emit(topic: string, output: Output): void {
+    this.#reserve(topic, output.key, output.value);
+    this.#append(topic, output);
+  }
+
+  partitionFor(topic: string, key: unknown): number {
+    const { partitioning } = this.#host;
+    return key === null ? this.partition % partitioning.count(topic) : partitioning.partitionOf(topic, key);
+  }
+
+  isRepartitioned(node: Node): boolean {
+    const { reordersRecords, topology } = this.#host;
+    return reordersRecords && topology.feeds(node).some(({ kind }) => kind === 'repartition');
+  }
+
+  isolate(store: Store, key: unknown, value: unknown, timestamp: number, work: Forward): void {
+    const [undoLength, outputs, { headers }] = [this.#undoLength, this.#outputs.length, this];
+    this.headers = undefined;
+    try {
+      work(key, value, timestamp);
+    } catch (error) {
+      if (error instanceof SerdeNotReadyError || isFatal(error)) throw error;
+      this.#undo(undoLength, outputs);
+      const name = store.id.slice(0, store.id.lastIndexOf('/'));
+      const record: RawRecord = {
+        topic: changelogTopic(this.#host.topology.id, name),
+        partition: this.partition,
+        offset: -1,
+        leaderEpoch: -1,
+        timestamp,
+        key: toText(key),
+        value: toText(value),
+        headers: NO_HEADERS,
+      };
+      this.#fail(record, `a record of ${name} in partition ${this.partition}`, error, 1);
+    } finally {
+      this.headers = headers;
+    }
+  }
+
+  remember(target: Undoable, previous: unknown): void {
+    this.#undoLog[this.#undoLength++] = target;
+    this.#undoLog[this.#undoLength++] = previous;
+  }
+
+  requestResume(): void {
+    this.#isResumeDue = true;
+    this.#host.wake();
+  }
+
+  count(counter: 'late' | 'dropped'): void {
+    this.#host.counters[counter]++;
+  }
+
+  setTimer(delayMs: number, callback: () => void): { cancel(): void } {
+    return this.#host.setTimer(delayMs, callback);
+  }
+
+  /** Returns whether an operator had something to do. */
+  #resume(): boolean {
+    let hasWorked = false;
+    for (const operator of this.#resumable) {
+      const outputs = this.#outputs.length;
+      this.#undoLength = 0;
+      this.headers = undefined;
+      this.origin = -1;
+      try {
+        operator.resume!();
+      } catch (error) {
+        this.#undo(0, outputs);
+        if (!(error instanceof SerdeNotReadyError)) throw error;
+        this.notReady = error;
+        return true;
+      }
+      hasWorked ||= this.#undoLength > 0;
+    }
+    return hasWorked || this.#isResumeDue;
+  }
+
+  /** Returns false if the first record has failed, or must wait for its serde. */
+  #decode(input: Input): boolean {
+    const record = input.first!;
+    const { topic, kind, key, value, timestamp } = input.source;
+    try {
+      // A table needs no serde that accepts null.
+      const isTable = kind === 'table';
+      input.key =
+        isTable && record.key === null ? null : key.deserialize(record.key, topic, 'key', record.headers);
+      input.value =
+        isTable && record.value === null
+          ? null
+          : value.deserialize(record.value, topic, 'value', record.headers);
+      const isTombstone = isTable && input.value === null;
+      const time =
+        timestamp === undefined || isTombstone
+          ? record.timestamp
+          : timestamp(input.value as never, input.key as never, record.timestamp);
+      const ms = toTimestamp(time);
+      if (ms > this.now + this.#host.maxTimestampLead && kind !== 'repartition')
+        throw new RangeError(
+          `the timestamp ${ms} is more than \`maxTimestampLead\` in the future, and would close all windows`,
+        );
+      input.timestamp = ms;
+      return true;
+    } catch (error) {
+      this.#onInputFailure(input, error, 0);
+      return false;
+    }
+  }
+
+  #process(input: Input): void {
+    const { headers, offset } = input.first!;
+    const outputs = this.#outputs.length;
+    this.#undoLength = 0;
+    this.#lastInput = input;
+    this.headers = headers.size === 0 ? undefined : headers;
+    this.origin = offset;
+    try {
+      input.forward(input.key ?? null, input.value ?? null, input.timestamp);
+    } catch (error) {
+      this.#undo(0, outputs);
+      return this.#onInputFailure(input, error, 1);
+    }
+    input.shift();
+    this.#host.counters.processed++;
+  }
+
+  #onInputFailure(input: Input, error: unknown, attempts: number): void {
+    if (isFatal(error)) throw error;
+    if (error instanceof SerdeNotReadyError) {
+      this.notReady = error;
+      // An operator may have modified the decoded value.
+      input.timestamp = -1;
+      return;
+    }
+    const record = input.first!;
+    this.#fail(
+      record,
+      `the record at offset ${record.offset} of ${record.topic}-${record.partition}`,
+      error,
+      attempts,
+    );
+    input.shift();
+  }
+
+  /** @param attempts 0 if the record could not be decoded */
+  #fail(record: RawRecord, subject: string, cause: unknown, attempts: number): void {
+    const { onFailure, topology, counters } = this.#host;
+    const problem = `cannot ${attempts === 0 ? 'decode' : 'process'} ${subject}: ${messageOf(cause)}`;
+    if (onFailure === 'stop')
+      throw new StreamsError(
+        'RECORD_FAILED',
+        `${problem}. Set \`onFailure\` to continue after such records.`,
+        cause,
+      );
+    if (onFailure !== 'skip') {
+      const topic = typeof onFailure.topic === 'string' ? onFailure.topic : onFailure.topic(record);
+      const failure = { error: cause, attempts, group: topology.id };
+      this.#append(topic, deadLetterRecord(onFailure, record, failure) as Output);
+      this.uncommittedBytes += (record.value?.length ?? 0) + 20 * RECORD_BYTES;
+    }
+    counters.failed++;
+    this.#host.onFailed(new StreamsError('RECORD_FAILED', problem, cause));
+  }
+
+  #undo(undoLength: number, outputs: number): void {
+    for (; this.#undoLength > undoLength; this.#undoLength -= 2)
+      (this.#undoLog[this.#undoLength - 2] as Undoable).undo(this.#undoLog[this.#undoLength - 1]);
+    this.#outputs.length = this.#outputTopics.length = outputs;
+    this.undoCount++;
+    this.#isResumeDue = true;
+  }
+
+  #append(topic: string, output: Output): void {
+    this.#outputs.push(output);
+    this.#outputTopics.push(topic);
+  }
+
+  /** Rejects an oversized record now. In the commit, it would fail the whole transaction. */
+  #reserve(target: string, key: Output['key'], value: Output['value']): void {
+    const length = (key?.length ?? 0) + (value?.length ?? 0);
+    this.uncommittedBytes += length + RECORD_BYTES;
+    const { maxRecordBytes } = this.#host;
+    // A code unit takes at most three bytes.
+    if (3 * length <= maxRecordBytes) return;
+    const bytes = Buffer.byteLength(key ?? '') + Buffer.byteLength(value ?? '');
+    if (bytes > maxRecordBytes)
+      throw new RangeError(
+        `a record for ${target} has ${bytes} bytes, and \`maxRecordBytes\` is ${maxRecordBytes}`,
+      );
+  }
+}
+
+function fanOut(targets: readonly Forward[]): Forward | undefined {
+  if (targets.length <= 1) return targets[0];
+  return (key, value, timestamp, old) => {
+    for (const target of targets) target(key, value, timestamp, old);
+  };
+}
+
+/** Whether the error concerns the task, and not the current record. */
+const isFatal = (error: unknown): boolean =>
+  error instanceof StreamsError && (error.code === 'STATE_FAILED' || error.code === 'RECORD_FAILED');
+
+/** Returns the bytes of a dead letter that has no input record: a string as it is, and the rest as JSON. */
+function toText(part: unknown): Uint8Array | null {
+  if (part === null) return null;
+  try {
+    return Buffer.from(typeof part === 'string' ? part : String(encodeValue(part)));
+  } catch {
+    // The failed operator may have modified the value.
+    return null;
+  }
+}

@@ -1,0 +1,111 @@
+// The description of an application that is stored in Kafka, and the rules for changing a topology.
+//
+// Invariant: a description keeps the stores and repartition topics of all earlier topologies, because their
+// topics exist until the application is reset.
+
+import { StreamsError } from '../streams-error.ts';
+import { toMermaid } from './mermaid.ts';
+import { keyFormat, type PartitionCounts, type Topology } from './topology.ts';
+
+export interface StoreDescription {
+  readonly name: string;
+  readonly kind: string;
+  readonly inputs: readonly string[];
+  readonly partitions: number;
+  readonly keyFormat: string;
+}
+
+export interface Description {
+  readonly format: 1;
+  /** Increases with each change of the topology. */
+  readonly revision: number;
+  /** The input topics of all topologies so far. */
+  readonly inputs: readonly string[];
+  readonly outputs: readonly string[];
+  readonly repartitionTopics: readonly string[];
+  readonly stores: readonly StoreDescription[];
+  readonly mermaid: string;
+}
+
+/**
+ * Describes `topology` as the successor of `previous`. Returns `previous` if nothing has changed.
+ *
+ * @throws StreamsError INCOMPATIBLE_CHANGE if the existing state would give wrong results
+ */
+export function describeTopology(
+  topology: Topology,
+  counts: PartitionCounts,
+  previous: Description | undefined,
+): Description {
+  const stores = topology.stores.map(({ name, kind }): StoreDescription => {
+    const inputs = topology.sourcesOfStore(name).map(({ topic }) => topic);
+    const format = keyFormat(topology.leadingInput(inputs[0]!));
+    return { name, kind, inputs, partitions: counts.get(inputs[0]!)!, keyFormat: format };
+  });
+  const problems = previous === undefined ? [] : findProblems(topology, stores, previous);
+  if (problems.length > 0)
+    throw new StreamsError(
+      'INCOMPATIBLE_CHANGE',
+      `the topology does not fit the existing state of ${topology.id}:\n- ${problems.join('\n- ')}\n` +
+        `To process all input again, stop every instance and run "moldau streams reset ${topology.id}", ` +
+        'or use a new `id`.',
+    );
+  const topicsOf = (isInternal: boolean, earlier: readonly string[] = []): string[] => {
+    const sources = topology.sources.filter(({ kind }) => (kind === 'repartition') === isInternal);
+    return [...new Set([...earlier, ...sources.map(({ topic }) => topic)])];
+  };
+  const byName = new Map([...(previous?.stores ?? []), ...stores].map((store) => [store.name, store]));
+  const next: Description = {
+    format: 1,
+    revision: previous?.revision ?? 0,
+    inputs: topicsOf(false, previous?.inputs),
+    outputs: topology.outputs,
+    repartitionTopics: topicsOf(true, previous?.repartitionTopics),
+    stores: [...byName.values()],
+    mermaid: toMermaid(topology),
+  };
+  const isSame = JSON.stringify(next) === JSON.stringify(previous);
+  return isSame ? previous! : { ...next, revision: next.revision + 1 };
+}
+
+/** Returns undefined if the text is not a description in a format that this version knows. */
+export function parseDescription(text: string): Description | undefined {
+  const areStrings = (list: readonly unknown[]): boolean => list.every((each) => typeof each === 'string');
+  try {
+    const parsed = JSON.parse(text) as Description;
+    const { format, revision, inputs, outputs, repartitionTopics, stores, mermaid } = parsed;
+    const isValid =
+      format === 1 &&
+      Number.isSafeInteger(revision) &&
+      [inputs, outputs, repartitionTopics, [mermaid]].every(areStrings) &&
+      stores.every((store) => areStrings([store.name, store.kind, store.keyFormat, ...store.inputs]));
+    return isValid ? parsed : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function findProblems(
+  topology: Topology,
+  stores: readonly StoreDescription[],
+  previous: Description,
+): string[] {
+  const existing = new Map(previous.stores.map((store) => [store.name, store]));
+  const rename = 'Give the store a new name to start it empty.';
+  return stores.flatMap(({ name, kind, inputs, partitions, keyFormat: format }, index) => {
+    const old = existing.get(name);
+    if (old === undefined) {
+      const { reflects = [] } = topology.stores[index]!;
+      const missed = reflects.find((each) => existing.has(each) || previous.inputs.includes(each));
+      return missed === undefined ? [] : `The new store ${name} would lack the existing rows of ${missed}.`;
+    }
+    if (old.kind !== kind) return `The store ${name} holds ${old.kind}, and not ${kind}. ${rename}`;
+    if (!inputs.some((topic) => old.inputs.includes(topic)))
+      return `The store ${name} was computed from ${old.inputs.join()}, and not ${inputs.join()}. ${rename}`;
+    if (old.partitions !== partitions)
+      return `The store ${name} has ${old.partitions} partitions, but ${inputs[0]} has ${partitions}. ${rename}`;
+    if (old.keyFormat !== format)
+      return `The store ${name} is partitioned by ${old.keyFormat} keys, and not ${format} keys. ${rename}`;
+    return [];
+  });
+}

@@ -1,0 +1,120 @@
+// The nodes of a topology, and the interface between an operator and the task that runs it.
+//
+// A node is the definition of an operator. Each task creates its own operator from it, for one partition.
+
+import type { Headers, Serde } from '@moldau/client';
+import type { Encoded } from '../state/encoding.ts';
+import type { Store, UndoLog } from '../state/store.ts';
+
+/**
+ * Passes a record to an operator. A null key or value is missing. The change of a table also has the key's
+ * previous value in `old`.
+ */
+export type Forward = (key: unknown, value: unknown, timestamp: number, old?: unknown) => void;
+
+export interface Operator {
+  /** One function for each parent of the node. */
+  readonly inputs: readonly Forward[];
+  /**
+   * Does a bounded amount of the work that is due without a new record. It calls `requestResume()` if more is
+   * due.
+   */
+  resume?(): void;
+  readonly clock?: OperatorClock;
+  /** The records that wait for an asynchronous call. */
+  readonly backlog?: Backlog;
+}
+
+export interface OperatorClock {
+  /** Returns the event time that the operator reaches once it has all earlier input, if that is news. */
+  wanted(): number | undefined;
+  advance(time: number): void;
+}
+
+export interface Backlog {
+  readonly size: number;
+  readonly limit: number;
+  /** The `origin` of the oldest record. */
+  readonly origin: number;
+}
+
+/** A record for a topic. Without a partition, the key's hash chooses it. */
+export interface Output {
+  readonly key: Uint8Array | string | null;
+  readonly value: Uint8Array | string | null;
+  readonly timestamp?: number;
+  readonly partition?: number;
+  readonly headers?: Iterable<readonly [string, Uint8Array | string | null]>;
+}
+
+export interface TaskContext extends UndoLog {
+  readonly partition: number;
+  /** The wall clock and the monotonic clock at the start of this turn, in ms. */
+  readonly now: number;
+  readonly monotonic: number;
+  /** The headers of the current record, if it has any. */
+  headers: Headers | readonly (readonly [string, Uint8Array | null])[] | undefined;
+  /** The offset of the input record from which the current record stems, or -1. */
+  origin: number;
+  /** Counts the undone records. An operator must discard what it has cached when this changes. */
+  readonly undoCount: number;
+  /** Aborted when the task stops. */
+  readonly signal: AbortSignal;
+  store(name: string): Store;
+  /** @throws RangeError if the entry does not fit into a changelog record */
+  put(store: Store, key: string, value: Encoded, timestamp: number): void;
+  delete(store: Store, key: string): void;
+  /** @throws RangeError if the record is too large */
+  emit(topic: string, output: Output): void;
+  /** Returns the partition of a repartition topic that has `key`. */
+  partitionFor(topic: string, key: unknown): number;
+  /** Whether records can reach the node in another order than they had in their partitions. */
+  isRepartitioned(node: Node): boolean;
+  /**
+   * Runs `work` for a result that an operator emits by itself, such as a closed window. A failure is handled
+   * like that of an input record, and undoes only `work`.
+   */
+  isolate(store: Store, key: unknown, value: unknown, timestamp: number, work: Forward): void;
+  requestResume(): void;
+  count(counter: 'late' | 'dropped'): void;
+  setTimer(delayMs: number, callback: () => void): { cancel(): void };
+}
+
+export interface StoreDefinition {
+  readonly name: string;
+  /** Describes the operator and those of its options that determine the layout of the entries. */
+  readonly kind: string;
+  /** Set if the store must have seen every record of its input: the topic or the stores that it reflects. */
+  readonly reflects?: readonly string[];
+}
+
+export interface Source {
+  readonly topic: string;
+  readonly key: Serde<unknown>;
+  readonly value: Serde<unknown>;
+  /** A table reads null as a tombstone, and starts at the earliest offset. */
+  readonly kind: 'stream' | 'table' | 'global' | 'repartition';
+  /** Returns the event time of a record. */
+  readonly timestamp?: ((value: never, key: never, timestamp: number) => number | Date) | undefined;
+  /** For a repartition topic, the node that writes it and the requested number of partitions. */
+  readonly writer?: Node;
+  readonly partitions?: number | undefined;
+}
+
+export interface Node {
+  /** The operator's name in diagrams. */
+  readonly label: string;
+  readonly parents: readonly Node[];
+  /** The tables that the operator reads without receiving their changes. */
+  readonly lookups?: readonly Node[];
+  /** A node with stores or lookups needs all records of a key in one partition. */
+  readonly stores?: readonly StoreDefinition[];
+  readonly source?: Source;
+  /** The topics that the operator writes. */
+  readonly sinks?: readonly string[];
+  /** @param forward undefined if no operator receives the node's records */
+  create(context: TaskContext, forward: Forward | undefined): Operator;
+}
+
+/** Reads the current value of a table's key. */
+export type Lookup = (key: unknown) => { readonly value: unknown; readonly timestamp: number } | undefined;

@@ -1,0 +1,187 @@
+// Divides the nodes of an application into subtopologies, and derives the partition count of its topics.
+//
+//   subtopology        the nodes that are connected without a topic in between. Each partition is one task.
+//   co-partition set   the sources that feed one store or join. They must place each key in the same
+//   partition.
+//
+// A repartition topic adopts the partition count and the key serde of the input topics in its set. Its
+// records then meet theirs, whichever serde those topics use.
+//
+// Invariant: a node comes after its parents, its lookups and the writer of its repartition topic.
+
+import { invalidArgument } from '../arguments.ts';
+import { StreamsError } from '../streams-error.ts';
+import type { Node, Source, StoreDefinition } from './node.ts';
+
+export interface Subtopology {
+  readonly nodes: readonly Node[];
+  /** Tables come first, so that they win a tie between timestamps. */
+  readonly sources: readonly Source[];
+  readonly stores: readonly StoreDefinition[];
+}
+
+/** The number of partitions of each input and repartition topic. */
+export type PartitionCounts = ReadonlyMap<string, number>;
+
+/** The names of a task's stores must fit into the 4,096 bytes of `offset.metadata.max.bytes`. */
+const MAX_STORE_NAME_BYTES = 3900;
+const BYTES_PER_STORE_VERSION = 16;
+
+export class Topology {
+  readonly id: string;
+  readonly nodes: readonly Node[];
+  readonly subtopologies: readonly Subtopology[];
+  readonly globals: readonly Node[];
+  /** The topics that the application writes for others. */
+  readonly outputs: readonly string[];
+  readonly #feeds = new Map<Node, readonly Source[]>();
+  readonly #sets = new DisjointSets<string>();
+  readonly #sources = new Map<string, Source>();
+  readonly #storeSources = new Map<string, readonly Source[]>();
+
+  /** @throws StreamsError INVALID_ARGUMENT */
+  constructor(id: string, nodes: readonly Node[]) {
+    this.id = id;
+    this.nodes = nodes;
+    this.globals = nodes.filter(isGlobal);
+    const local = nodes.filter((node) => !isGlobal(node));
+    if (local.length === 0)
+      throw invalidArgument('the application has no input. Call stream() or table() before start().');
+    const connected = new DisjointSets<Node | string>();
+    for (const node of local) {
+      const linked = [...node.parents, ...(node.lookups ?? []).filter((each) => !isGlobal(each))];
+      const feeds = node.source ? [node.source] : [...new Set(linked.flatMap((each) => this.feeds(each)))];
+      this.#feeds.set(node, feeds);
+      if (node.source) this.#sources.set(node.source.topic, node.source);
+      const names = (node.stores ?? []).map(({ name }) => name);
+      connected.join([node, ...linked, ...names]);
+      for (const name of names)
+        this.#storeSources.set(name, [...new Set([...(this.#storeSources.get(name) ?? []), ...feeds])]);
+      if (linked.length > node.parents.length) this.#sets.join(feeds.map(({ topic }) => topic));
+    }
+    for (const sources of this.#storeSources.values()) this.#sets.join(sources.map(({ topic }) => topic));
+    this.subtopologies = [...Map.groupBy(local, (node) => connected.find(node)).values()].map(toSubtopology);
+    const sinks = new Set(nodes.flatMap((node) => node.sinks ?? []));
+    this.outputs = [...sinks].filter((topic) => this.#sources.get(topic)?.kind !== 'repartition');
+    for (const topic of this.#sources.keys()) this.#checkKeySerdes(topic);
+  }
+
+  get sources(): readonly Source[] {
+    return [...this.#sources.values()];
+  }
+
+  get stores(): readonly StoreDefinition[] {
+    return this.subtopologies.flatMap(({ stores }) => stores);
+  }
+
+  /** Returns the sources of the node's own subtopology whose records affect it. */
+  feeds(node: Node): readonly Source[] {
+    return this.#feeds.get(node)!;
+  }
+
+  sourcesOfStore(name: string): readonly Source[] {
+    return this.#storeSources.get(name)!;
+  }
+
+  /** Returns an input topic with which `topic` must be co-partitioned. It can be the topic itself. */
+  leadingInput(topic: string): Source | undefined {
+    return this.coPartitioned(topic).find(({ kind }) => kind !== 'repartition');
+  }
+
+  coPartitioned(topic: string): Source[] {
+    return this.sources.filter((source) => this.#sets.find(source.topic) === this.#sets.find(topic));
+  }
+
+  /** Returns the topics through which records flow into `sources`, with each topic before those it feeds. */
+  upstreamOf(sources: readonly Source[]): Source[] {
+    const found = new Set<Source>();
+    const add = ({ writer }: Source): void => {
+      for (const source of writer === undefined ? [] : this.feeds(writer))
+        if (!found.has(source)) {
+          found.add(source);
+          add(source);
+        }
+    };
+    sources.forEach(add);
+    return this.sources.filter((source) => found.has(source));
+  }
+
+  /**
+   * Adds the counts of the repartition topics that do not exist yet.
+   *
+   * @param existing has at least the input topics
+   * @throws StreamsError INVALID_TOPICS if topics that must be co-partitioned have different counts
+   */
+  countPartitions(existing: PartitionCounts): PartitionCounts {
+    const counts = new Map(existing);
+    for (const { topic, writer } of this.#sources.values()) {
+      const set = this.coPartitioned(topic);
+      const known = set.flatMap((source) => [
+        ...(counts.has(source.topic) ? [[`${source.topic} has`, counts.get(source.topic)!] as const] : []),
+        ...(source.partitions ? [[`${source.topic} requests`, source.partitions] as const] : []),
+      ]);
+      if (known.some(([, count]) => count !== known[0]![1]))
+        throw new StreamsError(
+          'INVALID_TOPICS',
+          'topics that are joined or aggregated together need the same number of partitions, but ' +
+            `${known.map((each) => each.join(' ')).join(', and ')}. Call repartition() on one of the ` +
+            `streams. If partitions were added to an input, run "moldau streams reset ${this.id}".`,
+        );
+      const inherited = (): number => Math.max(...this.feeds(writer!).map((each) => counts.get(each.topic)!));
+      counts.set(topic, known[0]?.[1] ?? inherited());
+    }
+    return counts;
+  }
+
+  #checkKeySerdes(topic: string): void {
+    const inputs = this.coPartitioned(topic).filter(({ kind }) => kind !== 'repartition');
+    const other = inputs.find((source) => keyFormat(source) !== keyFormat(inputs[0]));
+    if (other === undefined) return;
+    throw invalidArgument(
+      `${inputs[0]!.topic} and ${other.topic} are joined or aggregated together, but their key serdes ` +
+        `(${inputs[0]!.key.name} and ${other.key.name}) place a key in different partitions. Call ` +
+        'repartition() on one of the streams.',
+    );
+  }
+}
+
+/**
+ * Names the bytes by which keys are partitioned. Without an input topic, a string key has its UTF-8 bytes.
+ */
+export function keyFormat(input: Source | undefined): string {
+  const name = (input?.key.name ?? 'string').replace(/^nullable /, '').replace(/ \(.*\)$/, '');
+  return { uuid: 'string', bigint: 'long' }[name] ?? name;
+}
+
+export const changelogTopic = (id: string, store: string): string => `${id}.${store}-changelog`;
+export const repartitionTopic = (id: string, name: string): string => `${id}.${name}-repartition`;
+
+const isGlobal = (node: Node): boolean => node.source?.kind === 'global';
+
+function toSubtopology(nodes: readonly Node[]): Subtopology {
+  const sources = nodes.flatMap(({ source }) => source ?? []);
+  const stores = [...new Set(nodes.flatMap((node) => node.stores ?? []))];
+  if (stores.reduce((sum, { name }) => sum + name.length + BYTES_PER_STORE_VERSION, 0) > MAX_STORE_NAME_BYTES)
+    throw invalidArgument(
+      `the ${stores.length} stores that read ${sources[0]!.topic} do not fit into the metadata of an ` +
+        'offset. Shorten their names, or move some of them behind a repartition().',
+    );
+  const isTable = ({ kind }: Source): number => Number(kind === 'table');
+  return { nodes, sources: sources.sort((a, b) => isTable(b) - isTable(a)), stores };
+}
+
+class DisjointSets<T> {
+  readonly #parents = new Map<T, T>();
+
+  /** Returns the same item for all items of a set. */
+  find(item: T): T {
+    let root = item;
+    while (this.#parents.has(root)) root = this.#parents.get(root)!;
+    return root;
+  }
+
+  join(items: readonly T[]): void {
+    const [root, ...others] = new Set(items.map((item) => this.find(item)).reverse());
+    for (const other of others) this.#parents.set(other, root!);
+  }
+}

@@ -1,0 +1,7 @@
+// What the simulation and the integration suite need from this package.
+
+export { Application } from '../src/application.ts';
+export { StateDatabase } from '../src/state/state-database.ts';
+export { compareWithKafka, type Difference } from './compare-with-kafka.ts';
+export { generateCase, type Outputs, runCase } from './generated-cases.ts';
+export { defineWorkload, USERS, Workload } from './workload.ts';

@@ -1,0 +1,275 @@
+// Simulates the instances of a stream processing application for weeks. See docs/internals/simulation.md.
+//
+// Invariants: no result is emitted twice, and no instance fails. Once the faults have ended, the outputs and
+// the queries equal a batch computation of the inputs. The same seed gives the same history.
+import { DatabaseSync } from 'node:sqlite';
+import type { Swarm } from '@moldau/broker/test-support/swarm';
+import { deadLetter, type Kafka } from '@moldau/client';
+import { Application, defineWorkload, StateDatabase, USERS, Workload } from '@moldau/streams/test-support';
+import type { ApplicationProcess } from '../application-process.ts';
+import { formatDuration, formatError, type Journal, runWithJournal } from '../applications/journal.ts';
+import { pick } from '../applications/plan.ts';
+import { DAY, HOUR, MINUTE, SECOND, type World } from '../world.ts';
+
+const ID = 'shop';
+const STEPS = 14;
+const SLOTS = 3;
+/** Covers a session timeout, a transaction timeout and several rebalances. */
+const PROGRESS_BOUND_MS = 4 * MINUTE;
+
+/** Runs one seed, and throws the first violated guarantee. */
+export function runStreamsSimulation(swarm: Swarm): Promise<void> {
+  const engine = swarm.limit<'local' | 'cluster'>('engine', 'local', 'cluster');
+  const brokers = (engine === 'local' ? 1 : 2) + Number(swarm.enables('more-brokers', 0.3));
+  return runWithJournal(swarm, { seed: swarm.seed, engine, brokers }, (world, journal) =>
+    new StreamsSystem(world, swarm, journal).run(),
+  );
+}
+
+interface Running {
+  readonly process: ApplicationProcess;
+  readonly kafka: Kafka;
+  readonly app: Application;
+  readonly counts: ReturnType<typeof defineWorkload>;
+}
+
+/** A machine, whose disk outlives its instances. */
+interface Slot {
+  disk: DatabaseSync;
+  running: Running | undefined;
+}
+
+class StreamsSystem {
+  readonly #world: World;
+  readonly #swarm: Swarm;
+  readonly #journal: Journal;
+  readonly #workload: Workload;
+  readonly #slots: Slot[] = Array.from({ length: SLOTS }, () => ({ disk: createDisk(), running: undefined }));
+  #sending: Promise<void> = Promise.resolve();
+  #isUpgraded = false;
+
+  constructor(world: World, swarm: Swarm, journal: Journal) {
+    this.#world = world;
+    this.#swarm = swarm;
+    this.#journal = journal;
+    this.#workload = new Workload(world.connect(), world.random.fork());
+  }
+
+  async run(): Promise<void> {
+    const [world, swarm] = [this.#world, this.#swarm];
+    await this.#workload.start((error) => this.#journal.fail(`reader: ${formatError(error)}`, error));
+    // A backlog makes the partitions advance at different speeds.
+    if (swarm.enables('backlog')) for (let round = 0; round < 25; round++) await this.#workload.send(8);
+    for (const slot of this.#slots.slice(0, 1 + world.random.integer(SLOTS))) this.#start(slot);
+    const events = Object.entries(this.#events());
+    for (let step = 0; step < STEPS; step++) {
+      const [name, event] = swarm.pick(world.random, events, ([each]) => each) ?? [];
+      if (!swarm.runs(`${step}`)) continue;
+      this.#sendSome();
+      await world.sleep(world.random.integer(pick(world.random, [30, 300, 5 * SECOND])));
+      this.#journal.note(name ?? 'nothing');
+      await event?.();
+    }
+    await this.#idle(9 * DAY);
+    this.#sendSome();
+    await this.#settle();
+  }
+
+  #sendSome(): void {
+    const { random } = this.#world;
+    const rounds = Array.from({ length: 1 + random.integer(8) }, () =>
+      random.integer(pick(random, [50, 2 * SECOND])),
+    );
+    this.#sending = this.#sending.then(async () => {
+      for (const delayMs of rounds) {
+        await this.#workload.send(6);
+        await this.#world.sleep(delayMs);
+      }
+    });
+  }
+
+  #start(slot: Slot): void {
+    const [swarm, journal] = [this.#swarm, this.#journal];
+    const process = this.#world.spawn('instance');
+    const kafka = process.connect();
+    const app = new Application(
+      kafka,
+      {
+        id: ID,
+        endpoint: process.host,
+        onFailure: deadLetter(Workload.deadLetterTopic),
+        standbys: swarm.limit('standbys', 0, 1),
+        cacheBytes: swarm.limit('cache-bytes', 32 * 2 ** 20, 1, 5000),
+        onEvent: ({ event, message }) =>
+          event === 'streams.record_failed' || journal.note(`${process.host}: ${message}`),
+      },
+      () => new StateDatabase(slot.disk),
+    );
+    const lookUp = (): Promise<void> =>
+      process.sleep(process.runtime.random.integer(swarm.limit('call-ms', 5, 400)));
+    slot.running = { process, kafka, app, counts: defineWorkload(app, lookUp, this.#isUpgraded) };
+    journal.note(`${process.host} starts`);
+    app.stopped.catch((error: unknown) => {
+      // A supervisor restarts an instance that cannot reach a broker at its start.
+      if ((error as { retriable?: boolean }).retriable !== true)
+        journal.fail(`instance failed: ${formatError(error)}`, error);
+      else if (slot.running?.app === app) this.#kill(slot, true);
+    });
+    app.start().catch(() => {});
+  }
+
+  #kill(slot: Slot, restarts: boolean): void {
+    slot.running?.process.kill();
+    slot.running = undefined;
+    if (restarts) this.#start(slot);
+  }
+
+  async #stop(slot: Slot, leave = true): Promise<void> {
+    const { running } = slot;
+    slot.running = undefined;
+    if (running === undefined) return;
+    await this.#world.within(MINUTE, running.app.close({ leave }));
+    await running.kafka.close().catch(() => {});
+    await this.#world.sleep(2 * SECOND);
+    if (running.process.timers > 0)
+      throw new Error(`leak: ${running.process.host} has timers after its close`);
+  }
+
+  async #settle(): Promise<void> {
+    const [world, workload] = [this.#world, this.#workload];
+    if (this.#slots.every(({ running }) => running === undefined))
+      this.#start(pick(world.random, this.#slots));
+    await world.within(PROGRESS_BOUND_MS, this.#sending);
+    await workload.closeWindows();
+    const running = (): Running[] => this.#slots.flatMap((slot) => slot.running ?? []);
+    const findProblem = (): string | undefined =>
+      workload.findDifference() ??
+      running().flatMap(({ app: { status } }) =>
+        status.state === 'running' ? [] : `not running: ${JSON.stringify(status)}`,
+      )[0];
+    await world.until(
+      PROGRESS_BOUND_MS,
+      () => workload.violation !== undefined || findProblem() === undefined,
+    );
+    const problem = workload.violation ?? findProblem();
+    if (problem !== undefined) {
+      for (const { process, app } of running())
+        this.#journal.note(`${process.host}: ${JSON.stringify(app.status)}`);
+      throw new Error(problem);
+    }
+    const query = async (user: string): Promise<number | undefined> => {
+      const { endpoint } = await pick(world.random, running()).counts.locate(user);
+      return await running()
+        .find(({ process }) => process.host === endpoint)
+        ?.counts.get(user);
+    };
+    // A killed instance owns its keys until its session expires.
+    const deadline = world.clock.monotonic() + PROGRESS_BOUND_MS;
+    for (const user of USERS)
+      for (let count; (count = await query(user).catch(() => undefined)) !== workload.countClicks(user);) {
+        if (count !== undefined || world.clock.monotonic() > deadline)
+          throw new Error(`wrong query: ${user} has ${workload.countClicks(user)} clicks, and not ${count}`);
+        await world.sleep(SECOND);
+      }
+  }
+
+  async #idle(ms: number): Promise<void> {
+    await this.#settle();
+    this.#journal.note(`idle for ${formatDuration(ms)}`);
+    await this.#world.skip(ms, 5 * DAY);
+  }
+
+  #events(): Record<string, () => Promise<void>> {
+    const world = this.#world;
+    const { random, brokers, network } = world;
+    const anySlot = (): Slot => pick(random, this.#slots);
+    const wait = (...bounds: number[]): Promise<void> => world.sleep(random.integer(pick(random, bounds)));
+    const restartBroker = async (verb: 'stop' | 'crash'): Promise<void> => {
+      const process = random.integer(brokers.hosts.length);
+      await brokers[verb](process);
+      await wait(SECOND, 40 * SECOND);
+      await brokers.start(process);
+    };
+    const loseState = (slot: Slot): void => {
+      this.#kill(slot, false);
+      slot.disk = createDisk();
+      this.#start(slot);
+    };
+    return {
+      'restart-broker': () => restartBroker('stop'),
+      'crash-broker': () => restartBroker('crash'),
+      kill: async () => this.#kill(anySlot(), random.chance(0.7)),
+      // A commit takes a few round trips, which a fault at a random time rarely hits.
+      'kill-during-commit': async () => {
+        await this.#sending;
+        await this.#workload.send(6);
+        await wait(5, 30);
+        this.#kill(anySlot(), true);
+      },
+      'lose-state': async () => loseState(anySlot()),
+      'rebalance-during-restoration': async () => {
+        const slot = anySlot();
+        loseState(slot);
+        const { app } = slot.running!;
+        for (let waited = 0; waited < 3000 && app.status.state !== 'restoring'; waited++)
+          await world.sleep(10);
+        await wait(10, 50);
+        this.#kill(anySlot(), true);
+      },
+      scale: async () => {
+        const slot = anySlot();
+        if (slot.running === undefined) this.#start(slot);
+        else await this.#stop(slot);
+      },
+      zombie: async () => {
+        await this.#sending;
+        await this.#workload.send(6);
+        await wait(5, 30);
+        const process = anySlot().running?.process;
+        process?.pause();
+        this.#sendSome();
+        await wait(10 * SECOND, 90 * SECOND);
+        process?.resume();
+      },
+      // The instance keeps processing, but none of its requests arrive.
+      isolate: async () => {
+        const host = anySlot().running?.process.host;
+        if (host === undefined) return;
+        for (const broker of brokers.hosts) network.partition(host, broker);
+        await wait(10 * SECOND, 60 * SECOND);
+        for (const broker of brokers.hosts) network.heal(host, broker);
+      },
+      'reset-connections': async () => {
+        for (const { running } of this.#slots)
+          if (running)
+            network.resetConnections(running.process.host, pick(random, brokers.hosts), () =>
+              random.chance(0.5),
+            );
+      },
+      'rolling-deployment': async () => {
+        this.#isUpgraded = true;
+        for (const slot of this.#slots.filter(({ running }) => running !== undefined)) {
+          await this.#stop(slot, random.chance(0.5));
+          this.#start(slot);
+          this.#sendSome();
+          await wait(SECOND, 10 * SECOND);
+        }
+      },
+      idle: () => this.#idle(random.integer(pick(random, [20 * MINUTE, 3 * HOUR, 21 * DAY]))),
+      // The group's offsets and the transactional ids expire.
+      downtime: async () => {
+        await this.#settle();
+        for (const slot of this.#slots) {
+          if (random.chance(0.5)) await this.#stop(slot);
+          else this.#kill(slot, false);
+        }
+        await world.skip(16 * DAY, 4 * DAY);
+        this.#start(anySlot());
+      },
+    };
+  }
+}
+
+function createDisk(): DatabaseSync {
+  return Object.assign(new DatabaseSync(':memory:'), { close() {} });
+}
