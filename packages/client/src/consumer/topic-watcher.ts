@@ -128,7 +128,7 @@ export class TopicWatcher {
       this.lastError =
         missing !== undefined
           ? missingTopicError(missing)
-          : topics.length === 0
+          : hasPatterns && topics.length === 0
             ? noMatchingTopicError()
             : undefined;
       if (!signal.aborted) this.#publish(topics);

@@ -49,7 +49,7 @@ export interface Assignor {
   readonly ignoresSubscriptions?: boolean;
   /** Returns the user data for the member's subscription. */
   userData(generation: number): Uint8Array | null;
-  readonly onAssignment?: (userData: Uint8Array | null) => void;
+  readonly onAssignment?: (userData: Uint8Array | null, rebalance: () => void) => void;
   assign(topics: GroupTopics, members: readonly MemberSubscription[]): GroupAssignment;
 }
 

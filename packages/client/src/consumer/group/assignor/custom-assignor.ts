@@ -51,8 +51,10 @@ export interface CustomAssignor {
   /**
    * Called on every member at the end of each rebalance, before the `assigned` listeners, with the `userData`
    * of its assignment. It must not throw.
+   *
+   * @param rebalance can be called later to start another rebalance, like Java's `enforceRebalance()`
    */
-  onAssignment?(userData: Uint8Array | null): void;
+  onAssignment?(userData: Uint8Array | null, rebalance: () => void): void;
 }
 
 type PartitionsByMember = ReadonlyMap<string, MemberAssignment>;
@@ -63,7 +65,7 @@ export function adaptCustomAssignor(custom: CustomAssignor): AsyncAssignor {
     cooperative: false,
     ignoresSubscriptions: true,
     userData: () => custom.userData ?? null,
-    onAssignment: (userData) => custom.onAssignment?.(userData),
+    onAssignment: (userData, rebalance) => custom.onAssignment?.(userData, rebalance),
     assignAsync: (topics, members) => assignAndValidate(custom, topics, members),
   };
 }

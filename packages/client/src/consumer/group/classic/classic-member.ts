@@ -58,6 +58,8 @@ import { JoinedSubscription } from './joined-subscription.ts';
 export type ClassicInput =
   | { readonly type: 'start'; readonly topics: readonly string[] }
   | { readonly type: 'subscribe'; readonly topics: readonly string[] }
+  /** The assignor requests a rebalance. */
+  | { readonly type: 'rebalance' }
   /** The `due` time has been reached. */
   | { readonly type: 'tick' }
   | {
@@ -121,7 +123,7 @@ export type ClassicEffect =
   | { readonly type: 'watch topics'; readonly attempt: number; readonly topics: readonly string[] }
   | { readonly type: 'coordinator moved' }
   /** Passes the leader's user data to a custom assignor. */
-  | { readonly type: 'notify assignor'; readonly notify: () => void }
+  | { readonly type: 'notify assignor'; readonly notify: (rebalance: () => void) => void }
   | { readonly type: 'state'; readonly state: MembershipState };
 
 type Phase =
@@ -224,6 +226,9 @@ export class ClassicMember {
         // the resulting assignment.
         if (this.#topics.set(input.topics) && this.#phase === 'stable')
           this.#rejoin('the subscription has changed');
+        break;
+      case 'rebalance':
+        if (this.#phase === 'stable') this.#rejoin('the assignor has requested a rebalance');
         break;
       case 'tick':
         this.#tick();
@@ -443,7 +448,10 @@ export class ClassicMember {
     this.#phase = 'stable';
     const { onAssignment } = this.#assignor;
     if (onAssignment !== undefined)
-      this.#effects.push({ type: 'notify assignor', notify: () => onAssignment(received.userData ?? null) });
+      this.#effects.push({
+        type: 'notify assignor',
+        notify: (rebalance) => onAssignment(received.userData ?? null, rebalance),
+      });
     const assigned = new PartitionSet(partitions);
     const { owned } = this.ownership;
     const revoked = owned.minus(assigned);

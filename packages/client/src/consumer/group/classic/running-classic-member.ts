@@ -126,7 +126,7 @@ export class RunningClassicMember implements Member {
         this.#cluster.invalidateCoordinator('group', this.#options.groupId);
         break;
       case 'notify assignor':
-        effect.notify();
+        effect.notify(() => this.#runner.dispatch({ type: 'rebalance' }));
         break;
       case 'state':
         this.#handler.changed(effect.state);
