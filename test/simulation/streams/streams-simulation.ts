@@ -146,6 +146,11 @@ class StreamsSystem {
       workload.findDifference() ??
       running().flatMap(({ app: { status } }) =>
         status.state === 'running' ? [] : `not running: ${JSON.stringify(status)}`,
+      )[0] ??
+      running().flatMap(({ app, process }) =>
+        app.status.tasks.some(({ state }) => state === 'running')
+          ? []
+          : `no work: ${process.host} has no task`,
       )[0];
     await world.until(
       PROGRESS_BOUND_MS,

@@ -1,7 +1,7 @@
 // Assigns tasks to instances. The group leader runs it with the classic protocol, on nothing but what the
 // members report, so the leader can run an older topology.
 //
-//   1. A task whose owner is gone goes to its standby.
+//   1. A task whose owner is gone goes to its standby. If that is uneven, a follow-up rebalance corrects it.
 //   2. Within an even distribution, a task stays with its owner, or goes to the member with the newest state.
 //   3. The other tasks, and then the standbys, go to the members with the least work.
 //
@@ -43,6 +43,8 @@ export interface Assignment {
   /** The index of the member that has each partition, by topic. */
   readonly owners: readonly (readonly [topic: string, members: readonly number[]])[];
   readonly standby: readonly string[];
+  /** Whether the member should request a rebalance once its standbys have caught up, to get more tasks. */
+  readonly followsUp: boolean;
 }
 
 interface Member {
@@ -79,7 +81,8 @@ export function assignTasks(
   }));
   const newest = reports.reduce((best, report) => (report.revision > best.revision ? report : best));
   const tasks = newest.subtopologies.flatMap((subtopology) => listTasks(subtopology, members, counts));
-  assignActive(tasks, members);
+  const isUneven = assignActive(tasks, members);
+  const idlest = members.reduce((best, member) => (member.tasks.length < best.tasks.length ? member : best));
   for (const task of tasks) if (task.subtopology.stores.length > 0) assignStandbys(task, newest.standbys);
 
   const partitionsOf = ({ subtopology, partition }: TaskToAssign): TopicPartition[] =>
@@ -96,6 +99,7 @@ export function assignTasks(
   return members.map((member, self) => ({
     ...shared,
     self,
+    followsUp: isUneven && member === idlest,
     standby: member.standbys.map(({ id }) => id),
     partitions: member.tasks.flatMap(partitionsOf),
   }));
@@ -152,7 +156,8 @@ function listTasks(
   });
 }
 
-function assignActive(tasks: readonly TaskToAssign[], members: readonly Member[]): void {
+/** Returns whether a failover has made the distribution uneven. */
+function assignActive(tasks: readonly TaskToAssign[], members: readonly Member[]): boolean {
   const assign = (task: TaskToAssign, member: Member): void => void (task.owner = member).tasks.push(task);
   const isBelowLimit = (member: Member, task: TaskToAssign): boolean =>
     member.tasks.filter(({ subtopology }) => subtopology === task.subtopology).length < task.maxPerMember;
@@ -182,6 +187,7 @@ function assignActive(tasks: readonly TaskToAssign[], members: readonly Member[]
     true,
   );
   place(failovers, true);
+  const isUneven = failovers.some(({ task }) => task.owner === undefined);
   place(failovers, false);
   for (const task of tasks)
     if (task.owner === undefined) {
@@ -194,6 +200,7 @@ function assignActive(tasks: readonly TaskToAssign[], members: readonly Member[]
         task.eligible.reduce((best, member) => (cost(member) < cost(best) ? member : best)),
       );
     }
+  return isUneven;
 }
 
 /**

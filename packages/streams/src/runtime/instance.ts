@@ -37,7 +37,9 @@ import { type Generation, MAX_UNCOMMITTED_BYTES, TaskManager } from './task-mana
 /** Also the precision of wall-clock timers. */
 const IDLE_WAIT_MS = 100;
 const HEARTBEAT_MS = 1000;
-const CLEANUP_INTERVAL_MS = 10_000;
+const CHECK_INTERVAL_MS = 10_000;
+/** A follow-up rebalance waits this long, and until each standby has at most this lag (KIP-441). */
+const FOLLOW_UP = { delayMs: 60_000, maxLag: 10_000 };
 /** Consecutive failed commits after which the instance is `stalled`. */
 const STALL_THRESHOLD = 3;
 
@@ -61,10 +63,11 @@ export class Instance {
   #endRevocation: (() => void) | undefined;
   #commit: { readonly done: Promise<void>; readonly abort: AbortController } | undefined;
   #commitFailures = { count: 0, message: '' };
+  #followUp: { readonly atMs: number; readonly rebalance: () => void } | undefined;
   #mayCommit = false;
   #commitAtMs = 0;
   #recoverAtMs = 0;
-  #cleanUpAtMs = 0;
+  #checkAtMs = 0;
   #woken: AbortController | undefined;
   #isWoken = false;
 
@@ -213,12 +216,14 @@ export class Instance {
           ]),
         );
       },
-      onAssignment: (userData) => {
+      onAssignment: (userData, rebalance) => {
         try {
           const assignment = JSON.parse(Buffer.from(userData ?? []).toString()) as Assignment;
           const group = this.#consumer.groupMetadata!;
           this.#committer!.memberId = group.memberId;
           this.#lastAssignment = assignment;
+          const atMs = this.env.clock.monotonic() + FOLLOW_UP.delayMs;
+          this.#followUp = assignment.followsUp ? { atMs, rebalance } : undefined;
           this.env.counters.rebalances++;
           this.#setGeneration({ ...assignment, group }, false);
         } catch (error) {
@@ -266,18 +271,21 @@ export class Instance {
     const isDue = nowMs >= this.#commitAtMs || (tasks?.uncommittedBytes ?? 0) >= MAX_UNCOMMITTED_BYTES;
     if (tasks !== undefined && this.#commit === undefined && isDue && this.#startCommit(tasks))
       this.#commitAtMs = nowMs + config.commitInterval;
-    this.#cleanUp(nowMs);
+    this.#doPeriodicWork(nowMs);
     this.onTurn();
     return hasWorked;
   }
 
-  #cleanUp(nowMs: number): void {
+  #doPeriodicWork(nowMs: number): void {
     const { tasks } = this;
     tasks?.logProgress(nowMs);
     this.#committer!.purge(nowMs, this.#closing.signal);
-    if (nowMs < this.#cleanUpAtMs || tasks?.isRunning !== true) return;
-    this.#cleanUpAtMs = nowMs + CLEANUP_INTERVAL_MS;
+    if (nowMs < this.#checkAtMs || tasks?.isRunning !== true) return;
+    this.#checkAtMs = nowMs + CHECK_INTERVAL_MS;
     this.env.state.dropUnused(new Set([...tasks.stores, ...this.globals!.stores.values()]), nowMs);
+    if (this.#followUp === undefined || nowMs < this.#followUp.atMs) return;
+    if (tasks.status.every(({ state, lag }) => state !== 'standby' || lag <= FOLLOW_UP.maxLag))
+      this.#followUp.rebalance();
   }
 
   /** Returns false if there is nothing to commit. */
