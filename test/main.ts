@@ -224,6 +224,13 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ['nightly', 90, '--protocol streams --only word-count --records 2000 --kills 2 --brokers 1'],
     ],
   },
+  'stream-processing': {
+    program: 'stream-processing/main.ts',
+    description: '@moldau/streams matches Kafka Streams, and is exactly-once while it is killed',
+    needs: JAVA,
+    short: '--cases 200 --kills 3',
+    runs: [['nightly', 900, '']],
+  },
   connect: {
     program: 'connect/main.ts',
     description: 'Kafka Connect is exactly-once while the broker and the worker are killed',

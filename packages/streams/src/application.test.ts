@@ -1,0 +1,190 @@
+// Runs applications against a broker. The simulation `streams` covers faults and long periods.
+import assert from 'node:assert/strict';
+import { mkdtempDisposableSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, it } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { connect, json, string, topic } from '@moldau/client';
+import { startBroker } from '@moldau/testing';
+import type { StreamsApplication, StreamsOptions } from './api/application.ts';
+import { streams } from './application.ts';
+
+const clicks = topic('clicks', { key: string(), value: json<number>() });
+const users = topic('users', { key: string(), value: json<string>() });
+const CHANGELOG = 'shop.counts-changelog';
+
+async function until(condition: () => Promise<boolean>): Promise<void> {
+  while (!(await condition())) await delay(10);
+}
+
+async function createFixture(partitions = 1) {
+  const directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-streams-'));
+  const broker = await startBroker({ topics: { clicks: partitions, users: 3 } });
+  const kafka = connect({ brokers: broker.brokers });
+  const producer = kafka.producer();
+  const apps: StreamsApplication[] = [];
+  function create(options: Partial<StreamsOptions> = {}) {
+    const app = streams(kafka, { id: 'shop', stateDirectory: directory.path, onEvent() {}, ...options });
+    apps.push(app);
+    return app;
+  }
+  function createCounter(options?: Partial<StreamsOptions>) {
+    const app = create(options);
+    const counts = app.stream(clicks).groupByKey().count({ name: 'counts' });
+    const reach = (count: number, key = 'a') => until(async () => (await counts.get(key)) === count);
+    return { app, counts, reach };
+  }
+  const send = (...keys: string[]) =>
+    producer.sendMany(
+      clicks,
+      keys.map((key) => ({ key, value: 1 })),
+    );
+  return {
+    kafka,
+    producer,
+    create,
+    createCounter,
+    send,
+    /** Sends a click, runs an instance until it has counted `count`, and returns its last status. */
+    async countTo(count: number) {
+      await send('a');
+      const { app, reach } = createCounter();
+      await app.start();
+      await reach(count);
+      await app.close();
+      return app.status;
+    },
+    loseState: () => rmSync(join(directory.path, 'shop'), { recursive: true }),
+    async [Symbol.asyncDispose]() {
+      await Promise.all(apps.map((app) => app.close()));
+      await kafka.close();
+      await broker.close();
+      directory.remove();
+    },
+  };
+}
+
+describe('an application', { concurrency: true, timeout: 120_000 }, () => {
+  it('restores only if its local state is lost', async () => {
+    await using fixture = await createFixture();
+    await fixture.countTo(1);
+    assert.equal((await fixture.countTo(2)).counters.restored, 0);
+    fixture.loseState();
+    assert.notEqual((await fixture.countTo(3)).counters.restored, 0);
+  });
+
+  it('continues exactly where it stopped after its offsets have expired', async () => {
+    await using fixture = await createFixture();
+    await fixture.countTo(1);
+    await fixture.kafka.admin.groups.delete('shop');
+    assert.equal((await fixture.countTo(2)).counters.processed, 1);
+  });
+
+  it('does not start with a truncated changelog', async () => {
+    await using fixture = await createFixture();
+    await fixture.send('b');
+    await fixture.countTo(1);
+    await fixture.countTo(2);
+    const { admin } = fixture.kafka;
+    await admin.configs.alter({ type: 'topic', name: CHANGELOG, set: { 'cleanup.policy': 'delete' } });
+    await admin.topics.deleteRecords({ topic: CHANGELOG, partition: 0, before: 1 });
+    fixture.loseState();
+    await assert.rejects(fixture.countTo(3), {
+      code: 'DATA_LOST',
+      message: /counts-changelog-0 is incomplete/,
+    });
+  });
+
+  it('does not start without its changelog', async () => {
+    await using fixture = await createFixture();
+    await fixture.countTo(1);
+    await fixture.kafka.admin.topics.delete(CHANGELOG);
+    await assert.rejects(fixture.countTo(2), { code: 'DATA_LOST', message: /was deleted/ });
+  });
+
+  it('stops if input was deleted before it was processed', async () => {
+    await using fixture = await createFixture();
+    await fixture.countTo(1);
+    await fixture.send('a', 'a');
+    await fixture.kafka.admin.topics.deleteRecords({ topic: 'clicks', partition: 0, before: 2 });
+    const { app } = fixture.createCounter();
+    await assert.rejects(
+      app.start().then(() => app.stopped),
+      { code: 'DATA_LOST', message: /offset 1 of clicks-0/ },
+    );
+  });
+
+  it('rejects a store that has changed its kind, and accepts a new store', async () => {
+    await using fixture = await createFixture();
+    await fixture.countTo(1);
+    const changed = fixture.create();
+    changed.stream(clicks).groupByKey().window({ size: 10, grace: 0 }).count({ name: 'counts' });
+    await assert.rejects(changed.start(), { code: 'INCOMPATIBLE_CHANGE', message: /The store counts holds/ });
+    const extended = fixture.create();
+    const grouped = extended.stream(clicks).groupByKey();
+    const [added, counts] = [grouped.count({ name: 'added' }), grouped.count({ name: 'counts' })];
+    await extended.start();
+    await fixture.send('a');
+    await until(async () => (await counts.get('a')) === 2);
+    assert.equal(await added.get('a'), 1);
+  });
+
+  it('rejects missing and unequally partitioned inputs', async () => {
+    await using fixture = await createFixture();
+    const [missing, joined] = [fixture.create(), fixture.create()];
+    missing.stream({ ...clicks, name: 'missing' });
+    await assert.rejects(missing.start(), { code: 'INVALID_TOPICS', message: /topic missing/ });
+    joined.stream(clicks).join(joined.table(users), (_, name) => name);
+    await assert.rejects(joined.start(), {
+      code: 'INVALID_TOPICS',
+      message: /clicks has 1, and users has 3/,
+    });
+  });
+
+  it('commits the records before a failed one, and then stops', async () => {
+    await using fixture = await createFixture();
+    await fixture.send('a');
+    await fixture.producer.send('clicks', { key: 'a', value: '{' });
+    const { app } = fixture.createCounter();
+    await assert.rejects(
+      app.start().then(() => app.stopped),
+      { code: 'RECORD_FAILED', message: /offset 1 of clicks-0/ },
+    );
+    assert.equal((await fixture.kafka.admin.groups.committed('shop'))[0]?.offset, 1);
+  });
+
+  it('fails a record whose timestamp would close every window', async () => {
+    await using fixture = await createFixture();
+    await fixture.send('a');
+    const app = fixture.create();
+    app.stream(clicks, { timestamp: (_value, _key, timestamp) => 1000 * timestamp });
+    await assert.rejects(
+      app.start().then(() => app.stopped),
+      /`maxTimestampLead`/,
+    );
+  });
+
+  it('locates the keys of another instance, and keeps their standby', async () => {
+    await using fixture = await createFixture(2);
+    const instances = ['first', 'second'].map((endpoint) => fixture.createCounter({ endpoint, standbys: 1 }));
+    await Promise.all(instances.map(({ app }) => app.start()));
+    await until(async () =>
+      instances.every(({ app }) => app.status.tasks.some(({ state }) => state === 'standby')),
+    );
+    await fixture.send('a');
+    const { endpoint } = await instances[0]!.counts.locate('a');
+    const [owner, other] = endpoint === 'first' ? instances : instances.toReversed();
+    await owner!.reach(1);
+    await assert.rejects(other!.counts.get('a'), {
+      code: 'NOT_LOCAL',
+      message: new RegExp(`is on ${endpoint}`),
+    });
+    await until(async () => other!.app.status.tasks.some(({ entries }) => entries['counts'] === 1));
+    const { restored } = other!.app.status.counters;
+    await owner!.app.close();
+    await until(async () => (await other!.counts.locate('a')).isLocal);
+    assert.equal(await other!.counts.get('a'), 1);
+    assert(other!.app.status.counters.restored <= restored + 1);
+  });
+});

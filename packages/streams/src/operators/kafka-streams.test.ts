@@ -1,0 +1,28 @@
+// Replays the recorded outputs of Kafka Streams 4.4. See test/stream-processing/README.md.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { it } from 'node:test';
+import { gunzipSync } from 'node:zlib';
+import {
+  compareWithKafka,
+  generateCase,
+  type Outputs,
+  RECORDED_CASES,
+  runCase,
+} from '../../test-support/index.ts';
+
+it('emits the records and timestamps of Kafka Streams in the recorded cases', async () => {
+  const recorded = JSON.parse(gunzipSync(readFileSync(RECORDED_CASES)).toString()) as Outputs[];
+  let equalRecords = 0;
+  for (const [seed, theirs] of recorded.entries()) {
+    const generated = generateCase(seed);
+    const result = compareWithKafka(
+      generated,
+      await runCase(generated, seed % 3 === 0 ? 1 : undefined),
+      theirs,
+    );
+    assert.equal(result.violation, undefined, `seed ${seed}: ${result.violation}`);
+    equalRecords += result.equalRecords;
+  }
+  assert(equalRecords > 10_000, `only ${equalRecords} records were compared`);
+});

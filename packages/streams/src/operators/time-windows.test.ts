@@ -1,0 +1,94 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { json, string, topic } from '@moldau/client';
+import { testDriver } from '../test-driver.ts';
+
+const clicks = topic('clicks', { key: string(), value: json<number>() });
+const late = topic('late', { key: string(), value: json<number>() });
+const results = topic('results', {
+  key: json<{ key: string; start: number; end: number }>(),
+  value: json<number>(),
+});
+const at = (...times: number[]) => times.map((timestamp) => ({ key: 'a', value: timestamp, timestamp }));
+
+it('emits the last window of a quiet stream only with an idle timeout', async () => {
+  for (const idleTimeout of [undefined, 20]) {
+    const driver = testDriver();
+    const options = { size: 10, grace: 5, emit: 'final', ...(idleTimeout && { idleTimeout }) } as const;
+    driver.stream(clicks).groupByKey().window(options).count({ name: 'counts' }).to(results);
+    await driver.send(clicks, ...at(1, 2));
+    await driver.advance(19);
+    assert.deepEqual(await driver.read(results), []);
+    await driver.advance(1);
+    assert.deepEqual(
+      (await driver.read(results)).map(({ value }) => value),
+      idleTimeout ? [2] : [],
+    );
+  }
+});
+
+it('counts a record after the grace period, and sends it to the topic for late records', async () => {
+  const driver = testDriver();
+  const counts = driver
+    .stream(clicks)
+    .groupByKey()
+    .window({ size: 10, grace: 5, late })
+    .count({ name: 'counts' });
+  await driver.send(clicks, ...at(1, 14, 2, 15, 3));
+  assert.deepEqual(
+    (await counts.get('a')).map(({ start, value }) => [start, value]),
+    [
+      [0, 2],
+      [10, 2],
+    ],
+  );
+  assert.deepEqual(
+    (await driver.read(late)).map(({ value }) => value),
+    [3],
+  );
+  assert.equal(driver.counters.late, 1);
+});
+
+it('queries the windows that overlap a period, until their retention ends', async () => {
+  const driver = testDriver();
+  const counts = driver
+    .stream(clicks)
+    .groupByKey()
+    .window({ size: 10, grace: 0, retention: 100 })
+    .count({ name: 'counts' });
+  await driver.send(clicks, ...at(1, 11, 21), { key: 'b', value: 0, timestamp: 22 });
+  assert.deepEqual(
+    (await counts.get('a', { from: 10, to: 20 })).map(({ start }) => start),
+    [10, 20],
+  );
+  const rows = [];
+  for await (const row of counts.range({ from: 20 })) rows.push(row);
+  assert.deepEqual(
+    rows.map(({ key, start }) => [key, start]),
+    [
+      ['a', 20],
+      ['b', 20],
+    ],
+  );
+  await driver.send(clicks, ...at(115));
+  assert.deepEqual(
+    (await counts.get('a')).map(({ start }) => start),
+    [20, 110],
+  );
+});
+
+it('emits every final result after a jump in time that closes many windows', async () => {
+  const driver = testDriver();
+  driver
+    .stream(clicks)
+    .groupByKey()
+    .window({ size: 10, grace: 0, emit: 'final' })
+    .count({ name: 'counts' })
+    .to(results);
+  await driver.send(
+    clicks,
+    ...Array.from({ length: 600 }, (_, key) => ({ key: `${key}`, value: 0, timestamp: 1 })),
+  );
+  await driver.send(clicks, ...at(2 ** 40));
+  assert.equal((await driver.read(results)).length, 600);
+});

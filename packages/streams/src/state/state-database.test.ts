@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict';
+import { mkdtempDisposableSync, readdirSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { it } from 'node:test';
+import { StateDatabase } from './state-database.ts';
+
+const createDirectory = () => mkdtempDisposableSync(join(tmpdir(), 'moldau-state-'));
+
+it('gives each instance in one directory its own file', () => {
+  using directory = createDirectory();
+  const [first, second] = [StateDatabase.open(directory.path), StateDatabase.open(directory.path)];
+  first.identity = 'first';
+  assert.equal(second.identity, undefined);
+  first.close();
+  const third = StateDatabase.open(directory.path);
+  assert.equal(third.identity, 'first');
+  second.close();
+  third.close();
+  assert.deepEqual(readdirSync(directory.path), ['state-0.db', 'state-1.db']);
+});
+
+it('replaces a file that is not a database', () => {
+  using directory = createDirectory();
+  writeFileSync(join(directory.path, 'state-0.db'), 'x'.repeat(5000));
+  const database = StateDatabase.open(directory.path);
+  assert.deepEqual(database.listStores(), []);
+  database.close();
+});
+
+it('explains a directory that cannot be created', () => {
+  using directory = createDirectory();
+  writeFileSync(join(directory.path, 'file'), '');
+  assert.throws(() => StateDatabase.open(join(directory.path, 'file', 'state')), {
+    code: 'STATE_FAILED',
+    message: /`stateDirectory`/,
+  });
+});

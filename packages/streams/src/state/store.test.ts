@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import fc from 'fast-check';
+import { applyChangelogRecord, toChangelogRecords } from './changelog.ts';
+import { AFTER_ALL } from './encoding.ts';
+import { type Entry, StateDatabase } from './state-database.ts';
+import { type SealedChanges, Store } from './store.ts';
+
+const NO_UNDO = { remember() {} };
+const sorted = (rows: ReadonlyMap<string, Entry>) => [...rows].sort(([a], [b]) => (a < b ? -1 : 1));
+
+it('behaves like two maps, for any order of writes, commits, flushes and crashes', () => {
+  const kinds = [
+    'put',
+    'put',
+    'put',
+    'delete',
+    'seal',
+    'commit',
+    'rollBack',
+    'flush',
+    'evict',
+    'crash',
+  ] as const;
+  const steps = fc.array(fc.tuple(fc.constantFrom(...kinds), fc.nat(7)), { maxLength: 80, size: 'max' });
+  fc.assert(
+    fc.property(steps, (list) => {
+      const database = new StateDatabase();
+      let store = new Store(database, 'test/0');
+      let [current, committed] = [new Map<string, Entry>(), new Map<string, Entry>()];
+      let sealed: { changes: SealedChanges | undefined; rows: Map<string, Entry> } | undefined;
+      const changelog: { key: string; value: string | null }[] = [];
+      for (const [timestamp, [kind, number]] of list.entries()) {
+        const key = `k${number}`;
+        const entry = { value: number % 2 === 0 ? timestamp : `"${timestamp}"`, timestamp };
+        if (kind === 'put') store.put(key, current.set(key, entry).get(key), NO_UNDO);
+        else if (kind === 'delete') store.put(key, void current.delete(key), NO_UNDO);
+        else if (kind === 'seal') sealed ??= { changes: store.seal(), rows: new Map(current) };
+        else if (kind === 'flush') store.flush();
+        else if (kind === 'evict') store.evict();
+        else if (kind === 'commit') {
+          if (sealed?.changes !== undefined) {
+            store.commit(sealed.changes);
+            changelog.push(...toChangelogRecords(sealed.changes, 0));
+            store.position = { topicId: 'id', offsets: { 0: changelog.length } };
+          }
+          [committed, sealed] = [sealed?.rows ?? committed, undefined];
+        } else {
+          [current, sealed] = [new Map(committed), undefined];
+          store.rollBack();
+          if (kind === 'rollBack') continue;
+          store = new Store(database, 'test/0', database.listStores()[0]);
+          for (const record of changelog.slice(store.position.offsets[0] ?? 0))
+            applyChangelogRecord(store, record.key, record.value);
+        }
+        assert(store.isConsistent);
+        assert.deepEqual(store.getCommitted(key), committed.get(key));
+        assert.deepEqual(store.scan('', AFTER_ALL, 3), sorted(current).slice(0, 3));
+        assert.deepEqual(store.scan('', AFTER_ALL, 99, 'committed'), sorted(committed));
+      }
+    }),
+    { numRuns: 300 },
+  );
+});
+
+it('scans more rows than one page or one chunk of keys', () => {
+  const store = new Store(new StateDatabase(), 'test/0');
+  const keys = Array.from({ length: 6000 }, (_, index) => String(index).padStart(4, '0'));
+  const entry = { value: 1, timestamp: 1 };
+  for (const key of keys.filter((_, index) => index % 2 === 0)) store.restore(key, entry);
+  while (store.flush());
+  store.evict();
+  for (const key of keys.filter((_, index) => index % 2 === 1).reverse()) store.put(key, entry, NO_UNDO);
+  assert.deepEqual(
+    store.scan('0100', AFTER_ALL, Infinity).map(([key]) => key),
+    keys.slice(100),
+  );
+});

@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { bytes, deadLetter, json, string, topic } from '@moldau/client';
+import { testDriver } from '../test-driver.ts';
+
+const clicks = topic('clicks', { key: string(), value: json<number>() });
+const results = topic('results', { key: string(), value: json<unknown>() });
+const letters = topic('letters', { key: string(), value: string() });
+
+function failOn(bad: number) {
+  return (value: number): number => {
+    if (value === bad) throw new Error('bad value');
+    return value;
+  };
+}
+
+it('undoes the changes and outputs of a record that fails in a later operator', async () => {
+  const driver = testDriver({ onFailure: deadLetter('letters') });
+  const stream = driver.stream(clicks);
+  const sums = stream.groupByKey().reduce((sum, value) => sum + value, { name: 'sums' });
+  sums.to(results);
+  stream.mapValues(failOn(10));
+  await driver.send(clicks, ...[1, 10, 2].map((value) => ({ key: 'a', value })));
+  assert.deepEqual(
+    (await driver.read(results)).map(({ value }) => value),
+    [1, 3],
+  );
+  assert.equal(await sums.get('a'), 3);
+  assert.deepEqual(
+    (await driver.read(letters)).map(({ value }) => value),
+    ['10'],
+  );
+  assert.equal(driver.counters.failed, 1);
+});
+
+it('does not keep what a failed callback has modified in its aggregate', async () => {
+  const driver = testDriver({ onFailure: 'skip' });
+  const add = (list: number[], value: number): number[] => (list.push(value), failOn(10)(value), list);
+  const lists = driver
+    .stream(clicks)
+    .groupByKey()
+    .aggregate({ name: 'lists', initial: (): number[] => [], add });
+  await driver.send(clicks, ...[1, 10, 2].map((value) => ({ key: 'a', value })));
+  assert.deepEqual(await lists.get('a'), [1, 2]);
+});
+
+it('stops at a record that cannot be decoded, and names it', async () => {
+  const driver = testDriver();
+  driver.stream(clicks).to(results);
+  const raw = topic('clicks', { key: string(), value: bytes() });
+  await assert.rejects(driver.send(raw, { key: 'a', value: Buffer.from('{') }), {
+    code: 'RECORD_FAILED',
+    message: /cannot decode the record at offset 0 of clicks-0/,
+  });
+});
+
+it('fails a record whose state would be too large for the changelog', async () => {
+  const driver = testDriver({ maxRecordBytes: 1024 });
+  driver
+    .stream(clicks)
+    .mapValues((length) => 'x'.repeat(length))
+    .toTable({ name: 'texts' });
+  await assert.rejects(driver.send(clicks, { key: 'a', value: 2000 }), /`maxRecordBytes` is 1024/);
+});
+
+it('fails a record whose synchronous callback returns a promise', async () => {
+  const driver = testDriver();
+  driver
+    .stream(clicks)
+    .filter((async () => false) as never)
+    .to(results);
+  await assert.rejects(driver.send(clicks, { key: 'a', value: 1 }), /only the callback of mapAsync/);
+});
+
+it('passes the headers of a record through a repartition', async () => {
+  const driver = testDriver();
+  driver.stream(clicks).repartition({ name: 'moved' }).to(results);
+  await driver.send(clicks, { key: 'a', value: 1, headers: { trace: 'abc' } });
+  const [record] = await driver.read(results);
+  assert.deepEqual(
+    Array.from(record!.headers, ([name, value]) => `${name}=${Buffer.from(value!).toString()}`),
+    ['trace=abc'],
+  );
+});

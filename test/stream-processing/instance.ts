@@ -1,0 +1,16 @@
+// One instance of the workload's application: `node instance.ts BOOTSTRAP STATE_DIRECTORY`.
+import { setTimeout as delay } from 'node:timers/promises';
+import { connect, deadLetter } from '@moldau/client';
+import { streams } from '@moldau/streams';
+import { defineWorkload, Workload } from '@moldau/streams/test-support';
+
+const [bootstrap = '', stateDirectory = ''] = process.argv.slice(2);
+const app = streams(connect({ brokers: [bootstrap] }), {
+  id: 'shop',
+  stateDirectory,
+  onFailure: deadLetter(Workload.deadLetterTopic),
+  onEvent: ({ event, message }) => event === 'streams.record_failed' || console.error(message),
+});
+defineWorkload(app, () => delay(1));
+await app.start();
+console.log('READY instance');
