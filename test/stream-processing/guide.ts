@@ -38,7 +38,7 @@ export async function runGuide(directory: string): Promise<void> {
   let output = '';
   await run(perMinute!.program, () => waitUntil(() => output.includes('value: 1'), WAIT));
   await run(stopping!.program, async (running) => {
-    await waitUntil(() => output.includes('streams.task_running'), WAIT);
+    await waitUntil(() => output.includes('ready'), WAIT);
     running.signal('SIGTERM');
     assert.equal(await running.exited, CLEAN_EXIT, output);
   });

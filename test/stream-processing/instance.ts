@@ -5,7 +5,7 @@ import { streams } from '@moldau/streams';
 import { defineWorkload, Workload } from '@moldau/streams/test-support';
 
 const [bootstrap = '', stateDirectory = ''] = process.argv.slice(2);
-const app = streams(connect({ brokers: [bootstrap] }), {
+const app = streams(connect({ brokers: bootstrap.split(',') }), {
   id: 'shop',
   stateDirectory,
   onFailure: deadLetter(Workload.deadLetterTopic),

@@ -23,7 +23,7 @@ const SETTLE_MS = 180_000;
 export async function runWithKills(bootstrap: string, { kills, seed, directory, broker }: KillOptions) {
   const random = new SeededRandom(seed);
   const violations: string[] = [];
-  await using kafka = connect({ brokers: [bootstrap] });
+  await using kafka = connect({ brokers: bootstrap.split(',') });
   const workload = new Workload(kafka, random.fork());
   await workload.start((error) => violations.push(`the reader has failed: ${String(error)}`));
   const stateOf = (index: number): string => join(directory, `instance-${index}`);

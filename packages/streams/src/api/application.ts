@@ -77,6 +77,7 @@ export interface StreamsApplication extends TopologyBuilder, AsyncDisposable {
    * Creates the internal topics and joins the other instances. Resolves when this instance has restored its
    * tasks and is processing records.
    *
+   * @throws StreamsError INVALID_STATE if the application is closed meanwhile
    * @throws StreamsError INVALID_ARGUMENT, INVALID_TOPICS, INCOMPATIBLE_CHANGE, DATA_LOST or STATE_FAILED, or
    *   a KafkaError
    */
