@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { connect, json, string, topic } from '@moldau/client';
+import { connect, json, nullable, string, topic } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
 import type { StreamsApplication, StreamsOptions } from './api/application.ts';
 import { streams } from './application.ts';
@@ -154,7 +154,7 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
     assert.equal((await fixture.kafka.admin.groups.committed('shop'))[0]?.offset, 1);
   });
 
-  it('fails a record whose timestamp would close every window', async () => {
+  it('fails a record whose timestamp is in microseconds', async () => {
     await using fixture = await createFixture();
     await fixture.send('a');
     const app = fixture.create();
@@ -162,6 +162,56 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
     await assert.rejects(
       app.start().then(() => app.stopped),
       /`maxTimestampLead`/,
+    );
+  });
+
+  it('does not let a timestamp in the future make other records late', async () => {
+    await using fixture = await createFixture();
+    await fixture.producer.send(clicks, { key: 'a', value: 1, timestamp: Date.now() + 3_000_000 });
+    await fixture.send('b');
+    const app = fixture.create();
+    const counts = app
+      .stream(clicks)
+      .groupByKey()
+      .window({ size: 60_000, grace: 600_000 })
+      .count({ name: 'counts' });
+    await app.start();
+    await until(async () => (await counts.get('b')).length > 0 || app.status.counters.late > 0);
+    assert.equal(app.status.counters.late, 0);
+  });
+
+  it('applies the failure policy to a record that its output topic would reject', async () => {
+    await using fixture = await createFixture();
+    const configs = {
+      'cleanup.policy': 'compact',
+      'max.message.bytes': 500,
+      'message.timestamp.before.max.ms': 3_600_000,
+    };
+    await fixture.kafka.admin.topics.create({ topic: 'out', partitions: 1, configs });
+    await fixture.producer.send(clicks, { key: 'old', value: 1, timestamp: 1 });
+    await fixture.send('none', 'k'.repeat(500), 'valid');
+    const app = fixture.create({ onFailure: 'skip' });
+    app
+      .stream(clicks)
+      .selectKey((_, key) => (key === 'none' ? null : key))
+      .to(topic('out', { key: nullable(string()), value: json<number>() }));
+    await app.start();
+    for await (const { key } of fixture.kafka.consumer({
+      assign: [{ topic: 'out', partition: 0 }],
+      from: 'earliest',
+    })) {
+      assert.equal(Buffer.from(key!).toString(), 'valid');
+      break;
+    }
+    assert.equal(app.status.counters.failed, 3);
+  });
+
+  it('rejects a `maxRecordBytes` that its changelog does not accept', async () => {
+    await using fixture = await createFixture();
+    await fixture.countTo(1);
+    await assert.rejects(
+      fixture.createCounter({ maxRecordBytes: 2_000_000 }).app.start(),
+      /max\.message\.bytes=/,
     );
   });
 

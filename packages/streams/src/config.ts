@@ -37,6 +37,7 @@ export function resolveConfig(options: StreamsOptions): Config {
   const config = { ...DEFAULTS, ...Object.fromEntries(given) } as Config;
   for (const [name, min] of Object.entries(MINIMUMS)) {
     const value = config[name as keyof typeof MINIMUMS];
+    if (name === 'maxTimestampLead' && value === Infinity) continue;
     if (value !== undefined) checkInteger(name, value, min);
   }
   const { from, onFailure, endpoint = '', stateDirectory, onEvent } = config;

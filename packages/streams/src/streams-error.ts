@@ -6,6 +6,7 @@
  * - `INVALID_TOPICS`: a topic is missing, or has the wrong number of partitions.
  * - `INCOMPATIBLE_CHANGE`: the topology does not fit the application's existing state.
  * - `RECORD_FAILED`: a record cannot be decoded, or an operator has thrown. `cause` is that error.
+ * - `OUTPUT_REJECTED`: the broker has rejected a record of a transaction. `cause` is that error.
  * - `DATA_LOST`: offsets, unread input or a part of a changelog are missing.
  * - `STATE_FAILED`: the state directory cannot be read or written.
  * - `NOT_LOCAL`: another instance has the queried state. Use `locate()` to find it.
@@ -17,6 +18,7 @@ export type StreamsErrorCode =
   | 'INVALID_TOPICS'
   | 'INCOMPATIBLE_CHANGE'
   | 'RECORD_FAILED'
+  | 'OUTPUT_REJECTED'
   | 'DATA_LOST'
   | 'STATE_FAILED'
   | 'NOT_LOCAL'
@@ -37,6 +39,14 @@ export class StreamsError extends Error {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : inspectThrown(error);
 }
+
+/** Like `messageOf()`, for an error that can quote a record. The result is one short line. */
+export function quoteFailure(error: unknown): string {
+  const message = String(messageOf(error)).slice(0, MAX_QUOTED_LENGTH);
+  return message.replaceAll(/\p{Cc}/gu, (unit) => `\\x${unit.charCodeAt(0).toString(16).padStart(2, '0')}`);
+}
+
+const MAX_QUOTED_LENGTH = 500;
 
 function inspectThrown(value: unknown): string {
   return typeof value === 'object' && value !== null ? 'an object that is not an Error' : String(value);

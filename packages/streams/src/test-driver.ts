@@ -144,6 +144,7 @@ class Driver {
       counters: this.counters,
       // A test may use any timestamps.
       maxTimestampLead: Infinity,
+      topicLimits: new Map(),
       reordersRecords: false,
       openStore: (name: string) => this.#state.open(name, 0),
       // An asynchronous call is real work, so its timeout is in real time.

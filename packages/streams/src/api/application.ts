@@ -14,8 +14,9 @@ export interface KafkaClient {
 /** Durations are in milliseconds, and sizes in bytes. */
 export interface StreamsOptions {
   /**
-   * Identifies the application (`application.id`). Instances with the same id share the work. It is also the
-   * consumer group, and `ID.` is the prefix of the internal topics and the transactional ids.
+   * Identifies the application (`application.id`), with letters, digits, hyphens and underscores. Instances
+   * with the same id share the work. It is also the consumer group, and `ID.` is the prefix of the internal
+   * topics and the transactional ids.
    */
   readonly id: string;
   /**
@@ -50,8 +51,9 @@ export interface StreamsOptions {
   /** A record fails if it causes a larger output or store entry. Default: 1,000,000. */
   readonly maxRecordBytes?: number;
   /**
-   * A record fails if its event time is more than this ahead of the wall clock, because it would close every
-   * window. Default: 3,600,000, like the broker's `message.timestamp.after.max.ms`.
+   * A record fails if its event time is more than this ahead of the wall clock. Infinity accepts any time,
+   * and lets a record close windows that end in the future. Default: 3,600,000, like the broker's
+   * `message.timestamp.after.max.ms`.
    */
   readonly maxTimestampLead?: number;
   /**

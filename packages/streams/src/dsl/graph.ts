@@ -20,10 +20,11 @@ export class Graph {
   #topology: Topology | undefined;
 
   constructor(id: string, reader: StateReader) {
-    if (typeof id !== 'string' || !/^\w[\w.-]*$/.test(id) || id.length > MAX_ID_LENGTH)
+    // With a period, the ACLs for the prefix of one application would also cover another.
+    if (typeof id !== 'string' || !/^\w[\w-]*$/.test(id) || id.length > MAX_ID_LENGTH)
       throw invalidArgument(
-        `\`id\` must have 1 to ${MAX_ID_LENGTH} letters, digits, periods, hyphens or underscores, and must ` +
-          `not start with a period or a hyphen, got ${JSON.stringify(id)}.`,
+        `\`id\` must have 1 to ${MAX_ID_LENGTH} letters, digits, hyphens or underscores, and must ` +
+          `not start with a hyphen, got ${JSON.stringify(id)}.`,
       );
     this.id = id;
     this.reader = reader;

@@ -80,7 +80,7 @@ class AsyncMap implements Operator, Backlog {
     // An outcome is kept until its step has ended, because that step could be undone.
     for (let done = store.progress.head - 1; this.#outcomes.delete(done);) done--;
     for (let budget = RESULTS_PER_STEP; this.#outcomes.has(store.progress.head); budget--) {
-      if (budget === 0) return context.requestResume();
+      if (budget === 0 || context.isStepFull) return context.requestResume();
       const { head } = store.progress;
       const outcome = this.#outcomes.get(head)!;
       const [key, value, headers, origin] = this.#read(head);

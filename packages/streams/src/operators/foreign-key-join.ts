@@ -90,17 +90,14 @@ function respondNode({ right, subscriptions }: ForeignKeyJoin, requests: Node): 
       /** A row can have millions of subscriptions, so they are notified in steps. */
       const notify = (id: string, from: string, value: unknown, timestamp: number): void => {
         const rows = store.scan(`s${id}${SEPARATOR}${from}`, `s${id}\u0002`, RESULTS_PER_STEP + 1);
-        const keyOf = (subscription: string): string => subscription.slice(id.length + 2);
-        if (rows.length > RESULTS_PER_STEP) {
-          context.put(store, `p${id}`, encodeValue(keyOf(rows.pop()![0])), timestamp);
-          context.requestResume();
+        for (const [index, [subscription, { value: partition }]] of rows.entries()) {
+          const key = subscription.slice(id.length + 2);
+          if (index === RESULTS_PER_STEP || context.isStepFull) {
+            context.put(store, `p${id}`, key, timestamp);
+            return context.requestResume();
+          }
+          forward(decodeKey(key), [partition as number, id, value] satisfies Response, timestamp);
         }
-        for (const [subscription, { value: partition }] of rows)
-          forward(
-            decodeKey(keyOf(subscription)),
-            [partition as number, id, value] satisfies Response,
-            timestamp,
-          );
       };
       const resume = (): void => {
         for (const [key, { value: from, timestamp }] of store.scan('p', 'q', 1)) {
@@ -108,7 +105,7 @@ function respondNode({ right, subscriptions }: ForeignKeyJoin, requests: Node): 
           context.requestResume();
           const id = key.slice(1);
           context.isolate(store, decodeKey(id), null, timestamp, (foreignKey) =>
-            notify(id, decodeValue(from) as string, lookup(foreignKey)?.value ?? null, timestamp),
+            notify(id, from as string, lookup(foreignKey)?.value ?? null, timestamp),
           );
         }
       };

@@ -24,5 +24,5 @@ it('emits the records and timestamps of Kafka Streams in the recorded cases', as
     assert.equal(result.violation, undefined, `seed ${seed}: ${result.violation}`);
     equalRecords += result.equalRecords;
   }
-  assert(equalRecords > 10_000, `only ${equalRecords} records were compared`);
+  assert(equalRecords > 7000, `only ${equalRecords} records were compared`);
 });

@@ -26,6 +26,9 @@ export interface SessionConfig extends WindowConfig {
 
 export type Session = [start: number, end: number, aggregate: unknown];
 
+/** The keys of a closed session are longer. Its timer must not be the first to notice a record's size. */
+const CLOSING_GROWTH = 32;
+
 export const openSessionsKey = (id: string): string => `o${id}`;
 export const closedSessionsPrefix = (id: string): string => `c${id}${SEPARATOR}`;
 
@@ -112,7 +115,7 @@ export function sessionWindowNode(
           if (entry !== undefined) timers.delete(entry.timestamp, id);
           timers.add(timer, id);
         }
-        context.put(store, storeKey, encodeValue(sessions), timer);
+        context.put(store, storeKey, encodeValue(sessions), timer, CLOSING_GROWTH);
         if (!isFinal) forward({ key, start, end }, aggregate, end);
         resume();
       };

@@ -26,6 +26,8 @@ import { TimeQueue } from './time-queue.ts';
 import { discard, writeTo } from './topics.ts';
 
 /** Durations are in ms. */
+const MATCHES_PER_SCAN = 32;
+
 export interface StreamJoinConfig {
   readonly kind: JoinKind;
   readonly before: number;
@@ -97,13 +99,17 @@ export function streamJoinNode(
           context.put(store, recordKey, encoded, timestamp);
           expiries.add(timestamp, recordKey);
           const [from, to] = [encodeTime(timestamp - back), encodeTime(timestamp + ahead + 1)];
-          const matches = store.scan(other + id + from, other + id + to, Infinity);
+          const scan = (start: string) => store.scan(start, other + id + to, MATCHES_PER_SCAN);
+          let matches = scan(other + id + from);
           if (matches.length === 0 && isKept) unmatched.add(timestamp + ahead, recordKey);
-          for (const [matchKey, match] of matches) {
-            if (isOtherKept) unmatched.delete(match.timestamp + back, matchKey);
-            const matched = decodeValue(match.value);
-            const result = isLeft ? joiner(value, matched, key) : joiner(matched, value, key);
-            forward(key, result, Math.max(timestamp, match.timestamp));
+          while (matches.length > 0) {
+            for (const [matchKey, match] of matches) {
+              if (isOtherKept) unmatched.delete(match.timestamp + back, matchKey);
+              const matched = decodeValue(match.value);
+              const result = isLeft ? joiner(value, matched, key) : joiner(matched, value, key);
+              forward(key, result, Math.max(timestamp, match.timestamp));
+            }
+            matches = matches.length < MATCHES_PER_SCAN ? [] : scan(matches.at(-1)![0] + SEPARATOR);
           }
         };
       };

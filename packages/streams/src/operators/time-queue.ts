@@ -69,7 +69,7 @@ export class TimeQueue {
    */
   drain(upTo: number, visit?: (time: number, id: string, entry: Entry) => void): boolean {
     for (let budget = RESULTS_PER_STEP; this.earliest <= upTo;) {
-      if (budget === 0) {
+      if (budget === 0 || this.#context.isStepFull) {
         this.#context.requestResume();
         return false;
       }
@@ -80,7 +80,7 @@ export class TimeQueue {
       this.#lowestPut = AFTER_ALL;
       for (const [key] of rows) {
         // A visit has added an entry that comes first, so the rows are out of date.
-        if (this.#lowestPut < key) break;
+        if (this.#lowestPut < key || this.#context.isStepFull) break;
         const time = decodeTime(key, 1);
         this.#from = key;
         this.#earliest = time;

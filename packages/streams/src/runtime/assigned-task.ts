@@ -106,11 +106,14 @@ export class AssignedTask implements TaskToRecover {
       if (input.size >= BATCH_RECORDS) this.#consumer.source.hold(handle!);
   }
 
-  /** Does steps while `mayContinue` is true. Returns whether there was one. */
-  work(mayContinue: () => boolean): boolean {
+  /**
+   * Does steps until the time is up, or the uncommitted work has `maxBytes`. Returns whether there was one.
+   */
+  work(maxBytes: number, hasTime: () => boolean): boolean {
     const task = this.task!;
     let steps = 0;
-    while (!(this.#isBlocked = !task.step()) && (++steps % STEPS_PER_CHECK !== 0 || mayContinue()));
+    while (!(this.#isBlocked = !task.step()))
+      if ((++steps % STEPS_PER_CHECK === 0 && !hasTime()) || task.uncommittedBytes >= maxBytes) break;
     return steps > 0;
   }
 

@@ -12,7 +12,7 @@ import type { GroupMetadata } from '@moldau/client/internal';
 import { partitionKey } from '@moldau/primitives';
 import { seconds } from '../durations.ts';
 import { toChangelogRecords } from '../state/changelog.ts';
-import { messageOf } from '../streams-error.ts';
+import { messageOf, StreamsError } from '../streams-error.ts';
 import type { TaskCommit } from './assigned-task.ts';
 import { codeOf, type Environment, retry } from './environment.ts';
 import { RECORD_OVERHEAD_BYTES } from './internal-topics.ts';
@@ -36,6 +36,13 @@ const RECOVERABLE: ReadonlySet<string | undefined> = new Set([
   ...['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH', 'INVALID_PRODUCER_ID_MAPPING', 'UNKNOWN_PRODUCER_ID'],
   ...['TRANSACTION_ABORTABLE', 'INVALID_TXN_STATE', 'OUT_OF_ORDER_SEQUENCE_NUMBER'],
   ...['ABORTED', 'TIMED_OUT', 'BUFFER_FULL'],
+]);
+
+const REJECTED: ReadonlySet<string | undefined> = new Set([
+  'INVALID_RECORD',
+  'INVALID_TIMESTAMP',
+  'MESSAGE_TOO_LARGE',
+  'RECORD_TOO_LARGE',
 ]);
 
 /** Identifies the instance that has used a state directory last. */
@@ -91,6 +98,7 @@ export class Committer {
       ends = await this.#producer.transaction((tx) => this.#send(tx, parts, group), { retries: 0, signal });
     } catch (error) {
       const { retriable, fatal } = error as { retriable?: boolean; fatal?: boolean };
+      if (REJECTED.has(codeOf(error))) throw outputRejected(parts, error);
       if (retriable !== true && !RECOVERABLE.has(codeOf(error))) throw error;
       if (fatal === true) this.#replaceProducer();
       return error;
@@ -193,4 +201,16 @@ export class Committer {
     this.#identity = identity;
     this.#env.state.database.identity = JSON.stringify(identity);
   }
+}
+
+function outputRejected(parts: readonly TaskCommit[], cause: unknown): StreamsError {
+  const ends = parts
+    .flatMap(({ offsets }) => offsets)
+    .map(([{ topic, partition }, { offset }]) => `${topic}-${partition} up to offset ${offset}`);
+  return new StreamsError(
+    'OUTPUT_REJECTED',
+    `${messageOf(cause)} The transaction had processed ${ends.join(', ')}. Change the topic's config or the ` +
+      'application. With the permission describe-configs, the application applies `onFailure` to most such records.',
+    cause,
+  );
 }

@@ -8,6 +8,7 @@ import type { Config } from '../config.ts';
 import type { LocalState } from '../state/local-state.ts';
 import { messageOf } from '../streams-error.ts';
 import type { Counters } from '../task/counters.ts';
+import type { RecordLimits } from '../task/record-limits.ts';
 import type { Topology } from '../topology/topology.ts';
 
 export interface Environment {
@@ -19,6 +20,8 @@ export interface Environment {
   readonly counters: Counters;
   /** The errors of the operations that are being retried. */
   readonly problems: Map<object, string>;
+  /** The limits of the topics that the tasks write, as of the start. */
+  readonly topicLimits: Map<string, RecordLimits>;
   log(event: StreamsEvent): void;
   /** Makes the instance look for work. */
   wake(): void;
@@ -52,7 +55,10 @@ export async function retry<T>(env: Environment, signal: AbortSignal, work: () =
  * Returns the code of a KafkaError. `instanceof` does not work, because the application's client and this
  * package each bundle their own class.
  */
-export const codeOf = (error: unknown): string | undefined => (error as { code?: string } | undefined)?.code;
+export function codeOf(error: unknown): string | undefined {
+  const code = (error as { code?: unknown } | undefined)?.code;
+  return typeof code === 'string' ? code : undefined;
+}
 
 /** Returns the high watermarks of partitions, in their order. They include open transactions. */
 export async function listEnds(

@@ -9,7 +9,7 @@ import { type ConsumerRecord, nullable, type TopicPartition } from '@moldau/clie
 import { hours, minutes } from '../durations.ts';
 import { applyGlobalRecord } from '../state/changelog.ts';
 import type { Store } from '../state/store.ts';
-import { messageOf, StreamsError } from '../streams-error.ts';
+import { quoteFailure, StreamsError } from '../streams-error.ts';
 import { codeOf, type Environment, listEnds, retry } from './environment.ts';
 import { Feed } from './feed.ts';
 import { describeTopics, requireTopics } from './internal-topics.ts';
@@ -161,7 +161,7 @@ export class GlobalTables {
     const place = `offset ${record.offset} of ${record.topic}-${record.partition}`;
     const error = new StreamsError(
       'RECORD_FAILED',
-      `cannot decode the record at ${place}: ${messageOf(cause)}`,
+      `cannot decode the record at ${place}: ${quoteFailure(cause)}`,
       cause,
     );
     if (env.config.onFailure === 'stop') {

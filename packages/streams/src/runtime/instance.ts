@@ -71,8 +71,14 @@ export class Instance {
   #woken: AbortController | undefined;
   #isWoken = false;
 
-  constructor(env: Omit<Environment, 'wake' | 'fail' | 'problems'>) {
-    this.env = { ...env, problems: new Map(), wake: () => this.#wake(), fail: (error) => this.#fail(error) };
+  constructor(env: Omit<Environment, 'wake' | 'fail' | 'problems' | 'topicLimits'>) {
+    this.env = {
+      ...env,
+      problems: new Map(),
+      topicLimits: new Map(),
+      wake: () => this.#wake(),
+      fail: (error) => this.#fail(error),
+    };
     this.#metadata = new MetadataTopic(env.kafka, env.topology.id);
   }
 
@@ -88,7 +94,8 @@ export class Instance {
         each?.state === 'stalled' ? each.reason : [],
       )[0] ??
       (count >= STALL_THRESHOLD ? `${count} commits in a row have failed: ${message}` : undefined) ??
-      this.env.problems.values().next().value;
+      this.env.problems.values().next().value ??
+      manager?.problem;
     if (reason !== undefined) return { state: 'stalled', reason, tasks };
     if (manager === undefined) return { state: this.#lastAssignment ? 'rebalancing' : 'starting', tasks };
     return { state: manager.isRunning && this.globals!.isReady ? 'running' : 'restoring', tasks };
@@ -388,6 +395,10 @@ export class Instance {
 
 /** The consumer's own advice, to seek, omits what that means for the state. */
 function explain(id: string, error: unknown): unknown {
+  if (codeOf(error)?.endsWith('AUTHORIZATION_FAILED') === true)
+    (error as Error).message +=
+      ` The application needs to read its inputs and the group ${id}, to write its outputs and the transactional` +
+      ` ids ${id}.*, and to create, read and write the topics ${id}.*.`;
   if (codeOf(error) !== 'OFFSET_OUT_OF_RANGE' && codeOf(error) !== 'LOG_TRUNCATED') return error;
   const { topic, partition, offset } = error as { topic: string; partition: number; offset: number };
   return dataLost(

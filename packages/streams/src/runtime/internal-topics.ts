@@ -7,6 +7,7 @@
 import type { Kafka } from '@moldau/client';
 import { hours } from '../durations.ts';
 import { StreamsError } from '../streams-error.ts';
+import { toRecordLimits } from '../task/record-limits.ts';
 import { describeTopology, type Description } from '../topology/description.ts';
 import { changelogTopic, type PartitionCounts } from '../topology/topology.ts';
 import type { Environment } from './environment.ts';
@@ -34,7 +35,7 @@ const REPARTITION = {
   'retention.bytes': -1,
   'message.timestamp.type': 'CreateTime',
 };
-/** The space that a record needs beyond its key and value: headers, and the error of a dead letter. */
+/** The space that a batch needs beyond `maxRecordBytes`. */
 export const RECORD_OVERHEAD_BYTES = 48 * 1024;
 
 /** @throws StreamsError INVALID_TOPICS, INCOMPATIBLE_CHANGE or DATA_LOST, or a KafkaError */
@@ -84,7 +85,11 @@ export async function prepareTopics(
   const lost = vanished.find((topic) => !found.has(topic));
   if (lost !== undefined) throw dataLost(topology.id, `the internal topic ${lost} was deleted.`);
   await ensureTopics(env, internal, existing, signal);
-  await checkOutputs(env, signal);
+  await readLimits(
+    env,
+    internal.map(({ topic }) => topic),
+    signal,
+  );
   if (description !== previous) await metadata.writeDescription(description, signal);
   // The group leader reads the partition counts from the client's cache.
   await kafka.cluster.topics(
@@ -170,9 +175,23 @@ async function ensureTopics(
   }
 }
 
-/** A missing output would otherwise fail a commit much later. */
-async function checkOutputs({ kafka, topology, config }: Environment, signal: AbortSignal): Promise<void> {
+/** A missing output, or a record that its topic rejects, would otherwise fail a commit much later. */
+async function readLimits(env: Environment, internal: readonly string[], signal: AbortSignal): Promise<void> {
+  const { kafka, topology, config } = env;
   const deadLetters = typeof config.onFailure === 'object' ? config.onFailure.topic : undefined;
   const outputs = [...topology.outputs, ...(typeof deadLetters === 'string' ? [deadLetters] : [])];
   await kafka.cluster.topics(outputs, { autoCreate: true, signal });
+  const resources = [...new Set([...outputs, ...internal])].map((name) => ({ type: 'topic' as const, name }));
+  for (const { item, value, error } of await kafka.admin.configs.describe(resources, { signal })) {
+    // The permission is optional, and a broker may not know of a new topic yet.
+    if (error !== undefined) continue;
+    const limits = toRecordLimits(config.maxRecordBytes, value);
+    env.topicLimits.set(item.name, limits);
+    if (internal.includes(item.name) && limits.maxBytes < config.maxRecordBytes)
+      throw new StreamsError(
+        'INVALID_TOPICS',
+        `the internal topic ${item.name} does not accept records of \`maxRecordBytes\`. Run "moldau configs set ` +
+          `topic ${item.name} max.message.bytes=${config.maxRecordBytes + RECORD_OVERHEAD_BYTES}".`,
+      );
+  }
 }

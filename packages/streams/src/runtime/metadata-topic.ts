@@ -52,7 +52,7 @@ export class MetadataTopic {
     const text = values.get(DESCRIPTION_KEY);
     const description = text ? parseDescription(text) : undefined;
     if (!text || description !== undefined) return description;
-    const message = `${this.name} was written by a newer version of @moldau/streams, or by another program.`;
+    const message = `${this.name} was written by a newer version of @moldau/streams, or by another program. To start from scratch, delete the application's group and its topics with that prefix.`;
     throw new StreamsError('INCOMPATIBLE_CHANGE', message);
   }
 

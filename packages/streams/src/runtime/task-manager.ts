@@ -76,6 +76,14 @@ export class TaskManager {
     return this.partitioning !== undefined && this.#tasks.every(({ task }) => task !== undefined);
   }
 
+  /** Describes why no instance processes the inputs, if none does. */
+  get problem(): string | undefined {
+    const { sources } = this.#env.topology;
+    if (this.generation.owners.some(([name]) => sources.some(({ topic }) => topic === name)))
+      return undefined;
+    return 'no input is assigned to any instance. A member of the group has a newer topology with other inputs';
+  }
+
   get uncommittedBytes(): number {
     return this.#tasks.reduce((sum, { task }) => sum + (task?.uncommittedBytes ?? 0), 0);
   }
@@ -141,7 +149,7 @@ export class TaskManager {
       const limit = task.uncommittedBytes + space;
       const hasTime = (): boolean =>
         ++checks < MAX_CHECKS_PER_TURN && clock.monotonic() - startedAt < TURN_MS;
-      const worked = assigned.work(() => task.uncommittedBytes < limit && hasTime());
+      const worked = assigned.work(limit, hasTime);
       space = limit - task.uncommittedBytes;
       if (task.notReady !== undefined) this.#loadSerde(task);
       hasWorked ||= worked;
@@ -258,6 +266,7 @@ export class TaskManager {
       ...config,
       topology,
       counters,
+      topicLimits: env.topicLimits,
       partitioning: this.partitioning!,
       reordersRecords: true,
       openStore: (name, partition) => state.open(name, partition),

@@ -10,7 +10,7 @@
 // - A store's entries and its checkpoint change in one SQLite transaction.
 // - Every failure is a StreamsError with the code STATE_FAILED, so that it is never blamed on a record.
 
-import { mkdirSync, rmSync } from 'node:fs';
+import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
 import { messageOf, StreamsError } from '../streams-error.ts';
@@ -194,6 +194,8 @@ export class StateDatabase {
 function openFile(path: string): StateDatabase {
   const database = new DatabaseSync(path);
   try {
+    // The write-ahead log inherits the mode.
+    chmodSync(path, 0o600);
     database.exec(
       'PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;' +
         `PRAGMA cache_size = -${PAGE_CACHE_KIB}; PRAGMA wal_autocheckpoint = 8000;`,

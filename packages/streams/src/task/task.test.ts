@@ -60,7 +60,7 @@ it('fails a record whose state would be too large for the changelog', async () =
     .stream(clicks)
     .mapValues((length) => 'x'.repeat(length))
     .toTable({ name: 'texts' });
-  await assert.rejects(driver.send(clicks, { key: 'a', value: 2000 }), /`maxRecordBytes` is 1024/);
+  await assert.rejects(driver.send(clicks, { key: 'a', value: 2000 }), /`maxRecordBytes` allows 1024/);
 });
 
 it('fails a record whose synchronous callback returns a promise', async () => {
@@ -81,4 +81,71 @@ it('passes the headers of a record through a repartition', async () => {
     Array.from(record!.headers, ([name, value]) => `${name}=${Buffer.from(value!).toString()}`),
     ['trace=abc'],
   );
+});
+
+it('counts headers in the size of an output, and shortens the dead letter', async () => {
+  const driver = testDriver({ maxRecordBytes: 2000, onFailure: deadLetter('letters') });
+  driver.stream(clicks).to(results);
+  await driver.send(clicks, { key: 'a', value: 1, headers: { large: 'x'.repeat(2000) } });
+  assert.deepEqual(await driver.read(results), []);
+  const [letter] = await driver.read(letters);
+  assert.equal(letter!.value, '1');
+  assert.deepEqual(
+    Array.from(letter!.headers, ([name]) => name.replace('moldau.dlt.', '')),
+    ['topic', 'partition', 'offset', 'error.message', 'dropped'],
+  );
+});
+
+it('closes every session whose key it has accepted', async () => {
+  const driver = testDriver({ maxRecordBytes: 1024, onFailure: 'skip' });
+  const counts = driver.stream(clicks).groupByKey().session({ gap: 1, grace: 0 }).count({ name: 'counts' });
+  for (let length = 960; length < 1024; length++)
+    await driver.send(clicks, { key: 'k'.repeat(length), value: 1 });
+  await driver.send(clicks, { key: 'a', value: 1, timestamp: 10 });
+  assert.equal((await counts.get('a')).length, 1);
+});
+
+it('fails a record whose outputs would exhaust the memory', async () => {
+  const driver = testDriver();
+  const text = 'x'.repeat(300_000);
+  driver
+    .stream(clicks)
+    .flatMapValues((length) => Array.from({ length }, () => text))
+    .to(letters);
+  await assert.rejects(driver.send(clicks, { key: 'a', value: 10_000 }), /the outputs of one record/);
+});
+
+it('notifies all rows that reference a large row, in several steps', async () => {
+  const driver = testDriver();
+  const joined = driver.table(clicks).joinByForeignKey(
+    driver.table(letters),
+    () => 'large',
+    (_, text) => text.length,
+    { name: 'joined' },
+  );
+  joined.to(results);
+  await driver.send(clicks, ...Array.from({ length: 90 }, (_, key) => ({ key: `${key}`, value: 1 })));
+  await driver.send(letters, { key: 'large', value: 'x'.repeat(900_000) });
+  assert.equal((await driver.read(results)).length, 90);
+});
+
+it('joins a record with more matches than one scan returns', async () => {
+  const driver = testDriver();
+  driver
+    .stream(clicks)
+    .joinStream(driver.stream(letters), (value) => value, { name: 'joined', within: 1, grace: 0 })
+    .to(results);
+  const values = Array.from({ length: 70 }, (_, value) => value);
+  await driver.send(clicks, ...values.map((value) => ({ key: 'a', value })));
+  await driver.send(letters, { key: 'a', value: '' });
+  assert.deepEqual(
+    (await driver.read(results)).map(({ value }) => value),
+    values,
+  );
+});
+
+it('escapes the control characters of a record in an error', async () => {
+  const driver = testDriver();
+  driver.stream(letters).peek((text) => assert.fail(text));
+  await assert.rejects(driver.send(letters, { key: 'a', value: 'a\n\u001b' }), /a\\x0a\\x1b/);
 });

@@ -16,7 +16,7 @@ import { deadLetterRecord, NO_HEADERS, type RawRecord } from '@moldau/client/int
 import { toTimestamp } from '../operators/callbacks.ts';
 import { type Encoded, encodeValue } from '../state/encoding.ts';
 import type { Store, Undoable } from '../state/store.ts';
-import { messageOf, StreamsError } from '../streams-error.ts';
+import { quoteFailure, StreamsError } from '../streams-error.ts';
 import type {
   Backlog,
   Forward,
@@ -30,6 +30,15 @@ import { changelogTopic, type Subtopology, type Topology } from '../topology/top
 import type { Counters } from './counters.ts';
 import { Input } from './input.ts';
 import type { Partitioning } from './partitioning.ts';
+import {
+  checkOutput,
+  checkSize,
+  fitDeadLetter,
+  memoryOf,
+  RECORD_BYTES,
+  type RecordLimits,
+  toRecordLimits,
+} from './record-limits.ts';
 
 export interface TaskHost {
   readonly topology: Topology;
@@ -37,6 +46,8 @@ export interface TaskHost {
   readonly counters: Counters;
   readonly onFailure: DeadLetter | 'skip' | 'stop';
   readonly maxRecordBytes: number;
+  /** The limits of the topics whose configs are known. */
+  readonly topicLimits: ReadonlyMap<string, RecordLimits>;
   readonly maxTimestampLead: number;
   /** False if all partitions are in one place, so that a repartition keeps the order of records. */
   readonly reordersRecords: boolean;
@@ -48,8 +59,8 @@ export interface TaskHost {
   onFailed(error: StreamsError): void;
 }
 
-/** The heap that a buffered record takes, without its key and value. */
-const RECORD_BYTES = 150;
+/** An operator that emits by itself yields after the first size. A record fails at the second. */
+const STEP_BYTES = { yields: 2 * 1024 * 1024, fails: 64 * 1024 * 1024 };
 
 export class Task implements TaskContext {
   readonly subtopology: Subtopology;
@@ -70,6 +81,7 @@ export class Task implements TaskContext {
    */
   notReady: SerdeNotReadyError | undefined;
   readonly #host: TaskHost;
+  readonly #limits: RecordLimits;
   readonly #stopped = new AbortController();
   readonly #resumable: readonly Operator[];
   readonly #backlogs: readonly Backlog[];
@@ -78,11 +90,13 @@ export class Task implements TaskContext {
   /** Pairs of an `Undoable` and its previous value. Those from `#undoLength` on are obsolete. */
   readonly #undoLog: unknown[] = [];
   #undoLength = 0;
+  #bytesBeforeStep = 0;
   #isResumeDue = true;
   #lastInput: Input | undefined;
 
   constructor(host: TaskHost, subtopology: Subtopology, partition: number, now: number, monotonic: number) {
     this.#host = host;
+    this.#limits = toRecordLimits(host.maxRecordBytes);
     this.subtopology = subtopology;
     this.partition = partition;
     this.now = now;
@@ -114,6 +128,14 @@ export class Task implements TaskContext {
 
   get signal(): AbortSignal {
     return this.#stopped.signal;
+  }
+
+  get latestEventTime(): number {
+    return this.#host.maxTimestampLead === Infinity ? Infinity : this.now;
+  }
+
+  get isStepFull(): boolean {
+    return this.uncommittedBytes - this.#bytesBeforeStep >= STEP_BYTES.yields;
   }
 
   /** The number of records that wait for asynchronous calls. */
@@ -182,8 +204,10 @@ export class Task implements TaskContext {
     return this.#host.openStore(name, isGlobal ? 0 : this.partition);
   }
 
-  put(store: Store, key: string, value: Encoded, timestamp: number): void {
-    this.#reserve(store.id, key, typeof value === 'number' ? null : value);
+  put(store: Store, key: string, value: Encoded, timestamp: number, growth = 0): void {
+    const text = typeof value === 'number' ? '' : value;
+    checkSize(store.id, { key, value: text }, this.#limits, growth);
+    this.uncommittedBytes += key.length + text.length + RECORD_BYTES;
     store.put(key, { value, timestamp }, this);
   }
 
@@ -193,7 +217,9 @@ export class Task implements TaskContext {
   }
 
   emit(topic: string, output: Output): void {
-    this.#reserve(topic, output.key, output.value);
+    this.uncommittedBytes += checkOutput(topic, output, this.#limitsOf(topic), this.now);
+    if (this.uncommittedBytes - this.#bytesBeforeStep > STEP_BYTES.fails)
+      throw new RangeError(`the outputs of one record need more than ${STEP_BYTES.fails} bytes of memory`);
     this.#append(topic, output);
   }
 
@@ -208,13 +234,18 @@ export class Task implements TaskContext {
   }
 
   isolate(store: Store, key: unknown, value: unknown, timestamp: number, work: Forward): void {
-    const [undoLength, outputs, { headers }] = [this.#undoLength, this.#outputs.length, this];
+    const [undoLength, outputs, { headers, uncommittedBytes }] = [
+      this.#undoLength,
+      this.#outputs.length,
+      this,
+    ];
     this.headers = undefined;
     try {
       work(key, value, timestamp);
     } catch (error) {
       if (error instanceof SerdeNotReadyError || isFatal(error)) throw error;
       this.#undo(undoLength, outputs);
+      this.uncommittedBytes = uncommittedBytes;
       const name = store.id.slice(0, store.id.lastIndexOf('/'));
       const record: RawRecord = {
         topic: changelogTopic(this.#host.topology.id, name),
@@ -256,6 +287,7 @@ export class Task implements TaskContext {
     for (const operator of this.#resumable) {
       const outputs = this.#outputs.length;
       this.#undoLength = 0;
+      this.#bytesBeforeStep = this.uncommittedBytes;
       this.headers = undefined;
       this.origin = -1;
       try {
@@ -291,9 +323,7 @@ export class Task implements TaskContext {
           : timestamp(input.value as never, input.key as never, record.timestamp);
       const ms = toTimestamp(time);
       if (ms > this.now + this.#host.maxTimestampLead && kind !== 'repartition')
-        throw new RangeError(
-          `the timestamp ${ms} is more than \`maxTimestampLead\` in the future, and would close all windows`,
-        );
+        throw new RangeError(`the timestamp ${ms} is more than \`maxTimestampLead\` in the future`);
       input.timestamp = ms;
       return true;
     } catch (error) {
@@ -306,6 +336,7 @@ export class Task implements TaskContext {
     const { headers, offset } = input.first!;
     const outputs = this.#outputs.length;
     this.#undoLength = 0;
+    this.#bytesBeforeStep = this.uncommittedBytes;
     this.#lastInput = input;
     this.headers = headers.size === 0 ? undefined : headers;
     this.origin = offset;
@@ -340,7 +371,7 @@ export class Task implements TaskContext {
   /** @param attempts 0 if the record could not be decoded */
   #fail(record: RawRecord, subject: string, cause: unknown, attempts: number): void {
     const { onFailure, topology, counters } = this.#host;
-    const problem = `cannot ${attempts === 0 ? 'decode' : 'process'} ${subject}: ${messageOf(cause)}`;
+    const problem = `cannot ${attempts === 0 ? 'decode' : 'process'} ${subject}: ${quoteFailure(cause)}`;
     if (onFailure === 'stop')
       throw new StreamsError(
         'RECORD_FAILED',
@@ -350,8 +381,12 @@ export class Task implements TaskContext {
     if (onFailure !== 'skip') {
       const topic = typeof onFailure.topic === 'string' ? onFailure.topic : onFailure.topic(record);
       const failure = { error: cause, attempts, group: topology.id };
-      this.#append(topic, deadLetterRecord(onFailure, record, failure) as Output);
-      this.uncommittedBytes += (record.value?.length ?? 0) + 20 * RECORD_BYTES;
+      const letter = fitDeadLetter(
+        deadLetterRecord(onFailure, record, failure) as Output,
+        this.#limitsOf(topic),
+      );
+      this.#append(topic, letter);
+      this.uncommittedBytes += memoryOf(letter);
     }
     counters.failed++;
     this.#host.onFailed(new StreamsError('RECORD_FAILED', problem, cause));
@@ -370,18 +405,8 @@ export class Task implements TaskContext {
     this.#outputTopics.push(topic);
   }
 
-  /** Rejects an oversized record now. In the commit, it would fail the whole transaction. */
-  #reserve(target: string, key: Output['key'], value: Output['value']): void {
-    const length = (key?.length ?? 0) + (value?.length ?? 0);
-    this.uncommittedBytes += length + RECORD_BYTES;
-    const { maxRecordBytes } = this.#host;
-    // A code unit takes at most three bytes.
-    if (3 * length <= maxRecordBytes) return;
-    const bytes = Buffer.byteLength(key ?? '') + Buffer.byteLength(value ?? '');
-    if (bytes > maxRecordBytes)
-      throw new RangeError(
-        `a record for ${target} has ${bytes} bytes, and \`maxRecordBytes\` is ${maxRecordBytes}`,
-      );
+  #limitsOf(topic: string): RecordLimits {
+    return this.#host.topicLimits.get(topic) ?? this.#limits;
   }
 }
 

@@ -52,6 +52,10 @@ export interface TaskContext extends UndoLog {
   /** The wall clock and the monotonic clock at the start of this turn, in ms. */
   readonly now: number;
   readonly monotonic: number;
+  /** Event time does not advance beyond this time, which is normally the wall clock. */
+  readonly latestEventTime: number;
+  /** Whether an operator that emits many results must stop, and continue in `resume()`. */
+  readonly isStepFull: boolean;
   /** The headers of the current record, if it has any. */
   headers: Headers | readonly (readonly [string, Uint8Array | null])[] | undefined;
   /** The offset of the input record from which the current record stems, or -1. */
@@ -61,10 +65,13 @@ export interface TaskContext extends UndoLog {
   /** Aborted when the task stops. */
   readonly signal: AbortSignal;
   store(name: string): Store;
-  /** @throws RangeError if the entry does not fit into a changelog record */
-  put(store: Store, key: string, value: Encoded, timestamp: number): void;
+  /**
+   * @param growth the bytes that the entry gains when the operator moves it later
+   * @throws RangeError if the entry does not fit into a changelog record
+   */
+  put(store: Store, key: string, value: Encoded, timestamp: number, growth?: number): void;
   delete(store: Store, key: string): void;
-  /** @throws RangeError if the record is too large */
+  /** @throws RangeError if the topic would reject the record */
   emit(topic: string, output: Output): void;
   /** Returns the partition of a repartition topic that has `key`. */
   partitionFor(topic: string, key: unknown): number;
