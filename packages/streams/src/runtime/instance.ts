@@ -404,6 +404,7 @@ function explain(id: string, error: unknown): unknown {
   return dataLost(
     id,
     `offset ${offset} of ${topic}-${partition} no longer exists, so records were deleted before they were ` +
-      `processed. To continue without them, run "moldau groups seek ${id} --topic ${topic} --to earliest".`,
+      'processed. To continue without them, stop every instance and run ' +
+      `"moldau groups seek ${id} --topic ${topic}:${partition} --to earliest".`,
   );
 }

@@ -110,8 +110,8 @@ async function readCommitted(
     if (known !== undefined && known.topicId !== input.topicId)
       throw dataLost(
         env.topology.id,
-        `the topic ${input.topic} was deleted and created again. To keep the state, run "moldau groups seek ` +
-          `${env.topology.id} --topic ${input.topic} --to earliest".`,
+        `the topic ${input.topic} was deleted and created again. To keep the state, stop every instance ` +
+          `and run "moldau groups seek ${env.topology.id} --topic ${input.topic} --to earliest".`,
       );
     results.push(known && { ...known, isInGroup: found !== undefined });
   }

@@ -17,7 +17,14 @@ import { changelogTopic, type Subtopology } from '../topology/topology.ts';
 import { AssignedTask, type InputConsumer, type TaskCommit } from './assigned-task.ts';
 import { type Assignment, taskId } from './assignor.ts';
 import { type Environment, retry } from './environment.ts';
-import { describeTopics, requireTopics, toCounts, type TopicInfo } from './internal-topics.ts';
+import {
+  dataLost,
+  describeTopics,
+  listInternalTopics,
+  requireTopics,
+  toCounts,
+  type TopicInfo,
+} from './internal-topics.ts';
 import type { MetadataTopic } from './metadata-topic.ts';
 import { recoverTask } from './recovery.ts';
 import { type Replica, Restorer } from './restorer.ts';
@@ -197,6 +204,9 @@ export class TaskManager {
     ];
     const topics = await retry(env, signal, () => describeTopics(env.kafka, names, signal));
     signal.throwIfAborted();
+    const internal = listInternalTopics(topology.id, this.#options.description);
+    const lost = internal.find((name) => names.includes(name) && !topics.has(name));
+    if (lost !== undefined) throw dataLost(topology.id, `the internal topic ${lost} was deleted.`);
     requireTopics(topics, names);
     const owners = new Map(this.generation.owners);
     // The leader may know of added partitions before this instance's broker does.
