@@ -137,6 +137,19 @@ export const COMMANDS: CommandTable = {
     summary: 'deliver scheduled records on any Kafka cluster',
     add: async (parent) => (await import('./jobs/scheduler.ts')).addScheduler(parent),
   },
+  streams: {
+    summary: 'describe and reset stream processing applications',
+    commands: {
+      describe: {
+        summary: 'show the topics, stores and instances of an application',
+        add: async (parent) => (await import('./streams/streams.ts')).addStreamsDescribe(parent),
+      },
+      reset: {
+        summary: 'delete the offsets and the state of a stopped application',
+        add: async (parent) => (await import('./streams/streams.ts')).addStreamsReset(parent),
+      },
+    },
+  },
   schemas: {
     summary: 'register, check, compare and delete schemas, and generate TypeScript types',
     aliases: ['schema'],

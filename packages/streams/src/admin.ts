@@ -3,6 +3,7 @@
 // Invariant: a reset deletes the metadata topic last, so an interrupted reset can be repeated.
 
 import type { Kafka } from '@moldau/client';
+import type { GroupDescription } from '@moldau/client/admin';
 import { codeOf } from './runtime/environment.ts';
 import { describeTopics, listInternalTopics } from './runtime/internal-topics.ts';
 import { MetadataTopic } from './runtime/metadata-topic.ts';
@@ -14,8 +15,13 @@ export interface ApplicationDescription {
   readonly description: Description | undefined;
   /** The internal topics that exist. The metadata topic is the last one. */
   readonly topics: readonly string[];
-  readonly instances: number;
+  readonly instances: readonly InstanceDescription[];
 }
+
+type InstanceDescription = Pick<
+  GroupDescription['members'][number],
+  'memberId' | 'clientId' | 'clientHost' | 'assignment'
+>;
 
 /** Returns undefined if there is no application with this id. */
 export async function describeApplication(
@@ -36,7 +42,12 @@ export async function describeApplication(
     id,
     description,
     topics: [...internal.keys(), metadata.name],
-    instances: group?.members.length ?? 0,
+    instances: (group?.members ?? []).map(({ memberId, clientId, clientHost, assignment }) => ({
+      memberId,
+      clientId,
+      clientHost,
+      assignment,
+    })),
   };
 }
 

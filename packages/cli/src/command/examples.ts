@@ -42,6 +42,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'schedules cancel': ['moldau schedules cancel mails reminder-42'],
   'schedules deliver': ['moldau schedules deliver mails reminder-42'],
   scheduler: ["moldau scheduler -b kafka.example:9092 mails '_retries.*'"],
+  'streams describe': ['moldau streams describe shop-stats', 'moldau streams describe shop-stats --mermaid'],
+  'streams reset': ['moldau streams reset shop-stats --dry-run', 'moldau streams reset shop-stats --yes'],
   'schemas list': [
     'moldau schemas list',
     "moldau schemas list 'orders-*' -r https://registry.example -o json",
