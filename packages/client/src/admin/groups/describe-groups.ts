@@ -75,6 +75,8 @@ interface GroupMember {
   readonly assignment: readonly TopicPartition[];
   /** The assignment that the member is converging to. Undefined in classic and share groups. */
   readonly targetAssignment: readonly TopicPartition[] | undefined;
+  /** What the member's assignor sent with its subscription. Only in classic groups, and if requested. */
+  readonly userData?: Uint8Array;
 }
 
 export interface GroupDescription {
@@ -100,6 +102,8 @@ export interface GroupDescription {
 export interface DescribeGroupsOptions extends CallOptions {
   /** Includes the authorized operations of the caller (KIP-430). Requires Kafka 2.3. Defaults to false. */
   readonly authorizedOperations?: boolean;
+  /** Includes the `userData` of each member of a classic consumer group. Defaults to false. */
+  readonly userData?: boolean;
 }
 
 const consumerApi = { request: consumerGroupDescribeRequest, response: consumerGroupDescribeResponse };
@@ -123,9 +127,8 @@ export function describeGroups(
           const found = new Map<string, Outcome<GroupDescription>>();
           for (const describer of DESCRIBERS) {
             const unresolved = batch.filter((group) => isUnresolved(found.get(group)));
-            const withOperations = options.authorizedOperations ?? false;
             if (unresolved.length > 0)
-              await describer(context, target, unresolved, withOperations, requestOptions, found);
+              await describer(context, target, unresolved, options, requestOptions, found);
           }
           return batch.map((group) => found.get(group) ?? { errorCode: ErrorCode.GROUP_ID_NOT_FOUND });
         },
@@ -140,7 +143,7 @@ type GroupDescriber = (
   context: AdminContext,
   target: Target,
   groups: string[],
-  withOperations: boolean,
+  options: DescribeGroupsOptions,
   requestOptions: RequestOptions,
   found: Map<string, Outcome<GroupDescription>>,
 ) => Promise<void>;
@@ -233,9 +236,10 @@ interface DescribedGroup {
 function createDescriber<Request, Group extends DescribedGroup>(
   api: ApiCodecs<Request, { readonly groups: readonly Group[] }>,
   message: (groups: string[], includeAuthorizedOperations: boolean) => Request,
-  describe: (group: Group) => GroupDescription | undefined,
+  describe: (group: Group, options: DescribeGroupsOptions) => GroupDescription | undefined,
 ): GroupDescriber {
-  return async (context, target, groups, withOperations, requestOptions, found) => {
+  return async (context, target, groups, options, requestOptions, found) => {
+    const withOperations = options.authorizedOperations ?? false;
     if ((await context.cluster.version(target, api, requestOptions)) === undefined) return;
     const isClassic = api.request.apiKey === classicApi.request.apiKey;
     const minVersion = withOperations && isClassic ? CLASSIC_OPERATIONS_MIN_VERSION : 0;
@@ -244,7 +248,7 @@ function createDescriber<Request, Group extends DescribedGroup>(
       minVersion,
     });
     for (const group of response.message.groups) {
-      const value = group.errorCode === 0 ? describe(group) : undefined;
+      const value = group.errorCode === 0 ? describe(group, options) : undefined;
       const operations = withOperations
         ? { authorizedOperations: decodeOperations(group.authorizedOperations) }
         : {};
@@ -374,7 +378,10 @@ function describeStreams(group: DescribedStreamsGroup): GroupDescription {
 /** The state that DescribeGroups reports for a group that does not exist. */
 const DEAD = 'Dead';
 
-function describeClassic(group: DescribedClassicGroup): GroupDescription | undefined {
+function describeClassic(
+  group: DescribedClassicGroup,
+  options: DescribeGroupsOptions,
+): GroupDescription | undefined {
   if (group.groupState === DEAD) return undefined;
   const isConsumerGroup = group.protocolType === 'consumer';
   return {
@@ -401,8 +408,14 @@ function describeClassic(group: DescribedClassicGroup): GroupDescription | undef
           ).flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })))
         : [],
       targetAssignment: undefined,
+      ...(isConsumerGroup && options.userData === true && decodeUserData(member.memberMetadata)),
     })),
   };
+}
+
+function decodeUserData(subscription: Uint8Array): Pick<GroupMember, 'userData'> {
+  const userData = decodeEmbedded(consumerProtocolSubscription, subscription)?.userData;
+  return userData ? { userData } : {};
 }
 
 /**
