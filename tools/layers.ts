@@ -57,7 +57,7 @@ const packages: Record<string, readonly string[]> = {
 const packagesInTests: Record<string, readonly string[]> = {
   broker: ['storage-tools'],
   connect: ['testing', 'broker'],
-  console: ['testing', 'broker', 'connect'],
+  console: ['testing', 'broker', 'connect', 'streams'],
   registry: ['testing', 'broker'],
   streams: ['testing'],
 };

@@ -1,5 +1,11 @@
 import assert from 'node:assert/strict';
+import { mkdtempDisposableSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { string, topic } from '@moldau/client';
+import { eventually } from '@moldau/runtime/test-support';
+import { streams } from '@moldau/streams';
 import { startTestConsole } from '../../../test-support/test-console.ts';
 import type { FlowGraph, TopicFlow } from './flow-contract.ts';
 
@@ -32,6 +38,26 @@ test('reports the offsets of partitions, and the positions of consumer groups an
     ['topic:orders group:billing', 'topic:orders group:expired', 'topic:orders group:packers'],
   );
   assert.equal((await api.request('GET', '/flow/topics/missing')).status, 404);
+});
+
+test('draws a running streams application between its input and its output', async () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-flow-'));
+  await using api = await startTestConsole({ topics: { in: {}, out: {} } });
+  await using app = streams(api.kafka, { id: 'stats', stateDirectory: directory.path });
+  const serdes = { key: string(), value: string() };
+  app
+    .stream(topic('in', serdes))
+    .groupBy((value) => value)
+    .reduce((first) => first, { name: 'first' })
+    .to(topic('out', serdes));
+  await app.start();
+  await eventually(async () => {
+    const { nodes, edges } = (await api.request<FlowGraph>('GET', '/flow?search=stats')).body;
+    assert.deepEqual(
+      [...nodes.map(({ kind, name }) => `${kind} ${name}`), ...edges.map(({ from, to }) => `${from} ${to}`)],
+      ['application stats', 'topic in', 'topic out', 'group:stats topic:out', 'topic:in group:stats'],
+    );
+  });
 });
 
 test('pages partitions and groups, and searches groups', async () => {

@@ -1,6 +1,6 @@
 // Reports how records flow through the cluster, and where each group is in the partitions of one topic.
 //
-// Invariant: the requests that a poll sends to the cluster are bounded by what the response contains.
+// Invariant: the requests that a poll sends to the cluster are bounded by what a response can contain.
 import { createRoute } from '@hono/zod-openapi';
 import type { TopicPartition } from '@moldau/client';
 import type { Activity } from '../../activity/activity.ts';
@@ -10,7 +10,15 @@ import { tryListConnectors } from '../connectors/connector-endpoints.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, returnsJson } from '../endpoint.ts';
 import { TopicParams } from '../topics/topic-contract.ts';
 import { FlowGraph, type FlowGroup, FlowQuery, TopicFlow, TopicFlowQuery } from './flow-contract.ts';
-import { buildGraph, type FlowSelection, selectFlow, toFlowGroup } from './flow-graph.ts';
+import {
+  buildGraph,
+  type FlowInput,
+  type FlowSelection,
+  MAX_CLIENTS,
+  selectFlow,
+  toFlowGroup,
+} from './flow-graph.ts';
+import { metadataTopicOf, type StreamsApplication, toStreamsApplication } from './streams-applications.ts';
 
 const tags = ['Data flow'];
 
@@ -62,7 +70,8 @@ export function flowEndpoints(worker: ConnectWorker | undefined): Endpoints {
         }));
       const connectors = Array.isArray(listed) ? listed : [];
       const previous = search === '' ? shownIds : foundIds;
-      const input = { topics, groups, producers: clients?.producers, connectors };
+      const applications = await listApplications(c.var, { topics, groups }, search);
+      const input = { topics, groups, producers: clients?.producers, connectors, applications };
       const selection = selectFlow(input, search, previous.get(activity));
       previous.set(activity, selection.ids);
       return c.json(buildGraph(selection, await listMemberClientIds(c.var, selection)), 200);
@@ -136,12 +145,32 @@ function slicePage<Item>(all: readonly Item[], requested: number, size: number) 
   return { items: all.slice((page - 1) * size, page * size), total: all.length, page, pages };
 }
 
+/** Finds the applications of @moldau/streams. At most MAX_CLIENTS of them get their outputs. */
+async function listApplications(
+  { kafka, call }: Variables,
+  { topics, groups }: Pick<FlowInput, 'topics' | 'groups'>,
+  search: string,
+): Promise<Map<string, StreamsApplication>> {
+  const topicNames = new Set(topics.map(({ name }) => name));
+  const found = groups.filter(({ name }) => topicNames.has(metadataTopicOf(name)));
+  const isSearched = (name: string): number => Number(name.toLowerCase().includes(search.toLowerCase()));
+  const running = found
+    .flatMap(({ name, members }) => (members === 0 ? [] : name))
+    .sort((a, b) => isSearched(b) - isSearched(a))
+    .slice(0, MAX_CLIENTS);
+  const options = { ...call, timeout: LOOKUP_TIMEOUT_MS, userData: true };
+  const { values } = await kafka.admin.groups.describe(running, options);
+  const described = new Map(values.map((description) => [description.group, description]));
+  return new Map(found.map(({ name }) => [name, toStreamsApplication(described.get(name))]));
+}
+
 /** Leaves out a group that cannot be described. */
 async function listMemberClientIds(
   { kafka, call }: Variables,
   { links }: FlowSelection,
 ): Promise<Map<string, string[]>> {
-  const names = new Set(links.flatMap(({ group }) => (group?.name && group.members !== 0 ? group.name : [])));
+  const groups = links.flatMap(({ group, application }) => (group && !application ? group : []));
+  const names = new Set(groups.flatMap(({ name, members }) => (name && members !== 0 ? name : [])));
   const { values } = await kafka.admin.groups.describe([...names], { ...call, timeout: LOOKUP_TIMEOUT_MS });
   return new Map(values.map(({ group, members }) => [group, members.map(({ clientId }) => clientId)]));
 }

@@ -14,6 +14,7 @@ import { groupCondition } from '../../activity/group-condition.ts';
 import type { ConnectorSummary } from '../connectors/connector-contract.ts';
 import { connectorOfGroup, isUnhealthy, stateOfSinkGroup } from '../connectors/connector-state.ts';
 import type { FlowEdge, FlowGraph, FlowGroup, FlowNode } from './flow-contract.ts';
+import { ownerOfTopic, type StreamsApplication } from './streams-applications.ts';
 
 export const MAX_TOPICS = 15;
 export const MAX_CLIENTS = 40;
@@ -50,6 +51,8 @@ export interface FlowInput {
   readonly producers: readonly ProducerActivity[] | undefined;
   /** The connectors that a Connect worker reports. Others are recognized by their group and client IDs. */
   readonly connectors?: readonly Pick<ConnectorSummary, 'name' | 'type' | 'topics' | 'group' | 'state'>[];
+  /** The applications of @moldau/streams, by the name of their group. */
+  readonly applications?: ReadonlyMap<string, StreamsApplication>;
 }
 
 /** A producer that writes to a topic, or a group that reads it. */
@@ -65,6 +68,8 @@ interface Link {
   readonly connectorState?: string | undefined;
   /** True for a sink that is known only from its config, because its group has no offset in the topic. */
   readonly isSink?: boolean;
+  /** The group of the @moldau/streams application that reads or writes the topic. */
+  readonly application?: GroupActivity | undefined;
 }
 
 export interface FlowSelection extends Pick<FlowGraph, 'hasProducers' | 'omitted'> {
@@ -103,8 +108,21 @@ function rank<Item extends { readonly name: string }>(
     .map(({ item }) => item);
 }
 
-/** Lists the producers, and the source connectors that no producer's client ID identifies. */
-function listWriters({ producers = [], connectors = [] }: FlowInput): Link[] {
+/** Returns the groups of the applications by name. Their rates leave out their repartition topics. */
+function listApplicationGroups({ groups, applications }: FlowInput): Map<string, GroupActivity> {
+  const found = new Map<string, GroupActivity>();
+  for (const group of groups.filter(({ name }) => applications?.has(name))) {
+    const inputs = group.topics.filter(({ name }) => ownerOfTopic(name) !== group.name);
+    found.set(group.name, { ...group, recordsPerSecond: sumKnown(inputs.map((it) => it.recordsPerSecond)) });
+  }
+  return found;
+}
+
+/** Lists the producers, the applications, and the source connectors that no client ID identifies. */
+function listWriters(
+  { producers = [], connectors = [], topics, applications }: FlowInput,
+  applicationGroups: ReadonlyMap<string, GroupActivity>,
+): Link[] {
   const links = new Map<string, Link>();
   const add = (link: Link): unknown => links.set(`${link.topic}/${link.id}`, link);
   for (const { clientId, topic, recordsPerSecond } of producers) {
@@ -118,6 +136,20 @@ function listWriters({ producers = [], connectors = [] }: FlowInput): Link[] {
       recordsPerSecond: recordsPerSecond + otherTasks,
       connector,
     });
+  }
+  const written = [
+    ...topics.map(({ name }) => ({ name: ownerOfTopic(name) ?? '', topic: name })),
+    ...[...(applications ?? [])].flatMap(([name, { outputs }]) => outputs.map((topic) => ({ name, topic }))),
+  ].filter(({ name }) => applicationGroups.has(name));
+  for (const [topic, writers] of Map.groupBy(written, ({ topic }) => topic)) {
+    const clientIds = new Set(writers.flatMap(({ name }) => applications!.get(name)!.clientIds));
+    const keys = [...clientIds].map((clientId) => `${topic}/producer:${clientId}`);
+    const rates = keys.map((key) => links.get(key)?.recordsPerSecond ?? null);
+    // Several applications that write to one topic can have the same client ID.
+    const recordsPerSecond = writers.length === 1 ? sumKnown(rates) : null;
+    for (const key of keys) links.delete(key);
+    for (const { name } of writers)
+      add({ id: `group:${name}`, name, topic, recordsPerSecond, application: applicationGroups.get(name) });
   }
   const unidentified = connectors
     .filter(({ type }) => type === 'source')
@@ -141,8 +173,14 @@ export function selectFlow(
 ): FlowSelection {
   const text = search.toLowerCase();
   const matches = ({ name }: { readonly name: string }): boolean => name.toLowerCase().includes(text);
+  const applicationGroups = listApplicationGroups(input);
+  // The name of an application is a part of the names of its internal topics.
+  const isFolded = ({ name }: FlowTopic): boolean => {
+    const owner = applicationGroups.get(ownerOfTopic(name) ?? '');
+    return owner !== undefined && matches(owner);
+  };
   const visible = input.topics.filter(
-    (topic) => !INTERNAL_TOPIC.test(topic.name) || (text !== '' && matches(topic)),
+    (topic) => !INTERNAL_TOPIC.test(topic.name) || (text !== '' && matches(topic) && !isFolded(topic)),
   );
   const linksByTopic = new Map(visible.map(({ name }) => [name, [] as Link[]]));
   const states = new Map(input.connectors?.map(({ name, state }) => [name, state]));
@@ -153,14 +191,15 @@ export function selectFlow(
     if (group !== undefined && connectorOfGroup(group.name) !== undefined)
       connectorState ??= stateOfSinkGroup(group);
     if (linksByTopic.get(link.topic)?.push({ ...link, connectorState }) !== undefined)
-      allIds[isWriter(link) ? 'producers' : 'groups'].add(link.id);
+      allIds[isWriter(link) && link.application === undefined ? 'producers' : 'groups'].add(link.id);
   };
-  for (const link of listWriters(input)) addLink(link);
+  for (const link of listWriters(input, applicationGroups)) addLink(link);
   const sinksByGroup = new Map(input.connectors?.map(({ group, name }) => [group, name]));
   for (const group of input.groups) {
     const [id, connector] = [`group:${group.name}`, sinksByGroup.get(group.name)];
+    const application = applicationGroups.get(group.name);
     for (const { name: topic, recordsPerSecond } of group.topics)
-      addLink({ id, name: connector ?? group.name, topic, recordsPerSecond, group, connector });
+      addLink({ id, name: connector ?? group.name, topic, recordsPerSecond, group, connector, application });
   }
   for (const { name, topics, group } of input.connectors ?? [])
     for (const topic of group === null ? [] : topics)
@@ -245,8 +284,18 @@ export function buildGraph(
   for (const { name, partitions, records, recordsPerSecond } of topics)
     Object.assign(addNode('topic', name), { topic: { partitions, records }, recordsPerSecond });
 
+  for (const link of links) {
+    const { id, name, topic, application, recordsPerSecond } = link;
+    if (application === undefined) continue;
+    const totals = { group: toFlowGroup(application), recordsPerSecond: application.recordsPerSecond };
+    Object.assign(addNode('application', name, id), totals);
+    if (isWriter(link)) addEdge(id, topicId(topic), recordsPerSecond);
+    else addEdge(topicId(topic), id, recordsPerSecond);
+  }
+
+  const otherLinks = links.filter(({ application }) => application === undefined);
   const consumersByInstance = new Map<string, Set<FlowNode>>();
-  for (const { group, topic, recordsPerSecond, connector: known, isSink } of links) {
+  for (const { group, topic, recordsPerSecond, connector: known, isSink } of otherLinks) {
     if (isSink === true) addEdge(topicId(topic), addNode('connector', known!).id, null);
     if (group === undefined) continue;
     const clientIds = memberClientIds.get(group.name) ?? [];
@@ -259,7 +308,7 @@ export function buildGraph(
       consumersByInstance.set(instance, (consumersByInstance.get(instance) ?? new Set()).add(node));
   }
 
-  for (const { name, topic, recordsPerSecond, connector } of links.filter(isWriter)) {
+  for (const { name, topic, recordsPerSecond, connector } of otherLinks.filter(isWriter)) {
     const [consumer, ...others] = consumersByInstance.get(toInstance(name)) ?? [];
     let node: FlowNode;
     if (connector !== undefined) node = addNode('connector', connector);

@@ -1,0 +1,39 @@
+// Recognizes the applications of @moldau/streams, and reads what their members report about their outputs.
+//
+// Invariant: any member of a group controls its user data, so invalid data is ignored.
+import type { GroupDescription } from '@moldau/client/admin';
+
+const ASSIGNOR_NAME = 'moldau-streams';
+/** A member's report is larger only if it has tens of thousands of stores. */
+const MAX_USER_DATA_BYTES = 1024 * 1024;
+const MAX_OUTPUTS = 1000;
+const INTERNAL_TOPIC = /^(.+)\.(?:streams\.internal|[\w-]+-(?:changelog|repartition))$/;
+
+export interface StreamsApplication {
+  /** The client IDs of the instances. An instance uses one ID for its consumers and its producer. */
+  readonly clientIds: readonly string[];
+  readonly outputs: readonly string[];
+}
+
+/** Returns no outputs if the group is empty, is rebalancing or belongs to another library. */
+export function toStreamsApplication(group: GroupDescription | undefined): StreamsApplication {
+  const members = group?.assignor === ASSIGNOR_NAME ? group.members : [];
+  const outputs = new Set(members.flatMap(({ userData }) => parseOutputs(userData)));
+  return { clientIds: members.map(({ clientId }) => clientId), outputs: [...outputs].slice(0, MAX_OUTPUTS) };
+}
+
+/** Returns the topic that every application has from its first start until it is reset. */
+export const metadataTopicOf = (id: string): string => `${id}.streams.internal`;
+
+/** Returns the ID of the application that would have an internal topic with this name. */
+export const ownerOfTopic = (topic: string): string | undefined => INTERNAL_TOPIC.exec(topic)?.[1];
+
+function parseOutputs(userData: Uint8Array | undefined): string[] {
+  if (userData === undefined || userData.length > MAX_USER_DATA_BYTES) return [];
+  try {
+    const { outputs } = JSON.parse(new TextDecoder().decode(userData)) as { outputs: unknown };
+    return Array.isArray(outputs) ? outputs.filter((topic) => typeof topic === 'string') : [];
+  } catch {
+    return [];
+  }
+}
