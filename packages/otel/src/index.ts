@@ -6,4 +6,5 @@
  *     instrument();   // after the SDK has been set up
  */
 
+export { instrumentStreams, type ObservedApplication } from './instrument-streams.ts';
 export { inProcessSpan, instrument, type InstrumentationOptions } from './instrumentation.ts';

@@ -86,8 +86,8 @@ export interface InstrumentationOptions {
   readonly keys?: boolean;
 }
 
-const NAME = '@moldau/otel';
-const VERSION = '0.1.0';
+export const NAME = '@moldau/otel';
+export const VERSION = '0.1.0';
 
 /** The OpenTelemetry context of the record that is being processed. `inProcessSpan` reads it. */
 const processContextStore = new AsyncLocalStorage<Context | undefined>();

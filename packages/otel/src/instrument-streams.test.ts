@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';
+import { instrumentStreams, type ObservedApplication } from './instrument-streams.ts';
+
+const STATUS: ObservedApplication['status'] = {
+  state: 'restoring',
+  tasks: [
+    { id: 'clicks-0', state: 'running', lag: 11, entries: { counts: 12 } },
+    { id: 'clicks-1', state: 'restoring', lag: 13, entries: {} },
+  ],
+  counters: {
+    processed: 1,
+    late: 2,
+    dropped: 3,
+    failed: 4,
+    restored: 5,
+    commits: 6,
+    failedCommits: 7,
+    rebalances: 8,
+  },
+  cacheBytes: 9,
+};
+
+class Reader extends MetricReader {
+  protected override async onShutdown(): Promise<void> {}
+  protected override async onForceFlush(): Promise<void> {}
+}
+
+function setUp() {
+  const reader = new Reader();
+  const meter = new MeterProvider({ readers: [reader] }).getMeter('test');
+  const app = { id: 'stats', status: STATUS };
+  const stop = instrumentStreams(app, { meter });
+  const collect = async () =>
+    (await reader.collect()).resourceMetrics.scopeMetrics.flatMap(({ metrics }) => metrics);
+  /** Returns the series that are not 0, as `NAME ATTRIBUTES VALUE`. */
+  const listSeries = async (): Promise<string[]> =>
+    (await collect()).flatMap(({ descriptor, dataPoints }) =>
+      dataPoints.flatMap(({ attributes, value }) => {
+        const name = descriptor.name.replace('moldau.streams.', '');
+        return value === 0 ? [] : [name, ...Object.values(attributes), JSON.stringify(value)].join(' ');
+      }),
+    );
+  return { app, stop, collect, listSeries };
+}
+
+test('reports the status of an application until it is stopped', async () => {
+  const { app, stop, listSeries } = setUp();
+  assert.deepEqual(await listSeries(), [
+    'records.processed stats 1',
+    'records.late stats 2',
+    'records.dropped stats 3',
+    'records.failed stats 4',
+    'records.restored stats 5',
+    'commits stats 6',
+    'commits.failed stats 7',
+    'rebalances stats 8',
+    'instances stats restoring 1',
+    'tasks stats restoring 1',
+    'tasks stats running 1',
+    'task.lag stats clicks-0 running 11',
+    'task.lag stats clicks-1 restoring 13',
+    'store.entries stats clicks-0 counts 12',
+    'cache.size stats 9',
+  ]);
+  stop();
+  app.status = { ...STATUS, cacheBytes: 99 };
+  assert.ok(!(await listSeries()).includes('cache.size stats 99'));
+});
+
+test('reports 0 for a task that has moved to another instance', async () => {
+  const { app, listSeries } = setUp();
+  await listSeries();
+  app.status = { ...STATUS, tasks: STATUS.tasks.slice(0, 1) };
+  assert.deepEqual(
+    (await listSeries()).filter((series) => series.startsWith('task')),
+    ['tasks stats running 1', 'task.lag stats clicks-0 running 11'],
+  );
+});
+
+test('the metrics reference lists every metric and attribute', async () => {
+  const page = readFileSync(new URL('../../../docs/reference/metrics.md', import.meta.url), 'utf8');
+  for (const { descriptor, dataPoints } of await setUp().collect())
+    for (const name of [descriptor.name, ...Object.keys(dataPoints[0]!.attributes)])
+      assert.ok(page.includes(`\`${name}\``), name);
+});
