@@ -11,9 +11,11 @@ export interface LocalBroker {
 
 export async function startBroker(directory: string): Promise<LocalBroker> {
   const program = join(import.meta.dirname, '..', '..', 'packages', 'cli', 'src', 'main.ts');
+  // Each group has one member, so the broker need not wait for others.
+  const config = 'group.initial.rebalance.delay.ms=0';
   const broker = spawn(
     process.execPath,
-    [program, 'serve', '--listen', '127.0.0.1:0', '--data', directory],
+    [program, 'serve', '--listen', '127.0.0.1:0', '--data', directory, '--set', config],
     // Use a separate process group, so that Ctrl-C reaches only this process and the broker outlives its
     // clients. The broker also exits when the IPC channel closes.
     { stdio: ['ignore', 'pipe', 'pipe', 'ipc'], detached: true },

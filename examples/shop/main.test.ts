@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
-import type { DashboardUpdate } from './shop-stats.ts';
+import type { DashboardUpdate } from './shop-view.ts';
 import type { ShopEvent } from './shop-event.ts';
 
 void test('a purchase reaches the dashboard, after posts that are not shop events', async () => {

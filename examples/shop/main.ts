@@ -1,7 +1,7 @@
 // `npm run example:shop`: a small shop whose clicks are stored in a topic, shown on a dashboard and archived
 // in files.
 //
-//     shop page ──┐                                         ┌──> dashboard (own consumer, or --search)
+//     shop page ──┐                                         ┌──> dashboard (streams, or --search)
 //                 ├──> collector (http source) ──> clicks ──┤
 //     visitors ───┘                                         └──> archive (files, or --hdfs)
 
@@ -10,15 +10,17 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { bytes, connect, json, type Kafka, nullable, string, topic } from '@moldau/client';
+import { connect, json, type Kafka, string, topic } from '@moldau/client';
 import { formatLogEvent, runConnectors, type RunningConnectors } from '@moldau/connect';
+import { streams } from '@moldau/streams';
 import { runCartReminders } from './cart-reminders.ts';
 import { startBroker } from './local-broker.ts';
 import { storeOrders } from './orders.ts';
 import { PageServer } from './page-server.ts';
 import { querySearchEngine } from './search-stats.ts';
-import { parseEvent, PRICES, type ShopEvent } from './shop-event.ts';
-import { type DashboardUpdate, MINUTES, ShopStats } from './shop-stats.ts';
+import { PRICES, type ShopEvent } from './shop-event.ts';
+import { defineShopStats } from './shop-stats.ts';
+import { type DashboardUpdate, MINUTES } from './shop-view.ts';
 import { visit, visitorsAt } from './traffic.ts';
 
 const { values } = parseArgs({
@@ -40,10 +42,6 @@ const MINUTE_MS = 60_000;
 const UPDATE_INTERVAL_MS = 250;
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const clicks = topic('clicks', { key: string(), value: json<ShopEvent>() });
-/**
- * Anyone can post to the collector, so the reader must accept any key and value, and validate them itself.
- */
-const rawClicks = topic('clicks', { key: nullable(bytes()), value: nullable(bytes()) });
 
 const localBroker = values.brokers === undefined ? await startBroker(join(values.data, 'broker')) : undefined;
 const kafka = connect({ brokers: values.brokers?.split(',') ?? [localBroker!.address] });
@@ -69,12 +67,15 @@ const site = `http://localhost:${(pages.server.address() as AddressInfo).port}`;
 print(`\nDashboard:  ${site}\nShop:       ${site}/shop`);
 print(`Archive:    ${values.hdfs ?? join(values.data, 'archive')}\n\nPress Ctrl-C to stop.`);
 
-const stats = new ShopStats();
-const reader = kafka.consumer({
-  assign: Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: rawClicks, partition })),
-  from: { time: Date.now() - MINUTES * MINUTE_MS },
-});
-if (values.search === undefined) void countClicks();
+const stats = streams(kafka, { id: 'shop-stats', stateDirectory: join(values.data, 'state') });
+const queryStats = defineShopStats(stats);
+if (values.search === undefined)
+  stats
+    .start()
+    .then(() => stats.stopped)
+    .catch((error: Error) => {
+      if (stats.status.state === 'failed') print(`The dashboard has stopped: ${error.message}`);
+    });
 /** The latest view sent to the dashboard. */
 let latestView: DashboardUpdate['view'] | undefined;
 const visitors = setInterval(sendVisitors, 1000);
@@ -145,10 +146,6 @@ function connectorConfigs(): Record<string, Record<string, unknown>> {
   };
 }
 
-async function countClicks(): Promise<void> {
-  for await (const { value } of reader) stats.add(parseEvent(value), Date.now());
-}
-
 /** Sends updates sequentially, so that queries do not pile up on a slow search engine. */
 async function publishUpdates(): Promise<void> {
   for (;;) {
@@ -158,24 +155,25 @@ async function publishUpdates(): Promise<void> {
 }
 
 async function publishUpdate({ status }: RunningConnectors): Promise<void> {
-  let stale = false;
-  if (values.search === undefined) latestView = stats.view(Date.now());
-  else
-    await querySearchEngine(values.search, Date.now()).then(
-      (view) => (latestView = view),
-      () => (stale = true),
-    );
+  const { search } = values;
+  let hasFailed = false;
+  await (search === undefined ? queryStats(Date.now()) : querySearchEngine(search, Date.now())).then(
+    (view) => (latestView = view),
+    () => (hasFailed = true),
+  );
   if (latestView === undefined) return;
   const destinations = status.flatMap(({ name, lag, state }) =>
     name === 'index' || name === 'archive' ? [{ name, lag, retrying: state !== 'running' } as const] : [],
   );
-  const page = { name: 'page', lag: 0, retrying: false } as const;
+  const inputTasks = stats.status.tasks.filter(({ id }) => id.startsWith('clicks-'));
+  const lag = inputTasks.reduce((sum, task) => sum + task.lag, 0);
+  const page = { name: 'page', lag, retrying: hasFailed } as const;
   const stored = status.find(({ name }) => name === 'collect')!.records;
   const update: DashboardUpdate = {
     view: latestView,
     stored,
-    destinations: values.search === undefined ? [page, ...destinations] : destinations,
-    stale,
+    destinations: search === undefined ? [page, ...destinations] : destinations,
+    stale: hasFailed && search !== undefined,
   };
   pages.broadcast(update);
 }
@@ -214,7 +212,7 @@ async function post(event: ShopEvent): Promise<void> {
 async function shutDown(): Promise<void> {
   clearInterval(visitors);
   pages.close();
-  await connectors.close();
+  await Promise.all([stats.close(), connectors.close()]);
   await kafka.close();
   await localBroker?.close();
   process.exit();

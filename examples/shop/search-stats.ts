@@ -1,7 +1,7 @@
 // Computes the dashboard view with one aggregation query to a search engine.
 
 import { SOURCES, type Source, type Step, STEPS } from './shop-event.ts';
-import { MINUTES, type ShopView } from './shop-stats.ts';
+import { MINUTES, type ShopView } from './shop-view.ts';
 
 const MINUTE_MS = 60_000;
 

@@ -1,123 +1,116 @@
-// Aggregates the last half hour of events in memory, for use without a search engine.
+// Computes the dashboard's figures with @moldau/streams, for use without a search engine.
 //
-// Invariant: memory is proportional to the visitors of the last half hour. Older data is evicted.
+//            ┌──> by step ─────────────────────────> clicks-per-minute ────┐
+//   clicks ──┼──> payments by product ─────────────> sales-per-minute ─────┼──> the last half hour
+//            └──> a session for each visitor and ──> visitors-per-minute ──┘
+//                 step, and visitor and source
+//
+// Invariant: the stores keep about half an hour of event time.
 
-import { isShopEvent, type Source, SOURCES, type Step, STEPS } from './shop-event.ts';
+import { bytes, nullable, topic } from '@moldau/client';
+import { minutes, type TopologyBuilder } from '@moldau/streams';
+import { isShopEvent, parseEvent, type ShopEvent, SOURCES, type Step, STEPS } from './shop-event.ts';
+import { MINUTES, type ShopView } from './shop-view.ts';
 
-export const MINUTES = 30;
-const MINUTE_MS = 60_000;
+const PERIOD_MS = minutes(MINUTES);
+/** A minute accepts events for as long as the dashboard shows it. */
+const PER_MINUTE = { size: minutes(1), grace: PERIOD_MS, retention: PERIOD_MS + minutes(1) };
 
-/** The data that the dashboard shows. */
-export interface ShopView {
-  /** The last entry is the current minute. `at` is the start of the minute, as a Unix timestamp in ms. */
-  readonly minutes: readonly { readonly at: number; readonly clicks: number; readonly money: number }[];
-  /** The number of visitors who reached each step. */
-  readonly funnel: Readonly<Record<Step, number>>;
-  /** Best sellers first. */
-  readonly sellers: readonly { readonly product: string; readonly sold: number; readonly money: number }[];
-  /** Visitors per traffic source, largest first. */
-  readonly sources: readonly { readonly source: Source; readonly visitors: number }[];
-  readonly orders: number;
-}
-
-interface Sold {
-  readonly sold: number;
+interface Totals {
+  readonly count: number;
   readonly money: number;
 }
 
-interface Minute {
-  clicks: number;
-  money: number;
-  readonly visitors: Readonly<Record<Step, Set<string>>>;
-  readonly sources: Map<Source, Set<string>>;
-  readonly sold: Map<string, Sold>;
-}
+const NONE: Totals = { count: 0, money: 0 };
+const TOTALS = {
+  initial: () => NONE,
+  add: (totals: Totals, { amount }: ShopEvent) => plus(totals, { count: 1, money: amount }),
+};
 
-export class ShopStats {
-  readonly #minutes = new Map<number, Minute>();
+/** Anyone can post to the collector, so the key can be anything, and an invalid value is read as null. */
+export const untrustedClicks = topic('clicks', {
+  key: nullable(bytes()),
+  value: {
+    name: 'shop event',
+    serialize: (event: ShopEvent | null) => Buffer.from(JSON.stringify(event)),
+    deserialize(value: Uint8Array | null) {
+      const event = parseEvent(value);
+      return isShopEvent(event) && Date.parse(event.at) >= 0 ? event : null;
+    },
+  },
+});
 
-  /** Ignores invalid events, because anyone can post to the collector. */
-  add(event: unknown, now: number): void {
-    if (!isShopEvent(event)) return;
-    const at = Math.floor(Date.parse(event.at) / MINUTE_MS);
-    const current = Math.floor(now / MINUTE_MS);
-    if (!(at > current - MINUTES && at <= current + 1)) return;
-    for (const old of this.#minutes.keys()) if (old <= current - MINUTES) this.#minutes.delete(old);
-    const minute = this.#minutes.get(at) ?? emptyMinute();
-    this.#minutes.set(at, minute);
-    minute.clicks++;
-    minute.money += event.amount;
-    minute.visitors[event.step].add(event.visitor);
-    addTo(minute.sources, event.source, event.visitor);
-    if (event.step === 'pay') addSold(minute.sold, event.product, { sold: 1, money: event.amount });
-  }
+/** Defines the topology. Returns a function that queries the half hour that ends at `now`. */
+export function defineShopStats(app: TopologyBuilder): (now: number) => Promise<ShopView> {
+  const events = app
+    .stream(untrustedClicks, {
+      // A browser's clock can be wrong, and a time in the future would close the current windows.
+      timestamp: (event, _key, storedAt) => Math.min(event ? Date.parse(event.at) : storedAt, storedAt),
+    })
+    .filter((event) => event !== null);
 
-  view(now: number): ShopView {
-    const current = Math.floor(now / MINUTE_MS);
-    const minuteIndexes = Array.from({ length: MINUTES }, (_, at) => current - MINUTES + 1 + at);
-    const minutes = minuteIndexes.flatMap((number) => this.#minutes.get(number) ?? []);
-    const all = new Map<string, Sold>();
-    for (const minute of minutes) for (const [product, sold] of minute.sold) addSold(all, product, sold);
-    const countVisitors = (step: Step): number =>
-      countDistinct(minutes.map(({ visitors }) => visitors[step]));
+  const clicks = events
+    .groupBy(({ step }) => step)
+    .window(PER_MINUTE)
+    .aggregate({ name: 'clicks-per-minute', ...TOTALS });
+
+  const sales = events
+    .filter(({ step }) => step === 'pay')
+    .groupBy(({ product }) => product)
+    .window(PER_MINUTE)
+    .aggregate({ name: 'sales-per-minute', ...TOTALS });
+
+  // A visitor counts only in the minute of their latest click, so a sum of minutes counts nobody twice. When
+  // a session grows, it is deleted at its old end and emitted at its new end.
+  const visitors = events
+    .flatMap(({ visitor, step, source }) =>
+      [step, source].map((category) => ({ key: { visitor, category }, value: 1 })),
+    )
+    .groupByKey()
+    .session({ gap: PERIOD_MS, grace: 0, retention: PERIOD_MS })
+    .count({ name: 'visits' })
+    .toStream()
+    // A second click in a session's only millisecond updates the session without deleting it.
+    .filter((count, { start, end }) => count === null || count === 1 || start < end)
+    .groupBy((_count, { key }) => key.category)
+    .window(PER_MINUTE)
+    .aggregate({
+      name: 'visitors-per-minute',
+      initial: () => 0,
+      add: (sum, count) => sum + (count === null ? -1 : 1),
+    });
+
+  return async (now) => {
+    const from = (Math.floor(now / minutes(1)) - MINUTES + 1) * minutes(1);
+    const period = { from, to: now };
+    const byMinute = new Map<number, Totals>();
+    for await (const { start, value } of clicks.range(period))
+      byMinute.set(start, plus(byMinute.get(start), value));
+    const byProduct = new Map<string, Totals>();
+    for await (const { key, value } of sales.range(period))
+      byProduct.set(key, plus(byProduct.get(key), value));
+    const byCategory = new Map<string, number>();
+    for await (const { key, value } of visitors.range(period))
+      byCategory.set(key, (byCategory.get(key) ?? 0) + value);
+    const countVisitors = (category: string): number => byCategory.get(category) ?? 0;
     return {
-      minutes: minuteIndexes.map((number) => {
-        const { clicks = 0, money = 0 } = this.#minutes.get(number) ?? {};
-        return { at: number * MINUTE_MS, clicks, money };
+      minutes: Array.from({ length: MINUTES }, (_, index) => {
+        const at = from + minutes(index);
+        const { count, money } = byMinute.get(at) ?? NONE;
+        return { at, clicks: count, money };
       }),
       funnel: Object.fromEntries(STEPS.map((step) => [step, countVisitors(step)])) as Record<Step, number>,
-      sellers: [...all]
-        .map(([product, sold]) => ({ product, ...sold }))
+      sellers: [...byProduct]
+        .map(([product, { count, money }]) => ({ product, sold: count, money }))
         .sort((a, b) => b.sold - a.sold || b.money - a.money),
-      sources: SOURCES.map((source) => ({
-        source,
-        visitors: countDistinct(minutes.map(({ sources }) => sources.get(source) ?? new Set())),
-      })).sort((a, b) => b.visitors - a.visitors),
-      orders: [...all.values()].reduce((sum, { sold }) => sum + sold, 0),
+      sources: SOURCES.map((source) => ({ source, visitors: countVisitors(source) })).sort(
+        (a, b) => b.visitors - a.visitors,
+      ),
+      orders: [...byProduct.values()].reduce(plus, NONE).count,
     };
-  }
-}
-
-function emptyMinute(): Minute {
-  const visitors = {
-    view: new Set<string>(),
-    cart: new Set<string>(),
-    checkout: new Set<string>(),
-    pay: new Set<string>(),
   };
-  return { clicks: 0, money: 0, visitors, sources: new Map(), sold: new Map() };
 }
 
-function addSold(all: Map<string, Sold>, product: string, { sold, money }: Sold): void {
-  const existing = all.get(product) ?? { sold: 0, money: 0 };
-  all.set(product, { sold: existing.sold + sold, money: existing.money + money });
-}
-
-function addTo<K>(sets: Map<K, Set<string>>, key: K, value: string): void {
-  const set = sets.get(key) ?? new Set();
-  sets.set(key, set.add(value));
-}
-
-function countDistinct(sets: readonly ReadonlySet<string>[]): number {
-  const all = new Set<string>();
-  for (const set of sets) for (const each of set) all.add(each);
-  return all.size;
-}
-
-/** An update that the server pushes to the dashboard. */
-export interface DashboardUpdate {
-  readonly view: ShopView;
-  /** Clicks stored since startup. */
-  readonly stored: number;
-  /**
-   * The consumers of the clicks. `lag` is the number of clicks not yet delivered, and `retrying` means that
-   * the destination is not responding.
-   */
-  readonly destinations: readonly {
-    readonly name: 'index' | 'page' | 'archive';
-    readonly lag: number;
-    readonly retrying: boolean;
-  }[];
-  /** True if the view is out of date because the search engine is not responding. */
-  readonly stale: boolean;
+function plus(totals: Totals | undefined, { count, money }: Totals): Totals {
+  return { count: (totals?.count ?? 0) + count, money: (totals?.money ?? 0) + money };
 }

@@ -1,7 +1,7 @@
 // The dashboard page. It renders the updates that the server pushes.
 
 import * as echarts from 'echarts';
-import type { DashboardUpdate } from '../shop-stats.ts';
+import type { DashboardUpdate } from '../shop-view.ts';
 import type { Step } from '../shop-event.ts';
 import { isDark, language, renderPicture, initPage, isProduct, shortWon, won, WORDS } from './words.ts';
 
