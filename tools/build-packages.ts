@@ -43,6 +43,7 @@ const DESCRIPTIONS = {
   testcontainers: 'A Testcontainers module that runs a Kafka-compatible Moldau broker',
   otel: 'OpenTelemetry for @moldau/client',
   registry: 'Avro, Protobuf and JSON Schema serdes for @moldau/client, and a schema registry client',
+  streams: 'Stream processing with the semantics of Kafka Streams: windows, joins and exactly-once state',
   connect:
     'Connectors between Kafka topics and files, search engines and HDFS, compatible with Kafka ' +
     'Connect configs',
@@ -147,9 +148,12 @@ async function buildLibrary(
   const dist = join(directory, 'dist');
   const modules = join(dist, 'modules');
   // The dependencies in the registry's package.json are those of its server, which only the CLI and
-  // @moldau/testing include.
+  // @moldau/testing include. @moldau/streams bundles devalue, which has no CommonJS build, and leaves
+  // compression to the application's client.
   const { direct, optional } =
-    name === 'registry' ? { direct: {}, optional: {} } : findThirdPartyDependencies(root, name);
+    name === 'registry' || name === 'streams'
+      ? { direct: {}, optional: {} }
+      : findThirdPartyDependencies(root, name);
   const external = Object.keys({ ...direct, ...optional });
   const inputs = await bundlePackage(root, name, ['index'], modules, external);
   writeFileSync(join(modules, 'package.json'), json({ type: 'module' }));
@@ -203,7 +207,7 @@ if (major < ${major} || (major === ${major} && minor < ${minor}))
 
 /**
  * Every broker loads the first three at startup, and their many small files would take longer than Moldau's
- * own code. The CLI uses only a small part of Amazon's libraries.
+ * own code. The CLI uses only a small part of Amazon's libraries, and nothing of devalue.
  */
 const BUNDLED_INTO_CLI: ReadonlySet<string> = new Set([
   'commander',
@@ -212,6 +216,7 @@ const BUNDLED_INTO_CLI: ReadonlySet<string> = new Set([
   '@aws-sdk/credential-provider-node',
   '@smithy/core',
   '@smithy/signature-v4',
+  'devalue',
 ]);
 
 /** Builds the CLI and returns the fields for its package.json. */

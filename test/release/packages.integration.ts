@@ -14,7 +14,7 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { isBuiltin, stripTypeScriptTypes } from 'node:module';
+import { createRequire, isBuiltin, stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test, type TestContext } from 'node:test';
@@ -118,9 +118,28 @@ void describe('the packages', { concurrency: 4 }, () => {
     assert.equal(output, 'stored at 0\no-1 TWELVE\n');
   });
 
+  void test('a stream processing application runs with the client and the serdes of other packages', async () => {
+    const program = readFileSync(join(import.meta.dirname, 'streams-program.ts'), 'utf8');
+    writeFileSync(join(project, 'streams.js'), stripTypeScriptTypes(program));
+    const options = { cwd: project, deadlineMs: TIMEOUT_MS };
+    assert.equal(await runCommand(process.execPath, ['streams.js'], options), 'counted\n');
+  });
+
+  void test('@moldau/streams has no internal entry points, and the CLI does not load node:sqlite', async () => {
+    for (const entry of ['admin', 'test-support'])
+      assert.throws(() => createRequire(join(project, 'program.js')).resolve(`@moldau/streams/${entry}`), {
+        code: 'ERR_PACKAGE_PATH_NOT_EXPORTED',
+      });
+    // Node.js 24 prints a warning when it loads that module.
+    const cli = join(project, 'node_modules', '@moldau', 'cli');
+    const imported = await findImportedPackages(globSync('dist/*.js', { cwd: cli }), cli);
+    assert.ok(!imported.includes('node:sqlite'));
+  });
+
   void test('a CommonJS program runs without ES module support, as in Jest', async () => {
     const program = `const { Kafka } = require('@moldau/kafkajs');
     const { startBroker } = require('@moldau/testing');
+    require('@moldau/streams').testDriver();
     startBroker().then(async (broker) => {
       const admin = new Kafka({ brokers: broker.brokers, logLevel: 0 }).admin();
       await admin.createTopics({ topics: [{ topic: 'orders' }] });
@@ -143,7 +162,7 @@ void describe('the packages', { concurrency: 4 }, () => {
   });
 
   void test('TypeScript programs compile', async () => {
-    const files = ['installed-program.ts', 'bundled-program.ts', 'schemas-program.ts'];
+    const files = ['installed-program.ts', 'bundled-program.ts', 'schemas-program.ts', 'streams-program.ts'];
     for (const file of files) copyFileSync(join(import.meta.dirname, file), join(project, file));
     const config = {
       compilerOptions: {
@@ -182,7 +201,7 @@ void describe('the packages', { concurrency: 4 }, () => {
         [],
         name,
       );
-      if (!['otel', 'registry', 'testcontainers'].includes(name))
+      if (!['otel', 'registry', 'streams', 'testcontainers'].includes(name))
         assert.ok('snappy' in optionalDependencies!, name);
     }
   });
