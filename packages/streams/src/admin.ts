@@ -23,21 +23,31 @@ type InstanceDescription = Pick<
   'memberId' | 'clientId' | 'clientHost' | 'assignment'
 >;
 
+interface CallOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** In ms. */
+  readonly timeout?: number;
+}
+
 /** Returns undefined if there is no application with this id. */
 export async function describeApplication(
   kafka: Kafka,
   id: string,
-  signal?: AbortSignal,
+  call: CallOptions = {},
 ): Promise<ApplicationDescription | undefined> {
   const metadata = new MetadataTopic(kafka, id);
-  if ((await describeTopics(kafka, [metadata.name], signal)).size === 0) return undefined;
+  const found = await kafka.admin.topics
+    .describe(metadata.name, call)
+    .catch(ignore('UNKNOWN_TOPIC_OR_PARTITION'));
+  if (found === undefined) return undefined;
+  const { signal } = call;
   const description = await metadata.readDescription(signal);
   const internal = await describeTopics(
     kafka,
     description ? listInternalTopics(id, description) : [],
     signal,
   );
-  const group = await kafka.admin.groups.describe(id, { signal }).catch(ignoreMissingGroup);
+  const group = await kafka.admin.groups.describe(id, call).catch(ignore('GROUP_ID_NOT_FOUND'));
   return {
     id,
     description,
@@ -59,14 +69,15 @@ export async function describeApplication(
 export async function resetApplication(
   kafka: Kafka,
   { id, topics }: ApplicationDescription,
-  signal?: AbortSignal,
+  call: CallOptions = {},
 ): Promise<void> {
-  await kafka.admin.groups.delete(id, { signal }).catch(ignoreMissingGroup);
-  (await kafka.admin.topics.delete(topics.slice(0, -1), { signal })).orThrow();
-  await kafka.admin.topics.delete(topics.at(-1)!, { signal });
+  await kafka.admin.groups.delete(id, call).catch(ignore('GROUP_ID_NOT_FOUND'));
+  (await kafka.admin.topics.delete(topics.slice(0, -1), call)).orThrow();
+  await kafka.admin.topics.delete(topics.at(-1)!, call);
 }
 
-function ignoreMissingGroup(error: unknown): undefined {
-  if (codeOf(error) === 'GROUP_ID_NOT_FOUND') return undefined;
-  throw error;
+function ignore(code: string): (error: unknown) => undefined {
+  return (error) => {
+    if (codeOf(error) !== code) throw error;
+  };
 }

@@ -83,7 +83,7 @@ export function addStreamsReset(parent: Command): void {
             `The offsets and all state of ${id} will be deleted, including ${formatNames('topic', topics)}.`,
           );
           const { resetApplication } = await import('@moldau/streams/admin');
-          await resetApplication(await context.kafka(), application, context.signal);
+          await resetApplication(await context.kafka(), application, context.call);
         }
         const outcome = dryRun ? 'would be deleted' : 'deleted';
         await context.output.show({
@@ -96,7 +96,7 @@ export function addStreamsReset(parent: Command): void {
 
 async function findApplication(context: CommandContext, id: string): Promise<ApplicationDescription> {
   const { describeApplication } = await import('@moldau/streams/admin');
-  const application = await describeApplication(await context.kafka(), id, context.signal);
+  const application = await describeApplication(await context.kafka(), id, context.call);
   if (application !== undefined) return application;
   throw notFound(
     `There is no @moldau/streams application ${id}.`,
