@@ -125,15 +125,11 @@ void describe('the packages', { concurrency: 4 }, () => {
     assert.equal(await runCommand(process.execPath, ['streams.js'], options), 'counted\n');
   });
 
-  void test('@moldau/streams has no internal entry points, and the CLI does not load node:sqlite', async () => {
+  void test('@moldau/streams has no internal entry points', () => {
     for (const entry of ['admin', 'test-support'])
       assert.throws(() => createRequire(join(project, 'program.js')).resolve(`@moldau/streams/${entry}`), {
         code: 'ERR_PACKAGE_PATH_NOT_EXPORTED',
       });
-    // Node.js 24 prints a warning when it loads that module.
-    const cli = join(project, 'node_modules', '@moldau', 'cli');
-    const imported = await findImportedPackages(globSync('dist/*.js', { cwd: cli }), cli);
-    assert.ok(!imported.includes('node:sqlite'));
   });
 
   void test('a CommonJS program runs without ES module support, as in Jest', async () => {
@@ -287,6 +283,10 @@ void describe('the packages', { concurrency: 4 }, () => {
     await run(['topics', 'create', 'greetings']);
     await run(['produce', 'greetings', '-z', 'snappy', '-q'], 'hello\nworld\n');
     assert.equal(await run(['consume', 'greetings', '--exit']), 'hello\nworld\n');
+    await assert.rejects(
+      run(['streams', 'describe', 'greetings']),
+      /There is no @moldau\/streams application/,
+    );
     assert.match(proxy.output(), /→ Produce .*greetings-0/);
     assert.doesNotMatch(proxy.output(), /cannot be decoded/);
   });
