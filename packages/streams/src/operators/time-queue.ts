@@ -4,15 +4,19 @@
 //
 // Invariants:
 // - No entry sorts before `#from`, so the check for due entries usually needs no scan.
+// - `#ahead` has the key of every entry up to its last key. It can also have keys that were deleted since.
 // - One call of `drain()` visits a bounded number of entries.
 
 import { AFTER_ALL, decodeTime, type Encoded, encodeTime, TIME_LENGTH } from '../state/encoding.ts';
+import { lowerBound } from '../state/sorted-keys.ts';
 import type { Entry } from '../state/state-database.ts';
 import type { Store } from '../state/store.ts';
 import type { TaskContext } from '../topology/node.ts';
 
 /** The number of results that an operator emits by itself before the task gets control back. */
 export const RESULTS_PER_STEP = 256;
+/** Most calls of `drain()` find only one due entry, and a scan for each call would dominate their cost. */
+const KEYS_AHEAD = 128;
 
 export class TimeQueue {
   readonly #context: TaskContext;
@@ -22,8 +26,8 @@ export class TimeQueue {
   /** A lower bound of all times. */
   #earliest = 0;
   #undoCount = -1;
-  /** The lowest key that was put during the current visit. */
-  #lowestPut: string | undefined;
+  /** The first keys of the queue, in order. */
+  #ahead: string[] = [];
 
   /** @param prefix one character */
   constructor(context: TaskContext, store: Store, prefix: string) {
@@ -38,6 +42,7 @@ export class TimeQueue {
       this.#undoCount = this.#context.undoCount;
       this.#from = this.#prefix;
       this.#earliest = 0;
+      this.#ahead = [];
     }
     return this.#earliest;
   }
@@ -49,7 +54,7 @@ export class TimeQueue {
   /** Sets the entry of a key from `keyOf(time, id)`. */
   put(key: string, time: number, value: Encoded, timestamp: number): void {
     this.#context.put(this.#store, key, value, timestamp);
-    if (this.#lowestPut !== undefined && key < this.#lowestPut) this.#lowestPut = key;
+    if (this.#ahead.length > 0 && key < this.#ahead.at(-1)!) this.#insertAhead(key);
     if (time > this.earliest || key >= this.#from) return;
     this.#from = key;
     this.#earliest = time;
@@ -73,26 +78,26 @@ export class TimeQueue {
         this.#context.requestResume();
         return false;
       }
-      // Most calls find only a few due entries.
-      const limit = budget === RESULTS_PER_STEP ? 4 : Math.min(64, budget);
-      const rows = this.#store.scan(this.#from, this.#prefix + AFTER_ALL, limit);
-      if (rows.length === 0) [this.#from, this.#earliest] = [this.#prefix + AFTER_ALL, Infinity];
-      this.#lowestPut = AFTER_ALL;
-      for (const [key] of rows) {
-        // A visit has added an entry that comes first, so the rows are out of date.
-        if (this.#lowestPut < key || this.#context.isStepFull) break;
-        const time = decodeTime(key, 1);
-        this.#from = key;
-        this.#earliest = time;
-        if (time > upTo) break;
-        budget--;
-        const entry = this.#store.get(key);
-        if (entry === undefined) continue;
-        this.#context.delete(this.#store, key);
-        visit?.(time, key.slice(1 + TIME_LENGTH), entry);
-      }
-      this.#lowestPut = undefined;
+      if (this.#ahead.length === 0)
+        this.#ahead = this.#store.prefetch(this.#from, this.#prefix + AFTER_ALL, KEYS_AHEAD);
+      const key = this.#ahead[0];
+      this.#from = key ?? this.#prefix + AFTER_ALL;
+      const time = (this.#earliest = key === undefined ? Infinity : decodeTime(key, 1));
+      if (key === undefined || time > upTo) break;
+      this.#ahead.shift();
+      const entry = this.#store.get(key);
+      if (entry === undefined) continue;
+      budget--;
+      this.#context.delete(this.#store, key);
+      visit?.(time, key.slice(1 + TIME_LENGTH), entry);
     }
     return true;
+  }
+
+  #insertAhead(key: string): void {
+    const at = lowerBound(this.#ahead, key);
+    if (this.#ahead[at] === key) return;
+    this.#ahead.splice(at, 0, key);
+    if (this.#ahead.length > KEYS_AHEAD) this.#ahead.pop();
   }
 }

@@ -47,7 +47,8 @@ export class SortedKeys {
   }
 }
 
-function lowerBound(keys: readonly string[], key: string): number {
+/** Returns the index of the first of the sorted `keys` that is not before `key`. */
+export function lowerBound(keys: readonly string[], key: string): number {
   let low = 0;
   for (let high = keys.length; low < high;) {
     const middle = (low + high) >>> 1;

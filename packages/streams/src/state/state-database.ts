@@ -42,6 +42,9 @@ const SCHEMA = `
 const upsertRows = (count: number): string =>
   `INSERT OR REPLACE INTO entries VALUES ${Array.from({ length: count }, () => '(?, ?, ?, ?)').join()}`;
 const [UPSERT_ONE, UPSERT_MANY] = [upsertRows(1), upsertRows(ROWS_PER_STATEMENT)];
+const deleteRows = (count: number): string =>
+  `DELETE FROM entries WHERE store = ? AND key IN (${Array.from({ length: count }, () => '?').join()})`;
+const [DELETE_ONE, DELETE_MANY] = [deleteRows(1), deleteRows(ROWS_PER_STATEMENT)];
 
 export class StateDatabase {
   readonly #database: DatabaseSync;
@@ -135,16 +138,19 @@ export class StateDatabase {
     return rows.map(([key, value, timestamp]) => [key, { value, timestamp }]);
   }
 
-  /** Applies changes atomically. A change without an entry deletes its key. */
+  /** Applies changes atomically. A change without an entry deletes its key. Each key may occur once. */
   write(store: number, changes: Iterable<readonly [string, Entry | undefined]>, checkpoint: string): void {
     this.#run('BEGIN');
     try {
       const values: SQLInputValue[] = [];
+      const deleted: string[] = [];
       for (const [key, entry] of changes) {
-        if (entry === undefined) this.#run('DELETE FROM entries WHERE store = ? AND key = ?', store, key);
-        else if (values.push(store, key, entry.value, entry.timestamp) === 4 * ROWS_PER_STATEMENT)
+        if (entry === undefined) {
+          if (deleted.push(key) === ROWS_PER_STATEMENT) this.#run(DELETE_MANY, store, ...deleted.splice(0));
+        } else if (values.push(store, key, entry.value, entry.timestamp) === 4 * ROWS_PER_STATEMENT)
           this.#run(UPSERT_MANY, ...values.splice(0));
       }
+      for (const key of deleted) this.#run(DELETE_ONE, store, key);
       while (values.length > 0) this.#run(UPSERT_ONE, ...values.splice(0, 4));
       this.#run('UPDATE stores SET checkpoint = ? WHERE id = ?', checkpoint, store);
       this.#run('COMMIT');

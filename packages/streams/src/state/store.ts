@@ -98,8 +98,8 @@ export class Store implements Undoable {
   /** The keys whose slots may differ from SQLite. */
   #written = new SortedKeys();
   #changed: Slot[] = [];
-  #unflushed: string[] = [];
-  #flush: { readonly keys: string[]; at: number; readonly position: Position; header: Header } | undefined;
+  #unflushed: Slot[] = [];
+  #flush: { readonly slots: Slot[]; at: number; readonly position: Position; header: Header } | undefined;
   #checkpoint: Checkpoint;
   #entries: number;
   #checksum: number;
@@ -184,6 +184,15 @@ export class Store implements Undoable {
     return rows;
   }
 
+  /** Returns the keys of `scan()`, and caches their entries. */
+  prefetch(from: string, to: string, limit: number): string[] {
+    return this.scan(from, to, limit).map(([key, entry]) => {
+      // An entry without a slot is the one in SQLite.
+      if (!this.#slots.has(key)) this.#cache(new Slot(key, entry));
+      return key;
+    });
+  }
+
   /** Takes the changes since the previous call. Returns undefined if there are none. */
   seal(): SealedChanges | undefined {
     const slots: Slot[] = [];
@@ -243,14 +252,14 @@ export class Store implements Undoable {
       const isCurrent = position === this.#checkpoint.position && header === this.#checkpoint.header;
       if (isCurrent && this.#unflushed.length === 0) return false;
       // Sorted keys touch each page of the B-tree once.
-      this.#flush = { keys: this.#unflushed.sort(), at: 0, position, header };
+      this.#flush = { slots: this.#unflushed.sort(compareKeys), at: 0, position, header };
       this.#unflushed = [];
     }
     const flush = this.#flush;
     const changes: [string, Entry | undefined][] = [];
     let { entries, checksum } = this.#checkpoint.stored;
-    for (const key of flush.keys.slice(flush.at, (flush.at += ROWS_PER_FLUSH))) {
-      const slot = this.#slots.get(key)!;
+    for (const slot of flush.slots.slice(flush.at, (flush.at += ROWS_PER_FLUSH))) {
+      const { key } = slot;
       const storedHash = hash(key, slot.committed);
       const added = Number(storedHash !== 0) - Number(slot.storedHash !== 0);
       if (storedHash !== 0 || added !== 0) changes.push([key, slot.committed]);
@@ -260,7 +269,7 @@ export class Store implements Undoable {
       slot.storedHash = storedHash;
       slot.isUnflushed = false;
     }
-    const hasMore = flush.at < flush.keys.length;
+    const hasMore = flush.at < flush.slots.length;
     const { position, header } = hasMore ? this.#checkpoint : flush;
     this.#checkpoint = { position, header, stored: { entries, checksum } };
     this.#database.write(this.#databaseId, changes, JSON.stringify(this.#checkpoint));
@@ -327,7 +336,7 @@ export class Store implements Undoable {
     this.#entries += Number(entry !== undefined) - Number(slot.committed !== undefined);
     this.#checksum = (this.#checksum + hash(slot.key, entry) - hash(slot.key, slot.committed)) | 0;
     slot.committed = entry;
-    if (!slot.isUnflushed) this.#unflushed.push(slot.key);
+    if (!slot.isUnflushed) this.#unflushed.push(slot);
     slot.isUnflushed = true;
   }
 }
@@ -353,6 +362,7 @@ class Slot implements Undoable {
   }
 }
 
+const compareKeys = (a: Slot, b: Slot): number => (a.key < b.key ? -1 : 1);
 const sizeOfValue = (value: Encoded): number => (typeof value === 'number' ? 0 : value.length);
 const sizeOf = (entry: Entry | undefined): number => (entry === undefined ? 0 : sizeOfValue(entry.value));
 
