@@ -32,8 +32,9 @@ export async function runGuide(directory: string): Promise<void> {
       env,
       onOutput,
     });
+    await using _ = { [Symbol.asyncDispose]: () => running.kill() };
     output = '';
-    await check(running).finally(() => running.kill());
+    await check(running);
   }
   let output = '';
   await run(perMinute!.program, () => waitUntil(() => output.includes('value: 1'), WAIT));

@@ -25,14 +25,14 @@ const parts = {
   async moldau() {
     const broker = await startBrokerUnderTest({ brokers: 3 });
     const options = { broker: broker.process, kills, seed, directory: suite.scratchDirectory() };
-    return await runWithKills(broker.bootstrap, options).finally(() => broker.stop());
+    await using _ = { [Symbol.asyncDispose]: () => broker.stop() };
+    return await runWithKills(broker.bootstrap, options);
   },
   async kafka() {
     const directory = suite.scratchDirectory();
     const kafka = await KafkaProcess.start(await installKafka(), join(directory, 'kafka'));
-    return await runWithKills(kafka.bootstrap, { kills, seed, directory }).finally(() =>
-      kafka.stop('SIGKILL'),
-    );
+    await using _ = { [Symbol.asyncDispose]: () => kafka.stop('SIGKILL') };
+    return await runWithKills(kafka.bootstrap, { kills, seed, directory });
   },
 };
 

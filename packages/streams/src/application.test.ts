@@ -215,6 +215,60 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
     );
   });
 
+  for (const operator of ['mapAsync', 'repartition'])
+    it(`rejects the removal of ${operator}() while records wait in it`, async () => {
+      await using fixture = await createFixture();
+      const { groups } = fixture.kafka.admin;
+      await fixture.send('a');
+      const first = fixture.create();
+      const stream = first.stream(clicks);
+      if (operator === 'mapAsync') stream.mapAsync(() => new Promise(() => {}), { name: 'queue' });
+      else stream.repartition({ name: 'queue' }).peek(() => assert.fail());
+      first.start().catch(() => {});
+      if (operator === 'repartition') await first.stopped.catch(() => {});
+      await until(async () => (await groups.committed('shop')).some(({ offset }) => offset === 1));
+      await first.close();
+      const second = fixture.create();
+      second.stream(clicks);
+      await assert.rejects(second.start(), { code: 'INCOMPATIBLE_CHANGE', message: /queue.*run the previous topology/ });
+    });
+
+  it('reads an added partition from its beginning, although it started at the latest offsets', async () => {
+    await using fixture = await createFixture();
+    const seen: string[] = [];
+    const start = async () => {
+      const app = fixture.create({ from: 'latest' });
+      app.stream(clicks).peek((_, key) => seen.push(key));
+      await app.start();
+      return app;
+    };
+    await fixture.send('old');
+    await (await start()).close();
+    await fixture.kafka.admin.topics.addPartitions({ topic: 'clicks', partitions: 2 });
+    await fixture.producer.send(clicks, { partition: 1, key: 'added', value: 1 });
+    await start();
+    await fixture.producer.send(clicks, { partition: 1, key: 'new', value: 1 });
+    await until(async () => seen.includes('new'));
+    assert.deepEqual(seen, ['added', 'new']);
+  });
+
+  it('does not rewind a repartition topic', async () => {
+    await using fixture = await createFixture();
+    const countTo = async (key: string) => {
+      await fixture.send(key);
+      const app = fixture.create();
+      const counts = app.stream(clicks).groupBy((_, name) => name).count({ name: 'counts' });
+      await app.start();
+      await until(async () => (await counts.get(key)) !== undefined);
+      const count = await counts.get('a');
+      await app.close();
+      return count;
+    };
+    await countTo('a');
+    await fixture.kafka.admin.groups.commit('shop', [{ topic: 'shop.counts-repartition', partition: 0, offset: 0 }]);
+    assert.equal(await countTo('b'), 1);
+  });
+
   it('locates the keys of another instance, and keeps their standby', async () => {
     await using fixture = await createFixture(2);
     const instances = ['first', 'second'].map((endpoint) => fixture.createCounter({ endpoint, standbys: 1 }));

@@ -100,10 +100,10 @@ export async function runCase({ nodes, inputs }: Case, cacheBytes?: number): Pro
   const built: unknown[] = [];
   for (const [index, node] of nodes.entries()) {
     const source = textTopic(`in-${index}`);
-    const sources = { stream: driver.stream, table: driver.table, global: driver.globalTable };
+    const method = node.op === 'global' ? 'globalTable' : node.op;
     const result = (built[index] =
       node.from.length === 0
-        ? (sources[node.op as 'stream'].call(driver, source) as unknown)
+        ? (driver[method as 'stream'](source) as unknown)
         : build(node, `n${index}`, built));
     if (node.op !== 'global') (result as Stream<Text, Text>).to(textTopic(`out-${index}`));
   }

@@ -25,7 +25,7 @@ export interface StreamsOptions {
    */
   readonly stateDirectory?: string;
   /**
-   * Where a new stream starts (`auto.offset.reset`). A table always starts at the beginning. Default:
+   * Where a new stream starts (`auto.offset.reset`). A table and an added partition start at the beginning. Default:
    * `earliest`.
    */
   readonly from?: 'earliest' | 'latest';

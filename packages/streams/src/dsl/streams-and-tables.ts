@@ -40,7 +40,7 @@ import {
 import { timeWindowNode } from '../operators/time-windows.ts';
 import { discard, passThrough, sinkNode } from '../operators/topics.ts';
 import { encodeKey } from '../state/encoding.ts';
-import type { Forward, Node, TaskContext } from '../topology/node.ts';
+import { ASYNC_STORE_KIND, type Forward, type Node, type TaskContext } from '../topology/node.ts';
 import { repartitionTopic } from '../topology/topology.ts';
 import { aggregateMethods } from './aggregates.ts';
 import type { Graph } from './graph.ts';
@@ -117,7 +117,7 @@ export class DslStream {
     checkOptions('mapAsync()', options, ['name', 'concurrency', 'timeout']);
     const concurrency = checkInteger('concurrency', options.concurrency ?? DEFAULT_CONCURRENCY, 1);
     const timeout = checkInteger('timeout', options.timeout ?? DEFAULT_CALL_TIMEOUT_MS, 1);
-    const store = this.#graph.defineStore(options.name, 'the records that wait for a call');
+    const store = this.#graph.defineStore(options.name, ASYNC_STORE_KIND);
     const node = asyncMapNode(this.#node, store, { map, concurrency, timeout });
     return new DslStream(this.#graph, node, this.#isRekeyed);
   }

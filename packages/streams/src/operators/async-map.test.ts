@@ -5,7 +5,7 @@ import { json, string, topic } from '@moldau/client';
 import { testDriver } from '../test-driver.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });
-const results = topic('results', { key: string(), value: json<unknown>() });
+const results = topic('results', { key: string(), value: json() });
 
 it('limits the concurrency, calls one key at a time, and keeps the order', async () => {
   const driver = testDriver();

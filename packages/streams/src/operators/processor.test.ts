@@ -4,7 +4,7 @@ import { json, string, topic } from '@moldau/client';
 import { testDriver } from '../test-driver.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });
-const results = topic('results', { key: string(), value: json<unknown>() });
+const results = topic('results', { key: string(), value: json() });
 
 function createDriver(clock: 'event' | 'wall') {
   const driver = testDriver();

@@ -19,7 +19,7 @@ const member = (changes: Partial<MemberReport> = {}): MemberReport => ({
 const tasks = (...partitions: number[]): string[] => partitions.map((partition) => `clicks-${partition}`);
 const partitionsOf = (reports: MemberReport[], name = 'clicks'): number[][] =>
   assignTasks(reports, COUNTS).map(({ partitions }) =>
-    partitions.flatMap(({ topic, partition }) => (topic === name ? partition : [])).sort(),
+    partitions.flatMap(({ topic, partition }) => (topic === name ? partition : [])).sort((a, b) => a - b),
   );
 
 it('divides the tasks evenly, and keeps the inputs of a task together', () => {
@@ -86,4 +86,10 @@ it('ignores a member whose report is invalid', () => {
   ])
     assert.equal(parse(report), undefined);
   assert.equal(parseReport(null, []), undefined);
+});
+
+it('keeps assigning an input that only an older topology reads', () => {
+  const [clicks, users] = ['clicks', 'users'].map((topic) => ({ inputs: [topic], stores: [] }));
+  const reports = [member({ revision: 3, subtopologies: [clicks!] }), member({ revision: 2, subtopologies: [clicks!, users!] })];
+  assert.deepEqual(partitionsOf(reports, 'users'), [[], [0, 1, 2, 3]]);
 });

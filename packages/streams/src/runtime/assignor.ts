@@ -80,7 +80,7 @@ export function assignTasks(
     standbys: [],
   }));
   const newest = reports.reduce((best, report) => (report.revision > best.revision ? report : best));
-  const tasks = newest.subtopologies.flatMap((subtopology) => listTasks(subtopology, members, counts));
+  const tasks = combineSubtopologies(reports).flatMap((subtopology) => listTasks(subtopology, members, counts));
   const isUneven = assignActive(tasks, members);
   const idlest = members.reduce((best, member) => (member.tasks.length < best.tasks.length ? member : best));
   for (const task of tasks) if (task.subtopology.stores.length > 0) assignStandbys(task, newest.standbys);
@@ -128,6 +128,19 @@ export function parseReport(
   } catch {
     return undefined;
   }
+}
+
+/** During a deployment, a part that only an older topology has keeps running, unless its inputs are taken. */
+function combineSubtopologies(reports: readonly MemberReport[]): SubtopologyReport[] {
+  const taken = new Set<string>();
+  const combined: SubtopologyReport[] = [];
+  for (const { subtopologies } of reports.toSorted((a, b) => b.revision - a.revision))
+    for (const subtopology of subtopologies) {
+      if (subtopology.inputs.some((topic) => taken.has(topic))) continue;
+      for (const topic of subtopology.inputs) taken.add(topic);
+      combined.push(subtopology);
+    }
+  return combined;
 }
 
 function listTasks(

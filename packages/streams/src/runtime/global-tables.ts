@@ -43,6 +43,11 @@ export class GlobalTables {
     return this.#ends?.length === 0;
   }
 
+  /** The topics that are still being loaded, as far as they are known. */
+  get loading(): string[] {
+    return [...new Set(this.#ends?.map(({ topic }) => topic) ?? this.stores.keys())];
+  }
+
   /** Applies some records. Returns whether there were any. */
   turn(): boolean {
     const { feed } = this;

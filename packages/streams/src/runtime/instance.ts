@@ -30,7 +30,7 @@ import { Committer } from './committer.ts';
 import { codeOf, type Environment, RETRY_BACKOFF } from './environment.ts';
 import { Feed, WOKEN } from './feed.ts';
 import { GlobalTables } from './global-tables.ts';
-import { dataLost, prepareTopics } from './internal-topics.ts';
+import { dataLost, describeTopics, prepareTopics, requireInternalTopics } from './internal-topics.ts';
 import { MetadataTopic } from './metadata-topic.ts';
 import { type Generation, MAX_UNCOMMITTED_BYTES, TaskManager } from './task-manager.ts';
 
@@ -64,6 +64,7 @@ export class Instance {
   #commit: { readonly done: Promise<void>; readonly abort: AbortController } | undefined;
   #commitFailures = { count: 0, message: '' };
   #followUp: { readonly atMs: number; readonly rebalance: () => void } | undefined;
+  #wasStalled = false;
   #mayCommit = false;
   #commitAtMs = 0;
   #recoverAtMs = 0;
@@ -287,12 +288,31 @@ export class Instance {
     const { tasks } = this;
     tasks?.logProgress(nowMs);
     this.#committer!.purge(nowMs, this.#closing.signal);
-    if (nowMs < this.#checkAtMs || tasks?.isRunning !== true) return;
+    if (nowMs < this.#checkAtMs) return;
+    // The first call is too early for a report.
+    if (this.#checkAtMs > 0) this.#reportDelays();
     this.#checkAtMs = nowMs + CHECK_INTERVAL_MS;
+    if (tasks?.isRunning !== true) return;
     this.env.state.dropUnused(new Set([...tasks.stores, ...this.globals!.stores.values()]), nowMs);
     if (this.#followUp === undefined || nowMs < this.#followUp.atMs) return;
     if (tasks.status.every(({ state, lag }) => state !== 'standby' || lag <= FOLLOW_UP.maxLag))
       this.#followUp.rebalance();
+  }
+
+  #reportDelays(): void {
+    const { env } = this;
+    for (const topic of this.globals!.loading) {
+      const message = `the global table ${topic} is being loaded, or waits for an open transaction in that topic`;
+      env.log({ level: 'info', event: 'streams.restoring', message });
+    }
+    const { state, reason } = this.status;
+    if (reason !== undefined && !this.#wasStalled) env.log({ level: 'warn', event: 'streams.stalled', message: reason });
+    this.#wasStalled = reason !== undefined;
+    if (state !== 'stalled' && state !== 'restoring') return;
+    // A client waits for a missing topic, but a deleted internal topic does not come back.
+    describeTopics(env.kafka, env.topology.internalTopics, this.#closing.signal)
+      .then((existing) => requireInternalTopics(env.topology, existing), () => {})
+      .catch((error: unknown) => this.#fail(error));
   }
 
   /** Returns false if there is nothing to commit. */
@@ -320,7 +340,8 @@ export class Instance {
     }
     counters.failedCommits++;
     this.#commitFailures = { count: this.#commitFailures.count + 1, message: messageOf(error) };
-    const message = `a commit has failed, so its records are processed again: ${messageOf(error)}`;
+    const cause = codeOf(error) === 'ABORTED' ? 'the instance has lost its tasks' : messageOf(error);
+    const message = `a commit has failed, so its records are processed again: ${cause}`;
     this.env.log({ level: 'warn', event: 'streams.commit_failed', message, error });
     this.#mayCommit = false;
     tasks.stop();

@@ -9,7 +9,8 @@ import { hours } from '../durations.ts';
 import { StreamsError } from '../streams-error.ts';
 import { toRecordLimits } from '../task/record-limits.ts';
 import { describeTopology, type Description } from '../topology/description.ts';
-import { changelogTopic, type PartitionCounts } from '../topology/topology.ts';
+import { changelogTopic, type PartitionCounts, type Topology } from '../topology/topology.ts';
+import { checkAbandonedRecords } from './abandoned-records.ts';
 import type { Environment } from './environment.ts';
 import { METADATA_PARTITIONS, type MetadataTopic } from './metadata-topic.ts';
 
@@ -84,6 +85,11 @@ export async function prepareTopics(
   const found = await describeTopics(kafka, vanished, signal);
   const lost = vanished.find((topic) => !found.has(topic));
   if (lost !== undefined) throw dataLost(topology.id, `the internal topic ${lost} was deleted.`);
+  if (previous !== undefined) {
+    const names = previous.repartitionTopics.filter((topic) => known.has(topic) && !description.queues.includes(topic));
+    const unused = toCounts(await describeTopics(kafka, names, signal));
+    await checkAbandonedRecords(env, metadata, { previous, next: description, unused }, signal);
+  }
   await ensureTopics(env, internal, existing, signal);
   await readLimits(
     env,
@@ -125,6 +131,12 @@ export function requireTopics(existing: ReadonlyMap<string, TopicInfo>, names: r
     );
 }
 
+/** @throws StreamsError DATA_LOST if one of the topology's internal topics is not among the existing ones */
+export function requireInternalTopics(topology: Topology, existing: ReadonlyMap<string, TopicInfo>): void {
+  const lost = topology.internalTopics.find((name) => !existing.has(name));
+  if (lost !== undefined) throw dataLost(topology.id, `the internal topic ${lost} was deleted.`);
+}
+
 export function toCounts(topics: ReadonlyMap<string, TopicInfo>): PartitionCounts {
   return new Map([...topics].map(([name, { partitions }]) => [name, partitions]));
 }
@@ -139,7 +151,7 @@ export function listInternalTopics(id: string, { stores, repartitionTopics }: De
 }
 
 export function dataLost(id: string, problem: string): StreamsError {
-  const advice = `To process all input again, stop every instance and run "moldau streams reset ${id}".`;
+  const advice = `To start from scratch, stop every instance and run "moldau streams reset ${id}".`;
   return new StreamsError('DATA_LOST', `${problem} ${advice}`);
 }
 

@@ -14,6 +14,7 @@
 
 import type { Consumer, TopicPartition } from '@moldau/client';
 import { partitionKey } from '@moldau/primitives';
+import type { Description } from '../topology/description.ts';
 import type { Source } from '../topology/node.ts';
 import { type Environment, listEnds, retry } from './environment.ts';
 import { dataLost } from './internal-topics.ts';
@@ -29,6 +30,7 @@ export interface Recovery {
   readonly env: Environment;
   readonly consumer: Pick<Consumer, 'committed'>;
   readonly metadata: MetadataTopic;
+  readonly description: Description;
   readonly restorer: Restorer;
   readonly signal: AbortSignal;
 }
@@ -98,7 +100,9 @@ async function readCommitted(
     const own = found && parseOffsetMetadata(found.metadata);
     const known = own ? { ...own, offset: found.offset } : await metadata.readOffset(input, signal);
     const name = `${input.topic}-${input.partition}`;
-    if (found !== undefined && own === undefined) {
+    // A seek of all the group's topics would make the records in a repartition topic count once more.
+    const isRewound = input.source.kind === 'repartition' && known !== undefined && (found?.offset ?? Infinity) < known.offset;
+    if (found !== undefined && own === undefined && !isRewound) {
       // An operator has chosen the offset.
       if (known !== undefined && known.offset !== found.offset) {
         const message = `the offset of ${name} was moved from ${known.offset} to ${found.offset}; the state stays as it is`;
@@ -113,7 +117,7 @@ async function readCommitted(
         `the topic ${input.topic} was deleted and created again. To keep the state, stop every instance ` +
           `and run "moldau groups seek ${env.topology.id} --topic ${input.topic} --to earliest".`,
       );
-    results.push(known && { ...known, isInGroup: found !== undefined });
+    results.push(known && { ...known, isInGroup: own !== undefined });
   }
   return results;
 }
@@ -167,10 +171,12 @@ function checkVersions(env: Environment, task: TaskToRecover, committed: readonl
 }
 
 async function findStart(
-  { env, signal }: Recovery,
+  { env, description, signal }: Recovery,
   { topic, partition, source }: InputPartition,
 ): Promise<StartOffset> {
-  const at = source.kind === 'stream' ? env.config.from : 'earliest';
+  // Every record of an added partition was written after the application's first start.
+  const isAdded = partition >= (new Map(description.initialPartitions).get(topic) ?? 0);
+  const at = source.kind === 'stream' && !isAdded ? env.config.from : 'earliest';
   const { offset } = await env.kafka.admin.offsets.list(
     { topic, partition, at },
     { isolation: 'read_committed', signal },

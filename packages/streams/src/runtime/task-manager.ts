@@ -18,9 +18,8 @@ import { AssignedTask, type InputConsumer, type TaskCommit } from './assigned-ta
 import { type Assignment, taskId } from './assignor.ts';
 import { type Environment, retry } from './environment.ts';
 import {
-  dataLost,
   describeTopics,
-  listInternalTopics,
+  requireInternalTopics,
   requireTopics,
   toCounts,
   type TopicInfo,
@@ -83,12 +82,11 @@ export class TaskManager {
     return this.partitioning !== undefined && this.#tasks.every(({ task }) => task !== undefined);
   }
 
-  /** Describes why no instance processes the inputs, if none does. */
+  /** Describes an input that no instance reads. */
   get problem(): string | undefined {
-    const { sources } = this.#env.topology;
-    if (this.generation.owners.some(([name]) => sources.some(({ topic }) => topic === name)))
-      return undefined;
-    return 'no input is assigned to any instance. A member of the group has a newer topology with other inputs';
+    const assigned = new Set(this.generation.owners.map(([topic]) => topic));
+    const orphan = this.#env.topology.sources.find(({ topic }) => !assigned.has(topic));
+    return orphan && `no instance reads ${orphan.topic}, because the instance that started last has another topology`;
   }
 
   get uncommittedBytes(): number {
@@ -204,9 +202,7 @@ export class TaskManager {
     ];
     const topics = await retry(env, signal, () => describeTopics(env.kafka, names, signal));
     signal.throwIfAborted();
-    const internal = listInternalTopics(topology.id, this.#options.description);
-    const lost = internal.find((name) => names.includes(name) && !topics.has(name));
-    if (lost !== undefined) throw dataLost(topology.id, `the internal topic ${lost} was deleted.`);
+    requireInternalTopics(topology, topics);
     requireTopics(topics, names);
     const owners = new Map(this.generation.owners);
     // The leader may know of added partitions before this instance's broker does.
@@ -313,8 +309,8 @@ export class TaskManager {
     );
     if (!isUsed) return;
     const message =
-      `the keys of ${topic} are not partitioned with murmur2, so queries and joins can miss them. Change ` +
-      "the producer's partitioner, or read the topic with stream() and repartition()";
+      `the keys of ${topic} are not partitioned with murmur2, or partitions were added, so a key can have state in two tasks. ` +
+      "Change the producer's partitioner, or read the topic with stream() and repartition()";
     this.#env.log({ level: 'warn', event: 'streams.unexpected_partition', message });
   }
 

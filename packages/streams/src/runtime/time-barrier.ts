@@ -101,7 +101,7 @@ export class TimeBarrier {
       this.#signal.throwIfAborted();
       if (env.clock.monotonic() < warnAtMs) continue;
       warnAtMs = env.clock.monotonic() + WARN_AFTER_MS;
-      const message = `windows stay open until ${subject} can work off a backlog`;
+      const message = `windows stay open and wait for ${subject}, because of a backlog or an open transaction`;
       env.log({ level: 'warn', event: 'streams.event_time_held', message });
     }
   }

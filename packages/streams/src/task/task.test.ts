@@ -4,7 +4,7 @@ import { bytes, deadLetter, json, string, topic } from '@moldau/client';
 import { testDriver } from '../test-driver.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });
-const results = topic('results', { key: string(), value: json<unknown>() });
+const results = topic('results', { key: string(), value: json() });
 const letters = topic('letters', { key: string(), value: string() });
 
 function failOn(bad: number) {

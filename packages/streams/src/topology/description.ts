@@ -5,7 +5,8 @@
 
 import { StreamsError } from '../streams-error.ts';
 import { toMermaid } from './mermaid.ts';
-import { keyFormat, type PartitionCounts, type Topology } from './topology.ts';
+import { ASYNC_STORE_KIND } from './node.ts';
+import { ADDED_PARTITIONS, keyFormat, type PartitionCounts, type Topology } from './topology.ts';
 
 export interface StoreDescription {
   readonly name: string;
@@ -21,7 +22,11 @@ export interface Description {
   readonly revision: number;
   /** The input topics of all topologies so far. */
   readonly inputs: readonly string[];
+  /** The number of partitions that each input had when the application first read it. */
+  readonly initialPartitions: readonly (readonly [topic: string, count: number])[];
   readonly outputs: readonly string[];
+  /** The repartition topics and `mapAsync()` stores of the latest topology. Records can wait in them. */
+  readonly queues: readonly string[];
   readonly repartitionTopics: readonly string[];
   readonly stores: readonly StoreDescription[];
   readonly mermaid: string;
@@ -47,7 +52,7 @@ export function describeTopology(
     throw new StreamsError(
       'INCOMPATIBLE_CHANGE',
       `the topology does not fit the existing state of ${topology.id}:\n- ${problems.join('\n- ')}\n` +
-        `To process all input again, stop every instance and run "moldau streams reset ${topology.id}", ` +
+        `To start from scratch, stop every instance and run "moldau streams reset ${topology.id}", ` +
         'or use a new `id`.',
     );
   const topicsOf = (isInternal: boolean, earlier: readonly string[] = []): string[] => {
@@ -59,7 +64,11 @@ export function describeTopology(
     format: 1,
     revision: previous?.revision ?? 0,
     inputs: topicsOf(false, previous?.inputs),
+    initialPartitions: [
+      ...new Map([...topicsOf(false).map((topic) => [topic, counts.get(topic)!] as const), ...(previous?.initialPartitions ?? [])]),
+    ].sort(([a], [b]) => (a < b ? -1 : 1)),
     outputs: topology.outputs,
+    queues: [...topicsOf(true), ...stores.flatMap(({ name, kind }) => (kind === ASYNC_STORE_KIND ? name : []))],
     repartitionTopics: topicsOf(true, previous?.repartitionTopics),
     stores: [...byName.values()],
     mermaid: toMermaid(topology),
@@ -77,7 +86,8 @@ export function parseDescription(text: string): Description | undefined {
     const isValid =
       format === 1 &&
       Number.isSafeInteger(revision) &&
-      [inputs, outputs, repartitionTopics, [mermaid]].every(areStrings) &&
+      [inputs, outputs, parsed.queues, repartitionTopics, [mermaid]].every(areStrings) &&
+      parsed.initialPartitions.every(([, count]) => Number.isSafeInteger(count)) &&
       stores.every((store) => areStrings([store.name, store.kind, store.keyFormat, ...store.inputs]));
     return isValid ? parsed : undefined;
   } catch {
@@ -103,7 +113,7 @@ function findProblems(
     if (!inputs.some((topic) => old.inputs.includes(topic)))
       return `The store ${name} was computed from ${old.inputs.join()}, and not ${inputs.join()}. ${rename}`;
     if (old.partitions !== partitions)
-      return `The store ${name} has ${old.partitions} partitions, but ${inputs[0]} has ${partitions}. ${rename}`;
+      return `The store ${name} has ${old.partitions} partitions, but ${inputs[0]} has ${partitions}. ${ADDED_PARTITIONS}`;
     if (old.keyFormat !== format)
       return `The store ${name} is partitioned by ${old.keyFormat} keys, and not ${format} keys. ${rename}`;
     return [];

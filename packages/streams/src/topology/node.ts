@@ -87,6 +87,8 @@ export interface TaskContext extends UndoLog {
   setTimer(delayMs: number, callback: () => void): { cancel(): void };
 }
 
+export const ASYNC_STORE_KIND = 'the records that wait for mapAsync()';
+
 export interface StoreDefinition {
   readonly name: string;
   /** Describes the operator and those of its options that determine the layout of the entries. */

@@ -27,6 +27,10 @@ export type PartitionCounts = ReadonlyMap<string, number>;
 const MAX_STORE_NAME_BYTES = 3900;
 const BYTES_PER_STORE_VERSION = 16;
 
+export const ADDED_PARTITIONS =
+  'If partitions were added, the records of a key are now in two of them. A reset alone would therefore give wrong ' +
+  'results. Also call repartition() before the store, or copy the input to a new topic.';
+
 export class Topology {
   readonly id: string;
   readonly nodes: readonly Node[];
@@ -72,6 +76,12 @@ export class Topology {
 
   get stores(): readonly StoreDefinition[] {
     return this.subtopologies.flatMap(({ stores }) => stores);
+  }
+
+  /** The repartition topics and the changelogs. */
+  get internalTopics(): string[] {
+    const repartitions = this.sources.flatMap(({ topic, kind }) => (kind === 'repartition' ? topic : []));
+    return [...repartitions, ...this.stores.map(({ name }) => changelogTopic(this.id, name))];
   }
 
   /** Returns the sources of the node's own subtopology whose records affect it. */
@@ -125,7 +135,7 @@ export class Topology {
           'INVALID_TOPICS',
           'topics that are joined or aggregated together need the same number of partitions, but ' +
             `${known.map((each) => each.join(' ')).join(', and ')}. Call repartition() on one of the ` +
-            `streams. If partitions were added to an input, run "moldau streams reset ${this.id}".`,
+            `streams. ${ADDED_PARTITIONS}`,
         );
       const inherited = (): number => Math.max(...this.feeds(writer!).map((each) => counts.get(each.topic)!));
       counts.set(topic, known[0]?.[1] ?? inherited());
