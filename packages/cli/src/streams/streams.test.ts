@@ -55,8 +55,9 @@ async function setUp() {
       const { app, counts } = createApp();
       await app.start();
       await eventually(async () => {
-        const rows = await Array.fromAsync(counts.range());
-        assert.deepEqual(Object.fromEntries(rows.map(({ key, value }) => [key, value])), expected);
+        const actual: Record<string, number> = {};
+        for await (const { key, value } of counts.range()) actual[key] = value;
+        assert.deepEqual(actual, expected);
       });
       await app.close();
     },
