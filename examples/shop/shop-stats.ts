@@ -60,7 +60,7 @@ export function defineShopStats(app: TopologyBuilder): (now: number) => Promise<
     .window(PER_MINUTE)
     .aggregate({ name: 'sales-per-minute', ...TOTALS });
 
-  // A visitor counts only in the minute of their latest click, so a sum of minutes counts nobody twice. When
+  // A visitor counts only in the minute of their latest click, so the minutes can be added up. When
   // a session grows, it is deleted at its old end and emitted at its new end.
   const visitors = events
     .flatMap(({ visitor, step, source }) =>

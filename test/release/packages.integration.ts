@@ -118,7 +118,7 @@ void describe('the packages', { concurrency: 4 }, () => {
     assert.equal(output, 'stored at 0\no-1 TWELVE\n');
   });
 
-  void test('a stream processing application runs with the client and the serdes of other packages', async () => {
+  void test('a stream processing application runs with the other packages', async () => {
     const program = readFileSync(join(import.meta.dirname, 'streams-program.ts'), 'utf8');
     writeFileSync(join(project, 'streams.js'), stripTypeScriptTypes(program));
     const options = { cwd: project, deadlineMs: TIMEOUT_MS };

@@ -24,7 +24,7 @@ export function addStreamsDescribe(parent: Command): void {
           if (description === undefined)
             throw notFound(`The application ${id} has no topology, because it has never completed a start.`);
           const { mermaid } = description;
-          // Whoever may write to the metadata topic controls this text.
+          // Any client that may write to the metadata topic controls this text.
           const lines = mermaid.trimEnd().split('\n').map(escapeControlChars);
           return await context.output.show({ data: { mermaid }, tables: [lines.join('\n')] });
         }
