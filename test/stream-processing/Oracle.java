@@ -143,7 +143,7 @@ public class Oracle {
         var grouped = stream.groupByKey();
         if (n[0] == 1) return grouped.reduce(appendValue);
         var result = n[0] == 0 ? grouped.count().mapValues(count -> "" + count) : grouped.aggregate(() -> "", append);
-        // An aggregate reports its initial value as the previous value of a new key. Another table hides that.
+        // An aggregate reports its initial value as the old value of a new key. A table hides that.
         return result.toStream().toTable(stored);
       }
       case "tableAggregate": {

@@ -230,7 +230,10 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
       await first.close();
       const second = fixture.create();
       second.stream(clicks);
-      await assert.rejects(second.start(), { code: 'INCOMPATIBLE_CHANGE', message: /queue.*run the previous topology/ });
+      await assert.rejects(second.start(), {
+        code: 'INCOMPATIBLE_CHANGE',
+        message: /queue.*run the previous topology/,
+      });
     });
 
   it('reads an added partition from its beginning, although it started at the latest offsets', async () => {
@@ -244,7 +247,7 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
     };
     await fixture.send('old');
     await (await start()).close();
-    await fixture.kafka.admin.topics.addPartitions({ topic: 'clicks', partitions: 2 });
+    await fixture.kafka.admin.topics.addPartitions({ topic: 'clicks', total: 2 });
     await fixture.producer.send(clicks, { partition: 1, key: 'added', value: 1 });
     await start();
     await fixture.producer.send(clicks, { partition: 1, key: 'new', value: 1 });
@@ -257,7 +260,10 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
     const countTo = async (key: string) => {
       await fixture.send(key);
       const app = fixture.create();
-      const counts = app.stream(clicks).groupBy((_, name) => name).count({ name: 'counts' });
+      const counts = app
+        .stream(clicks)
+        .groupBy((_, name) => name)
+        .count({ name: 'counts' });
       await app.start();
       await until(async () => (await counts.get(key)) !== undefined);
       const count = await counts.get('a');
@@ -265,7 +271,7 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
       return count;
     };
     await countTo('a');
-    await fixture.kafka.admin.groups.commit('shop', [{ topic: 'shop.counts-repartition', partition: 0, offset: 0 }]);
+    await fixture.kafka.admin.groups.seek('shop', 'earliest', { topics: ['shop.counts-repartition'] });
     assert.equal(await countTo('b'), 1);
   });
 

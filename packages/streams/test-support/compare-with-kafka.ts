@@ -16,7 +16,7 @@ export type Difference =
   | 'a record without a match is emitted later'
   | 'a foreign-key join repeats a tombstone';
 
-export interface Comparison {
+interface Comparison {
   /** The number of output records that were equal. */
   readonly equalRecords: number;
   readonly differences: ReadonlySet<Difference>;

@@ -15,7 +15,7 @@ export interface CaseNode {
   readonly n: readonly number[];
 }
 
-export type CaseInput = readonly [node: number, key: string | null, value: string | null, timestamp: number];
+type CaseInput = readonly [node: number, key: string | null, value: string | null, timestamp: number];
 
 export interface Case {
   readonly nodes: readonly CaseNode[];

@@ -45,83 +45,6 @@ const lateClicks = topic('late-clicks', { key: string(), value: json<Click>() })
 const rows = tableTopic('rows');
 const DEAD_LETTERS = 'dead-letters';
 
-/**
- * Defines the topology, and returns the number of clicks of each user.
- *
- * @param lookUp a slow call
- * @param hasExtraStore adds a store, as a later deployment would
- */
-export function defineWorkload(app: TopologyBuilder, lookUp: () => Promise<void>, hasExtraStore = false) {
-  const stream = app.stream(clicks);
-  const byUser = stream.groupByKey();
-  const counts = byUser.count({ name: 'counts' });
-  const describe = async (count: number | null, user: string): Promise<string> => (
-    await lookUp(),
-    `count ${user} ${count}`
-  );
-  counts.toStream().mapAsync(describe, { name: 'lookups', concurrency: 4 }).to(results);
-  stream
-    .joinGlobal(
-      app.globalTable(pages),
-      ({ page }) => page,
-      (_, title) => title,
-    )
-    .groupBy((title) => title)
-    .window({ size: WINDOW_MS, grace: GRACE_MS, emit: 'final' })
-    .count({ name: 'per-page' })
-    .toStream()
-    .map((count, { key, start }) => ({ key, value: `window ${key} ${start} ${count}` }))
-    .to(results);
-  byUser
-    .session({ gap: GAP_MS, grace: GRACE_MS, emit: 'final' })
-    .aggregate({ name: 'sessions', initial: () => 0, add: (sum, { id }) => sum + id, merge: (a, b) => a + b })
-    .toStream()
-    .map((sum, { key, start, end }) => ({ key, value: `session ${key} ${start} ${end} ${sum}` }))
-    .to(results);
-  const join = { name: 'paid', within: JOIN_MS, grace: GRACE_MS };
-  stream.leftJoinStream(app.stream(payments), ({ id }, payment) => `join ${id} ${payment}`, join).to(results);
-  byUser
-    .window({ size: WINDOW_MS, grace: GRACE_MS, emit: 'final', idleTimeout: seconds(5), late: lateClicks })
-    .aggregate({ name: 'idle', initial: (): number[] => [], add: (ids, { id }) => [...ids, id] })
-    .toStream()
-    .flatMap((ids, { key }) => ids.map((id) => ({ key, value: `idle ${id}` })))
-    .to(results);
-  const waiting = app.store<string, number[]>('waiting');
-  stream
-    .process<string, string>({
-      name: 'reminders',
-      stores: [waiting],
-      onRecord({ key, value }, context) {
-        const store = context.store(waiting);
-        if (store.get(key) === undefined) context.setTimer(key, context.wallTime + seconds(3), 'wall');
-        store.put(key, [...(store.get(key) ?? []), value.id]);
-        if (value.isPoison) throw new Error('poison');
-      },
-      onTimer({ key }, context) {
-        for (const id of context.store(waiting).get(key)!) context.forward(key, `timer ${id}`);
-        context.store(waiting).delete(key);
-      },
-    })
-    .to(results);
-  if (hasExtraStore) stream.groupBy(({ page }) => page).count({ name: 'extra' });
-
-  const productTable = app.table(products);
-  productTable
-    .groupBy((category) => category)
-    .count({ name: 'sizes' })
-    .mapValues(String)
-    .to(rows);
-  productTable
-    .joinByForeignKey(
-      app.table(categories),
-      (category) => category,
-      (category, title) => `${category} ${title}`,
-      { name: 'titles' },
-    )
-    .to(rows);
-  return counts;
-}
-
 /** Sends inputs, reads the outputs with `read_committed`, and compares them. */
 export class Workload {
   static readonly deadLetterTopic = DEAD_LETTERS;
@@ -285,4 +208,81 @@ export class Workload {
     }
     return lines;
   }
+}
+
+/**
+ * Defines the topology, and returns the number of clicks of each user.
+ *
+ * @param lookUp a slow call
+ * @param hasExtraStore adds a store, as a later deployment would
+ */
+export function defineWorkload(app: TopologyBuilder, lookUp: () => Promise<void>, hasExtraStore = false) {
+  const stream = app.stream(clicks);
+  const byUser = stream.groupByKey();
+  const counts = byUser.count({ name: 'counts' });
+  const describe = async (count: number | null, user: string): Promise<string> => (
+    await lookUp(),
+    `count ${user} ${count}`
+  );
+  counts.toStream().mapAsync(describe, { name: 'lookups', concurrency: 4 }).to(results);
+  stream
+    .joinGlobal(
+      app.globalTable(pages),
+      ({ page }) => page,
+      (_, title) => title,
+    )
+    .groupBy((title) => title)
+    .window({ size: WINDOW_MS, grace: GRACE_MS, emit: 'final' })
+    .count({ name: 'per-page' })
+    .toStream()
+    .map((count, { key, start }) => ({ key, value: `window ${key} ${start} ${count}` }))
+    .to(results);
+  byUser
+    .session({ gap: GAP_MS, grace: GRACE_MS, emit: 'final' })
+    .aggregate({ name: 'sessions', initial: () => 0, add: (sum, { id }) => sum + id, merge: (a, b) => a + b })
+    .toStream()
+    .map((sum, { key, start, end }) => ({ key, value: `session ${key} ${start} ${end} ${sum}` }))
+    .to(results);
+  const join = { name: 'paid', within: JOIN_MS, grace: GRACE_MS };
+  stream.leftJoinStream(app.stream(payments), ({ id }, payment) => `join ${id} ${payment}`, join).to(results);
+  byUser
+    .window({ size: WINDOW_MS, grace: GRACE_MS, emit: 'final', idleTimeout: seconds(5), late: lateClicks })
+    .aggregate({ name: 'idle', initial: (): number[] => [], add: (ids, { id }) => [...ids, id] })
+    .toStream()
+    .flatMap((ids, { key }) => ids.map((id) => ({ key, value: `idle ${id}` })))
+    .to(results);
+  const waiting = app.store<string, number[]>('waiting');
+  stream
+    .process<string, string>({
+      name: 'reminders',
+      stores: [waiting],
+      onRecord({ key, value }, context) {
+        const store = context.store(waiting);
+        if (store.get(key) === undefined) context.setTimer(key, context.wallTime + seconds(3), 'wall');
+        store.put(key, [...(store.get(key) ?? []), value.id]);
+        if (value.isPoison) throw new Error('poison');
+      },
+      onTimer({ key }, context) {
+        for (const id of context.store(waiting).get(key)!) context.forward(key, `timer ${id}`);
+        context.store(waiting).delete(key);
+      },
+    })
+    .to(results);
+  if (hasExtraStore) stream.groupBy(({ page }) => page).count({ name: 'extra' });
+
+  const productTable = app.table(products);
+  productTable
+    .groupBy((category) => category)
+    .count({ name: 'sizes' })
+    .mapValues(String)
+    .to(rows);
+  productTable
+    .joinByForeignKey(
+      app.table(categories),
+      (category) => category,
+      (category, title) => `${category} ${title}`,
+      { name: 'titles' },
+    )
+    .to(rows);
+  return counts;
 }

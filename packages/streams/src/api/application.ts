@@ -25,8 +25,8 @@ export interface StreamsOptions {
    */
   readonly stateDirectory?: string;
   /**
-   * Where a new stream starts (`auto.offset.reset`). A table and an added partition start at the beginning. Default:
-   * `earliest`.
+   * Where a new stream starts (`auto.offset.reset`). A table and an added partition start at the beginning.
+   * Default: `earliest`.
    */
   readonly from?: 'earliest' | 'latest';
   /**

@@ -1,5 +1,5 @@
-// Finds the records that wait in a repartition topic or a `mapAsync()` store that a new topology lacks. The input
-// offsets have passed them, so they would be lost.
+// Finds the records that wait in a repartition topic or a `mapAsync()` store that a new topology lacks. The
+// input offsets have passed them, so they would be lost.
 
 import { partitionKey } from '@moldau/primitives';
 import { StreamsError } from '../streams-error.ts';
@@ -25,7 +25,10 @@ export async function checkAbandonedRecords(
   { previous, next, unused }: TopologyChange,
   signal: AbortSignal,
 ): Promise<void> {
-  const { kafka, topology: { id } } = env;
+  const {
+    kafka,
+    topology: { id },
+  } = env;
   const removed = previous.queues.filter((name) => !next.queues.includes(name));
   if (removed.length === 0 && unused.size === 0) return;
   const committed = await kafka.admin.groups.committed(id, { signal });
@@ -33,7 +36,10 @@ export async function checkAbandonedRecords(
     new StreamsError('INCOMPATIBLE_CHANGE', `${problem} To process them, run the previous topology.`);
 
   const store = removed.find((name) => !previous.repartitionTopics.includes(name));
-  if (store !== undefined && committed.some((each) => parseOffsetMetadata(each.metadata)?.settled !== undefined))
+  if (
+    store !== undefined &&
+    committed.some((each) => parseOffsetMetadata(each.metadata)?.settled !== undefined)
+  )
     throw reject(`the topology lacks the mapAsync() ${store}, and records still wait for a call.`);
 
   const offsets = new Map(committed.map((each) => [partitionKey(each), each.offset]));
@@ -42,7 +48,8 @@ export async function checkAbandonedRecords(
     let lag = 0;
     for (const [index, end] of (await listEnds(kafka, places, signal)).entries()) {
       const place = places[index]!;
-      lag += end - (offsets.get(partitionKey(place)) ?? (await metadata.readOffset(place, signal))?.offset ?? 0);
+      lag +=
+        end - (offsets.get(partitionKey(place)) ?? (await metadata.readOffset(place, signal))?.offset ?? 0);
     }
     if (lag <= 0) continue;
     const message =

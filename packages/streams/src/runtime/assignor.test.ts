@@ -90,6 +90,9 @@ it('ignores a member whose report is invalid', () => {
 
 it('keeps assigning an input that only an older topology reads', () => {
   const [clicks, users] = ['clicks', 'users'].map((topic) => ({ inputs: [topic], stores: [] }));
-  const reports = [member({ revision: 3, subtopologies: [clicks!] }), member({ revision: 2, subtopologies: [clicks!, users!] })];
+  const reports = [
+    member({ revision: 3, subtopologies: [clicks!] }),
+    member({ revision: 2, subtopologies: [clicks!, users!] }),
+  ];
   assert.deepEqual(partitionsOf(reports, 'users'), [[], [0, 1, 2, 3]]);
 });

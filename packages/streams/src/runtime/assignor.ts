@@ -80,7 +80,9 @@ export function assignTasks(
     standbys: [],
   }));
   const newest = reports.reduce((best, report) => (report.revision > best.revision ? report : best));
-  const tasks = combineSubtopologies(reports).flatMap((subtopology) => listTasks(subtopology, members, counts));
+  const tasks = combineSubtopologies(reports).flatMap((subtopology) =>
+    listTasks(subtopology, members, counts),
+  );
   const isUneven = assignActive(tasks, members);
   const idlest = members.reduce((best, member) => (member.tasks.length < best.tasks.length ? member : best));
   for (const task of tasks) if (task.subtopology.stores.length > 0) assignStandbys(task, newest.standbys);

@@ -306,12 +306,16 @@ export class Instance {
       env.log({ level: 'info', event: 'streams.restoring', message });
     }
     const { state, reason } = this.status;
-    if (reason !== undefined && !this.#wasStalled) env.log({ level: 'warn', event: 'streams.stalled', message: reason });
+    if (reason !== undefined && !this.#wasStalled)
+      env.log({ level: 'warn', event: 'streams.stalled', message: reason });
     this.#wasStalled = reason !== undefined;
     if (state !== 'stalled' && state !== 'restoring') return;
     // A client waits for a missing topic, but a deleted internal topic does not come back.
     describeTopics(env.kafka, env.topology.internalTopics, this.#closing.signal)
-      .then((existing) => requireInternalTopics(env.topology, existing), () => {})
+      .then(
+        (existing) => requireInternalTopics(env.topology, existing),
+        () => {},
+      )
       .catch((error: unknown) => this.#fail(error));
   }
 

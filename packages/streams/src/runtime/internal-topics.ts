@@ -86,7 +86,9 @@ export async function prepareTopics(
   const lost = vanished.find((topic) => !found.has(topic));
   if (lost !== undefined) throw dataLost(topology.id, `the internal topic ${lost} was deleted.`);
   if (previous !== undefined) {
-    const names = previous.repartitionTopics.filter((topic) => known.has(topic) && !description.queues.includes(topic));
+    const names = previous.repartitionTopics.filter(
+      (topic) => known.has(topic) && !description.queues.includes(topic),
+    );
     const unused = toCounts(await describeTopics(kafka, names, signal));
     await checkAbandonedRecords(env, metadata, { previous, next: description, unused }, signal);
   }

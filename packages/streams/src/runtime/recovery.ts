@@ -101,7 +101,10 @@ async function readCommitted(
     const known = own ? { ...own, offset: found.offset } : await metadata.readOffset(input, signal);
     const name = `${input.topic}-${input.partition}`;
     // A seek of all the group's topics would make the records in a repartition topic count once more.
-    const isRewound = input.source.kind === 'repartition' && known !== undefined && (found?.offset ?? Infinity) < known.offset;
+    const isRewound =
+      input.source.kind === 'repartition' &&
+      known !== undefined &&
+      (found?.offset ?? Infinity) < known.offset;
     if (found !== undefined && own === undefined && !isRewound) {
       // An operator has chosen the offset.
       if (known !== undefined && known.offset !== found.offset) {

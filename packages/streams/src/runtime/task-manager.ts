@@ -86,7 +86,10 @@ export class TaskManager {
   get problem(): string | undefined {
     const assigned = new Set(this.generation.owners.map(([topic]) => topic));
     const orphan = this.#env.topology.sources.find(({ topic }) => !assigned.has(topic));
-    return orphan && `no instance reads ${orphan.topic}, because the instance that started last has another topology`;
+    return (
+      orphan &&
+      `no instance reads ${orphan.topic}, because the instance that started last has another topology`
+    );
   }
 
   get uncommittedBytes(): number {

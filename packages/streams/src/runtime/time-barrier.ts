@@ -1,9 +1,10 @@
 // Grants operators the event time that they want (see operators/event-clock.ts), once they have received the
 // effects of every record that was in the application's topics when they wanted it.
 //
-//   note the wanted times --> for each upstream topic, in order:  list its ends --> wait for the group's
-//   offsets
-//                         --> list the ends of the own inputs --> wait for the own tasks --> advance the clocks
+//   note the wanted times
+//     --> for each upstream topic, in order: list its ends, and wait for the group's offsets
+//     --> list the ends of the own inputs, and wait for the own tasks
+//     --> advance the clocks
 //
 // Kafka Streams closes a window by the timestamps of the fastest upstream task. It then drops the records of
 // a task that is being restored, or that merely has a longer backlog.

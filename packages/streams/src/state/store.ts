@@ -2,7 +2,7 @@
 //
 //   put() --> current --seal()--> in a Kafka transaction --commit()--> committed --flush()--> SQLite
 //                ^                                                      |     ^
-//                +---------------------- rollBack() --------------------+     +-- restore(), from the changelog
+//                +---------------------- rollBack() --------------------+     +-- restore()
 //
 // A slot caches one key's current and committed entry. Operators read the former, and queries the latter.
 //

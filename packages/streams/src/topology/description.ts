@@ -8,7 +8,7 @@ import { toMermaid } from './mermaid.ts';
 import { ASYNC_STORE_KIND } from './node.ts';
 import { ADDED_PARTITIONS, keyFormat, type PartitionCounts, type Topology } from './topology.ts';
 
-export interface StoreDescription {
+interface StoreDescription {
   readonly name: string;
   readonly kind: string;
   readonly inputs: readonly string[];
@@ -65,10 +65,16 @@ export function describeTopology(
     revision: previous?.revision ?? 0,
     inputs: topicsOf(false, previous?.inputs),
     initialPartitions: [
-      ...new Map([...topicsOf(false).map((topic) => [topic, counts.get(topic)!] as const), ...(previous?.initialPartitions ?? [])]),
+      ...new Map([
+        ...topicsOf(false).map((topic) => [topic, counts.get(topic)!] as const),
+        ...(previous?.initialPartitions ?? []),
+      ]),
     ].sort(([a], [b]) => (a < b ? -1 : 1)),
     outputs: topology.outputs,
-    queues: [...topicsOf(true), ...stores.flatMap(({ name, kind }) => (kind === ASYNC_STORE_KIND ? name : []))],
+    queues: [
+      ...topicsOf(true),
+      ...stores.flatMap(({ name, kind }) => (kind === ASYNC_STORE_KIND ? name : [])),
+    ],
     repartitionTopics: topicsOf(true, previous?.repartitionTopics),
     stores: [...byName.values()],
     mermaid: toMermaid(topology),

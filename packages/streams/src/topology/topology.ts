@@ -1,8 +1,7 @@
 // Divides the nodes of an application into subtopologies, and derives the partition count of its topics.
 //
 //   subtopology        the nodes that are connected without a topic in between. Each partition is one task.
-//   co-partition set   the sources that feed one store or join. They must place each key in the same
-//   partition.
+//   co-partition set   the sources that feed one store or join. They must partition keys alike.
 //
 // A repartition topic adopts the partition count and the key serde of the input topics in its set. Its
 // records then meet theirs, whichever serde those topics use.
