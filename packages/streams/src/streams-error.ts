@@ -37,12 +37,12 @@ export class StreamsError extends Error {
 
 /** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : inspectThrown(error);
+  return error instanceof Error && typeof error.message === 'string' ? error.message : inspectThrown(error);
 }
 
 /** Like `messageOf()`, for an error that can quote a record. The result is one short line. */
 export function quoteFailure(error: unknown): string {
-  const message = String(messageOf(error)).slice(0, MAX_QUOTED_LENGTH);
+  const message = messageOf(error).slice(0, MAX_QUOTED_LENGTH);
   return message.replaceAll(/\p{Cc}/gu, (unit) => `\\x${unit.charCodeAt(0).toString(16).padStart(2, '0')}`);
 }
 

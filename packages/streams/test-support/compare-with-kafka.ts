@@ -10,7 +10,7 @@ import type { Case, CaseNode, Outputs } from './generated-cases.ts';
 /** The outputs of Kafka Streams for the first seeds, as a JSON array. */
 export const RECORDED_CASES = new URL('recorded-cases.json.gz', import.meta.url);
 
-export type Difference =
+type Difference =
   | 'a closed session is extended'
   | 'a join receives a record after its window'
   | 'a record without a match is emitted later'

@@ -304,7 +304,7 @@ export class DslStream {
   }
 
   #joinGlobal(kind: 'inner' | 'left', table: DslGlobalTable, select: Callback, joiner: Callback): DslStream {
-    if (table?.isGlobal !== true || table.graph !== this.#graph)
+    if (!table?.isGlobal || table.graph !== this.#graph)
       throw invalidArgument('joinGlobal() needs a global table of the same application.');
     const [keyOf, join] = [checked('joinGlobal()', select), checked('joinGlobal()', joiner)];
     return new DslStream(

@@ -81,7 +81,9 @@ export async function recoverTask(recovery: Recovery, task: TaskToRecover): Prom
   }
   checkVersions(env, task, committed);
   return await retry(env, signal, () =>
-    Promise.all(task.inputs.map((input, index) => committed[index] ?? findStart(recovery, input))),
+    Promise.all(
+      task.inputs.map(async (input, index) => committed[index] ?? (await findStart(recovery, input))),
+    ),
   );
 }
 
