@@ -63,7 +63,8 @@ export interface TestDriver extends TopologyBuilder {
 }
 
 /**
- * Creates a driver. Define the topology on it as on an application, and then send records.
+ * Creates a driver. Define the topology on it as on an application, and then send records. Unlike an
+ * application, it lets event time pass its wall clock, so that a test can use any timestamps.
  *
  *     const driver = testDriver();
  *     const counts = driver.stream(clicks).groupByKey().count({ name: 'counts' });
@@ -122,6 +123,14 @@ class Driver {
 
   async read(topic: AnyTopic): Promise<(Row<unknown, unknown> & { readonly headers: Headers })[]> {
     checkTopic('read()', topic);
+    const { onFailure } = this.#config;
+    const letters = typeof onFailure === 'object' ? onFailure.topic : undefined;
+    if (
+      typeof letters !== 'function' &&
+      letters !== topic.name &&
+      !this.#start().topology.outputs.includes(topic.name)
+    )
+      throw invalidArgument(`the topology does not write the topic ${topic.name}.`);
     const rows = [];
     for (const record of this.#unread.get(topic.name)?.splice(0) ?? [])
       rows.push(await decode(topic, record));

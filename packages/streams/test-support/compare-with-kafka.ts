@@ -13,6 +13,7 @@ export const RECORDED_CASES = new URL('recorded-cases.json.gz', import.meta.url)
 type Difference =
   | 'a closed session is extended'
   | 'a join receives a record after its window'
+  | 'a match has expired one millisecond early'
   | 'a record without a match is emitted later'
   | 'a foreign-key join repeats a tombstone';
 
@@ -41,6 +42,7 @@ type Model = (
 const CHANGES_STATE: ReadonlySet<Difference> = new Set([
   'a closed session is extended',
   'a join receives a record after its window',
+  'a match has expired one millisecond early',
 ]);
 
 export function compareWithKafka({ nodes }: Case, ours: Outputs, theirs: Outputs): Comparison {
@@ -110,6 +112,7 @@ function joinModel(kind: number, before: number, after: number, grace: number): 
   let difference: Difference | undefined;
   /** The records without a match that Kafka Streams has yet to emit. */
   const pending: string[] = [];
+  const stored: [Line[], Line[]] = [[], []];
   return (parents, ours, theirs) => {
     for (const [side, records] of parents.entries())
       for (const record of records) {
@@ -118,6 +121,13 @@ function joinModel(kind: number, before: number, after: number, grace: number): 
         const allowance = kind > side ? 0 : grace;
         if (isComplete(record) && record.timestamp + (side === 0 ? after : before) + allowance < time)
           difference = 'a join receives a record after its window';
+        if (!isComplete(record)) continue;
+        stored[side]!.push(record);
+        const others = stored[1 - side]!;
+        const expired = Math.max(...others.map(({ timestamp }) => timestamp)) - before - after - grace;
+        const isInWindow = record.timestamp - (side === 0 ? before : after) <= expired;
+        if (isInWindow && others.some(({ key, timestamp }) => key === record.key && timestamp === expired))
+          difference ??= 'a match has expired one millisecond early';
       }
     if (difference !== undefined) return difference;
     const isUnmatched = ({ key, value }: Line): boolean => key !== 'null' && /^\(null,|,null\)$/.test(value);

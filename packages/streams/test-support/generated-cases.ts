@@ -111,7 +111,7 @@ export async function runCase({ nodes, inputs }: Case, cacheBytes?: number): Pro
   for (const [node, key, value, timestamp] of inputs) {
     await driver.send(textTopic(`in-${node}`), { key, value, timestamp });
     const lines: string[] = [];
-    for (const index of nodes.keys())
+    for (const index of nodes.keys().filter((each) => nodes[each]!.op !== 'global'))
       for (const record of await driver.read(textTopic(`out-${index}`)))
         lines.push(`${index} ${record.key}=${record.value}@${record.timestamp}`);
     outputs.push(lines);

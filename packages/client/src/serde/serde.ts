@@ -75,7 +75,7 @@ export function nullable<T>(inner: Serde<T>): Serde<T | null> {
 export function requireBytes(bytes: Uint8Array | null): Uint8Array {
   if (bytes === null) {
     throw new TypeError(
-      'unexpected null; declare the topic with `tombstones: true`, or wrap the key serde in nullable()',
+      'unexpected null; for a key, wrap the serde in nullable(); for a value, set `tombstones: true`',
     );
   }
   return bytes;

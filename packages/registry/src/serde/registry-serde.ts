@@ -116,7 +116,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
   deserialize(...[bytes, , part = 'value', headers]: Parameters<Serde<T>['deserialize']>): T {
     if (bytes === null)
       throw new TypeError(
-        'unexpected null; declare the topic with `tombstones: true`, or wrap the key serde in nullable()',
+        'unexpected null; for a key, wrap the serde in nullable(); for a value, set `tombstones: true`',
       );
     const { schemaId, body } = readFrame(bytes, headers?.get(SCHEMA_ID_HEADERS[part]));
     const decode = this.#decoders.get(schemaId);

@@ -92,7 +92,8 @@ export interface StreamsApplication extends TopologyBuilder, AsyncDisposable {
   /** A snapshot of the instance's tasks and counters. */
   readonly status: StreamsStatus;
   /**
-   * Commits, leaves the group and releases the state directory. Safe to call more than once. Never rejects.
+   * Commits, leaves the group and releases the state directory. The client stays open. Safe to call more than
+   * once. Never rejects.
    *
    * With `leave: false`, the tasks wait `sessionTimeout` for this instance to start again, instead of moving.
    * `timeout` limits the wait for the brokers, in ms, and defaults to the client's `closeTimeout`.

@@ -24,7 +24,7 @@ export interface Named {
 }
 
 export interface AggregateOptions<K, V, A> extends Named {
-  /** Returns the aggregate of no records. */
+  /** Returns the aggregate of no records. Give an empty array its type: `(): string[] => []`. */
   readonly initial: () => A;
   /** Returns the new aggregate, or null to delete it. It may modify `aggregate`. */
   readonly add: (aggregate: A, value: V, key: K) => NoInfer<A> | null;

@@ -62,6 +62,8 @@ export interface TopologyBuilder {
  * the stream through an internal topic. Those operators ignore and count a record whose key is null.
  */
 export interface Stream<K, V> {
+  /** Exists only as a type. It makes the compiler name the key when a join has the wrong one. */
+  readonly keyType?: K;
   filter<W extends V>(predicate: (value: V, key: K) => value is W): Stream<K, W>;
   filter(predicate: (value: V, key: K) => boolean): Stream<K, V>;
   mapValues<W>(map: (value: V, key: K) => W): Stream<K, W>;
@@ -174,6 +176,8 @@ export interface SessionStream<K, V> {
 
 /** The latest value of each key. A callback that returns null removes the row from its result. */
 export interface Table<K, V> {
+  /** Exists only as a type. It makes the compiler name the key when a join has the wrong one. */
+  readonly keyType?: K;
   filter<W extends V>(predicate: (value: V, key: K) => value is W): Table<K, W>;
   filter(predicate: (value: V, key: K) => boolean): Table<K, V>;
   /**

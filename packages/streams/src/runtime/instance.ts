@@ -65,6 +65,7 @@ export class Instance {
   #commitFailures = { count: 0, message: '' };
   #followUp: { readonly atMs: number; readonly rebalance: () => void } | undefined;
   #wasStalled = false;
+  #hasReportedDrops = false;
   #mayCommit = false;
   #commitAtMs = 0;
   #recoverAtMs = 0;
@@ -107,7 +108,7 @@ export class Instance {
     const { env } = this;
     const { signal } = this.#closing;
     try {
-      const description = await prepareTopics(env, this.#metadata, signal);
+      const description = await this.#prepareTopics();
       this.#committer = new Committer(env, this.#metadata);
       await this.#committer.start(signal);
       this.globals = new GlobalTables(env, signal);
@@ -140,6 +141,21 @@ export class Instance {
 
   get #consumer(): InputConsumer {
     return this.#feed!.consumer;
+  }
+
+  async #prepareTopics(): Promise<Description> {
+    const { env } = this;
+    const timer = env.clock.setTimer(CHECK_INTERVAL_MS, () => {
+      const message = 'the brokers have not described or created the topics yet. Check their address';
+      env.problems.set(timer, message);
+      env.log({ level: 'warn', event: 'streams.stalled', message });
+    });
+    try {
+      return await prepareTopics(env, this.#metadata, this.#closing.signal);
+    } finally {
+      timer.cancel();
+      env.problems.delete(timer);
+    }
   }
 
   #join(description: Description): void {
@@ -304,6 +320,12 @@ export class Instance {
     for (const topic of this.globals!.loading) {
       const message = `the global table ${topic} is being loaded, or waits for an open transaction in that topic`;
       env.log({ level: 'info', event: 'streams.restoring', message });
+    }
+    if (env.counters.dropped > 0 && !this.#hasReportedDrops) {
+      this.#hasReportedDrops = true;
+      const message =
+        'a join or an aggregate has ignored a record with a null key or value; see status.counters.dropped';
+      env.log({ level: 'warn', event: 'streams.records_dropped', message });
     }
     const { state, reason } = this.status;
     if (reason !== undefined && !this.#wasStalled)
