@@ -46,6 +46,7 @@ import { startScenario } from './scenarios/start.ts';
 import { tlsScenario } from './scenarios/tls.ts';
 import { transactionsScenario } from './scenarios/transactions.ts';
 import { soakBench } from './soak/soak-bench.ts';
+import { streamsBench } from './streams/streams-bench.ts';
 import { findKafka, NotFound } from './systems/kafka.ts';
 import { moldauInstalled, moldauThroughNpm } from './systems/moldau.ts';
 import { selectSystems } from './systems/select.ts';
@@ -214,6 +215,7 @@ const SUBCOMMANDS = new Map<string, Benchmark>([
   ['schedules', schedulesBench],
   ['scrape', scrapeBench],
   ['soak', soakBench],
+  ['streams', streamsBench],
   ['targets', targetsBench],
   ['validation', validationBench],
   ['write-path', writePathBench],

@@ -1,0 +1,96 @@
+// Installs, starts and stops the applications of the stream processing benchmark, each on the load core.
+import { join } from 'node:path';
+import { poll } from '@moldau/runtime/test-support';
+import { build } from 'esbuild';
+import { installJava, installPythonEnvironment, root } from '../../test/harness/install-cache.ts';
+import { resetPeak } from '../../test/harness/process-tree.ts';
+import { type Child, startChild } from '../child.ts';
+import { onLoadCore } from '../systems/system.ts';
+import type { Job } from './workloads.ts';
+
+export type SystemName = 'moldau' | 'kafka' | 'quix';
+
+interface Application {
+  readonly child: Child;
+  /** Resolves when the application has committed its last transaction. */
+  stop(): Promise<void>;
+}
+
+const STOP_TIMEOUT_MS = 120_000;
+
+export class Applications {
+  readonly #dataDir: string;
+  readonly #profileDir: string | undefined;
+  #jvm: Child | undefined;
+  #onJvmLine = (_line: string): void => {};
+
+  constructor(dataDir: string, profileDir: string | undefined) {
+    this.#dataDir = dataDir;
+    this.#profileDir = profileDir;
+  }
+
+  /** @param onLine receives the ids that the application prints */
+  async start(system: SystemName, job: Job, onLine: (line: string) => void): Promise<Application> {
+    if (system === 'kafka') return await this.#startInJvm(job, onLine);
+    const command =
+      system === 'moldau'
+        ? await this.#nodeCommand(job)
+        : [
+            await installPythonEnvironment('bench-quix', file('requirements.txt')),
+            file('quix_application.py'),
+          ];
+    const child = startChild(onLoadCore(...command, JSON.stringify(job)), { onLine });
+    return { child, stop: () => child.stop(STOP_TIMEOUT_MS) };
+  }
+
+  async close(): Promise<void> {
+    await this.#jvm?.stop(0);
+  }
+
+  /** Bundles the sources, as in a published package. Node.js needs much memory to strip their types. */
+  async #nodeCommand({ id, workload }: Job): Promise<string[]> {
+    const outdir = join(this.#dataDir, 'bundle');
+    await build({
+      entryPoints: [file('moldau-application.ts')],
+      bundle: true,
+      splitting: true,
+      format: 'esm',
+      platform: 'node',
+      outdir,
+      outExtension: { '.js': '.mjs' },
+    });
+    const profileDir = this.#profileDir;
+    return [
+      process.execPath,
+      ...(workload === 'ten-million' ? ['--max-old-space-size=256'] : []),
+      ...(profileDir
+        ? ['--cpu-prof', `--cpu-prof-dir=${profileDir}`, `--cpu-prof-name=${id}.cpuprofile`]
+        : []),
+      join(outdir, 'moldau-application.mjs'),
+    ];
+  }
+
+  async #startInJvm(job: Job, onLine: (line: string) => void): Promise<Application> {
+    const pom = join(root, 'test', 'stream-processing', 'pom.xml');
+    const { java, classPath } = await installJava('bench-streams', pom, [file('KafkaApplication.java')]);
+    const logLevel = '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn';
+    const child = (this.#jvm ??= startChild(
+      onLoadCore(java, logLevel, '-cp', classPath, 'KafkaApplication'),
+      {
+        keepStdin: true,
+        onLine: (line) => this.#onJvmLine(line),
+      },
+    ));
+    let isStopped = false;
+    this.#onJvmLine = (line) => (line === 'stopped' ? (isStopped = true) : onLine(line));
+    resetPeak(child.pid);
+    child.writeLine(JSON.stringify(job));
+    const stop = async (): Promise<void> => {
+      child.writeLine('');
+      await poll(() => isStopped, { timeoutMs: STOP_TIMEOUT_MS });
+    };
+    return { child, stop };
+  }
+}
+
+const file = (name: string): string => join(import.meta.dirname, name);

@@ -1,0 +1,277 @@
+// `npm run bench -- streams`: compares @moldau/streams with Kafka Streams and Quix Streams.
+//
+//   start --> warm-up --> measurement --> SIGTERM --> check of the outputs against the committed offset
+//
+// Invariants:
+// - Each application runs on one core. The broker runs on another core.
+// - A measurement covers whole windows, so it includes the work of closing them.
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { connect, type Kafka } from '@moldau/client';
+import { poll } from '@moldau/runtime/test-support';
+import { flag } from '../../test/harness/flags.ts';
+import { root } from '../../test/harness/install-cache.ts';
+import {
+  compilerThreads,
+  cpuSeconds,
+  memory,
+  pinThreads,
+  startThreadMeter,
+} from '../../test/harness/process-tree.ts';
+import { machine } from '../machine.ts';
+import { NOTE_FLAG, OUT_FLAG, readOptions } from '../options.ts';
+import { log, number, page, readNote, table, today, writeReport } from '../report.ts';
+import { moldau } from '../systems/moldau.ts';
+import { SERVER_CORE } from '../systems/system.ts';
+import { Applications, type SystemName } from './applications.ts';
+import {
+  expectedOutputs,
+  type Job,
+  jsonTopic,
+  TEN_MILLION,
+  toClick,
+  toUser,
+  WINDOW_MS,
+  WORKLOADS,
+} from './workloads.ts';
+
+const TITLES = { moldau: 'Moldau', kafka: 'Kafka Streams', quix: 'Quix Streams' } as const;
+
+const FLAGS = {
+  only: flag.choices('the workloads', WORKLOADS),
+  keys: flag.choices('the numbers of distinct keys', ['1000', '100000', '1000000']),
+  systems: flag.choices('the systems', ['moldau', 'kafka', 'quix']),
+  seconds: flag.integer('the minimum CPU time of each measurement', 6),
+  windows: flag.integer('the length of the input, in windows of 100,000 clicks', 20, 3),
+  profile: flag.text('write CPU profiles of @moldau/streams to this directory', 'DIR'),
+  out: OUT_FLAG,
+  note: NOTE_FLAG,
+};
+/** In windows. Python has no compiler to wait for. */
+const WARM_UP = { moldau: 2, kafka: 2, quix: 0 };
+/** For the first case of each workload in the JVM. */
+const JVM_WARM_UP = 8;
+/** The last window reads keys back from the store. */
+const TEN_MILLION_WINDOWS = TEN_MILLION / WINDOW_MS + 1;
+const MAX_GAP_MS = 50_000;
+const GRACE_MS = 1000;
+/** At this position in a window, the previous window has closed. */
+const MARK = 2 * GRACE_MS;
+/** Marks the end of an output topic. */
+const END_KEY = 'end';
+const RUN_TIMEOUT_MS = 2_400_000;
+
+interface Result {
+  readonly job: Job;
+  readonly system: SystemName;
+  readonly records: number;
+  readonly wallSeconds: number;
+  /** Without `compilerSeconds`. */
+  readonly cpuSeconds: number;
+  /** The CPU time of the JVM's compiler threads. */
+  readonly compilerSeconds: number;
+  readonly peakBytes: number;
+}
+
+/** The measurement starts at the click `first`. It ends at `last`, or after `seconds` of CPU time. */
+interface Range {
+  readonly first: number;
+  readonly last: number;
+  readonly seconds: number;
+}
+
+/** Returns the path of the report. */
+export async function streamsBench(args: readonly string[], dataDir: string): Promise<string> {
+  const options = readOptions('npm run bench -- streams [FLAG...]', FLAGS, args);
+  const cases = options.only.flatMap((workload) =>
+    (workload === 'ten-million' ? [TEN_MILLION] : options.keys.map(Number)).map((keys) => ({
+      workload,
+      keys,
+    })),
+  );
+  mkdirSync(dataDir, { recursive: true });
+  // The timestamps of the input are older than the default retention.
+  const server = await moldau(root).start(join(dataDir, 'broker'), () => ['log.retention.ms=-1']);
+  const kafka = connect({ brokers: [server.address] });
+  const applications = new Applications(dataDir, options.profile);
+  const results: Result[] = [];
+  for (const [keys, workloads] of Map.groupBy(cases, (each) => each.keys)) {
+    const [clicks, users] = [`clicks-${keys}`, `users-${keys}`];
+    const last = (keys === TEN_MILLION ? TEN_MILLION_WINDOWS : options.windows) * WINDOW_MS + MARK;
+    await fill(kafka, clicks, last + 1, (id) => toClick(keys, id));
+    if (workloads.some(({ workload }) => workload === 'join')) await fill(kafka, users, keys, toUser);
+    for (const { workload } of workloads)
+      for (const system of workload === 'ten-million' ? (['moldau'] as const) : options.systems) {
+        const id = `${system}-${workload}-${keys}`;
+        const times = { size: WINDOW_MS, gap: Math.min(2 * keys, MAX_GAP_MS), grace: GRACE_MS, mark: MARK };
+        const stateDirectory = join(dataDir, id);
+        const job = { workload, keys, broker: server.address, id, stateDirectory, clicks, users, ...times };
+        await kafka.admin.topics.create({ topic: id, partitions: 1 });
+        const isCompiled = results.some((each) => each.system === system && each.job.workload === workload);
+        const warmUp = system === 'kafka' && !isCompiled ? JVM_WARM_UP : WARM_UP[system];
+        const range =
+          workload === 'ten-million'
+            ? { first: MARK, last, seconds: Infinity }
+            : {
+                first: Math.min(warmUp, options.windows - 1) * WINDOW_MS + MARK,
+                last,
+                seconds: options.seconds,
+              };
+        const result = await measure(applications, system, job, range);
+        log(toRow(result).join(', '));
+        await checkOutputs(kafka, result);
+        results.push(result);
+        rmSync(stateDirectory, { recursive: true });
+        await kafka.admin.topics.delete(id);
+      }
+  }
+  await applications.close();
+  await kafka.close();
+  await server.stop();
+  return writeReport(options.out, `${today()}-streams`, { md: render(results, dataDir, options.note) });
+}
+
+async function fill(
+  kafka: Kafka,
+  name: string,
+  count: number,
+  toRecord: (index: number) => { key: string; value: object; timestamp: number },
+): Promise<void> {
+  await kafka.admin.topics.create({ topic: name, partitions: 1 });
+  await using producer = kafka.producer();
+  for (let from = 0; from < count; from += 20_000) {
+    const records = Array.from({ length: Math.min(20_000, count - from) }, (_, at) => toRecord(from + at));
+    await producer.sendMany(jsonTopic<object>(name), records);
+  }
+}
+
+async function measure(
+  applications: Applications,
+  system: SystemName,
+  job: Job,
+  range: Range,
+): Promise<Result> {
+  let read: ((id: number) => Result) | undefined;
+  let result: Result | undefined;
+  const application = await applications.start(system, job, (line) => {
+    const id = Number(line);
+    const pids = [child.pid];
+    // The compiler would otherwise take half of the application's core during the warm-up.
+    if (id === MARK) pinThreads(compilerThreads(pids), SERVER_CORE);
+    const reading = read?.(id);
+    if (reading !== undefined && (id === range.last || reading.cpuSeconds >= range.seconds))
+      result ??= reading;
+    if (id !== range.first) return;
+    const [startMs, startSeconds] = [performance.now(), cpuSeconds(pids)];
+    const readCompiler = startThreadMeter(compilerThreads(pids));
+    read = (end) => ({
+      job,
+      system,
+      records: end - id,
+      wallSeconds: (performance.now() - startMs) / 1000,
+      cpuSeconds: cpuSeconds(pids) - startSeconds - readCompiler(),
+      compilerSeconds: readCompiler(),
+      peakBytes: memory(pids).peak,
+    });
+  });
+  const { child } = application;
+  let hasExited = false;
+  void child.exited.then(() => (hasExited = true));
+  await poll(() => hasExited || result !== undefined, { timeoutMs: RUN_TIMEOUT_MS, intervalMs: 50 });
+  await application.stop();
+  if (result === undefined)
+    throw new Error(`${job.id} did not finish. The end of its output:\n${child.tail()}`);
+  return result;
+}
+
+/** Compares the committed outputs with a batch computation of the committed input, in any order. */
+async function checkOutputs(kafka: Kafka, { job, system, records }: Result): Promise<void> {
+  const { offset } = (await kafka.admin.groups.committed(job.id)).find(({ topic }) => topic === job.clicks)!;
+  const [expected, actual] = [
+    { outputs: 0, checksum: 0 },
+    { outputs: 0, checksum: 0 },
+  ];
+  const add = (digest: typeof actual, fields: readonly unknown[]): void => {
+    digest.outputs++;
+    digest.checksum = (digest.checksum + crc32(fields.join())) >>> 0;
+  };
+  for (const fields of expectedOutputs(job, offset, system === 'quix')) add(expected, fields);
+  const output = jsonTopic<object>(job.id);
+  await using producer = kafka.producer();
+  await producer.send(output, { key: END_KEY, value: {} });
+  await using consumer = kafka.consumer({
+    assign: [{ topic: output, partition: 0 }],
+    from: 'earliest',
+    isolation: 'read_committed',
+  });
+  for await (const batch of consumer.batches()) {
+    for (const { key, value } of batch.records)
+      if (key !== END_KEY) add(actual, [key, ...Object.values(value)]);
+    if (batch.records.at(-1)!.key === END_KEY) break;
+  }
+  const [wanted, found] = [JSON.stringify(expected), JSON.stringify(actual)];
+  if (offset < records || found !== wanted)
+    throw new Error(
+      `${job.id} has committed ${offset} clicks, which give ${wanted}, but has written ${found}`,
+    );
+}
+
+const cpuRate = ({ records, cpuSeconds: cpu }: Result): number => records / cpu;
+
+function toRow(result: Result): string[] {
+  const { job, system, records, wallSeconds, cpuSeconds: cpu, peakBytes } = result;
+  const numbers = [records / wallSeconds, cpuRate(result), peakBytes / 1e6].map((each) => number(each, 0));
+  return [
+    job.workload,
+    number(job.keys, 0),
+    TITLES[system],
+    ...numbers,
+    number(cpu, 1),
+    number((1e6 * cpu) / records, 1),
+    system === 'kafka' ? number(result.compilerSeconds, 1) : '',
+  ];
+}
+
+function render(results: readonly Result[], dataDir: string, note: string | undefined): string {
+  const sorted = WORKLOADS.flatMap((workload) => results.filter(({ job }) => job.workload === workload));
+  const ratios = sorted.flatMap((ours) => {
+    const { workload, keys } = ours.job;
+    const [kafka, quix] = ['kafka', 'quix'].map((name) =>
+      results.find(({ job, system }) => system === name && job.workload === workload && job.keys === keys),
+    );
+    if (ours.system !== 'moldau' || kafka === undefined || quix === undefined) return [];
+    const [speed, size, overQuix] = [
+      cpuRate(ours) / cpuRate(kafka),
+      ours.peakBytes / kafka.peakBytes,
+      cpuRate(ours) / cpuRate(quix),
+    ];
+    const cell = (ratio: number, isMet: boolean): string =>
+      `${number(ratio, 2)}${isMet ? '' : ' **missed**'}`;
+    return [
+      [
+        workload,
+        number(keys, 0),
+        cell(speed, speed >= 1),
+        cell(size, size < 0.5),
+        cell(overQuix, overQuix >= 3),
+      ],
+    ];
+  });
+  const targets = [
+    'Rate / Kafka Streams (at least 1)',
+    'Memory / Kafka Streams (under 0.5)',
+    'Rate / Quix Streams (at least 3)',
+  ];
+  const columns = ['Records/s', 'Records/CPU s', 'Peak RSS (MB)', 'CPU s', 'CPU µs/record', 'JIT CPU s'];
+  const { cpu, cores, memoryGb, node } = machine(dataDir);
+  return page(
+    `# Stream processing (${today()})`,
+    `${cpu}, ${cores} cores, ${memoryGb} GB, Node.js ${node}.\n` +
+      'Exactly-once on one core, one run of each case. The ratios compare records per CPU second.\n' +
+      'See [the method](../README.md#stream-processing).',
+    ratios.length > 0 ? table(['Workload', 'Keys', ...targets], ratios) : '',
+    table(['Workload', 'Keys', 'System', ...columns], sorted.map(toRow)),
+    readNote(note),
+  );
+}
