@@ -14,6 +14,8 @@ app = Application(
     auto_offset_reset="earliest",
     processing_guarantee="exactly-once",
     loglevel="WARNING",
+    # On a busy machine, closing a large window exceeds the default of 60 s.
+    producer_extra_config={"transaction.timeout.ms": 600_000},
 )
 
 
