@@ -6,9 +6,7 @@ import { installJava, installPythonEnvironment, root } from '../../test/harness/
 import { resetPeak } from '../../test/harness/process-tree.ts';
 import { type Child, startChild } from '../child.ts';
 import { onLoadCore } from '../systems/system.ts';
-import type { Job } from './workloads.ts';
-
-export type SystemName = 'moldau' | 'kafka' | 'quix';
+import type { Job, SystemName } from './workloads.ts';
 
 interface Application {
   readonly child: Child;

@@ -24,11 +24,12 @@ import { NOTE_FLAG, OUT_FLAG, readOptions } from '../options.ts';
 import { log, number, page, readNote, table, today, writeReport } from '../report.ts';
 import { moldau } from '../systems/moldau.ts';
 import { SERVER_CORE } from '../systems/system.ts';
-import { Applications, type SystemName } from './applications.ts';
+import { Applications } from './applications.ts';
 import {
   expectedOutputs,
   type Job,
   jsonTopic,
+  type SystemName,
   TEN_MILLION,
   toClick,
   toUser,
@@ -196,7 +197,7 @@ async function checkOutputs(kafka: Kafka, { job, system, records }: Result): Pro
     digest.outputs++;
     digest.checksum = (digest.checksum + crc32(fields.join())) >>> 0;
   };
-  for (const fields of expectedOutputs(job, offset, system === 'quix')) add(expected, fields);
+  for (const fields of expectedOutputs(job, offset, system)) add(expected, fields);
   const output = jsonTopic<object>(job.id);
   await using producer = kafka.producer();
   await producer.send(output, { key: END_KEY, value: {} });

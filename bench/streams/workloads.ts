@@ -6,6 +6,8 @@ import { json, string, topic } from '@moldau/client';
 export const WORKLOADS = ['count', 'join', 'session', 'ten-million'] as const;
 type Workload = (typeof WORKLOADS)[number];
 
+export type SystemName = 'moldau' | 'kafka' | 'quix';
+
 export interface Click {
   readonly id: number;
   readonly page: string;
@@ -52,14 +54,10 @@ export function toUser(user: number) {
   return { key: toKey(user), value, timestamp: START_MS - 1 };
 }
 
-/**
- * Yields the outputs for the first `end` clicks, each as its key followed by the fields of its value.
- *
- * @param closesByKey whether only a later click of the same key closes a session, as in Quix Streams
- */
-export function* expectedOutputs(job: Job, end: number, closesByKey: boolean): Generator<unknown[]> {
+/** Yields the outputs for the first `end` clicks, each as its key followed by the fields of its value. */
+export function* expectedOutputs(job: Job, end: number, system: SystemName): Generator<unknown[]> {
   const { workload, keys, size, grace } = job;
-  if (workload === 'session') return yield* closedSessions(job, end, closesByKey);
+  if (workload === 'session') return yield* closedSessions(job, end, system);
   const counts = new Uint32Array(keys);
   for (let id = 0; id < end; id++) {
     const user = userOf(keys, id);
@@ -74,7 +72,7 @@ export function* expectedOutputs(job: Job, end: number, closesByKey: boolean): G
   }
 }
 
-function* closedSessions({ keys, gap, grace }: Job, end: number, closesByKey: boolean): Generator<unknown[]> {
+function* closedSessions({ keys, gap, grace }: Job, end: number, system: SystemName): Generator<unknown[]> {
   const all: { user: number; first: number; last: number; clicks: number; amount: number }[] = [];
   const latest = new Map<number, (typeof all)[number]>();
   for (let id = 0; id < end; id++) {
@@ -89,7 +87,8 @@ function* closedSessions({ keys, gap, grace }: Job, end: number, closesByKey: bo
     session.amount += amountOf(id);
   }
   for (const { user, first, last, clicks, amount } of all) {
-    const time = closesByKey ? latest.get(user)!.last - gap : end - 1;
+    // Quix Streams uses the time of the key, and waits for a second gap. `suppress()` emits 1 ms earlier.
+    const time = { moldau: end - 1, kafka: end, quix: latest.get(user)!.last - gap }[system];
     if (last + gap + grace < time) yield [toKey(user), START_MS + first, START_MS + last, clicks, amount];
   }
 }
