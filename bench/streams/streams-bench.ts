@@ -241,11 +241,11 @@ function render(results: readonly Result[], dataDir: string, note: string | unde
     const [kafka, quix] = ['kafka', 'quix'].map((name) =>
       results.find(({ job, system }) => system === name && job.workload === workload && job.keys === keys),
     );
-    if (ours.system !== 'moldau' || kafka === undefined || quix === undefined) return [];
+    if (ours.system !== 'moldau' || kafka === undefined) return [];
     const [speed, size, overQuix] = [
       cpuRate(ours) / cpuRate(kafka),
       ours.peakBytes / kafka.peakBytes,
-      cpuRate(ours) / cpuRate(quix),
+      quix && cpuRate(ours) / cpuRate(quix),
     ];
     const cell = (ratio: number, isMet: boolean): string =>
       `${number(ratio, 2)}${isMet ? '' : ' **missed**'}`;
@@ -255,7 +255,7 @@ function render(results: readonly Result[], dataDir: string, note: string | unde
         number(keys, 0),
         cell(speed, speed >= 1),
         cell(size, size < 0.5),
-        cell(overQuix, overQuix >= 3),
+        overQuix === undefined ? '' : cell(overQuix, overQuix >= 3),
       ],
     ];
   });
