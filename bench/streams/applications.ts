@@ -19,10 +19,12 @@ const STOP_TIMEOUT_MS = 120_000;
 export class Applications {
   readonly #dataDir: string;
   readonly #profileDir: string | undefined;
+  readonly #hasSmallHeap: boolean;
   #jvm: Child | undefined;
   #onJvmLine = (_line: string): void => {};
 
-  constructor(dataDir: string, profileDir: string | undefined) {
+  constructor(dataDir: string, profileDir: string | undefined, hasSmallHeap: boolean) {
+    this.#hasSmallHeap = hasSmallHeap;
     this.#dataDir = dataDir;
     this.#profileDir = profileDir;
   }
@@ -60,6 +62,7 @@ export class Applications {
     const profileDir = this.#profileDir;
     return [
       process.execPath,
+      ...(this.#hasSmallHeap ? ['--max-semi-space-size=8', '--max-old-space-size=160'] : []),
       ...(workload === 'ten-million' ? ['--max-old-space-size=256'] : []),
       ...(profileDir
         ? ['--cpu-prof', `--cpu-prof-dir=${profileDir}`, `--cpu-prof-name=${id}.cpuprofile`]

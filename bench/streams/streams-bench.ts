@@ -46,6 +46,7 @@ const FLAGS = {
   seconds: flag.integer('the minimum CPU time of each measurement', 6),
   windows: flag.integer('the length of the input, in windows of 100,000 clicks', 20, 3),
   profile: flag.text('write CPU profiles of @moldau/streams to this directory', 'DIR'),
+  'small-heap': flag.boolean('run @moldau/streams with the heap flags of its guide'),
   out: OUT_FLAG,
   note: NOTE_FLAG,
 };
@@ -95,7 +96,7 @@ export async function streamsBench(args: readonly string[], dataDir: string): Pr
   // The timestamps of the input are older than the default retention.
   const server = await moldau(root).start(join(dataDir, 'broker'), () => ['log.retention.ms=-1']);
   const kafka = connect({ brokers: [server.address] });
-  const applications = new Applications(dataDir, options.profile);
+  const applications = new Applications(dataDir, options.profile, options['small-heap']);
   const results: Result[] = [];
   for (const [keys, workloads] of Map.groupBy(cases, (each) => each.keys)) {
     const [clicks, users] = [`clicks-${keys}`, `users-${keys}`];
