@@ -57,7 +57,10 @@ export function toUser(user: number) {
 /** Yields the outputs for the first `end` clicks, each as its key followed by the fields of its value. */
 export function* expectedOutputs(job: Job, end: number, system: SystemName): Generator<unknown[]> {
   const { workload, keys, size, grace } = job;
-  if (workload === 'session') return yield* closedSessions(job, end, system);
+  if (workload === 'session') {
+    yield* closedSessions(job, end, system);
+    return;
+  }
   const counts = new Uint32Array(keys);
   for (let id = 0; id < end; id++) {
     const user = userOf(keys, id);
