@@ -260,7 +260,8 @@ export function defineWorkload(app: TopologyBuilder, lookUp: () => Promise<void>
         const store = context.store(waiting);
         if (store.get(key) === undefined) context.setTimer(key, context.wallTime + seconds(3), 'wall');
         store.put(key, [...(store.get(key) ?? []), value.id]);
-        if (value.isPoison) throw new Error('poison');
+        // A real stack would put the checkout's path into the dead letter, and so into the simulated timing.
+        if (value.isPoison) throw Object.assign(new Error('poison'), { stack: '' });
       },
       onTimer({ key }, context) {
         for (const id of context.store(waiting).get(key)!) context.forward(key, `timer ${id}`);

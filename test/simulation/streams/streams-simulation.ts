@@ -4,7 +4,7 @@
 // the queries equal a batch computation of the inputs. The same seed gives the same history.
 import { DatabaseSync } from 'node:sqlite';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
-import { deadLetter, type Kafka } from '@moldau/client';
+import { connect, deadLetter, type Kafka } from '@moldau/client';
 import { Application, defineWorkload, StateDatabase, USERS, Workload } from '@moldau/streams/test-support';
 import type { ApplicationProcess } from '../application-process.ts';
 import { formatDuration, formatError, type Journal, runWithJournal } from '../applications/journal.ts';
@@ -18,10 +18,11 @@ const SLOTS = 3;
 const PROGRESS_BOUND_MS = 4 * MINUTE;
 
 /** Runs one seed, and throws the first violated guarantee. */
-export function runStreamsSimulation(swarm: Swarm): Promise<void> {
+export async function runStreamsSimulation(swarm: Swarm): Promise<void> {
+  await loadAdminModules();
   const engine = swarm.limit<'local' | 'cluster'>('engine', 'local', 'cluster');
   const brokers = (engine === 'local' ? 1 : 2) + Number(swarm.enables('more-brokers', 0.3));
-  return runWithJournal(swarm, { seed: swarm.seed, engine, brokers }, (world, journal) =>
+  await runWithJournal(swarm, { seed: swarm.seed, engine, brokers }, (world, journal) =>
     new StreamsSystem(world, swarm, journal).run(),
   );
 }
@@ -244,6 +245,15 @@ class StreamsSystem {
         await wait(10 * SECOND, 60 * SECOND);
         for (const broker of brokers.hosts) network.heal(host, broker);
       },
+      // One input of a join stops arriving, and the other does not.
+      'isolate-from-one-broker': async () => {
+        await this.#settle();
+        const hosts = this.#slots.flatMap(({ running }) => running?.process.host ?? []);
+        const broker = pick(random, brokers.hosts);
+        for (const host of hosts) network.partition(host, broker);
+        for (let round = 0; round < 20; round++) await Promise.all([this.#workload.send(12), world.sleep(SECOND)]);
+        for (const host of hosts) network.heal(host, broker);
+      },
       'reset-connections': async () => {
         for (const { running } of this.#slots)
           if (running)
@@ -277,4 +287,11 @@ class StreamsSystem {
 
 function createDisk(): DatabaseSync {
   return Object.assign(new DatabaseSync(':memory:'), { close() {} });
+}
+
+/** The first import of a module takes real time, which would make the history depend on the earlier seeds. */
+async function loadAdminModules(): Promise<void> {
+  await using kafka = connect({ brokers: ['unused:9092'] });
+  const { topics, configs, groups, offsets } = kafka.admin;
+  await Promise.all([topics.describe([]), configs.describe([]), groups.describe([]), offsets.list([])]);
 }

@@ -110,6 +110,8 @@ export class AssignedPartition {
   leaderEpoch = -1;
   highWatermark = -1;
   lastStableOffset = -1;
+  /** The monotonic time of the last Fetch response that had these two offsets, or left them unchanged. */
+  endConfirmedAt = 0;
   logStartOffset = -1;
   /**
    * The monotonic time, in ms, since which an open transaction has held the last stable offset at its current

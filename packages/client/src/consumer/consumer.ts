@@ -337,6 +337,7 @@ class ClusterConsumer implements Consumer {
         position,
         endOffset: end,
         lag: Math.max(0, end - position),
+        age: this.#core.cluster.clock.monotonic() - partition.endConfirmedAt,
       });
     }
     return lags;

@@ -10,6 +10,7 @@ import type {
   ConsumerRecord,
   FetchedRecords,
   OwnedPartition,
+  PartitionLag,
   TopicPartition,
 } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/internal';
@@ -91,12 +92,12 @@ export class AssignedTask implements TaskToRecover {
     if (channel.input.size >= BATCH_RECORDS) this.#consumer.source.hold(partition);
   }
 
-  /** @param position every record before it has been added */
-  setPosition(place: TopicPartition, position: number, lag: number): void {
+  /** Every record before `position` must have been added. */
+  setPosition({ position, lag, age, ...place }: PartitionLag): void {
     const channel = this.#channelOf(place);
     if (channel === undefined) return;
     channel.input.add([], position);
-    channel.input.isBehind = lag > 0;
+    channel.input.isBehind = lag > 0 || age > MAX_LAG_AGE_MS;
     channel.lag = lag;
   }
 
@@ -168,5 +169,10 @@ export class AssignedTask implements TaskToRecover {
   }
 }
 
+/**
+ * An input whose broker has not responded for this long can have records. The other inputs wait for it, because
+ * they would make those records late. An idle fetch takes 500 ms.
+ */
+const MAX_LAG_AGE_MS = 1000;
 /** Reading the clock costs as much as a simple step. */
 const STEPS_PER_CHECK = 16;

@@ -147,7 +147,7 @@ export class TaskManager {
     const running = this.#tasks.filter(({ task }) => task !== undefined);
     for (const assigned of running) assigned.holdFullInputs();
     pull();
-    for (const lag of this.#options.consumer.lag) this.findTask(lag)?.setPosition(lag, lag.position, lag.lag);
+    for (const lag of this.#options.consumer.lag) this.findTask(lag)?.setPosition(lag);
     const [now, startedAt] = [Math.floor(clock.now()), clock.monotonic()];
     for (const { task } of running) task!.setTime(now, startedAt);
     let [checks, space, hasWorked] = [0, MAX_UNCOMMITTED_BYTES - this.uncommittedBytes, false];

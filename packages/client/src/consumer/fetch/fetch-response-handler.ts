@@ -104,9 +104,12 @@ export class FetchResponseHandler {
       }
     }
     responseBuffer.release();
-    for (const [key, partition] of plan.partitions)
-      if (positionVersions.get(key) === partition.positionVersion)
-        this.#checkProgress(broker, partition, plan.requested.get(key)!.offset);
+    const now = this.#cluster.clock.monotonic();
+    for (const [key, partition] of plan.partitions) {
+      if (positionVersions.get(key) !== partition.positionVersion) continue;
+      this.#checkProgress(broker, partition, plan.requested.get(key)!.offset);
+      if (partition.state.phase === 'ready' && partition.retryAt <= now) partition.endConfirmedAt = now;
+    }
   }
 
   /**
