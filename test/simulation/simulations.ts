@@ -147,7 +147,8 @@ export const SIMULATIONS = {
   streams: {
     description: 'A stream processing application for weeks, with crashes, zombies and lost state',
     weight: 2,
-    regressions: [1_000_001],
+    // An input whose broker does not respond must hold back the other input of a join.
+    regressions: [395_642_423],
     run: async (swarm) => {
       await (await import('./streams/streams-simulation.ts')).runStreamsSimulation(swarm);
       return [];

@@ -251,7 +251,8 @@ class StreamsSystem {
         const hosts = this.#slots.flatMap(({ running }) => running?.process.host ?? []);
         const broker = pick(random, brokers.hosts);
         for (const host of hosts) network.partition(host, broker);
-        for (let round = 0; round < 20; round++) await Promise.all([this.#workload.send(12), world.sleep(SECOND)]);
+        for (let round = 0; round < 20; round++)
+          await Promise.all([this.#workload.send(12), world.sleep(SECOND)]);
         for (const host of hosts) network.heal(host, broker);
       },
       'reset-connections': async () => {

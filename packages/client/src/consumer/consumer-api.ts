@@ -42,7 +42,9 @@ export interface PartitionLag extends TopicPartition {
   /** The last stable offset with `read_committed`, otherwise the high watermark. */
   readonly endOffset: number;
   readonly lag: number;
-  /** The time since a broker last confirmed `endOffset`, in ms. It grows while the partition is not fetched. */
+  /**
+   * The time since a broker last confirmed `endOffset`, in ms. It grows while the partition is not fetched.
+   */
   readonly age: number;
 }
 

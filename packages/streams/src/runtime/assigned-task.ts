@@ -170,8 +170,8 @@ export class AssignedTask implements TaskToRecover {
 }
 
 /**
- * An input whose broker has not responded for this long can have records. The other inputs wait for it, because
- * they would make those records late. An idle fetch takes 500 ms.
+ * An input whose broker has not responded for this long can have records. The other inputs wait for it,
+ * because they would make those records late. An idle fetch takes 500 ms.
  */
 const MAX_LAG_AGE_MS = 1000;
 /** Reading the clock costs as much as a simple step. */
