@@ -130,12 +130,30 @@ export class StateDatabase {
     }
   }
 
-  /** Returns at most `limit` rows from `from` up to, but excluding, `to`. */
-  scan(store: number, from: string, to: string, limit: number): Row[] {
+  /**
+   * Returns at most `limit` rows from `from` up to, but excluding, `to`. The row with which their size
+   * reaches `maxBytes` is the last one.
+   */
+  scan(store: number, from: string, to: string, limit: number, maxBytes = Infinity): Row[] {
     const sql =
       'SELECT key, value, timestamp FROM entries WHERE store = ? AND key >= ? AND key < ? ORDER BY key LIMIT ?';
-    const rows = this.#all<[string, Encoded, number]>(sql, store, from, to, limit);
-    return rows.map(([key, value, timestamp]) => [key, { value, timestamp }]);
+    try {
+      const statement = this.#prepare(sql);
+      // `all()` is faster, but it cannot stop early.
+      const found = statement[maxBytes === Infinity ? 'all' : 'iterate'](store, from, to, limit);
+      const rows: Row[] = [];
+      let bytes = 0;
+      for (const [key, value, timestamp] of found as Iterable<unknown> as Iterable<
+        [string, Encoded, number]
+      >) {
+        const row: Row = [key, { value, timestamp }];
+        rows.push(row);
+        if ((bytes += sizeOfRow(row)) >= maxBytes) break;
+      }
+      return rows;
+    } catch (error) {
+      throw this.#failure(error);
+    }
   }
 
   /** Applies changes atomically. A change without an entry deletes its key. Each key may occur once. */
@@ -196,6 +214,9 @@ export class StateDatabase {
     return stateError(this.#path, error);
   }
 }
+
+export const sizeOfRow = ([key, { value }]: Row): number =>
+  key.length + (typeof value === 'number' ? 0 : value.length);
 
 function openFile(path: string): StateDatabase {
   const database = new DatabaseSync(path);

@@ -76,3 +76,19 @@ it('scans more rows than one page or one chunk of keys', () => {
     keys.slice(100),
   );
 });
+
+it('prefetches few entries if they are large, and still reaches every key', () => {
+  const store = new Store(new StateDatabase(), 'test/0');
+  const keys = Array.from({ length: 40 }, (_, index) => String(index).padStart(2, '0'));
+  for (const key of keys) store.restore(key, { value: 'x'.repeat(1_000_000), timestamp: 1 });
+  while (store.flush());
+  store.evict();
+  for (const key of keys.slice(0, 5)) store.put(key, undefined, NO_UNDO);
+  const found: string[] = [];
+  for (let ahead; (ahead = store.prefetch(`${found.at(-1) ?? ''}\u0001`, AFTER_ALL, 128)).length > 0;) {
+    assert(store.bytes < 2_000_000, `the cache has ${store.bytes} bytes`);
+    found.push(...ahead);
+    store.evict();
+  }
+  assert.deepEqual(found, keys.slice(5));
+});

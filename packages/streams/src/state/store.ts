@@ -15,7 +15,7 @@
 
 import { type Encoded } from './encoding.ts';
 import { SortedKeys } from './sorted-keys.ts';
-import type { Entry, Row, StateDatabase } from './state-database.ts';
+import { type Entry, type Row, sizeOfRow, type StateDatabase } from './state-database.ts';
 
 /** A summary of entries that detects missing, surplus and outdated ones. */
 export interface Digest {
@@ -82,6 +82,7 @@ const EMPTY: Checkpoint = {
 const SLOT_BYTES = 200;
 const ROWS_PER_FLUSH = 4096;
 const ROWS_PER_SCAN = 1024;
+const PREFETCH_BYTES = 256 * 1024;
 
 export class Store implements Undoable {
   /** The name of the store and its partition, such as `counts/3`. */
@@ -160,14 +161,27 @@ export class Store implements Undoable {
     this.#progress = previous as Progress;
   }
 
-  /** Returns the first `limit` entries from `from` up to, but excluding, `to`. */
-  scan(from: string, to: string, limit: number, view: 'current' | 'committed' = 'current'): Row[] {
+  /**
+   * Returns the first `limit` entries from `from` up to, but excluding, `to`.
+   *
+   * @param maxBytes the scan ends early once it has read this much from SQLite and has found an entry
+   */
+  scan(
+    from: string,
+    to: string,
+    limit: number,
+    view: 'current' | 'committed' = 'current',
+    maxBytes = Infinity,
+  ): Row[] {
     const rows: Row[] = [];
-    for (let start = from; rows.length < limit && start < to;) {
+    for (let start = from, bytes = 0; rows.length < limit && start < to;) {
+      if (bytes >= maxBytes && rows.length > 0) break;
       const pageSize = Math.min(ROWS_PER_SCAN, limit - rows.length + 16);
       const isEmpty = this.#checkpoint.stored.entries === 0;
-      const stored = isEmpty ? [] : this.#database.scan(this.#databaseId, start, to, pageSize);
-      const end = stored.length < pageSize ? to : `${stored.at(-1)![0]}\u0001`;
+      const stored = isEmpty ? [] : this.#database.scan(this.#databaseId, start, to, pageSize, maxBytes);
+      const pageBytes = stored.reduce((sum, row) => sum + sizeOfRow(row), 0);
+      bytes += pageBytes;
+      const end = stored.length < pageSize && pageBytes < maxBytes ? to : `${stored.at(-1)![0]}\u0001`;
       let next = 0;
       this.#written.visit(start, (key) => {
         if (key >= end) return false;
@@ -184,9 +198,9 @@ export class Store implements Undoable {
     return rows;
   }
 
-  /** Returns the keys of `scan()`, and caches their entries. */
+  /** Returns the first keys of `scan()`, and caches their entries. Large entries make it return fewer. */
   prefetch(from: string, to: string, limit: number): string[] {
-    return this.scan(from, to, limit).map(([key, entry]) => {
+    return this.scan(from, to, limit, 'current', PREFETCH_BYTES).map(([key, entry]) => {
       // An entry without a slot is the one in SQLite.
       if (!this.#slots.has(key)) this.#cache(new Slot(key, entry));
       return key;
