@@ -4,8 +4,8 @@
 
 import type { Kafka } from '@moldau/client';
 import type { GroupDescription } from '@moldau/client/admin';
-import { codeOf } from './runtime/environment.ts';
-import { describeTopics, listInternalTopics } from './runtime/internal-topics.ts';
+import { codeOf, describeTopics } from './runtime/environment.ts';
+import { listInternalTopics } from './runtime/internal-topics.ts';
 import { MetadataTopic } from './runtime/metadata-topic.ts';
 import type { Description } from './topology/description.ts';
 

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, json, nullable, string, topic } from '@moldau/client';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import type { StreamsApplication, StreamsOptions } from './api/application.ts';
 import { streams } from './application.ts';
@@ -13,6 +14,7 @@ import { streams } from './application.ts';
 const clicks = topic('clicks', { key: string(), value: json<number>() });
 const users = topic('users', { key: string(), value: json<string>() });
 const CHANGELOG = 'shop.counts-changelog';
+const never = () => new Promise<number>(() => {});
 
 async function until(condition: () => Promise<boolean>): Promise<void> {
   while (!(await condition())) await delay(10);
@@ -55,6 +57,8 @@ async function createFixture(partitions = 1) {
       await app.close();
       return app.status;
     },
+    reachOffset: (offset: number) =>
+      until(async () => (await kafka.admin.groups.committed('shop')).some((each) => each.offset === offset)),
     loseState: () => rmSync(join(directory.path, 'shop'), { recursive: true }),
     async [Symbol.asyncDispose]() {
       await Promise.all(apps.map((app) => app.close()));
@@ -218,15 +222,14 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
   for (const operator of ['mapAsync', 'repartition'])
     it(`rejects the removal of ${operator}() while records wait in it`, async () => {
       await using fixture = await createFixture();
-      const { groups } = fixture.kafka.admin;
       await fixture.send('a');
       const first = fixture.create();
       const stream = first.stream(clicks);
-      if (operator === 'mapAsync') stream.mapAsync(() => new Promise(() => {}), { name: 'queue' });
+      if (operator === 'mapAsync') stream.mapAsync(never, { name: 'queue' });
       else stream.repartition({ name: 'queue' }).peek(() => assert.fail());
       first.start().catch(() => {});
       if (operator === 'repartition') await first.stopped.catch(() => {});
-      await until(async () => (await groups.committed('shop')).some(({ offset }) => offset === 1));
+      await fixture.reachOffset(1);
       await first.close();
       const second = fixture.create();
       second.stream(clicks);
@@ -234,6 +237,85 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
         code: 'INCOMPATIBLE_CHANGE',
         message: /queue.*run the previous topology/,
       });
+    });
+
+  it('stops if an old instance hands over a task whose records wait in a removed mapAsync()', async () => {
+    await using fixture = await createFixture();
+    const old = fixture.create();
+    old.stream(clicks).mapAsync(never, { name: 'queue' });
+    await old.start();
+    const next = fixture.create();
+    next.stream(clicks);
+    await next.start();
+    await fixture.send('a');
+    await fixture.reachOffset(1);
+    await old.close();
+    await fixture.send('b');
+    await assert.rejects(Promise.race([next.stopped, fixture.reachOffset(2)]), {
+      code: 'INCOMPATIBLE_CHANGE',
+      message: /mapAsync\(\) queue/,
+    });
+    const seen: string[] = [];
+    const previous = fixture.create();
+    previous
+      .stream(clicks)
+      .mapAsync(async (value) => value, { name: 'queue' })
+      .peek((_, key) => seen.push(key));
+    await previous.start();
+    await until(async () => seen.length === 2);
+    assert.deepEqual(seen, ['a', 'b']);
+  });
+
+  for (const change of ['expired', 'moved'])
+    it(`rejects the removal of mapAsync() with waiting records after the offsets have ${change}`, async () => {
+      await using fixture = await createFixture();
+      const { groups } = fixture.kafka.admin;
+      await fixture.send('a');
+      const first = fixture.create();
+      first.stream(clicks).mapAsync(never, { name: 'queue' });
+      await first.start();
+      await fixture.reachOffset(1);
+      await first.close();
+      await (change === 'expired' ? groups.delete('shop') : groups.seek('shop', 'latest'));
+      const second = fixture.create();
+      second.stream(clicks);
+      await assert.rejects(second.start(), { code: 'INCOMPATIBLE_CHANGE', message: /mapAsync\(\) queue/ });
+    });
+
+  it('accepts the removal of an empty mapAsync() while records wait in another one', async () => {
+    await using fixture = await createFixture();
+    await fixture.send('a');
+    const first = fixture.create();
+    first.stream(clicks).mapAsync(never, { name: 'kept' }).mapAsync(never, { name: 'removed' });
+    await first.start();
+    await fixture.reachOffset(1);
+    await first.close();
+    const second = fixture.create();
+    const called = Promise.withResolvers<string>();
+    second.stream(clicks).mapAsync(async (_, key) => called.resolve(key), { name: 'kept' });
+    await second.start();
+    assert.equal(await called.promise, 'a');
+  });
+
+  for (const order of ['before', 'after'])
+    it(`reports the records in the repartition topic of an instance that started ${order} it`, async () => {
+      await using fixture = await createFixture();
+      const warnings: string[] = [];
+      const remaining = fixture.create({
+        onEvent: ({ event, message }) => event === 'streams.records_abandoned' && warnings.push(message),
+      });
+      remaining.stream(users);
+      const leaving = fixture.create();
+      leaving
+        .stream(clicks)
+        .repartition({ name: 'queue' })
+        .peek(() => assert.fail());
+      for (const app of order === 'before' ? [leaving, remaining] : [remaining, leaving]) await app.start();
+      assert.equal(warnings.length, 0);
+      await fixture.send('a');
+      await assert.rejects(leaving.stopped, { code: 'RECORD_FAILED' });
+      const warning = await waitUntil(() => warnings[0], { timeoutMs: 30_000 });
+      assert.match(warning, /shop\.queue-repartition/);
     });
 
   it('reads an added partition from its beginning, although it started at the latest offsets', async () => {

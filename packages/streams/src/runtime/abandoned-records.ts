@@ -1,61 +1,77 @@
-// Finds the records that wait in a repartition topic or a `mapAsync()` store that a new topology lacks. The
-// input offsets have passed them, so they would be lost.
+// Finds the unprocessed records in the repartition topics that the topology lacks. The input offsets have
+// passed those records, so only a topology with their topic can still process them.
+//
+//   at the start           the topics that this deployment removes --> INCOMPATIBLE_CHANGE
+//   after each rebalance   the topics that no instance reads       --> streams.records_abandoned
+//
+// An older instance can write such a topic after the start. It causes a rebalance when it leaves the group.
 
+import type { Consumer } from '@moldau/client';
 import { partitionKey } from '@moldau/primitives';
 import { StreamsError } from '../streams-error.ts';
-import type { Description } from '../topology/description.ts';
-import { type Environment, listEnds } from './environment.ts';
-import { type MetadataTopic, parseOffsetMetadata } from './metadata-topic.ts';
+import { isInternalTopic } from '../topology/topology.ts';
+import { describeTopics, type Environment, listEnds, retry } from './environment.ts';
+import type { MetadataTopic } from './metadata-topic.ts';
 
-export interface TopologyChange {
-  readonly previous: Description;
-  readonly next: Description;
-  /** The number of partitions of each repartition topic that `next` no longer uses. */
-  readonly unused: ReadonlyMap<string, number>;
+interface OffsetSources {
+  readonly consumer: Pick<Consumer, 'committed'>;
+  readonly metadata: MetadataTopic;
 }
 
 /**
- * Warns about the records that an earlier deployment has left behind.
- *
+ * @param topics the repartition topics of the previous topology
  * @throws StreamsError INCOMPATIBLE_CHANGE if this deployment would leave records behind
  */
-export async function checkAbandonedRecords(
+export async function rejectAbandonedRecords(
   env: Environment,
   metadata: MetadataTopic,
-  { previous, next, unused }: TopologyChange,
+  topics: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
-  const {
-    kafka,
-    topology: { id },
-  } = env;
-  const removed = previous.queues.filter((name) => !next.queues.includes(name));
-  if (removed.length === 0 && unused.size === 0) return;
-  const committed = await kafka.admin.groups.committed(id, { signal });
-  const reject = (problem: string): StreamsError =>
-    new StreamsError('INCOMPATIBLE_CHANGE', `${problem} To process them, run the previous topology.`);
+  // The instance has no consumer yet.
+  const consumer = { committed: () => env.kafka.admin.groups.committed(env.topology.id, { signal }) };
+  const [problem] = await findProblems(env, { consumer, metadata }, topics, signal);
+  if (problem !== undefined) throw new StreamsError('INCOMPATIBLE_CHANGE', problem);
+}
 
-  const store = removed.find((name) => !previous.repartitionTopics.includes(name));
-  if (
-    store !== undefined &&
-    committed.some((each) => parseOffsetMetadata(each.metadata)?.settled !== undefined)
-  )
-    throw reject(`the topology lacks the mapAsync() ${store}, and records still wait for a call.`);
+/** @param topics the topics that no instance reads in the current generation */
+export async function reportAbandonedRecords(
+  env: Environment,
+  sources: OffsetSources,
+  topics: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  for (const message of await retry(env, signal, () => findProblems(env, sources, topics, signal)))
+    env.log({ level: 'warn', event: 'streams.records_abandoned', message });
+}
 
-  const offsets = new Map(committed.map((each) => [partitionKey(each), each.offset]));
-  for (const [topic, length] of unused) {
-    const places = Array.from({ length }, (_, partition) => ({ topic, partition }));
+/** Returns a message for each of `topics` that is a removed repartition topic with unprocessed offsets. */
+async function findProblems(
+  { kafka, topology }: Environment,
+  { consumer, metadata }: OffsetSources,
+  topics: readonly string[],
+  signal: AbortSignal,
+): Promise<string[]> {
+  const { id, internalTopics } = topology;
+  const removed = topics.filter((topic) => isInternalTopic(id, topic) && !internalTopics.includes(topic));
+  if (removed.length === 0) return [];
+  const problems: string[] = [];
+  for (const [topic, { partitions }] of await describeTopics(kafka, removed, signal)) {
+    const places = Array.from({ length: partitions }, (_, partition) => ({ topic, partition }));
+    const committed = await consumer.committed(places, { signal });
+    const offsets = new Map(committed.map((each) => [partitionKey(each), each.offset]));
     let lag = 0;
     for (const [index, end] of (await listEnds(kafka, places, signal)).entries()) {
       const place = places[index]!;
       lag +=
         end - (offsets.get(partitionKey(place)) ?? (await metadata.readOffset(place, signal))?.offset ?? 0);
     }
-    if (lag <= 0) continue;
-    const message =
-      `the topology does not read ${topic}, which has ${lag} unprocessed offsets. To discard them, stop every ` +
-      `instance and run "moldau groups seek ${id} --topic ${topic} --to latest".`;
-    if (removed.includes(topic)) throw reject(message);
-    env.log({ level: 'warn', event: 'streams.records_abandoned', message });
+    if (lag > 0)
+      problems.push(
+        `the topology does not read ${topic}, which has ${lag} unprocessed offsets. To process them, run the ` +
+          'previous topology. To discard them, stop every instance and run ' +
+          `"moldau groups seek ${id} --topic ${topic} --to latest".`,
+      );
   }
+  return problems;
 }

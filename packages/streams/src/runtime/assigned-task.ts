@@ -17,7 +17,7 @@ import type { RawRecord } from '@moldau/client/internal';
 import type { SealedChanges } from '../state/store.ts';
 import type { Input } from '../task/input.ts';
 import type { Task } from '../task/task.ts';
-import type { Output } from '../topology/node.ts';
+import { ASYNC_STORE_KIND, type Output } from '../topology/node.ts';
 import type { Subtopology } from '../topology/topology.ts';
 import { BATCH_RECORDS } from './feed.ts';
 import type { CommittedInput } from './metadata-topic.ts';
@@ -155,10 +155,15 @@ export class AssignedTask implements TaskToRecover {
     }
     if (!hasMoved && outputs.size === 0 && changes.length === 0) return undefined;
     const stores = Object.fromEntries(versions);
+    const waiting = this.subtopology.stores.flatMap(({ name, kind }) => {
+      const progress = kind === ASYNC_STORE_KIND ? task.stores.get(name)?.progress : undefined;
+      return progress !== undefined && progress.head < progress.sequence ? name : [];
+    });
+    const metadata = { stores, ...(waiting.length > 0 && { waiting }) };
     const offsets = this.#channels.map(({ place, sealed: { offset, settled } }) => {
       return [
         place,
-        { offset, topicId: place.topicId, stores, ...(settled < offset && { settled }) },
+        { offset, topicId: place.topicId, ...metadata, ...(settled < offset && { settled }) },
       ] as const;
     });
     return { outputs, changes, offsets };

@@ -29,6 +29,11 @@ export interface Environment {
   fail(error: unknown): void;
 }
 
+export interface TopicInfo {
+  readonly id: string | undefined;
+  readonly partitions: number;
+}
+
 export const RETRY_BACKOFF = { initial: 100, max: 5000 };
 
 /** Repeats `work` while it fails with a retriable error. Rejects as soon as `signal` is aborted. */
@@ -69,4 +74,18 @@ export async function listEnds(
   const specs = partitions.map(({ topic, partition }) => ({ topic, partition, at: 'latest' as const }));
   const results = await kafka.admin.offsets.list(specs, { isolation: 'read_uncommitted', signal });
   return results.orThrow().map(({ offset }) => offset);
+}
+
+/** Omits the topics that do not exist. */
+export async function describeTopics(
+  kafka: Kafka,
+  names: readonly string[],
+  signal: AbortSignal | undefined,
+): Promise<Map<string, TopicInfo>> {
+  const found = new Map<string, TopicInfo>();
+  for (const { item, value, error } of await kafka.admin.topics.describe(names, { signal })) {
+    if (error === undefined) found.set(item, { id: value.id, partitions: value.partitions.length });
+    else if (error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
+  }
+  return found;
 }

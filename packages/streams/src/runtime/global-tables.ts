@@ -10,9 +10,9 @@ import { hours, minutes } from '../durations.ts';
 import { applyGlobalRecord } from '../state/changelog.ts';
 import type { Store } from '../state/store.ts';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
-import { codeOf, type Environment, listEnds, retry } from './environment.ts';
+import { codeOf, describeTopics, type Environment, listEnds, retry } from './environment.ts';
 import { Feed } from './feed.ts';
-import { describeTopics, requireTopics } from './internal-topics.ts';
+import { requireTopics } from './internal-topics.ts';
 
 /** Half the default of `delete.retention.ms`. */
 const MAX_OUTDATED_MS = hours(12);

@@ -27,10 +27,10 @@ import {
   taskId,
 } from './assignor.ts';
 import { Committer } from './committer.ts';
-import { codeOf, type Environment, RETRY_BACKOFF } from './environment.ts';
+import { codeOf, describeTopics, type Environment, RETRY_BACKOFF } from './environment.ts';
 import { Feed, WOKEN } from './feed.ts';
 import { GlobalTables } from './global-tables.ts';
-import { dataLost, describeTopics, prepareTopics, requireInternalTopics } from './internal-topics.ts';
+import { dataLost, prepareTopics, requireInternalTopics } from './internal-topics.ts';
 import { MetadataTopic } from './metadata-topic.ts';
 import { type Generation, MAX_UNCOMMITTED_BYTES, TaskManager } from './task-manager.ts';
 
@@ -53,6 +53,8 @@ export class Instance {
   readonly #metadata: MetadataTopic;
   readonly #closing = new AbortController();
   readonly #ended = new AbortController();
+  /** The repartition topics of earlier deployments, and the topics of all assignments since the start. */
+  readonly #knownTopics = new Set<string>();
   #closeOptions: { readonly leave?: boolean; readonly timeout?: number } = {};
   #failure: { readonly error: unknown } | undefined;
   #committer: Committer | undefined;
@@ -109,6 +111,7 @@ export class Instance {
     const { signal } = this.#closing;
     try {
       const description = await this.#prepareTopics();
+      for (const topic of description.repartitionTopics) this.#knownTopics.add(topic);
       this.#committer = new Committer(env, this.#metadata);
       await this.#committer.start(signal);
       this.globals = new GlobalTables(env, signal);
@@ -246,6 +249,7 @@ export class Instance {
           const group = this.#consumer.groupMetadata!;
           this.#committer!.memberId = group.memberId;
           this.#lastAssignment = assignment;
+          for (const [topic] of assignment.owners) this.#knownTopics.add(topic);
           const atMs = this.env.clock.monotonic() + FOLLOW_UP.delayMs;
           this.#followUp = assignment.followsUp ? { atMs, rebalance } : undefined;
           this.env.counters.rebalances++;
@@ -281,6 +285,7 @@ export class Instance {
         metadata: this.#metadata,
         description,
         generation: this.#generation,
+        knownTopics: this.#knownTopics,
       });
       this.#mayCommit = true;
     }

@@ -1,23 +1,22 @@
 // Checks an application's topics at startup, creates its internal topics, and publishes its description.
 //
 // Invariants:
-// - Nothing is created for a topology that is rejected, apart from the metadata topic.
+// - Nothing is created for a topology that this module rejects, apart from the metadata topic.
 // - An internal topic that has existed is never created again, because its records would be missing.
 
-import type { Kafka } from '@moldau/client';
 import { hours } from '../durations.ts';
 import { StreamsError } from '../streams-error.ts';
 import { toRecordLimits } from '../task/record-limits.ts';
 import { describeTopology, type Description } from '../topology/description.ts';
-import { changelogTopic, type PartitionCounts, type Topology } from '../topology/topology.ts';
-import { checkAbandonedRecords } from './abandoned-records.ts';
-import type { Environment } from './environment.ts';
+import {
+  changelogTopic,
+  isInternalTopic,
+  type PartitionCounts,
+  type Topology,
+} from '../topology/topology.ts';
+import { rejectAbandonedRecords } from './abandoned-records.ts';
+import { describeTopics, type Environment, type TopicInfo } from './environment.ts';
 import { METADATA_PARTITIONS, type MetadataTopic } from './metadata-topic.ts';
-
-export interface TopicInfo {
-  readonly id: string | undefined;
-  readonly partitions: number;
-}
 
 interface NewTopic {
   readonly topic: string;
@@ -85,13 +84,7 @@ export async function prepareTopics(
   const found = await describeTopics(kafka, vanished, signal);
   const lost = vanished.find((topic) => !found.has(topic));
   if (lost !== undefined) throw dataLost(topology.id, `the internal topic ${lost} was deleted.`);
-  if (previous !== undefined) {
-    const names = previous.repartitionTopics.filter(
-      (topic) => known.has(topic) && !description.queues.includes(topic),
-    );
-    const unused = toCounts(await describeTopics(kafka, names, signal));
-    await checkAbandonedRecords(env, metadata, { previous, next: description, unused }, signal);
-  }
+  await rejectAbandonedRecords(env, metadata, previous?.queues ?? [], signal);
   await ensureTopics(env, internal, existing, signal);
   await readLimits(
     env,
@@ -106,20 +99,6 @@ export async function prepareTopics(
   );
   await kafka.cluster.refreshMetadata();
   return description;
-}
-
-/** Omits the topics that do not exist. */
-export async function describeTopics(
-  kafka: Kafka,
-  names: readonly string[],
-  signal: AbortSignal | undefined,
-): Promise<Map<string, TopicInfo>> {
-  const found = new Map<string, TopicInfo>();
-  for (const { item, value, error } of await kafka.admin.topics.describe(names, { signal })) {
-    if (error === undefined) found.set(item, { id: value.id, partitions: value.partitions.length });
-    else if (error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
-  }
-  return found;
 }
 
 /** @throws StreamsError INVALID_TOPICS if one of the topics does not exist */
@@ -147,9 +126,7 @@ export function toCounts(topics: ReadonlyMap<string, TopicInfo>): PartitionCount
 export function listInternalTopics(id: string, { stores, repartitionTopics }: Description): string[] {
   const topics = [...stores.map(({ name }) => changelogTopic(id, name)), ...repartitionTopics];
   // The description is not trusted to name the topics of others.
-  const isOwn = (topic: string): boolean =>
-    topic.startsWith(`${id}.`) && /^[\w-]+-(?:changelog|repartition)$/.test(topic.slice(id.length + 1));
-  return topics.filter(isOwn);
+  return topics.filter((topic) => isInternalTopic(id, topic));
 }
 
 export function dataLost(id: string, problem: string): StreamsError {

@@ -21,6 +21,8 @@ export interface OffsetMetadata {
   readonly stores: Readonly<Record<string, number>>;
   /** Set if records before the offset still wait for a call: the offset of the first one. */
   readonly settled?: number;
+  /** The task's `mapAsync()` stores in which records wait for a call. Omitted if there are none. */
+  readonly waiting?: readonly string[] | undefined;
 }
 
 export interface CommittedInput extends OffsetMetadata {
@@ -126,7 +128,10 @@ export class MetadataTopic {
 export function parseOffsetMetadata(text: string): OffsetMetadata | undefined {
   try {
     const parsed = JSON.parse(text) as OffsetMetadata;
-    return Object.values(parsed.stores).every(Number.isSafeInteger) ? parsed : undefined;
+    const { stores, waiting = [] } = parsed;
+    const isValid =
+      Object.values(stores).every(Number.isSafeInteger) && waiting.every((name) => typeof name === 'string');
+    return isValid ? parsed : undefined;
   } catch {
     return undefined;
   }

@@ -11,9 +11,11 @@
 // - The offsets are read first, and that read waits for the previous owner's transaction (KIP-447). The end
 //   of a changelog then includes everything that was committed.
 // - A task never starts with a store that differs from the committed header.
+// - A task never starts without a `mapAsync()` in which its records wait.
 
 import type { Consumer, TopicPartition } from '@moldau/client';
 import { partitionKey } from '@moldau/primitives';
+import { StreamsError } from '../streams-error.ts';
 import type { Description } from '../topology/description.ts';
 import type { Source } from '../topology/node.ts';
 import { type Environment, listEnds, retry } from './environment.ts';
@@ -51,13 +53,14 @@ export interface StartOffset {
 /**
  * Restores the task's stores, and returns the offset of each input.
  *
- * @throws StreamsError DATA_LOST, or the reason of the signal
+ * @throws StreamsError DATA_LOST or INCOMPATIBLE_CHANGE, or the reason of the signal
  */
 export async function recoverTask(recovery: Recovery, task: TaskToRecover): Promise<StartOffset[]> {
   const { env, signal } = recovery;
   const read = () => retry(env, signal, () => readCommitted(recovery, task));
   let committed = await read();
   for (let isFromScratch = false; ;) {
+    checkWaitingRecords(env, task, committed);
     const versions = toVersions(committed);
     const restored = await Promise.all(
       [...task.replicas].map(async ([name, replica]) => {
@@ -113,7 +116,12 @@ async function readCommitted(
         const message = `the offset of ${name} was moved from ${known.offset} to ${found.offset}; the state stays as it is`;
         env.log({ level: 'warn', event: 'streams.offset_moved', message });
       }
-      results.push({ stores: known?.stores ?? {}, offset: found.offset, isInGroup: false });
+      results.push({
+        stores: known?.stores ?? {},
+        waiting: known?.waiting,
+        offset: found.offset,
+        isInGroup: false,
+      });
       continue;
     }
     if (known !== undefined && known.topicId !== input.topicId)
@@ -125,6 +133,22 @@ async function readCommitted(
     results.push(known && { ...known, isInGroup: own !== undefined });
   }
   return results;
+}
+
+/**
+ * The input offsets have passed the records that wait for a call, so a task without their store would skip
+ * them. A check at the start would not suffice, because an older instance can hand the task over later.
+ */
+function checkWaitingRecords(env: Environment, task: TaskToRecover, committed: readonly Committed[]): void {
+  const removed = committed
+    .flatMap((each) => each?.waiting ?? [])
+    .find((name) => !env.topology.stores.some((store) => store.name === name));
+  if (removed === undefined) return;
+  throw new StreamsError(
+    'INCOMPATIBLE_CHANGE',
+    `the topology lacks the mapAsync() ${removed}, in which records of the task ${task.id} wait for a call. ` +
+      'To process them, run the previous topology.',
+  );
 }
 
 /** An input can have an older version of a store, if it was not a part of every topology. */

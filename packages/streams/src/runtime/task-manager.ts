@@ -14,16 +14,11 @@ import { Partitioning } from '../task/partitioning.ts';
 import { Task, type TaskHost } from '../task/task.ts';
 import { type Description, describeTopology } from '../topology/description.ts';
 import { changelogTopic, type Subtopology } from '../topology/topology.ts';
+import { reportAbandonedRecords } from './abandoned-records.ts';
 import { AssignedTask, type InputConsumer, type TaskCommit } from './assigned-task.ts';
 import { type Assignment, taskId } from './assignor.ts';
-import { type Environment, retry } from './environment.ts';
-import {
-  describeTopics,
-  requireInternalTopics,
-  requireTopics,
-  toCounts,
-  type TopicInfo,
-} from './internal-topics.ts';
+import { describeTopics, type Environment, retry, type TopicInfo } from './environment.ts';
+import { requireInternalTopics, requireTopics, toCounts } from './internal-topics.ts';
 import type { MetadataTopic } from './metadata-topic.ts';
 import { recoverTask } from './recovery.ts';
 import { type Replica, Restorer } from './restorer.ts';
@@ -39,6 +34,8 @@ export interface TaskManagerOptions {
   readonly metadata: MetadataTopic;
   readonly description: Description;
   readonly generation: Generation;
+  /** The topics that any instance is known to have read. */
+  readonly knownTopics: ReadonlySet<string>;
 }
 
 /** The tasks pause until the next commit when their buffers have this size. */
@@ -221,6 +218,8 @@ export class TaskManager {
     this.#barriers = [...Map.groupBy(this.#tasks, ({ subtopology }) => subtopology)].map(
       ([subtopology, tasks]) => new TimeBarrier(env, { subtopology, partitioning }, tasks, signal),
     );
+    const unassigned = [...this.#options.knownTopics].filter((topic) => !owners.has(topic));
+    this.#inBackground(reportAbandonedRecords(env, this.#options, unassigned, signal));
     env.wake();
   }
 

@@ -5,7 +5,6 @@
 
 import { StreamsError } from '../streams-error.ts';
 import { toMermaid } from './mermaid.ts';
-import { ASYNC_STORE_KIND } from './node.ts';
 import { ADDED_PARTITIONS, keyFormat, type PartitionCounts, type Topology } from './topology.ts';
 
 interface StoreDescription {
@@ -25,7 +24,7 @@ export interface Description {
   /** The number of partitions that each input had when the application first read it. */
   readonly initialPartitions: readonly (readonly [topic: string, count: number])[];
   readonly outputs: readonly string[];
-  /** The repartition topics and `mapAsync()` stores of the latest topology. Records can wait in them. */
+  /** The repartition topics of the latest topology. Records can wait in them. */
   readonly queues: readonly string[];
   readonly repartitionTopics: readonly string[];
   readonly stores: readonly StoreDescription[];
@@ -71,10 +70,7 @@ export function describeTopology(
       ]),
     ].sort(([a], [b]) => (a < b ? -1 : 1)),
     outputs: topology.outputs,
-    queues: [
-      ...topicsOf(true),
-      ...stores.flatMap(({ name, kind }) => (kind === ASYNC_STORE_KIND ? name : [])),
-    ],
+    queues: topicsOf(true),
     repartitionTopics: topicsOf(true, previous?.repartitionTopics),
     stores: [...byName.values()],
     mermaid: toMermaid(topology),

@@ -10,7 +10,7 @@
 
 import { invalidArgument } from '../arguments.ts';
 import { StreamsError } from '../streams-error.ts';
-import type { Node, Source, StoreDefinition } from './node.ts';
+import { ASYNC_STORE_KIND, type Node, type Source, type StoreDefinition } from './node.ts';
 
 export interface Subtopology {
   readonly nodes: readonly Node[];
@@ -165,12 +165,18 @@ export function keyFormat(input: Source | undefined): string {
 export const changelogTopic = (id: string, store: string): string => `${id}.${store}-changelog`;
 export const repartitionTopic = (id: string, name: string): string => `${id}.${name}-repartition`;
 
+/** Whether the name is one that `changelogTopic()` or `repartitionTopic()` can return for the application. */
+export const isInternalTopic = (id: string, topic: string): boolean =>
+  topic.startsWith(`${id}.`) && /^[\w-]+-(?:changelog|repartition)$/.test(topic.slice(id.length + 1));
+
 const isGlobal = (node: Node): boolean => node.source?.kind === 'global';
 
 function toSubtopology(nodes: readonly Node[]): Subtopology {
   const sources = nodes.flatMap(({ source }) => source ?? []);
   const stores = [...new Set(nodes.flatMap((node) => node.stores ?? []))];
-  if (stores.reduce((sum, { name }) => sum + name.length + BYTES_PER_STORE_VERSION, 0) > MAX_STORE_NAME_BYTES)
+  // The metadata names a `mapAsync()` store a second time while records wait in it.
+  const named = [...stores, ...stores.filter(({ kind }) => kind === ASYNC_STORE_KIND)];
+  if (named.reduce((sum, { name }) => sum + name.length + BYTES_PER_STORE_VERSION, 0) > MAX_STORE_NAME_BYTES)
     throw invalidArgument(
       `the ${stores.length} stores that read ${sources[0]!.topic} do not fit into the metadata of an ` +
         'offset. Shorten their names, or move some of them behind a repartition().',
