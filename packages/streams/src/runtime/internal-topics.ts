@@ -45,17 +45,12 @@ export async function prepareTopics(
   signal: AbortSignal,
 ): Promise<Description> {
   const { kafka, topology } = env;
-  const changelogs = topology.stores.map(({ name }) => changelogTopic(topology.id, name));
-  const inputs = topology.nodes.flatMap(({ source }) => source ?? []);
-  const existing = await describeTopics(
-    kafka,
-    [metadata.name, ...inputs.map(({ topic }) => topic), ...changelogs],
-    signal,
+  const { internalTopics } = topology;
+  const inputs = topology.nodes.flatMap(({ source }) =>
+    source === undefined || source.kind === 'repartition' ? [] : source.topic,
   );
-  requireTopics(
-    existing,
-    inputs.flatMap(({ topic, kind }) => (kind === 'repartition' ? [] : topic)),
-  );
+  const existing = await describeTopics(kafka, [metadata.name, ...inputs, ...internalTopics], signal);
+  requireTopics(existing, inputs);
   await ensureTopics(
     env,
     [{ topic: metadata.name, partitions: METADATA_PARTITIONS, configs: COMPACTED }],
@@ -77,20 +72,12 @@ export async function prepareTopics(
     })),
   ];
   const known = new Set(previous === undefined ? [] : listInternalTopics(topology.id, previous));
-  const vanished = internal
-    .map(({ topic }) => topic)
-    .filter((topic) => known.has(topic) && !existing.has(topic));
+  const vanished = internalTopics.filter((topic) => known.has(topic) && !existing.has(topic));
   // Another instance may have created them since the first request.
-  const found = await describeTopics(kafka, vanished, signal);
-  const lost = vanished.find((topic) => !found.has(topic));
-  if (lost !== undefined) throw dataLost(topology.id, `the internal topic ${lost} was deleted.`);
+  requireInternalTopics(topology, await describeTopics(kafka, vanished, signal), vanished);
   await rejectAbandonedRecords(env, metadata, previous?.queues ?? [], signal);
   await ensureTopics(env, internal, existing, signal);
-  await readLimits(
-    env,
-    internal.map(({ topic }) => topic),
-    signal,
-  );
+  await readLimits(env, internalTopics, signal);
   if (description !== previous) await metadata.writeDescription(description, signal);
   // The group leader reads the partition counts from the client's cache.
   await kafka.cluster.topics(
@@ -112,9 +99,13 @@ export function requireTopics(existing: ReadonlyMap<string, TopicInfo>, names: r
     );
 }
 
-/** @throws StreamsError DATA_LOST if one of the topology's internal topics is not among the existing ones */
-export function requireInternalTopics(topology: Topology, existing: ReadonlyMap<string, TopicInfo>): void {
-  const lost = topology.internalTopics.find((name) => !existing.has(name));
+/** @throws StreamsError DATA_LOST if one of the internal topics in `names` is not among the existing ones */
+export function requireInternalTopics(
+  topology: Topology,
+  existing: ReadonlyMap<string, TopicInfo>,
+  names: readonly string[] = topology.internalTopics,
+): void {
+  const lost = names.find((name) => !existing.has(name));
   if (lost !== undefined) throw dataLost(topology.id, `the internal topic ${lost} was deleted.`);
 }
 

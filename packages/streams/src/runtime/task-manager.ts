@@ -196,10 +196,7 @@ export class TaskManager {
     const env = this.#env;
     const { topology } = env;
     const { signal } = this.#stopped;
-    const names = [
-      ...topology.sources.map(({ topic }) => topic),
-      ...topology.stores.map(({ name }) => changelogTopic(topology.id, name)),
-    ];
+    const names = [...new Set([...topology.sources.map(({ topic }) => topic), ...topology.internalTopics])];
     const topics = await retry(env, signal, () => describeTopics(env.kafka, names, signal));
     signal.throwIfAborted();
     requireInternalTopics(topology, topics);
