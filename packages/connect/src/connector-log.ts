@@ -1,6 +1,8 @@
 // Structured logging for connectors and the worker. As in the broker, a log call has a stable `event` name, a
 // constant message, and its variables in fields. docs/reference/log-events.md lists the built-in events.
 
+import { escapeControlChars } from '@moldau/primitives';
+
 /** The event name and the variables of a log call. */
 export interface LogFields {
   /** A stable name of the form `area.what_happened`. */
@@ -49,8 +51,5 @@ export function formatLogEvent({ connector, message, fields }: ConnectorLogEvent
   return [connector, text, reason]
     .filter((part) => part !== '')
     .join(': ')
-    .replaceAll(
-      /(?![\n\t])\p{Cc}/gu,
-      (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`,
-    );
+    .replaceAll(/[^\n\t]+/g, escapeControlChars);
 }

@@ -1,5 +1,7 @@
 // The error class of this package. Errors of the Kafka client pass through unchanged.
 
+import { escapeControlChars } from '@moldau/primitives';
+
 /**
  * - `INVALID_ARGUMENT`: an option or the topology is invalid.
  * - `INVALID_STATE`: the call is not allowed now, such as adding an operator after `start()`.
@@ -42,8 +44,7 @@ export function messageOf(error: unknown): string {
 
 /** Like `messageOf()`, for an error that can quote a record. The result is one short line. */
 export function quoteFailure(error: unknown): string {
-  const message = messageOf(error).slice(0, MAX_QUOTED_LENGTH);
-  return message.replaceAll(/\p{Cc}/gu, (unit) => `\\x${unit.charCodeAt(0).toString(16).padStart(2, '0')}`);
+  return escapeControlChars(messageOf(error).slice(0, MAX_QUOTED_LENGTH));
 }
 
 const MAX_QUOTED_LENGTH = 500;

@@ -9,8 +9,8 @@
 import { Command, Option } from 'commander';
 import type { Admin, ConnectOptions, Kafka } from '@moldau/client';
 import type { OpenCluster } from '@moldau/client/cluster';
+import { escapeControlChars } from '@moldau/primitives';
 import type { RegistryClient } from '@moldau/schemas/client/registry-client';
-import { escapeControlChars } from '../output/table.ts';
 import { OUTPUT_FORMATS, Output, type OutputFormat } from '../output/output.ts';
 import { detectTerminal, type Terminal } from '../output/terminal.ts';
 import { readProfiles } from '../profile/profile-store.ts';

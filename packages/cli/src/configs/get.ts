@@ -3,9 +3,10 @@
 
 import type { ConfigEntry } from '@moldau/client/admin';
 import type { Command } from 'commander';
+import { escapeControlChars } from '@moldau/primitives';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import type { TableView } from '../output/output.ts';
-import { escapeControlChars, wrapText } from '../output/table.ts';
+import { wrapText } from '../output/table.ts';
 import { DEFAULT_WIDTH, type Terminal } from '../output/terminal.ts';
 import { addResourceArguments, formatResource, parseResource } from './resource-argument.ts';
 

@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { userInfo } from 'node:os';
 import { type Command, Option } from 'commander';
 import type { ConnectorLogEvent, ConnectorStatus, RawConfig, RunningConnectors } from '@moldau/connect';
+import { escapeControlChars } from '@moldau/primitives';
 import { waitForAbort } from '../command/abort.ts';
 import {
   addYesOption,
@@ -17,7 +18,6 @@ import { CommandFailure, usageFailure } from '../command/command-failure.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
 import { formatByteSize, formatCount } from '../output/format.ts';
 import { formatProgressLine, StatusLine } from '../output/progress.ts';
-import { escapeControlChars } from '../output/table.ts';
 
 const REDRAW_MS = 250;
 /** The connector's messages name its configs. */

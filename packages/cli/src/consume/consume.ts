@@ -13,7 +13,7 @@
 // - A stall is reported once. It is reported again only after the consumer has recovered.
 
 import type { Admin, Consumer, ConsumerRecord } from '@moldau/client';
-import { partitionKey } from '@moldau/primitives';
+import { escapeControlChars, partitionKey } from '@moldau/primitives';
 import { createAdmin } from '@moldau/client/admin';
 import {
   allOf,
@@ -38,7 +38,6 @@ import { collect, integerInRange, parseNumberList } from '../command/option-valu
 import { addRegistryOptions } from '../command/registry-options.ts';
 import { formatTimestamp } from '../output/format.ts';
 import type { Output } from '../output/output.ts';
-import { escapeControlChars } from '../output/table.ts';
 import { type DecodedRecord, parseTemplate } from '../record-lines/template.ts';
 import { globToRegExp, isPattern, resolveTopics } from '../topics/topic-arguments.ts';
 import { createEndSignal, EndWatch } from './end-watch.ts';

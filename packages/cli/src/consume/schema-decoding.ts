@@ -8,6 +8,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseExactJson, type RecordBytes } from '@moldau/client/record-lines';
+import { escapeControlChars } from '@moldau/primitives';
 import { loadDecoder, type RecordDecoder } from '@moldau/schemas/client/record-decoder';
 import { type RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
 import {
@@ -20,7 +21,6 @@ import {
 import type { CommandContext } from '../command/client-command.ts';
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { escapeControlChars } from '../output/table.ts';
 import type { DecodedRecord } from '../record-lines/template.ts';
 
 const MAX_CACHED_SCHEMAS = 1000;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { escapeControlChars, renderTable, truncateMiddle, wrapText } from './table.ts';
+import { renderTable, truncateMiddle, wrapText } from './table.ts';
 
 const TABLE = {
   columns: [{ head: 'topic', shrinkTo: 8 }, 'n', { head: 'id', align: 'right' as const }],
@@ -38,10 +38,6 @@ test('counts wide characters as two columns', () => {
     }),
     'A     B\n한국  x\nab    y\n',
   );
-});
-
-test('escapes control characters', () => {
-  assert.equal(escapeControlChars('a\u001b[2Jb\nc'), 'a\\x1b[2Jb\\nc');
 });
 
 test('wraps at word boundaries and indents each line', () => {

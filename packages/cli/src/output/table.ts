@@ -9,6 +9,7 @@
 
 import { createRequire } from 'node:module';
 import type stringWidth from 'string-width';
+import { escapeControlChars } from '@moldau/primitives';
 
 const require = createRequire(import.meta.url);
 let measureWidth: typeof stringWidth | undefined;
@@ -134,18 +135,6 @@ function formatCell(cell: Cell): string {
   if (cell === null || cell === undefined || cell === '') return '-';
   if (typeof cell === 'boolean') return cell ? 'yes' : 'no';
   return escapeControlChars(String(cell));
-}
-
-/**
- * Escapes control characters, such as `\x1b`, so that text from a broker or a record cannot move the cursor.
- */
-export function escapeControlChars(text: string): string {
-  // oxlint-disable-next-line no-control-regex -- matching control characters is the purpose.
-  return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (character) => {
-    if (character === '\n') return '\\n';
-    if (character === '\t') return '\\t';
-    return `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`;
-  });
 }
 
 /**

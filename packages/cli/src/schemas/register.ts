@@ -1,11 +1,12 @@
 // `moldau schemas register` and `moldau schemas check`. The registry decides what is compatible.
 
+import { escapeControlChars } from '@moldau/primitives';
 import type { RegistryClient } from '@moldau/schemas/client/registry-client';
 import type { Command } from 'commander';
 import { commandAction, type CommandContext } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { escapeControlChars, wrapText } from '../output/table.ts';
+import { wrapText } from '../output/table.ts';
 import { registryCommand } from './registry-command.ts';
 import {
   addFileOptions,

@@ -3,8 +3,8 @@
 // Invariant: text from a registry reaches a terminal only with its control characters escaped.
 
 import { parseExactJson } from '@moldau/client/record-lines';
+import { escapeControlChars } from '@moldau/primitives';
 import type { SchemaReference, StoredSchema } from '@moldau/schemas/client/registry-client';
-import { escapeControlChars } from '../output/table.ts';
 import type { Terminal } from '../output/terminal.ts';
 
 /** Returns the text of a schema without a final line break. A registry stores JSON on one line. */

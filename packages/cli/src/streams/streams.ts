@@ -1,5 +1,6 @@
 // `moldau streams describe` and `moldau streams reset`.
 
+import { escapeControlChars } from '@moldau/primitives';
 import type { ApplicationDescription } from '@moldau/streams/admin';
 import type { Command } from 'commander';
 import {
@@ -11,7 +12,6 @@ import {
 import { CommandFailure, notFound } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { formatNames, pluralize } from '../output/format.ts';
-import { escapeControlChars } from '../output/table.ts';
 
 export function addStreamsDescribe(parent: Command): void {
   clientCommand(parent, 'describe <id>')

@@ -4,11 +4,11 @@
 
 import { once } from 'node:events';
 import type { Command } from 'commander';
+import { escapeControlChars } from '@moldau/primitives';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import { collectList, tryParseAddress } from '../command/option-values.ts';
 import { formatByteSize } from '../output/format.ts';
-import { escapeControlChars } from '../output/table.ts';
 import type { DecodedMessage } from './decode.ts';
 import { type Endpoint, type TraceEvents, TraceProxy } from './proxy.ts';
 import { countErrors, findApiKey, learnTopicNames, summarizeMessage, toJson } from './summary.ts';

@@ -147,5 +147,5 @@ it('joins a record with more matches than one scan returns', async () => {
 it('escapes the control characters of a record in an error', async () => {
   const driver = testDriver();
   driver.stream(letters).peek((text) => assert.fail(text));
-  await assert.rejects(driver.send(letters, { key: 'a', value: 'a\n\u001b' }), /a\\x0a\\x1b/);
+  await assert.rejects(driver.send(letters, { key: 'a', value: 'a\n\u001b' }), /a\\n\\x1b/);
 });
