@@ -10,3 +10,4 @@ export { LazyMap } from './lazy-map.ts';
 export { partitionKey } from './partition-key.ts';
 export { MinHeap, PriorityQueue } from './priority-queue.ts';
 export { isObsolete, isRevoked, type Revocable, type RevocationList, revoke } from './revocation-list.ts';
+export { describeUnknownOption } from './unknown-option.ts';

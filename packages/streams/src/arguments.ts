@@ -1,14 +1,14 @@
 // Validates the arguments of the public API, for callers without TypeScript.
 
+import { describeUnknownOption } from '@moldau/primitives';
 import { StreamsError } from './streams-error.ts';
 
 /** @throws StreamsError INVALID_ARGUMENT if `options` is not an object, or has a property not in `known` */
 export function checkOptions(method: string, options: unknown, known: readonly string[]): void {
   if (typeof options !== 'object' || options === null)
     throw invalidArgument(`${method} needs an object with the options ${known.join(', ')}.`);
-  const unknown = Object.keys(options).find((name) => !known.includes(name));
-  if (unknown !== undefined)
-    throw invalidArgument(`${method} has no option \`${unknown}\`. Its options are ${known.join(', ')}.`);
+  const problem = describeUnknownOption(options, known, method);
+  if (problem !== undefined) throw invalidArgument(`${problem}.`);
 }
 
 export function checkInteger(name: string, value: unknown, min: number): number {

@@ -1,6 +1,6 @@
 // The retry policy for failed handler calls.
 
-import { backoff, type BackoffPolicy } from '@moldau/primitives';
+import { backoff, type BackoffPolicy, describeUnknownOption } from '@moldau/primitives';
 import { MAX_SCHEDULE_MS } from '@moldau/protocol/records/schedule';
 import type { Random } from '@moldau/runtime';
 
@@ -113,12 +113,8 @@ export function isScheduledRetry(
  * @throws KafkaError INVALID_ARGUMENT, because a misplaced option would silently leave a default in effect
  */
 export function rejectUnknownOptions(options: object, known: readonly string[], owner: string): void {
-  const unknown = Object.keys(options).find((name) => !known.includes(name));
-  if (unknown !== undefined)
-    throw clientError(
-      'INVALID_ARGUMENT',
-      `${owner} has no option \`${unknown}\`; its options are ${known.join(', ')}`,
-    );
+  const problem = describeUnknownOption(options, known, owner);
+  if (problem !== undefined) throw clientError('INVALID_ARGUMENT', problem);
 }
 
 function checkDelays(delays: readonly number[]): readonly number[] {
