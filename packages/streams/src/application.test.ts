@@ -4,7 +4,6 @@ import { mkdtempDisposableSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect, json, nullable, string, topic } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
@@ -15,10 +14,6 @@ const clicks = topic('clicks', { key: string(), value: json<number>() });
 const users = topic('users', { key: string(), value: json<string>() });
 const CHANGELOG = 'shop.counts-changelog';
 const never = () => new Promise<number>(() => {});
-
-async function until(condition: () => Promise<boolean>): Promise<void> {
-  while (!(await condition())) await delay(10);
-}
 
 async function createFixture(partitions = 1) {
   const directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-streams-'));
@@ -34,7 +29,7 @@ async function createFixture(partitions = 1) {
   function createCounter(options?: Partial<StreamsOptions>) {
     const app = create(options);
     const counts = app.stream(clicks).groupByKey().count({ name: 'counts' });
-    const reach = (count: number, key = 'a') => until(async () => (await counts.get(key)) === count);
+    const reach = (count: number, key = 'a') => waitUntil(async () => (await counts.get(key)) === count);
     return { app, counts, reach };
   }
   const send = (...keys: string[]) =>
@@ -58,7 +53,9 @@ async function createFixture(partitions = 1) {
       return app.status;
     },
     reachOffset: (offset: number) =>
-      until(async () => (await kafka.admin.groups.committed('shop')).some((each) => each.offset === offset)),
+      waitUntil(async () =>
+        (await kafka.admin.groups.committed('shop')).some((each) => each.offset === offset),
+      ),
     loseState: () => rmSync(join(directory.path, 'shop'), { recursive: true }),
     async [Symbol.asyncDispose]() {
       await Promise.all(apps.map((app) => app.close()));
@@ -130,7 +127,7 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
     const [added, counts] = [grouped.count({ name: 'added' }), grouped.count({ name: 'counts' })];
     await extended.start();
     await fixture.send('a');
-    await until(async () => (await counts.get('a')) === 2);
+    await waitUntil(async () => (await counts.get('a')) === 2);
     assert.equal(await added.get('a'), 1);
   });
 
@@ -180,7 +177,7 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
       .window({ size: 60_000, grace: 600_000 })
       .count({ name: 'counts' });
     await app.start();
-    await until(async () => (await counts.get('b')).length > 0 || app.status.counters.late > 0);
+    await waitUntil(async () => (await counts.get('b')).length > 0 || app.status.counters.late > 0);
     assert.equal(app.status.counters.late, 0);
   });
 
@@ -262,7 +259,7 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
       .mapAsync(async (value) => value, { name: 'queue' })
       .peek((_, key) => seen.push(key));
     await previous.start();
-    await until(async () => seen.length === 2);
+    await waitUntil(async () => seen.length === 2);
     assert.deepEqual(seen, ['a', 'b']);
   });
 
@@ -333,7 +330,7 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
     await fixture.producer.send(clicks, { partition: 1, key: 'added', value: 1 });
     await start();
     await fixture.producer.send(clicks, { partition: 1, key: 'new', value: 1 });
-    await until(async () => seen.includes('new'));
+    await waitUntil(async () => seen.includes('new'));
     assert.deepEqual(seen, ['added', 'new']);
   });
 
@@ -347,7 +344,7 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
         .groupBy((_, name) => name)
         .count({ name: 'counts' });
       await app.start();
-      await until(async () => (await counts.get(key)) !== undefined);
+      await waitUntil(async () => (await counts.get(key)) !== undefined);
       const count = await counts.get('a');
       await app.close();
       return count;
@@ -361,7 +358,7 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
     await using fixture = await createFixture(2);
     const instances = ['first', 'second'].map((endpoint) => fixture.createCounter({ endpoint, standbys: 1 }));
     await Promise.all(instances.map(({ app }) => app.start()));
-    await until(async () =>
+    await waitUntil(async () =>
       instances.every(({ app }) => app.status.tasks.some(({ state }) => state === 'standby')),
     );
     await fixture.send('a');
@@ -372,10 +369,10 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
       code: 'NOT_LOCAL',
       message: new RegExp(`is on ${endpoint}`),
     });
-    await until(async () => other!.app.status.tasks.some(({ entries }) => entries['counts'] === 1));
+    await waitUntil(async () => other!.app.status.tasks.some(({ entries }) => entries['counts'] === 1));
     const { restored } = other!.app.status.counters;
     await owner!.app.close();
-    await until(async () => (await other!.counts.locate('a')).isLocal);
+    await waitUntil(async () => (await other!.counts.locate('a')).isLocal);
     assert.equal(await other!.counts.get('a'), 1);
     assert(other!.app.status.counters.restored <= restored + 1);
   });
