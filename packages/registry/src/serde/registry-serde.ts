@@ -11,7 +11,7 @@
 // - A record is rejected only after the registry has responded for its schema id.
 // - Concurrent loads of one schema share a request, and a failed load is not cached.
 
-import { type Serde, SerdeNotReadyError } from '@moldau/client/serde';
+import { requireBytes, type Serde, SerdeNotReadyError } from '@moldau/client/serde';
 import {
   type RegistryClient,
   RegistryError,
@@ -114,11 +114,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
   }
 
   deserialize(...[bytes, , part = 'value', headers]: Parameters<Serde<T>['deserialize']>): T {
-    if (bytes === null)
-      throw new TypeError(
-        'unexpected null; for a key, wrap the serde in nullable(); for a value, set `tombstones: true`',
-      );
-    const { schemaId, body } = readFrame(bytes, headers?.get(SCHEMA_ID_HEADERS[part]));
+    const { schemaId, body } = readFrame(requireBytes(bytes), headers?.get(SCHEMA_ID_HEADERS[part]));
     const decode = this.#decoders.get(schemaId);
     if (decode === undefined)
       throw new SerdeNotReadyError(`schema ${schemaId}`, () => this.#decoders.load(schemaId));
