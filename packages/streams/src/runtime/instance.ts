@@ -27,10 +27,11 @@ import {
   taskId,
 } from './assignor.ts';
 import { Committer } from './committer.ts';
-import { codeOf, describeTopics, type Environment, RETRY_BACKOFF } from './environment.ts';
+import { codeOf, type Environment, RETRY_BACKOFF } from './environment.ts';
 import { Feed, WOKEN } from './feed.ts';
 import { GlobalTables } from './global-tables.ts';
-import { dataLost, prepareTopics, requireInternalTopics } from './internal-topics.ts';
+import { HealthMonitor } from './health-monitor.ts';
+import { dataLost, prepareTopics } from './internal-topics.ts';
 import { MetadataTopic } from './metadata-topic.ts';
 import { type Generation, MAX_UNCOMMITTED_BYTES, TaskManager } from './task-manager.ts';
 
@@ -51,6 +52,7 @@ export class Instance {
   /** Called after each turn of the loop. */
   onTurn = (): void => {};
   readonly #metadata: MetadataTopic;
+  readonly #monitor: HealthMonitor;
   readonly #closing = new AbortController();
   readonly #ended = new AbortController();
   /** The repartition topics of earlier deployments, and the topics of all assignments since the start. */
@@ -66,8 +68,6 @@ export class Instance {
   #commit: { readonly done: Promise<void>; readonly abort: AbortController } | undefined;
   #commitFailures = { count: 0, message: '' };
   #followUp: { readonly atMs: number; readonly rebalance: () => void } | undefined;
-  #wasStalled = false;
-  #hasReportedDrops = false;
   #mayCommit = false;
   #commitAtMs = 0;
   #recoverAtMs = 0;
@@ -84,6 +84,7 @@ export class Instance {
       fail: (error) => this.#fail(error),
     };
     this.#metadata = new MetadataTopic(env.kafka, env.topology.id);
+    this.#monitor = new HealthMonitor(this.env, this.#closing.signal);
   }
 
   get status(): Pick<StreamsStatus, 'state' | 'reason' | 'tasks'> {
@@ -311,39 +312,13 @@ export class Instance {
     this.#committer!.purge(nowMs, this.#closing.signal);
     if (nowMs < this.#checkAtMs) return;
     // The first call is too early for a report.
-    if (this.#checkAtMs > 0) this.#reportDelays();
+    if (this.#checkAtMs > 0) this.#monitor.check(this.status, this.globals!.loading);
     this.#checkAtMs = nowMs + CHECK_INTERVAL_MS;
     if (tasks?.isRunning !== true) return;
     this.env.state.dropUnused(new Set([...tasks.stores, ...this.globals!.stores.values()]), nowMs);
     if (this.#followUp === undefined || nowMs < this.#followUp.atMs) return;
     if (tasks.status.every(({ state, lag }) => state !== 'standby' || lag <= FOLLOW_UP.maxLag))
       this.#followUp.rebalance();
-  }
-
-  #reportDelays(): void {
-    const { env } = this;
-    for (const topic of this.globals!.loading) {
-      const message = `the global table ${topic} is being loaded, or waits for an open transaction in that topic`;
-      env.log({ level: 'info', event: 'streams.restoring', message });
-    }
-    if (env.counters.dropped > 0 && !this.#hasReportedDrops) {
-      this.#hasReportedDrops = true;
-      const message =
-        'a join or an aggregate has ignored a record with a null key or value; see status.counters.dropped';
-      env.log({ level: 'warn', event: 'streams.records_dropped', message });
-    }
-    const { state, reason } = this.status;
-    if (reason !== undefined && !this.#wasStalled)
-      env.log({ level: 'warn', event: 'streams.stalled', message: reason });
-    this.#wasStalled = reason !== undefined;
-    if (state !== 'stalled' && state !== 'restoring') return;
-    // A client waits for a missing topic, but a deleted internal topic does not come back.
-    describeTopics(env.kafka, env.topology.internalTopics, this.#closing.signal)
-      .then(
-        (existing) => requireInternalTopics(env.topology, existing),
-        () => {},
-      )
-      .catch((error: unknown) => this.#fail(error));
   }
 
   /** Returns false if there is nothing to commit. */
