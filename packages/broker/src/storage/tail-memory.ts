@@ -129,13 +129,11 @@ export class TailMemory<Owner extends TailOwner> {
 
   /** Records that the batches from tail index `from` up to `upTo` are durable. */
   committed(owner: Owner, from: number, upTo: number): void {
-    if (!isSparse(owner.tail, upTo)) {
-      this.#denseSince.set(owner, this.#sparse.added);
-      this.#dense.add(owner, from, upTo);
-    } else {
-      const isBusy = this.#sparse.passed < (this.#denseSince.get(owner) ?? 0);
-      (isBusy ? this.#dense : this.#sparse).add(owner, from, upTo);
-    }
+    const isDense = !isSparse(owner.tail, upTo);
+    if (isDense) this.#denseSince.set(owner, this.#sparse.added);
+    const isBusy = isDense || this.#sparse.passed < (this.#denseSince.get(owner) ?? 0);
+    const queue = isBusy ? this.#dense : this.#sparse;
+    queue.add(owner, from, upTo);
     if (owner.tail.written < upTo) this.#updatePressure();
   }
 
