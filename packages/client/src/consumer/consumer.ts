@@ -327,6 +327,7 @@ class ClusterConsumer implements Consumer {
 
   get lag(): readonly PartitionLag[] {
     const committedOnly = this.#core.config.isolation === 'read_committed';
+    const nowMs = this.#core.cluster.clock.monotonic();
     const lags: PartitionLag[] = [];
     for (const partition of this.#partitions) {
       const position = this.position(partition);
@@ -337,7 +338,7 @@ class ClusterConsumer implements Consumer {
         position,
         endOffset: end,
         lag: Math.max(0, end - position),
-        age: this.#core.cluster.clock.monotonic() - partition.endConfirmedAt,
+        age: nowMs - partition.endConfirmedAt,
       });
     }
     return lags;

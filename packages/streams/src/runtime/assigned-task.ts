@@ -5,14 +5,7 @@
 // Invariant: every transaction that has a change or an output of the task also has all its offsets. The group
 // coordinator rejects those offsets from a former owner, which aborts the transaction.
 
-import type {
-  Consumer,
-  ConsumerRecord,
-  FetchedRecords,
-  OwnedPartition,
-  PartitionLag,
-  TopicPartition,
-} from '@moldau/client';
+import type { Consumer, ConsumerRecord, FetchedRecords, OwnedPartition, PartitionLag } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/internal';
 import type { SealedChanges } from '../state/store.ts';
 import type { Input } from '../task/input.ts';
@@ -85,7 +78,7 @@ export class AssignedTask implements TaskToRecover {
   }
 
   add({ partition, records, nextOffset }: FetchedRecords<RawRecord>): void {
-    const channel = this.#channelOf(partition);
+    const channel = this.#channelOf(partition.topic);
     if (channel === undefined) return;
     channel.handle = partition;
     channel.input.add(records, nextOffset);
@@ -93,8 +86,8 @@ export class AssignedTask implements TaskToRecover {
   }
 
   /** Every record before `position` must have been added. */
-  setPosition({ position, lag, age, ...place }: PartitionLag): void {
-    const channel = this.#channelOf(place);
+  setPosition({ topic, position, lag, age }: PartitionLag): void {
+    const channel = this.#channelOf(topic);
     if (channel === undefined) return;
     channel.input.add([], position);
     channel.input.isBehind = lag > 0 || age > MAX_LAG_AGE_MS;
@@ -169,7 +162,7 @@ export class AssignedTask implements TaskToRecover {
     return { outputs, changes, offsets };
   }
 
-  #channelOf({ topic }: TopicPartition): Channel | undefined {
+  #channelOf(topic: string): Channel | undefined {
     return this.#channels.find(({ place }) => place.topic === topic);
   }
 }
