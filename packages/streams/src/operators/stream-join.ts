@@ -25,9 +25,9 @@ import type { Joiner, JoinKind } from './tables.ts';
 import { TimeQueue } from './time-queue.ts';
 import { discard, writeTo } from './topics.ts';
 
-/** Durations are in ms. */
 const MATCHES_PER_SCAN = 32;
 
+/** Durations are in ms. */
 export interface StreamJoinConfig {
   readonly kind: JoinKind;
   readonly before: number;

@@ -82,17 +82,18 @@ export function fitDeadLetter(letter: Output, { maxBytes, needsKey }: RecordLimi
   const ours = [...new Map(letter.headers)].filter(([name]) =>
     /^moldau\.dlt\.(?:topic|partition|offset|error\.message)$/.test(name),
   );
-  const without = (parts: string, rest: Pick<Output, 'key' | 'value'>, headers = ours): Output => ({
-    ...rest,
-    headers: [...headers, ['moldau.dlt.dropped', parts]],
-  });
-  const smallest = without('headers,value,key', { key: '', value: '' }, []);
-  const candidates = [
-    without('headers', { key, value: letter.value }),
-    without('headers,value', { key, value: '' }),
-    without('headers,value,key', smallest),
+  const stages = [
+    { dropped: 'headers', key, value: letter.value, headers: ours },
+    { dropped: 'headers,value', key, value: '', headers: ours },
+    { dropped: 'headers,value,key', key: '', value: '', headers: ours },
+    { dropped: 'headers,value,key', key: '', value: '', headers: [] },
   ];
-  return candidates.find((each) => sizeOf(each) <= maxBytes) ?? smallest;
+  let reduced = letter;
+  for (const { dropped, headers, ...rest } of stages) {
+    reduced = { ...rest, headers: [...headers, ['moldau.dlt.dropped', dropped]] };
+    if (sizeOf(reduced) <= maxBytes) break;
+  }
+  return reduced;
 }
 
 export function memoryOf({ key, value, headers }: Output): number {
