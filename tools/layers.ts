@@ -31,9 +31,10 @@ const packages: Record<string, readonly string[]> = {
   schemas: ['primitives', 'runtime'],
   registry: ['client', 'http', 'metrics', 'primitives', 'protocol', 'runtime', 'schemas'],
   scheduler: ['client', 'metrics', 'primitives', 'protocol', 'runtime'],
+  mirror: ['client', 'metrics', 'primitives', 'protocol', 'runtime'],
   streams: ['client', 'primitives', 'runtime'],
   connect: ['client', 'http', 'metrics', 'primitives', 'runtime', 'schemas'],
-  console: ['client', 'http', 'primitives', 'runtime', 'scheduler', 'schemas'],
+  console: ['client', 'http', 'mirror', 'primitives', 'runtime', 'scheduler', 'schemas'],
   cli: [
     'console',
     'broker',
@@ -41,6 +42,7 @@ const packages: Record<string, readonly string[]> = {
     'connect',
     'http',
     'metrics',
+    'mirror',
     'primitives',
     'protocol',
     'registry',
@@ -102,6 +104,9 @@ const modules: Record<string, readonly string[]> = {
     'serde',
     'errors',
   ],
+  mirror: [
+ 'mirror-service.ts', 'mirror-metrics.ts', 'operations', 'running-mirror.ts', 'follow', 'copy', 'site', 'admin.ts', 'finding.ts'
+],
   streams: [
     'index.ts',
     'admin.ts',

@@ -137,6 +137,37 @@ export const COMMANDS: CommandTable = {
     summary: 'deliver scheduled records on any Kafka cluster',
     add: async (parent) => (await import('./jobs/scheduler.ts')).addScheduler(parent),
   },
+  mirror: {
+    summary: 'copy another cluster with the same offsets, and switch over from it',
+    aliases: ['mirrors'],
+    commands: {
+      create: {
+        summary: 'copy topics from another cluster, with the same offsets',
+        add: async (parent) => (await import('./mirror/define.ts')).addMirrorCreate(parent),
+      },
+      update: {
+        summary: 'change the source, the patterns or the rate limit of a mirror',
+        add: async (parent) => (await import('./mirror/define.ts')).addMirrorUpdate(parent),
+      },
+      status: {
+        summary: 'show the lag and the problems of mirrors',
+aliases: ['list', 'ls'],
+        add: async (parent) => (await import('./mirror/status.ts')).addMirrorStatus(parent),
+      },
+      promote: {
+        summary: 'finish copying from a stopped source, and make the topics writable',
+        add: async (parent) => (await import('./mirror/cut-over.ts')).addMirrorPromote(parent),
+      },
+      failover: {
+        summary: 'make the topics writable without the source',
+        add: async (parent) => (await import('./mirror/cut-over.ts')).addMirrorFailover(parent),
+      },
+      delete: {
+        summary: 'remove a mirror that has no read-only topics',
+        add: async (parent) => (await import('./mirror/cut-over.ts')).addMirrorDelete(parent),
+      },
+    },
+  },
   streams: {
     summary: 'describe and reset stream processing applications',
     commands: {

@@ -43,7 +43,7 @@ const API_LIST: readonly Api[] = [
 ${rows.join('\n')}
 ];
 
-/** All APIs by API key: those of Apache Kafka, and DescribeActivity, which is a Moldau extension. */
+/** All APIs by API key: those of Apache Kafka, and Moldau's extensions (see isExtensionApi). */
 export const APIS: ReadonlyMap<number, Api> = new Map(API_LIST.map((api) => [api.key, api]));
 `;
 }

@@ -1,8 +1,15 @@
-// The values on which the broker agrees with Moldau's own clients: Connect, the registry and the console.
-// Kafka's protocol does not define them.
+// The values on which the broker agrees with Moldau's own clients: Connect, the registry, mirrors and the
+// console. Kafka's protocol does not define them.
 
 /** The assignor of Connect workers. They subscribe to topics only to divide their tasks, and never commit. */
 export const CONNECT_ASSIGNOR = 'moldau-connect';
+
+interface Tagged {
+  readonly unknownTaggedFields?: readonly { readonly tag: number }[] | undefined;
+}
+
+const hasTag = (item: Tagged, wanted: number): boolean =>
+  item.unknownTaggedFields?.some(({ tag }) => tag === wanted) === true;
 
 const OVERRIDE_STATIC_PASSWORD_TAG = 0x4d4c;
 
@@ -16,11 +23,23 @@ export const OVERRIDE_STATIC_PASSWORD = {
 };
 
 /** Returns whether a deletion, an upsertion or a result has the field of `OVERRIDE_STATIC_PASSWORD`. */
-export function overridesStaticPassword(item: {
-  readonly unknownTaggedFields?: readonly { readonly tag: number }[] | undefined;
-}): boolean {
-  return item.unknownTaggedFields?.some(({ tag }) => tag === OVERRIDE_STATIC_PASSWORD_TAG) === true;
-}
+export const overridesStaticPassword = (item: Tagged): boolean => hasTag(item, OVERRIDE_STATIC_PASSWORD_TAG);
+
+const MIRRORED_OFFSET_TAG = 0x4d4d;
+
+/**
+ * An empty tagged field of an OffsetCommit request from a mirror, and of the offsets that it stores. Such a
+ * request never replaces an offset that a consumer has committed to the mirrored topic.
+ */
+export const MIRRORED_OFFSET = {
+  unknownTaggedFields: [{ tag: MIRRORED_OFFSET_TAG, bytes: new Uint8Array(0) }],
+};
+
+/** Returns whether a request or a stored offset has the field of `MIRRORED_OFFSET`. */
+export const isMirroredOffset = (item: Tagged): boolean => hasTag(item, MIRRORED_OFFSET_TAG);
+
+/** Returns true for the key of an API that only Moldau has. */
+export const isExtensionApi = (apiKey: number): boolean => apiKey >= 21_000;
 
 /** How long a group must make no progress on its unread records before it counts as stalled. */
 export const GROUP_STALLED_AFTER_MS = 120_000;

@@ -19,6 +19,7 @@ import { describeActivity } from './admin/describe-activity.ts';
 import { describeProducers } from './admin/describe-producers.ts';
 import { describeTopicPartitions } from './admin/describe-topic-partitions.ts';
 import { alterReplicaLogDirs, describeLogDirs } from './admin/log-dirs.ts';
+import { alterMirror, describeMirrors } from './admin/mirrors.ts';
 import {
   alterPartitionReassignments,
   electLeaders,
@@ -91,6 +92,7 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     addPartitionsToTxn,
     alterClientQuotas,
     alterConfigs,
+    alterMirror,
     alterPartitionReassignments,
     alterReplicaLogDirs,
     alterShareGroupOffsets,
@@ -116,6 +118,7 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     describeDelegationToken,
     describeGroups,
     describeLogDirs,
+    describeMirrors,
     describeProducers,
     describeQuorum,
     describeShareGroupOffsets,

@@ -1,6 +1,6 @@
 // ApiVersions: reports the supported APIs, versions and features. It is the only API that responds to a
 // request with an unsupported version (KIP-511). See network/dispatcher.ts.
-import { ApiKey, ErrorCode } from '@moldau/protocol';
+import { ApiKey, ErrorCode, isExtensionApi } from '@moldau/protocol';
 import {
   apiVersionsRequest,
   apiVersionsResponse,
@@ -48,8 +48,8 @@ const ADVERTISED_VERSION_OVERRIDES: ReadonlyMap<
 const TELEMETRY_APIS: ReadonlySet<number> = new Set([ApiKey.GetTelemetrySubscriptions, ApiKey.PushTelemetry]);
 
 /**
- * DescribeActivity is advertised only to the client with this software name. Kafka's tools would list it as
- * an unknown API, and some clients size an array by the highest API key.
+ * Moldau's own APIs are advertised only to the client with this software name. Kafka's tools would list them
+ * as unknown, and some clients size an array by the highest API key.
  */
 const OWN_CLIENT_NAME = 'moldau';
 
@@ -79,7 +79,7 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
         return buildApiVersionsResponse([], ErrorCode.REBOOTSTRAP_REQUIRED);
       const withTelemetry = image.clientMetricsConfigs.size > 0;
       const advertised = [...apis()].filter(({ request: { apiKey } }) =>
-        apiKey === ApiKey.DescribeActivity
+        isExtensionApi(apiKey)
           ? request.clientSoftwareName === OWN_CLIENT_NAME
           : withTelemetry || !TELEMETRY_APIS.has(apiKey),
       );

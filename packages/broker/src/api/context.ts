@@ -11,6 +11,7 @@ import type {
   ActivityProducer,
   ActivityTopic,
 } from '@moldau/protocol/messages/describe-activity';
+import type { HostedMirrors } from '@moldau/protocol/mirror';
 import type { Clock, Random } from '@moldau/runtime';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
@@ -86,6 +87,14 @@ export interface ActivitySource {
   audit(): ActivityAuditEntry[];
 }
 
+/** The mirrors of a process. */
+export interface MirrorAccess {
+  /** A random id, by which a mirror recognizes that the address of its source leads to its own cluster. */
+  readonly processId: string;
+  /** Loads @moldau/mirror on first use. Resolves to undefined if that fails. */
+  load(): Promise<HostedMirrors | undefined>;
+}
+
 /** The state that all brokers of a process share. */
 export interface ProcessContext extends StorageContext {
   readonly random: Random;
@@ -99,6 +108,8 @@ export interface ProcessContext extends StorageContext {
   readonly requestMetrics: RequestMetrics;
   /** `source` is set once the brokers exist, because it reads their state. */
   readonly activity: { readonly producers: ProducerRates; source?: ActivitySource };
+  /** `host` is set once the brokers serve, and only if the process can run mirrors. */
+  readonly mirrors: { host?: MirrorAccess };
   /**
    * Lets a long-running handler yield to the event loop. Handlers pass `context.connection` as the `owner`
    * argument, so that connections are served fairly.

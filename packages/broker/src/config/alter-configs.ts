@@ -27,6 +27,7 @@ import { validateDynamicBrokerConfig } from './dynamic-broker-config.ts';
 import { DEAD_LETTER_GRANTOR, validateGroupConfig } from './group-config.ts';
 import { errorOutcome, type Outcome, SUCCESS } from './outcome.ts';
 import { brokerLayers } from './resolve-config.ts';
+import { findMirroredTopicError } from '../metadata-image/mirrored-topic.ts';
 import { topicRole } from './topic-role.ts';
 import { validateTopicConfigs } from './topic-config.ts';
 
@@ -360,6 +361,8 @@ function validate(
   }
   if (!image.topics.has(name))
     return errorOutcome(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `The topic '${name}' does not exist.`);
+  const mirroredError = findMirroredTopicError(image, name);
+  if (mirroredError !== undefined) return errorOutcome(ErrorCode.POLICY_VIOLATION, mirroredError);
   const roleError = topicRole(config, name)?.findConfigError(next);
   return roleError === undefined ? undefined : errorOutcome(ErrorCode.INVALID_CONFIG, roleError);
 }

@@ -11,6 +11,7 @@
 // proposed it, or a metadata log that this release did not write.
 import assert from 'node:assert/strict';
 import { type AclBinding, aclKey } from '@moldau/protocol/acls';
+import type { Mirror, MirroredTopic } from '@moldau/protocol/mirror';
 import type { ConfigResource, MetadataChange } from './change.ts';
 import { quotaEntityKey } from './client-quota-entity.ts';
 import {
@@ -31,6 +32,9 @@ import type {
   TopicImage,
 } from './image.ts';
 import { unifiedName } from './topic-name.ts';
+
+/** The length of `MetadataImage.deletedTopicIds` at most. */
+const MAX_DELETED_TOPIC_IDS = 10_000;
 
 /**
  * Returns the image after one change.
@@ -79,6 +83,11 @@ export class ImageDraft {
   readonly #staticOverrides: DraftMap<string, StaticOverride>;
   readonly #delegationTokens: DraftMap<string, DelegationToken>;
   readonly #logouts: DraftMap<string, Logouts>;
+  readonly #mirrors: DraftMap<string, Mirror>;
+  readonly #mirroredTopics: DraftMap<string, MirroredTopic>;
+  readonly #mirroredEntries: DraftMap<string, string>;
+  #sharedProducerIdsBelow: number;
+  readonly #deletedTopicIds: { readonly before: readonly string[]; readonly added: string[] };
   /** Partition lists that this draft has copied. Only these may be modified in place. */
   readonly #copiedPartitions = new Map<string, PartitionImage[]>();
 
@@ -106,6 +115,11 @@ export class ImageDraft {
     this.#staticOverrides = new DraftMap(image.staticOverrides);
     this.#delegationTokens = new DraftMap(image.delegationTokens);
     this.#logouts = new DraftMap(image.logouts);
+    this.#mirrors = new DraftMap(image.mirrors);
+    this.#mirroredTopics = new DraftMap(image.mirroredTopics);
+    this.#mirroredEntries = new DraftMap(image.mirroredEntries);
+    this.#sharedProducerIdsBelow = image.sharedProducerIdsBelow;
+    this.#deletedTopicIds = { before: image.deletedTopicIds, added: [] };
   }
 
   get version(): number {
@@ -139,6 +153,8 @@ export class ImageDraft {
         if (this.#configs.topic.current.has(change.name)) {
           this.#configs.topic.writable().delete(change.name);
         }
+        this.#mirroredTopics.update([[change.name, null]]);
+        this.#deletedTopicIds.added.push(change.id);
         break;
       }
       case 'partitions-added':
@@ -190,6 +206,13 @@ export class ImageDraft {
       case 'client-quotas-changed':
         this.#changeQuotas(change);
         break;
+      case 'mirrors-changed':
+        for (const [name] of change.topics ?? []) this.#requireTopic(name);
+        this.#mirrors.update(change.mirrors ?? []);
+        this.#mirroredTopics.update(change.topics ?? []);
+        this.#mirroredEntries.update(change.entries ?? []);
+        this.#sharedProducerIdsBelow = change.sharedProducerIdsBelow ?? this.#sharedProducerIdsBelow;
+        break;
       case 'producer-ids-allocated':
         assert(Number.isSafeInteger(change.next), `producer ids must not exceed ${Number.MAX_SAFE_INTEGER}`);
         assert(
@@ -206,6 +229,7 @@ export class ImageDraft {
   }
 
   finish(): MetadataImage {
+    const { before, added } = this.#deletedTopicIds;
     return {
       version: this.#version,
       clusterId: this.#clusterId,
@@ -228,6 +252,11 @@ export class ImageDraft {
       delegationTokens: this.#delegationTokens.current,
       logouts: this.#logouts.current,
       nextProducerId: this.#nextProducerId,
+      mirrors: this.#mirrors.current,
+      mirroredTopics: this.#mirroredTopics.current,
+      mirroredEntries: this.#mirroredEntries.current,
+      sharedProducerIdsBelow: this.#sharedProducerIdsBelow,
+      deletedTopicIds: added.length === 0 ? before : before.concat(added).slice(-MAX_DELETED_TOPIC_IDS),
     };
   }
 
@@ -334,6 +363,14 @@ class DraftMap<Key, Value> {
     this.#current = this.#copy;
     return this.#copy;
   }
+
+  /** Sets each entry, or removes it if its value is null. */
+  update(entries: readonly (readonly [Key, Value | null])[]): void {
+    for (const [key, value] of entries) {
+      if (value !== null) this.writable().set(key, value);
+      else if (this.#current.has(key)) this.writable().delete(key);
+    }
+  }
 }
 
 /**
@@ -395,5 +432,10 @@ export function emptyImage(): MetadataImage {
     delegationTokens: new Map(),
     logouts: new Map(),
     nextProducerId: 0,
+    mirrors: new Map(),
+    mirroredTopics: new Map(),
+    mirroredEntries: new Map(),
+    sharedProducerIdsBelow: 0,
+    deletedTopicIds: [],
   };
 }

@@ -2,6 +2,7 @@
 // applied by `applyChange`, which recovery also uses. To add a kind of change, extend `MetadataChange` and
 // add a case in apply-change.ts.
 import type { AclBinding } from '@moldau/protocol/acls';
+import type { Mirror, MirroredTopic } from '@moldau/protocol/mirror';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, Logouts, ScramCredential, StaticOverride } from './credentials.ts';
 import type { BrokerImage, PartitionImage } from './image.ts';
@@ -80,5 +81,13 @@ export type MetadataChange =
       readonly kind: 'logouts-changed';
       readonly added: readonly Logouts[];
       readonly removed: readonly string[];
+    }
+  /** Sets entries of the image's maps about mirrors. Null removes an entry. */
+  | {
+      readonly kind: 'mirrors-changed';
+      readonly mirrors?: readonly (readonly [name: string, mirror: Mirror | null])[];
+      readonly topics?: readonly (readonly [name: string, topic: MirroredTopic | null])[];
+      readonly entries?: readonly (readonly [key: string, mirror: string | null])[];
+      readonly sharedProducerIdsBelow?: number;
     }
   | { readonly kind: 'producer-ids-allocated'; readonly next: number };

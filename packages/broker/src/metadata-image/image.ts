@@ -5,6 +5,7 @@
 // - A published image never changes.
 // - `version` increases by one with each change.
 import type { AclBinding } from '@moldau/protocol/acls';
+import type { MirrorImage } from '@moldau/protocol/mirror';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, Logouts, ScramCredential, StaticOverride } from './credentials.ts';
 
@@ -63,7 +64,7 @@ export interface EntityQuotas {
   readonly values: ReadonlyMap<string, number>;
 }
 
-export interface MetadataImage {
+export interface MetadataImage extends MirrorImage {
   readonly version: number;
   /** The cluster ID: 16 bytes as base64url. */
   readonly clusterId: string;
@@ -114,6 +115,13 @@ export interface MetadataImage {
   readonly runs: number;
   /** The first producer id that has not been allocated to a broker. */
   readonly nextProducerId: number;
+  /** Producer ids below this one were allocated before the first mirror, and can equal a source's. */
+  readonly sharedProducerIdsBelow: number;
+  /**
+   * The ids of the latest deleted topics, oldest first. A mirror does not use them again, because the storage
+   * engine may not have removed their data yet.
+   */
+  readonly deletedTopicIds: readonly string[];
 }
 
 export interface Endpoint {

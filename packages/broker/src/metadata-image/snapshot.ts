@@ -11,6 +11,7 @@
 // - Invalid input is rejected, never partially decoded.
 import assert from 'node:assert/strict';
 import { type AclBinding, aclKey } from '@moldau/protocol/acls';
+import type { Mirror, MirroredTopic } from '@moldau/protocol/mirror';
 import { buildTopicIndexes } from './apply-change.ts';
 import { type QuotaEntity, quotaEntityKey } from './client-quota-entity.ts';
 import {
@@ -78,6 +79,11 @@ interface SnapshotDocument {
   readonly staticOverrides?: readonly (readonly [user: string, override: StaticOverride])[];
   readonly delegationTokens?: readonly DelegationToken[];
   readonly logouts?: readonly Logouts[];
+  readonly mirrors?: readonly Mirror[];
+  readonly mirroredTopics?: readonly (readonly [name: string, topic: MirroredTopic])[];
+  readonly mirroredEntries?: readonly (readonly [key: string, mirror: string])[];
+  readonly sharedProducerIdsBelow?: number;
+  readonly deletedTopicIds?: readonly string[];
 }
 
 export function encodeSnapshot(image: MetadataImage): Uint8Array {
@@ -124,6 +130,11 @@ function encodeDocument(image: MetadataImage): JsonFragments {
     staticOverrides: jsonArray(image.staticOverrides.entries()),
     delegationTokens: jsonArray(image.delegationTokens.values()),
     logouts: jsonArray(image.logouts.values()),
+    mirrors: jsonArray(image.mirrors.values()),
+    mirroredTopics: jsonArray(image.mirroredTopics.entries()),
+    mirroredEntries: jsonArray(image.mirroredEntries.entries()),
+    sharedProducerIdsBelow: jsonValue(image.sharedProducerIdsBelow),
+    deletedTopicIds: jsonValue(image.deletedTopicIds),
     clientQuotas: jsonArray(
       quotas.map(({ entity, values }) => ({ entity, values: Object.fromEntries(values) })),
     ),
@@ -169,6 +180,11 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
     staticOverrides: new Map(document.staticOverrides),
     delegationTokens: new Map((document.delegationTokens ?? []).map((token) => [token.id, token])),
     logouts: new Map((document.logouts ?? []).map((logouts) => [logouts.user, logouts])),
+    mirrors: new Map((document.mirrors ?? []).map((mirror) => [mirror.name, mirror])),
+    mirroredTopics: new Map(document.mirroredTopics),
+    mirroredEntries: new Map(document.mirroredEntries),
+    sharedProducerIdsBelow: document.sharedProducerIdsBelow ?? 0,
+    deletedTopicIds: document.deletedTopicIds ?? [],
     acls: new Map((document.acls ?? []).map((acl) => [aclKey(acl), acl])),
     clientQuotas: new Map(
       (document.clientQuotas ?? []).map(({ entity, values }): [string, EntityQuotas] => [

@@ -118,6 +118,8 @@ export function getChangedTopics(changes: readonly MetadataChange[]): ReadonlySe
       topics.add(change.topic);
     } else if (change.kind === 'configs-changed' && change.resource === 'topic') {
       topics.add(change.name);
+    } else if (change.kind === 'mirrors-changed') {
+      for (const [name] of change.topics ?? []) topics.add(name);
     }
   }
   return topics;

@@ -22,7 +22,7 @@ import {
   ApiKey,
   type Codec,
   DecodeError,
-  ErrorCode,
+  ErrorCode, isExtensionApi,
   Reader,
   requestHeaderVersion,
   REQUEST_STRING_LIMITS,
@@ -315,7 +315,7 @@ export class Dispatcher {
   }
 
   #handleUnsupportedApiVersions(api: AnyApi, correlationId: number): HandledRequest {
-    const kafkaApis = this.#apis.values().filter(({ request }) => request.apiKey !== ApiKey.DescribeActivity);
+    const kafkaApis = this.#apis.values().filter(({ request }) => !isExtensionApi(request.apiKey));
     const result = buildApiVersionsResponse(kafkaApis, ErrorCode.UNSUPPORTED_VERSION);
     return {
       api: { ...api, response: apiVersionsResponse },

@@ -21,6 +21,8 @@ export interface ProducedAppend extends ProducedBatch {
   /** The pooled buffer that holds the records. The caller retains it until `done` is called. */
   readonly memory: PooledBuffer | undefined;
   readonly leaderEpoch: number;
+  /** True if a producer of a mirror's source can have the same producer id as this batch. */
+  readonly isIdShared?: boolean;
   readonly done: (outcome: AppendResult) => void;
   /**
    * The result of verifying the transaction with its coordinator. Set for the first batch of a transaction.

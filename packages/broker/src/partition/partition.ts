@@ -74,7 +74,7 @@ import {
 /** One partition's record batch from a produce request. */
 type ProducedRequest = Omit<ProducedAppend, 'nowMs' | 'verified'>;
 /** A valid batch from a producer or a coordinator. Only a producer's batch has an `owner`. */
-type ValidBatch = Pick<ProducedAppend, 'records' | 'memory' | 'leaderEpoch' | 'done'> & {
+type ValidBatch = Pick<ProducedAppend, 'records' | 'memory' | 'leaderEpoch' | 'isIdShared' | 'done'> & {
   readonly owner?: object;
 };
 
@@ -91,6 +91,10 @@ const CLOSED = appendError(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The partition is c
 const LEADER_CHANGED = appendError(
   ErrorCode.NOT_LEADER_OR_FOLLOWER,
   'The partition leader changed while the request was being processed.',
+);
+const SHARED_ID = appendError(
+  ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+  "A producer of a mirror's source has used the same producer id and sequence. Restart this producer.",
 );
 const OFFSET_OVERFLOW = appendError(
   ErrorCode.INVALID_RECORD,
@@ -219,11 +223,19 @@ export class Partition implements LogObserver, AppendTarget {
   }
 
   /** Writes the batch unless it is a duplicate or out of sequence, and updates the producer state. */
-  #store({ records, memory, leaderEpoch, owner, done }: ValidBatch, timestampType: TimestampType): void {
+  #store(valid: ValidBatch, timestampType: TimestampType): void {
+    const { records, memory, leaderEpoch, owner, done } = valid;
     const batch = batchProducerId(records, 0) < 0 ? undefined : readSequencedBatch(records, 0);
     if (batch !== undefined) {
       const result = this.producers.check(batch, this.#verifications?.get(batch.producerId));
-      if (result.kind === 'duplicate') return this.#acknowledgeDuplicate(result.original, done);
+      if (result.kind === 'duplicate') {
+        // A retry has the timestamp of its original.
+        const isForeign =
+          valid.isIdShared === true &&
+          timestampType === 'CreateTime' &&
+          result.original.timestamp !== batchMaxTimestamp(records, 0);
+        return isForeign ? this.#reject(SHARED_ID, done) : this.#acknowledgeDuplicate(result.original, done);
+      }
       if (result.kind === 'rejected') return this.#reject(appendError(result.error, result.message), done);
     }
     const client = batch && owner && this.#producerMemory?.getClientId(owner);
@@ -379,6 +391,26 @@ export class Partition implements LogObserver, AppendTarget {
   importBatch(batch: AppendedBatch): void {
     this.log.importBatches([batch]);
     this.replay(batch.bytes, 0);
+  }
+
+  /**
+   * Appends a batch of a mirror's source unchanged. Unlike `importBatch`, it can be rolled back, and it fences
+   * the appends of earlier leader epochs.
+   * @throws LogError if the batch was not added
+   */
+  appendCopy(batch: AppendedBatch, leaderEpoch: number): void {
+    this.#leaderEpoch = Math.max(this.#leaderEpoch, leaderEpoch);
+    this.log.importBatches([batch]);
+    const { bytes, baseOffset, maxTimestamp } = batch;
+    this.traffic.bytesIn += bytes.length;
+    if (!batchIsControl(bytes, 0)) this.traffic.messagesIn += batchRecordCount(bytes, 0);
+    if (batchProducerId(bytes, 0) < 0) return;
+    const nowMs = this.#clock.now();
+    if (!batchIsControl(bytes, 0))
+      return this.producers.append(readSequencedBatch(bytes, 0), baseOffset, maxTimestamp, nowMs);
+    const marker = readMarker(bytes, 0);
+    const aborted = marker && this.producers.appendMarker(marker, baseOffset, maxTimestamp, nowMs);
+    if (aborted !== undefined) this.log.recordAborted(aborted);
   }
 
   /**

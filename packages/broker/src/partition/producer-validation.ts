@@ -56,7 +56,7 @@ export type SequenceCheck =
 
 const NEXT: SequenceCheck = { kind: 'next' };
 /** The largest producer epoch. At this epoch, the coordinator can no longer bump the epoch for a marker. */
-const MAX_PRODUCER_EPOCH = 32_767;
+export const MAX_PRODUCER_EPOCH = 32_767;
 /**
  * Starting with this transaction version, a marker has a higher epoch than the batches of its transaction.
  */

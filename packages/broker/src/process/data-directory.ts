@@ -3,6 +3,7 @@
 //   <data>/.lock        held while a broker runs
 //   <data>/moldau.json  { "format": 1 }, written on first use
 //   <data>/clock.json   the wall clock at the last checkpoint (time/local-clock.ts)
+//   <data>/mirror.key   encrypts the credentials of mirrors (mirror-target.ts)
 //   <data>/metadata/    the metadata log
 //   <data>/logs/        the partitions and the write-ahead log
 //   <data>/adopting/    staging area of `moldau adopt`; leftovers are removed on open

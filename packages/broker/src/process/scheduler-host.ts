@@ -53,7 +53,9 @@ export class SchedulerHost {
     for (const topic of topics) {
       const target = scheduleTargetOf(topic);
       if (target === undefined) continue;
-      const leader = this.#context.metadata.image.topics.get(topic)?.partitions[0]?.leader;
+      const { topics: all, mirroredTopics } = this.#context.metadata.image;
+      // The source delivers the schedules of a mirrored topic.
+      const leader = mirroredTopics.has(topic) ? undefined : all.get(topic)?.partitions[0]?.leader;
       if (leader !== undefined && this.#brokerIds.includes(leader)) this.#targets.add(target);
       else this.#targets.delete(target);
       hasChanged = true;

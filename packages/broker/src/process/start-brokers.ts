@@ -8,6 +8,7 @@
 // - A failed startup releases everything that it had acquired.
 import { MetricRegistry } from '@moldau/metrics';
 import { CooperativeScheduler } from '@moldau/primitives';
+import type { MirrorTarget } from '@moldau/protocol/mirror';
 import type { SchemaValidator } from '@moldau/protocol/records/schema-validator';
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import { availableCores } from '@moldau/runtime/node/files';
@@ -59,6 +60,7 @@ import { warnIfOverridden } from './first-user.ts';
 import type { openListenersTls } from './listener-tls.ts';
 import { localStorageEngine } from './local-storage.ts';
 import { collectMemoryMetrics, type MemoryUsers } from './memory-metrics.ts';
+import { type LoadedMirrors, MirrorHost } from './mirror-host.ts';
 import { collectPartitionMetrics } from './partition-metrics.ts';
 import { ProcessHealth } from './process-health.ts';
 import { type HostedScheduler, SchedulerHost } from './scheduler-host.ts';
@@ -118,6 +120,8 @@ export interface StartOptions {
    * schedules are stored but not delivered.
    */
   readonly loadScheduler?: ((running: RunningBrokers) => Promise<HostedScheduler>) | undefined;
+  /** Called when the cluster first needs a mirror. Without this function, mirrored topics are not updated. */
+  readonly loadMirrors?: ((running: RunningBrokers, target: MirrorTarget) => Promise<LoadedMirrors>) | undefined;
   /** A test hook that sees every request before the request's handler does. */
   readonly interceptor?: RequestInterceptor;
 }
@@ -295,9 +299,20 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       recordHistory: () => activity.start(),
       stop: () => cleanup.run(),
     };
-    const { loadScheduler } = options;
+    const { loadScheduler, loadMirrors } = options;
     if (loadScheduler !== undefined && config.schedulerEnabled && storage.logs.readOnly !== true) {
       const host = new SchedulerHost(shared, storage.brokerIds, () => loadScheduler(running));
+      cleanup.push(() => host.close());
+    }
+    if (loadMirrors !== undefined && storage.logs.readOnly !== true) {
+      const host = new MirrorHost({
+        context: shared,
+        brokerIds: storage.brokerIds,
+        disk: options.runtime.disk,
+        dir: options.dir,
+        load: (target) => loadMirrors(running, target),
+      });
+      shared.mirrors.host = host;
       cleanup.push(() => host.close());
     }
     return running;
@@ -372,6 +387,7 @@ function createProcessContext(
     metrics,
     requestMetrics: new RequestMetrics(),
     activity: { producers: new ProducerRates() },
+    mirrors: {},
     staticConfig: config,
     scheduler,
     decompression,

@@ -84,6 +84,7 @@ function transactionPartitionCount(image: MetadataImage, config: BrokerConfig): 
  */
 function findMarkerLeader(image: MetadataImage, topic: string, partition: number): MarkerLeader {
   const found = image.topics.get(topic)?.partitions[partition];
-  if (found === undefined) return { kind: 'gone' };
+  // A mirror copies the markers of the source instead.
+  if (found === undefined || image.mirroredTopics.has(topic)) return { kind: 'gone' };
   return image.brokers.has(found.leader) ? { kind: 'leader', brokerId: found.leader } : { kind: 'none' };
 }

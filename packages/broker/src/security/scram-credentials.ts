@@ -168,7 +168,7 @@ function validateUser(user: string, mechanism: number): Outcome | undefined {
   return undefined;
 }
 
-function validateUpsertion({ name, mechanism, iterations, salt }: CredentialUpsertion): Outcome | undefined {
+function validateUpsertion({ name, mechanism, iterations, salt }: Omit<CredentialUpsertion, 'saltedPassword'>): Outcome | undefined {
   const error = validateUser(name, mechanism);
   if (error !== undefined) return error;
   if (iterations < MIN_ITERATIONS)
@@ -298,4 +298,30 @@ export async function saltedPassword(
   const [hash, size] = mechanism === ScramMechanism.SCRAM_SHA_256 ? ['sha256', 32] : ['sha512', 64];
   const args = [password, salt, iterations, size, hash] as Parameters<typeof pbkdf2Sync>;
   return useThreads ? await promisify(pbkdf2)(...args) : pbkdf2Sync(...args);
+}
+
+/**
+ * Returns the change that stores credentials from a mirror's source, or the reason why they are invalid.
+ * They are checked, because the source is not trusted.
+ */
+export function importCredentials(
+  image: MetadataImage,
+  added: readonly ScramCredential[],
+  removed: readonly ScramCredential[],
+): MetadataChange | string {
+  const keyOf = ({ user, mechanism }: ScramCredential): string => scramKey(user, mechanism);
+  const credentials: ScramCredential[] = [];
+  for (const { user, mechanism, iterations, salt, storedKey, serverKey } of added) {
+    const error = validateUpsertion({ name: user, mechanism, iterations, salt: Buffer.from(salt, 'base64') });
+    const keyBytes = mechanism === ScramMechanism.SCRAM_SHA_256 ? 32 : 64;
+    if (error !== undefined || [storedKey, serverKey].some((key) => Buffer.from(key, 'base64').length !== keyBytes))
+      return `The source's credential of the user ${user} is invalid: ${error?.errorMessage ?? 'wrong key size'}.`;
+    const existing = image.scramCredentials.get(scramKey(user, mechanism));
+    const createdVersion = existing === undefined ? image.version : existing.createdVersion;
+    credentials.push({ user, mechanism, iterations, salt, storedKey, serverKey, createdVersion });
+  }
+  const newCount = credentials.filter((each) => !image.scramCredentials.has(keyOf(each))).length;
+  if (image.scramCredentials.size + newCount - removed.length > MAX_CREDENTIALS)
+    return `The cluster can have at most ${MAX_CREDENTIALS} SCRAM credentials.`;
+  return { kind: 'scram-credentials-changed', added: credentials, removed: removed.map(keyOf) };
 }

@@ -48,7 +48,13 @@ export interface ConnectionOptions {
 }
 
 export function addConnectionOptions(command: Command): Command {
-  const options = [
+  for (const option of connectionOptions()) command.addOption(option.helpGroup(HELP_GROUP));
+  return command;
+}
+
+/** Creates the connection options. The first one is `--brokers`. */
+export function connectionOptions(): Option[] {
+  return [
     new Option(
       '-b, --brokers <host:port,…>',
       'bootstrap servers (env: MOLDAU_BROKERS; default: localhost:9092)',
@@ -81,8 +87,6 @@ export function addConnectionOptions(command: Command): Command {
       'the password (visible to other users of this machine)',
     ).hideHelp(),
   ];
-  for (const option of options) command.addOption(option.helpGroup(HELP_GROUP));
-  return command;
 }
 
 function parseBrokers(text: string, all: readonly string[] = []): string[] {

@@ -1,7 +1,7 @@
 // Runs brokers in this process. Both `moldau serve` and its child processes use this module.
 //
-// Invariant: the cluster engine, and the code for HTTP authentication, schema validation, the scheduler and
-// the console, are loaded only if they are used.
+// Invariant: the cluster engine, and the code for HTTP authentication, schema validation, the scheduler,
+// mirrors and the console, are loaded only if they are used.
 import { ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
 import type { BrokerConfig } from '@moldau/broker/config';
 import type { ConsoleAccess } from '@moldau/broker/console-access';
@@ -69,6 +69,13 @@ export async function prepareLocalBrokers(
         const connection = internalClientOptions(brokers);
         // In a cluster, the brokers' clock follows PostgreSQL's.
         return new Scheduler({ connection, clock: brokers.brokers[0]!.context.clock, logger });
+      },
+      async loadMirrors(brokers, target) {
+        const { internalClientOptions } = await import('@moldau/broker/internal-client');
+        const { MirrorService } = await import('@moldau/mirror');
+        const { clock: brokerClock, random } = brokers.brokers[0]!.context;
+        const connection = internalClientOptions(brokers);
+        return new MirrorService({ target, connection, clock: brokerClock, random, logger });
       },
       onFatal: (reason) => {
         logger.fatal(

@@ -1,4 +1,4 @@
-// The admin client without the producer or consumer, for the CLI and the console. Not a public API.
+// The admin client without the producer or consumer, for the CLI, the console and mirrors. Not a public API.
 
 export {
   describeActivity,
@@ -7,6 +7,8 @@ export {
 } from '../admin/activity.ts';
 export { createAdmin } from '../admin/admin.ts';
 export { type ConfigEntry, type ConfigResource, RESOURCE_TYPES } from '../admin/configs/describe-configs.ts';
+export { AdminContext } from '../admin/core/admin-context.ts';
+export { executeOnBrokers, executeOne, fetchBrokerIds } from '../admin/core/executor.ts';
 export type { CallOptions } from '../admin/core/call-options.ts';
 export type { GroupDescription } from '../admin/groups/describe-groups.ts';
 export type { GroupLag } from '../admin/groups/group-lag.ts';

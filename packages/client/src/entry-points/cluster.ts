@@ -1,5 +1,6 @@
-// Cluster connections without the producer, consumer or admin client, for the CLI. Not a public API.
+// Cluster connections without the producer, consumer or admin client, for the CLI and mirrors. Not a public API.
 
 export { waitAtMost } from '../cluster/close-options.ts';
-export type { BrokerInfo, TopicInfo } from '../cluster/cluster.ts';
+export type { ApiCodecs, BrokerInfo, Target, TopicInfo } from '../cluster/cluster.ts';
 export { openCluster, type OpenCluster } from '../cluster/open-cluster.ts';
+export { FetchSessionHandler, isSessionError, type PartitionToFetch } from '../consumer/fetch/fetch-session.ts';

@@ -85,6 +85,7 @@ async function deleteBefore(
   if (resolved.partition === undefined) return failed(resolved.error);
   const { partition } = resolved;
   if (resolved.topic.internal || !partition.config.log.deletes) return failed(ErrorCode.POLICY_VIOLATION);
+  if (broker.metadata.image.mirroredTopics.has(topic)) return failed(ErrorCode.POLICY_VIOLATION);
   const target = offset === HIGH_WATERMARK ? partition.highWatermark : offset;
   const isInRange = target >= 0 && target <= partition.highWatermark;
   try {

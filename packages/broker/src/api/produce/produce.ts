@@ -33,6 +33,7 @@ import {
 } from '@moldau/protocol/messages/produce';
 import { batchRecordCount, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import { AclOperation, ResourceType } from '@moldau/protocol/acls';
+import { findMirroredTopicError } from '../../metadata-image/mirrored-topic.ts';
 import { appendError, type AppendResult, type InvalidRecord } from '../../partition/append-result.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { defineApi } from '../define-api.ts';
@@ -190,8 +191,10 @@ class ProduceOperation {
       complete(outcome);
     };
     const isInternal = principal === BROKER_PRINCIPAL;
+    const { leaderEpoch } = image;
+    const isIdShared = batch !== undefined && batch.producerId < broker.metadata.image.sharedProducerIdsBelow;
     partition.append(
-      { records, memory, leaderEpoch: image.leaderEpoch, owner: connection, clientId, isInternal, done },
+      { records, memory, leaderEpoch, owner: connection, clientId, isInternal, isIdShared, done },
       gate,
     );
   }
@@ -271,6 +274,8 @@ function checkWritable(
       ErrorCode.INVALID_TOPIC_EXCEPTION,
       `Cannot produce to the internal topic ${topic.name}.`,
     );
+  const mirroredError = findMirroredTopicError(broker.metadata.image, topic.name);
+  if (mirroredError !== undefined) return appendError(ErrorCode.POLICY_VIOLATION, mirroredError);
   if (broker.logs.readOnly === true)
     return appendError(
       ErrorCode.POLICY_VIOLATION,

@@ -20,6 +20,7 @@ import {
 import { AclOperation } from '@moldau/protocol/acls';
 import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
+import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { defineApi } from '../define-api.ts';
 import { findLeaderPartition } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';
@@ -69,8 +70,11 @@ export const writeTxnMarkers = defineApi<WriteTxnMarkersRequest, WriteTxnMarkers
     ],
     size: 100,
   },
-  async handle(broker, _context, request) {
-    const markers = await Promise.all(request.markers.map((marker) => writeMarker(broker, marker)));
+  async handle(broker, { principal }, request) {
+    // A coordinator retries, and then finds that the topic needs no marker.
+    const mirroredError =
+      principal === BROKER_PRINCIPAL ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.POLICY_VIOLATION;
+    const markers = await Promise.all(request.markers.map((each) => writeMarker(broker, each, mirroredError)));
     return newWriteTxnMarkersResponse({ markers: mergeByProducer(markers) });
   },
 });
@@ -78,6 +82,7 @@ export const writeTxnMarkers = defineApi<WriteTxnMarkersRequest, WriteTxnMarkers
 async function writeMarker(
   broker: BrokerContext,
   requested: WritableTxnMarker,
+  mirroredError: ErrorCode,
 ): Promise<WritableTxnMarkerResult> {
   const marker: TransactionMarker = {
     producerId: requested.producerId,
@@ -88,7 +93,7 @@ async function writeMarker(
   };
   const topics = requested.topics.map(async ({ name, partitionIndexes }) => {
     const partitions = partitionIndexes.map(async (partitionIndex) => {
-      const errorCode = await appendMarker(broker, name, partitionIndex, marker);
+      const errorCode = broker.metadata.image.mirroredTopics.has(name) ? mirroredError : await appendMarker(broker, name, partitionIndex, marker);
       return newWritableTxnMarkerPartitionResult({ partitionIndex, errorCode });
     });
     return newWritableTxnMarkerTopicResult({ name, partitions: await Promise.all(partitions) });

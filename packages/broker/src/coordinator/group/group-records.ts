@@ -20,7 +20,7 @@ import {
   offsetCommitValue,
   type OffsetCommitValue,
 } from '@moldau/protocol/messages/records/offset-commit';
-import { isZeroUuid, Reader, uuidFromString, uuidToString, ZERO_UUID } from '@moldau/protocol';
+import { isMirroredOffset, isZeroUuid, MIRRORED_OFFSET, Reader, uuidFromString, uuidToString, ZERO_UUID } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import {
   type ClassicGroup,
@@ -115,6 +115,7 @@ export function offsetRecord(
     commitTimestamp: offset.commitTimestampMs,
     expireTimestamp: offset.expireTimestampMs,
     topicId: offset.topicId === undefined ? ZERO_UUID : uuidFromString(offset.topicId),
+    ...(offset.isMirrored === true && MIRRORED_OFFSET),
   };
   return {
     key: offsetKey(groupId, topic, partition),
@@ -166,6 +167,7 @@ const readOffset = (value: OffsetCommitValue): Omit<OffsetAndMetadata, 'recordOf
   commitTimestampMs: value.commitTimestamp,
   expireTimestampMs: value.expireTimestamp,
   topicId: isZeroUuid(value.topicId) ? undefined : uuidToString(value.topicId),
+  ...(isMirroredOffset(value) && { isMirrored: true }),
 });
 
 function readGroup(groupId: string, value: GroupMetadataValue): ClassicGroup {

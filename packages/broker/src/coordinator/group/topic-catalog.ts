@@ -7,6 +7,8 @@ import { topicHash } from './topic-hash.ts';
 export interface TopicCatalog {
   /** Returns undefined if the topic does not exist. `id` is base64url. */
   topic(name: string): { readonly id: string; readonly partitions: number } | undefined;
+  /** Returns when a mirror began to copy the topic, or undefined if the topic is not mirrored. */
+  mirroredSinceMs?(name: string): number | undefined;
   /** Returns the name for a topic ID (base64url), or undefined if the topic does not exist. */
   topicName(id: string): string | undefined;
   /** Returns the names of all topics. */
@@ -119,6 +121,10 @@ export class ImageTopicCatalog implements TopicCatalog {
   topic(name: string): { readonly id: string; readonly partitions: number } | undefined {
     const topic = this.#image().topics.get(name);
     return topic === undefined ? undefined : { id: topic.id, partitions: topic.partitions.length };
+  }
+
+  mirroredSinceMs(name: string): number | undefined {
+    return this.#image().mirroredTopics.get(name)?.sinceMs;
   }
 
   topicName(id: string): string | undefined {

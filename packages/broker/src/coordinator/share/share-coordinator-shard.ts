@@ -363,7 +363,8 @@ function validateAccess(
   if (stored === undefined)
     return stateError(ErrorCode.INVALID_REQUEST, 'The share partition is not initialized.');
   if (!state.hasPartition(stored)) return UNKNOWN_PARTITION;
-  return stored.leaderEpoch > leaderEpoch
+  // As in Kafka, the epoch -1 is not checked. A mirror sends it.
+  return leaderEpoch !== -1 && stored.leaderEpoch > leaderEpoch
     ? stateError(
         ErrorCode.FENCED_LEADER_EPOCH,
         'The leader epoch is stale because the partition has a newer leader.',
@@ -420,7 +421,7 @@ export function readState(
   const entry = state.get(id);
   const error = validateAccess(state, entry, leaderEpoch);
   if (error !== undefined || entry === undefined) return respondWith(context, error);
-  if (entry.leaderEpoch === leaderEpoch) return respondWith(context, { entry } satisfies ReadStateResult);
+  if (entry.leaderEpoch === leaderEpoch || leaderEpoch === -1) return respondWith(context, { entry } satisfies ReadStateResult);
   const { startOffset, deliveryCompleteCount } = entry;
   const epochUpdate = { leaderEpoch, startOffset, deliveryCompleteCount, batches: [] };
   return respondWith(context, { entry } satisfies ReadStateResult, [

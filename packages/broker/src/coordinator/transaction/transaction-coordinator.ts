@@ -93,6 +93,7 @@ export class TransactionCoordinator {
       partitions: () => options.partitions(),
       transactionVersion: () => options.transactionVersion(),
       takeProducerId: () => producerIds.tryAllocate(),
+      isRetired: (producerId) => producerIds.isRetired?.(producerId) === true,
       markers: this.#markers,
       onError,
     });

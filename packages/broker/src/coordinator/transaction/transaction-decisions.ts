@@ -80,7 +80,8 @@ export function initProducerId(
       : storeTransaction(state, context, aborted, resultWithoutProducer('CONCURRENT_TRANSACTIONS'));
   }
   const hasLatestEpoch = expected === undefined || expected.producerEpoch === existing.producerEpoch;
-  if (!isEpochExhausted(existing.producerEpoch) || !hasLatestEpoch)
+  const isRetired = expected === undefined && state.environment.isRetired?.(existing.producerId) === true;
+  if (!isRetired && (!isEpochExhausted(existing.producerEpoch) || !hasLatestEpoch))
     return respondWithProducer(
       state,
       context,

@@ -84,6 +84,8 @@ export interface TransactionCatalog {
 export interface ProducerIdSource {
   /** Returns an unused producer ID, or undefined if the reserved IDs are used up. */
   tryAllocate(): number | undefined;
+  /** Returns true if a transactional ID must give up this producer ID, because a mirror can import it. */
+  isRetired?(producerId: number): boolean;
   /** Reserves more producer IDs. Rejects if the allocation fails. */
   reserve(): Promise<void>;
 }

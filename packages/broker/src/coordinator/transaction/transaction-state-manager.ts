@@ -88,6 +88,8 @@ export interface TransactionEnvironment {
   transactionVersion(): number;
   /** Returns an unused producer ID, or undefined while more are being reserved. */
   takeProducerId(): number | undefined;
+  /** See `ProducerIdSource.isRetired`. */
+  isRetired?(producerId: number): boolean;
 }
 
 export class TransactionStateManager implements CoordinatorState<TransactionChange> {

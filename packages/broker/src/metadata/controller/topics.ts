@@ -22,6 +22,7 @@ import type { MutationQuota } from '../../security/quotas/mutation-quotas.ts';
 import { newTopicId } from '../ids.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage, PartitionImage, TopicImage } from '../../metadata-image/image.ts';
+import { findMirroredTopicError } from '../../metadata-image/mirrored-topic.ts';
 import { unifiedName, validateTopicName } from '../../metadata-image/topic-name.ts';
 import { PartitionLimits } from './partition-limits.ts';
 import { newPartition, ReplicaPlacer, validateManualAssignment } from './replica-placement.ts';
@@ -368,6 +369,9 @@ export function addPartitions(
     const role = topicRole(config, name);
     if (role !== undefined)
       return { name, ...errorOutcome(ErrorCode.INVALID_PARTITIONS, role.partitionsError) };
+    const mirroredError = findMirroredTopicError(image, name);
+    if (mirroredError !== undefined)
+      return { name, ...errorOutcome(ErrorCode.POLICY_VIOLATION, mirroredError) };
     const partitions = requestError ?? planNewPartitions(image, topic, placer, limits);
     if ('errorCode' in partitions) {
       return { name, ...partitions };

@@ -10,7 +10,7 @@
 // - A value that cannot be decrypted stays encrypted and is written back unchanged. Tools that open the
 //   metadata without the bucket rely on this.
 // - A lost key is never replaced unless an operator has accepted the loss.
-import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto';
+import { createHmac } from 'node:crypto';
 import { ObjectStoreError, type ObjectStore, type Random } from '@moldau/runtime';
 import type { Database, Queries, Statement } from '../../storage/postgres/database.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
@@ -19,23 +19,16 @@ import { findBrokerDefinition } from '../../config/config-lookup.ts';
 import { isSensitive } from '../../config/config-definition.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../metadata-image/snapshot.ts';
 import { MetadataError } from '../metadata-store.ts';
+import { aesGcmCipher, ENCRYPTED_PREFIX as PREFIX, type ValueCipher, type ValueMapper } from '../value-cipher.ts';
 import { fingerprintKey, IdentityTables } from './cluster-identity.ts';
 import { readSnapshot } from './metadata-tables.ts';
 
 /** The name of the object in the bucket that holds the encryption key. */
 export const CONFIG_KEY_OBJECT = 'keys/broker-configs';
 
-const PREFIX = 'moldau-encrypted:v1:';
 const KEY_BYTES = 32;
-const NONCE_BYTES = 12;
-const TAG_BYTES = 16;
 
-/** Transforms one config value. */
-export type ValueMapper = (name: string, value: string) => string;
-
-export interface ConfigCipher {
-  readonly encrypt: ValueMapper;
-  readonly decrypt: ValueMapper;
+export interface ConfigCipher extends ValueCipher {
   /** A secret for other purposes, which does not reveal the key. */
   readonly derivedSecret?: string;
 }
@@ -47,30 +40,16 @@ export interface ConfigCipher {
 export const NO_CIPHER: ConfigCipher = { encrypt: (_, value) => value, decrypt: (_, value) => value };
 
 export function configCipher(key: Uint8Array, random: Random): ConfigCipher {
+  const { encrypt, decrypt } = aesGcmCipher(key, random);
   return {
     derivedSecret: createHmac('sha256', key).update('derived secret').digest('base64url'),
     encrypt(name, value) {
       // Encrypt configs that have no definition too. Kafka also treats unknown configs as sensitive.
       const definition = findBrokerDefinition(name);
       if ((definition !== undefined && !isSensitive(definition)) || value.startsWith(PREFIX)) return value;
-      const nonce = random.bytes(NONCE_BYTES);
-      const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(name));
-      const encrypted = Buffer.concat([cipher.update(value), cipher.final()]);
-      return PREFIX + Buffer.concat([nonce, cipher.getAuthTag(), encrypted]).toString('base64');
+      return encrypt(name, value);
     },
-    decrypt(name, value) {
-      if (!value.startsWith(PREFIX)) return value;
-      const bytes = Buffer.from(value.slice(PREFIX.length), 'base64');
-      try {
-        const nonce = bytes.subarray(0, NONCE_BYTES);
-        const decipher = createDecipheriv('aes-256-gcm', key, nonce, { authTagLength: TAG_BYTES });
-        decipher.setAAD(Buffer.from(name)).setAuthTag(bytes.subarray(NONCE_BYTES, NONCE_BYTES + TAG_BYTES));
-        const plain = [decipher.update(bytes.subarray(NONCE_BYTES + TAG_BYTES)), decipher.final()];
-        return Buffer.concat(plain).toString();
-      } catch {
-        return value;
-      }
-    },
+    decrypt,
   };
 }
 

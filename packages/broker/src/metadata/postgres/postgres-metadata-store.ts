@@ -126,6 +126,9 @@ const NEWER_CHANGES: Partial<Record<MetadataChange['kind'], string>> = {
     'A process of an older release is running, and would still accept a password in sasl.jaas.config. ' +
     'Complete the upgrade first, or pass --keep-static-password to change only the SCRAM credentials.',
   'logouts-changed': 'A process of an older release is running, and cannot store a logout.',
+  'mirrors-changed':
+    'A process of an older release is running, and would accept records for a mirrored topic. Complete the ' +
+    'upgrade first.',
 };
 
 export class PostgresMetadataStore implements MetadataStore {

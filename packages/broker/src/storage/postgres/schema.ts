@@ -129,8 +129,8 @@ export interface Migration {
 export const HEALTH_VERSION = 9;
 
 /**
- * The schema version of the first release that knows console logouts and overrides of static passwords. Older
- * processes stop when they read such a change, and omit its effect from their snapshots.
+ * The schema version of the first release that knows console logouts, overrides of static passwords and
+ * mirrors. Older processes stop when they read such a change, and omit its effect from their snapshots.
  */
 export const REVOCATION_VERSION = 13;
 

@@ -23,6 +23,8 @@ export interface PartitionToFetch {
   readonly offset: number;
   readonly leaderEpoch: number;
   readonly maxBytes: number;
+  /** The leader epoch of the batch before `offset`, with which the broker detects truncation (KIP-595). */
+  readonly lastFetchedEpoch?: number;
   /** True until the consumer has received the partition's end offset, for example after a rebalance. */
   readonly isEndUnknown?: boolean;
 }
@@ -114,12 +116,12 @@ export function isSessionError(errorCode: number): boolean {
 }
 
 function differs(a: PartitionToFetch, b: PartitionToFetch): boolean {
-  return a.offset !== b.offset || a.maxBytes !== b.maxBytes || a.leaderEpoch !== b.leaderEpoch;
+  return a.offset !== b.offset || a.maxBytes !== b.maxBytes || a.leaderEpoch !== b.leaderEpoch || a.lastFetchedEpoch !== b.lastFetchedEpoch;
 }
 
 function groupByTopic(partitions: readonly PartitionToFetch[]): FetchTopic[] {
   const topics = new Map<string, FetchTopic>();
-  for (const { topic, topicId, partition, offset, leaderEpoch, maxBytes } of partitions) {
+  for (const { topic, topicId, partition, offset, leaderEpoch, maxBytes, lastFetchedEpoch = -1 } of partitions) {
     let entry = topics.get(topic);
     if (entry === undefined) topics.set(topic, (entry = newFetchTopic({ topic, topicId })));
     entry.partitions.push(
@@ -127,6 +129,7 @@ function groupByTopic(partitions: readonly PartitionToFetch[]): FetchTopic[] {
         partition,
         fetchOffset: offset,
         currentLeaderEpoch: leaderEpoch,
+        lastFetchedEpoch,
         partitionMaxBytes: maxBytes,
       }),
     );

@@ -18,6 +18,8 @@ export interface OffsetAndMetadata {
    * Undefined in older records.
    */
   readonly topicId: string | undefined;
+  /** True if a mirror has copied the offset from its source. */
+  readonly isMirrored?: boolean;
   /** The offset of the commit record in the coordinator's log. */
   readonly recordOffset: number;
 }

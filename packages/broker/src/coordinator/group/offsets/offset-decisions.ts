@@ -40,6 +40,8 @@ export interface CommitRequest {
   readonly retentionTimeMs: number;
   /** The requested partitions, excluding those that do not exist. */
   readonly partitions: readonly CommitPartition[];
+  /** Set if the request comes from a mirror. See `TopicCatalog.mirroredSinceMs`. */
+  readonly mirroredSinceMs?: (topic: string) => number | undefined;
 }
 
 /** One result for each entry of the request's `partitions`, in the same order. 'NONE' means success. */
@@ -90,6 +92,11 @@ export function commitOffsets(
   };
 }
 
+/** A mirror writes only to mirrored topics, and keeps what a consumer has committed to the copy. */
+const mayMirrorReplace = (committed: OffsetAndMetadata | undefined, sinceMs: number | undefined): boolean =>
+  sinceMs !== undefined &&
+  (committed === undefined || committed.isMirrored === true || committed.commitTimestampMs < sinceMs);
+
 /** Builds the log records for a commit. Also returns the result for each partition. */
 function buildOffsetRecords(
   state: GroupMetadataManager,
@@ -98,7 +105,8 @@ function buildOffsetRecords(
     groupId,
     partitions,
     producer,
-  }: Pick<CommitRequest, 'groupId' | 'partitions'> & { readonly producer?: TransactionalProducer },
+    mirroredSinceMs,
+  }: Pick<CommitRequest, 'groupId' | 'partitions' | 'mirroredSinceMs'> & { readonly producer?: TransactionalProducer },
   retentionTimeMs: number,
 ): { readonly records: readonly CoordinatorRecord[]; readonly errors: CommitResult } {
   const records: CoordinatorRecord[] = [];
@@ -109,6 +117,8 @@ function buildOffsetRecords(
       return 'OFFSET_METADATA_TOO_LARGE';
     const offset = toOffsetAndMetadata(partition, retentionTimeMs, context.nowMs);
     const committed = state.offsets.get(groupId, topic, index);
+    if (mirroredSinceMs !== undefined && !mayMirrorReplace(committed, mirroredSinceMs(topic)))
+      return 'FENCED_STATE_EPOCH';
     // A transactional commit replaces only the same producer's pending offset. The committed offset and other
     // producers' pending offsets stay in memory.
     const replaced =
@@ -122,7 +132,8 @@ function buildOffsetRecords(
       offsetBytes(offset) <= offsetBytes(committed) && !state.pendingOffsets.has(groupId, topic, index);
     if (extraBytes > 0 && extraBytes > availableBytes && !isExemptFromLimit()) return 'POLICY_VIOLATION';
     availableBytes -= extraBytes;
-    records.push(offsetRecord(groupId, topic, index, offset));
+    const isMirrored = mirroredSinceMs !== undefined;
+    records.push(offsetRecord(groupId, topic, index, isMirrored ? { ...offset, isMirrored } : offset));
     return 'NONE';
   });
   return { records, errors };

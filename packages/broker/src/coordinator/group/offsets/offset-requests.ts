@@ -3,6 +3,7 @@
 import {
   ErrorCode,
   type ErrorName,
+  isMirroredOffset,
   isZeroUuid,
   uuidFromString,
   uuidToString,
@@ -72,12 +73,13 @@ export async function handleOffsetCommit(
     partitions: partitions.add(resolveTopicName(catalog, topic, byId), topic.partitions),
   }));
   if (partitions.known.length > 0)
-    partitions.complete(await commit(shards, message, client, partitions.known));
+    partitions.complete(await commit(shards, catalog, message, client, partitions.known));
   return newOffsetCommitResponse({ topics });
 }
 
 async function commit(
   shards: GroupShards,
+  catalog: TopicCatalog,
   message: OffsetCommitRequest,
   client: ClientContext,
   partitions: readonly CommitPartition[],
@@ -89,6 +91,7 @@ async function commit(
     groupInstanceId: message.groupInstanceId,
     generationId: message.generationIdOrMemberEpoch,
     retentionTimeMs: message.retentionTimeMs,
+    ...(isMirroredOffset(message) && { mirroredSinceMs: (topic) => catalog.mirroredSinceMs?.(topic) }),
     partitions,
   };
   try {

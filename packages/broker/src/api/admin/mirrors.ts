@@ -1,0 +1,92 @@
+// AlterMirror and DescribeMirrors, which are Moldau extensions. @moldau/mirror does their work.
+//
+//   request                       requires
+//   AlterMirror                   ALTER on the cluster
+//   DescribeMirrors               DESCRIBE on the cluster, and on each topic and group that it reports
+//   ... with `includeUsers`       CLUSTER_ACTION on the cluster, and an authorizer that enforces it
+//
+// Invariant: no response contains the credentials for a source.
+import { ErrorCode } from '@moldau/protocol';
+import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
+import {
+  type AlterMirrorRequest,
+  alterMirrorRequest,
+  type AlterMirrorResponse,
+  alterMirrorResponse,
+  newAlterMirrorResponse,
+} from '@moldau/protocol/messages/alter-mirror';
+import {
+  type DescribeMirrorsRequest,
+  describeMirrorsRequest,
+  type DescribeMirrorsResponse,
+  describeMirrorsResponse,
+  newDescribeMirrorsResponse,
+} from '@moldau/protocol/messages/describe-mirrors';
+import { enumName } from '../../instrumentation/audit-log.ts';
+import { PRODUCER_ID_RANGE } from '../../metadata/controller/producer-ids.ts';
+import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
+import { defineApi } from '../define-api.ts';
+
+const UNAVAILABLE = {
+  errorCode: ErrorCode.BROKER_NOT_AVAILABLE,
+  errorMessage: 'This broker does not run mirrors. It is starting, read-only or a test broker.',
+};
+
+export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
+  request: alterMirrorRequest,
+  response: alterMirrorResponse,
+  guard: (acl, request) =>
+    acl.allowsCluster(AclOperation.ALTER)
+      ? { allowed: request }
+      : { denied: newAlterMirrorResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }) },
+  // A dry run is audited too, because it makes the broker connect to an address of the client's choice.
+  audit: ({ name, operation, dryRun }, { errorCode, isApplied }) =>
+    errorCode === ErrorCode.NONE
+      ? [{ action: isApplied && !dryRun ? `mirror.${operation}` : 'mirror.check', resources: [name] }]
+      : [],
+  onArrayTooLong: (error) => newAlterMirrorResponse(error),
+  async handle({ mirrors }, _context, request) {
+    const hosted = await mirrors.host?.load();
+    return hosted === undefined ? newAlterMirrorResponse(UNAVAILABLE) : await hosted.alter(request);
+  },
+});
+
+export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrorsResponse>({
+  request: describeMirrorsRequest,
+  response: describeMirrorsResponse,
+  async handle({ access, audit, brokerId, metadata, mirrors: { host } }, context, request) {
+    // Even a denied client gets these. A mirror needs them to detect itself and to avoid producer ids.
+    const response = newDescribeMirrorsResponse({
+      processId: host?.processId ?? '',
+      nextProducerId: metadata.image.nextProducerId - (metadata.image.nextProducerId % PRODUCER_ID_RANGE),
+    });
+    const operation = request.includeUsers ? AclOperation.CLUSTER_ACTION : AclOperation.DESCRIBE;
+    if (!access.isAllowed(context, operation, ResourceType.CLUSTER, CLUSTER_NAME)) {
+      audit.denied(context, enumName(AclOperation, operation), `cluster ${CLUSTER_NAME}`);
+      return { ...response, errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED };
+    }
+    if (request.includeUsers) {
+      const users = [...metadata.image.scramCredentials.values()];
+      if (context.principal === BROKER_PRINCIPAL || users.length === 0) return { ...response, users };
+      if (!access.enabled) {
+        const errorMessage = 'A cluster exports its users only if it enforces ACLs. Start it with --secure.';
+        return { ...response, errorCode: ErrorCode.SECURITY_DISABLED, errorMessage };
+      }
+      audit.recordRateLimited(context, 'user.export', ['all users']);
+      return { ...response, users };
+    }
+    if (metadata.image.mirrors.size === 0) return response;
+    const hosted = await host?.load();
+    if (hosted === undefined) return { ...response, ...UNAVAILABLE };
+    const isVisible = (type: number, name: string | null): boolean =>
+      name === null || access.isAllowed(context, AclOperation.DESCRIBE, type, name);
+    response.mirrors = hosted.describe(request.includePartitions ? brokerId : undefined).map((mirror) => ({
+      ...mirror,
+      topics: mirror.topics.filter(({ name }) => isVisible(ResourceType.TOPIC, name)),
+      notices: mirror.notices.filter(
+        ({ topic, group }) => isVisible(ResourceType.TOPIC, topic) && isVisible(ResourceType.GROUP, group),
+      ),
+    }));
+    return response;
+  },
+});

@@ -1,0 +1,193 @@
+// The log of a mirrored partition, to which a mirror appends the batches of its source.
+//
+//   source   [ 0..4 ]         [ 9..12 ]      compaction has removed 5..8
+//   target   [ 0..4 ][ empty ][ 9..12 ]      appends are contiguous, so a filler batch covers the gap
+//
+// A filler has the leader epoch of the batch before it. OffsetForLeaderEpoch then never reports a truncation
+// to a consumer whose position is in the gap.
+//
+// Invariants:
+// - A batch is appended only while the topic is mirrored and not closing, in the epoch of this object.
+// - No batch has a leader epoch above the partition's.
+import assert from 'node:assert';
+import { ErrorCode } from '@moldau/protocol';
+import { type MirroredLog, MirrorError, type OpenTransaction } from '@moldau/protocol/mirror';
+import {
+  batchBaseOffset,
+  batchEnd,
+  batchLastOffset,
+  batchLeaderEpoch,
+  batchMaxTimestamp,
+  buildEndTransactionBatch,
+  setBatchBaseOffset,
+  setBatchLeaderEpoch,
+} from '@moldau/protocol/records';
+import type { Clock } from '@moldau/runtime';
+import type { MetadataImage } from '../metadata-image/image.ts';
+import { emptyBatches } from '../storage/batches.ts';
+import { LogError } from '../storage/partition-log.ts';
+import type { AppendResult } from './append-result.ts';
+import type { Partition } from './partition.ts';
+import { MAX_PRODUCER_EPOCH } from './producer-validation.ts';
+
+/** A gap needs one filler, and with it one segment, for each 2^31 offsets. */
+const MAX_GAP = 2 ** 43;
+
+export class MirroredPartition implements MirroredLog {
+  readonly leaderEpoch: number;
+  readonly #partition: Partition;
+  readonly #image: () => MetadataImage;
+  readonly #clock: Clock;
+
+  constructor(partition: Partition, leaderEpoch: number, image: () => MetadataImage, clock: Clock) {
+    this.#partition = partition;
+    this.leaderEpoch = leaderEpoch;
+    this.#image = image;
+    this.#clock = clock;
+  }
+
+  get isOpen(): boolean {
+    const { topics, mirroredTopics } = this.#image();
+    const { topic, topicId, partition } = this.#partition.id;
+    const current = topics.get(topic);
+    return (
+      !this.#partition.closed &&
+      mirroredTopics.has(topic) &&
+      current?.id === topicId &&
+      current.partitions[partition]?.leaderEpoch === this.leaderEpoch
+    );
+  }
+
+  get startOffset(): number {
+    return this.#partition.logStartOffset;
+  }
+
+  get endOffset(): number {
+    return this.#partition.log.endOffset;
+  }
+
+  get durableEndOffset(): number {
+    return this.#partition.highWatermark;
+  }
+
+  get tombstoneRetentionMs(): number | undefined {
+    const { compacts, deleteRetentionMs } = this.#partition.config.log;
+    return compacts ? deleteRetentionMs : undefined;
+  }
+
+  async readLastBatch(): Promise<Uint8Array | undefined> {
+    const upToOffset = this.durableEndOffset;
+    if (upToOffset <= this.startOffset) return undefined;
+    try {
+      const limits = { maxBytes: 1, atLeastOneBatch: true, upToOffset };
+      const { buffers, memory = [] } = await this.#partition.read(upToOffset - 1, limits);
+      const bytes = Buffer.concat(buffers);
+      for (const buffer of memory) buffer.release();
+      return bytes.length === 0 ? undefined : bytes.subarray(0, batchEnd(bytes, 0));
+    } catch (error) {
+      throw toMirrorError(error);
+    }
+  }
+
+  append(bytes: Uint8Array): void {
+    const leaderEpoch = batchLeaderEpoch(bytes, 0);
+    if (leaderEpoch > this.leaderEpoch)
+      throw new MirrorError(
+        ErrorCode.UNKNOWN_LEADER_EPOCH,
+        `A batch has the leader epoch ${leaderEpoch}, which is above the copy's epoch ${this.leaderEpoch}.`,
+      );
+    const baseOffset = batchBaseOffset(bytes, 0);
+    assert(baseOffset >= this.endOffset, 'a mirror must not append a batch twice');
+    if (baseOffset > this.endOffset) this.extendTo(baseOffset);
+    const [lastOffset, maxTimestamp] = [batchLastOffset(bytes, 0), batchMaxTimestamp(bytes, 0)];
+    this.#append({ bytes, baseOffset, lastOffset, leaderEpoch, maxTimestamp });
+  }
+
+  extendTo(offset: number): void {
+    if (offset - this.endOffset > MAX_GAP)
+      throw new MirrorError(
+        ErrorCode.OFFSET_OUT_OF_RANGE,
+        `The source continues at offset ${offset}. A mirror cannot skip more than ${MAX_GAP} offsets.`,
+      );
+    for (const filler of emptyBatches(this.endOffset, offset, this.#latestEpoch)) this.#append(filler);
+  }
+
+  skipTo(offset: number): void {
+    if (offset <= this.endOffset) return;
+    const open = this.#listOpenTransactions();
+    if (open.length > offset - this.endOffset)
+      throw new MirrorError(
+        ErrorCode.OFFSET_OUT_OF_RANGE,
+        `The source has deleted the offsets before ${offset}, in which a transaction may have ended.`,
+      );
+    // The markers take the place of expired records, and are deleted together with the transactions.
+    for (const transaction of open) {
+      const bytes = buildEndTransactionBatch({ ...transaction, type: 'abort', timestamp: this.#clock.now() });
+      setBatchBaseOffset(bytes, 0, this.endOffset);
+      setBatchLeaderEpoch(bytes, 0, this.#latestEpoch);
+      this.append(bytes);
+    }
+    this.extendTo(offset);
+  }
+
+  flush(): Promise<void> {
+    return this.#partition.drain();
+  }
+
+  async deleteBefore(offset: number): Promise<void> {
+    this.#checkOpen();
+    await this.#partition.log.deleteBefore(offset).catch((error: unknown) => {
+      throw toMirrorError(error);
+    });
+  }
+
+  async seal(): Promise<readonly OpenTransaction[]> {
+    await this.flush();
+    this.#checkOpen();
+    const open = this.#listOpenTransactions();
+    const outcomes = open.map(({ producerId, producerEpoch: epoch, coordinatorEpoch }) => {
+      // The new epoch fences a producer that continues its transaction on this cluster.
+      const producerEpoch = Math.min(epoch + 1, MAX_PRODUCER_EPOCH);
+      const marker = { producerId, producerEpoch, coordinatorEpoch, committed: false, transactionVersion: 0 };
+      return new Promise<AppendResult>((done) => this.#partition.appendMarker(marker, this.leaderEpoch, done));
+    });
+    const failed = (await Promise.all(outcomes)).find(({ error }) => error !== ErrorCode.NONE);
+    if (failed !== undefined)
+      throw new MirrorError(failed.error, `An open transaction cannot be aborted. ${failed.message}`);
+    return open.map(({ producerId, firstOffset }) => ({ producerId, firstOffset }));
+  }
+
+  get #latestEpoch(): number {
+    return this.#partition.log.latestEpoch ?? 0;
+  }
+
+  #listOpenTransactions() {
+    return [...this.#partition.producers.entries()]
+      .filter(([, entry]) => entry.transactionFirstOffset >= 0)
+      .map(([producerId, { epoch, coordinatorEpoch, transactionFirstOffset }]) => ({
+        producerId,
+        producerEpoch: epoch,
+        coordinatorEpoch: Math.max(coordinatorEpoch, 0),
+        firstOffset: transactionFirstOffset,
+      }));
+  }
+
+  #append(batch: Parameters<Partition['appendCopy']>[0]): void {
+    this.#checkOpen();
+    if (this.#image().mirroredTopics.get(this.#partition.id.topic)!.isClosing)
+      throw new MirrorError(ErrorCode.POLICY_VIOLATION, 'The mirror has stopped copying the topic.');
+    try {
+      this.#partition.appendCopy(batch, this.leaderEpoch);
+    } catch (error) {
+      throw toMirrorError(error);
+    }
+  }
+
+  #checkOpen(): void {
+    if (!this.isOpen)
+      throw new MirrorError(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The leader of the copy has changed.');
+  }
+}
+
+const toMirrorError = (cause: unknown): unknown =>
+  cause instanceof LogError ? new MirrorError(ErrorCode.KAFKA_STORAGE_ERROR, cause.message, { cause }) : cause;

@@ -1,0 +1,128 @@
+// Gives a mirror access to the metadata and the partitions of its process, and encrypts its credentials.
+//
+// In a cluster, the encryption key is derived from the key in the bucket. The local engine creates the file
+// `mirror.key` in the data directory. Neither key is part of the metadata.
+//
+// Invariant: the key file is durable before any metadata depends on it.
+import { createHmac } from 'node:crypto';
+import { ErrorCode } from '@moldau/protocol';
+import {
+  type MirrorCommand,
+  type MirroredLog,
+  MirrorError,
+  type MirrorTarget,
+  type TopicNotice,
+} from '@moldau/protocol/mirror';
+import { type Disk, DiskError, readFileIfExists } from '@moldau/runtime';
+import type { ProcessContext } from '../api/context.ts';
+import { aesGcmCipher, type ValueCipher } from '../metadata/value-cipher.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
+import { applyMirrorCommand } from '../metadata/controller/mirrors.ts';
+import { MetadataError } from '../metadata/metadata-store.ts';
+import { MirroredPartition } from '../partition/mirrored-partition.ts';
+import { type BoundedPattern, compileBoundedPattern } from '../resources/bounded-pattern.ts';
+
+const KEY_FILE = 'mirror.key';
+const KEY_BYTES = 32;
+
+export interface MirrorTargetOptions {
+  readonly context: ProcessContext;
+  readonly brokerIds: readonly number[];
+  readonly disk: Disk;
+  /** The data directory. */
+  readonly dir: string;
+}
+
+export class BrokerMirrorTarget implements MirrorTarget {
+  readonly brokerIds: readonly number[];
+  readonly schemasTopic: string;
+  readonly #options: MirrorTargetOptions;
+  #cipher: Promise<ValueCipher> | undefined;
+
+  constructor(options: MirrorTargetOptions) {
+    this.#options = options;
+    this.brokerIds = options.brokerIds;
+    this.schemasTopic = options.context.staticConfig.schemaRegistry.topic;
+  }
+
+  get image(): MetadataImage {
+    return this.#options.context.metadata.image;
+  }
+
+  get isCoordinator(): boolean {
+    return this.brokerIds.includes(Math.min(...this.image.brokers.keys()));
+  }
+
+  async apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]> {
+    const { metadata, staticConfig: config, random, clock } = this.#options.context;
+    try {
+      return await metadata.propose((image) =>
+        applyMirrorCommand(image, mirror, command, { config, random, nowMs: Math.floor(clock.now()) }),
+      );
+    } catch (cause) {
+      if (!(cause instanceof MetadataError)) throw cause;
+      throw new MirrorError(ErrorCode.KAFKA_STORAGE_ERROR, cause.message, { cause });
+    }
+  }
+
+  openLog(name: string, index: number): MirroredLog | undefined {
+    const { partitions, clock } = this.#options.context;
+    const topic = this.image.topics.get(name);
+    const state = topic?.partitions[index];
+    if (topic === undefined || state === undefined || !this.brokerIds.includes(state.leader)) return undefined;
+    const partition = partitions.get(topic.id, index);
+    const log = partition && new MirroredPartition(partition, state.leaderEpoch, () => this.image, clock);
+    return log?.isOpen === true ? log : undefined;
+  }
+
+  compilePattern(expression: string): BoundedPattern | undefined {
+    return compileBoundedPattern(expression, 0, true);
+  }
+
+  async encrypt(mirror: string, text: string): Promise<string> {
+    return (await this.#openCipher()).encrypt(mirror, text);
+  }
+
+  async decrypt(mirror: string, encrypted: string): Promise<string> {
+    const text = (await this.#openCipher()).decrypt(mirror, encrypted);
+    if (text !== encrypted) return text;
+    throw new MirrorError(
+      ErrorCode.INVALID_CONFIG,
+      'The connection config cannot be decrypted, because the key has changed. Set the config again with ' +
+        `"moldau mirror update ${mirror} --from ...".`,
+    );
+  }
+
+  #openCipher(): Promise<ValueCipher> {
+    return (this.#cipher ??= this.#readKey().then(
+      (key) => aesGcmCipher(key, this.#options.context.random),
+      (cause: unknown) => {
+        this.#cipher = undefined;
+        if (!(cause instanceof DiskError)) throw cause;
+        throw new MirrorError(ErrorCode.KAFKA_STORAGE_ERROR, `Cannot use ${KEY_FILE}: ${cause.message}`, { cause });
+      },
+    ));
+  }
+
+  async #readKey(): Promise<Uint8Array> {
+    const { context, disk, dir } = this.#options;
+    if (context.clusterSecret !== undefined)
+      return createHmac('sha256', context.clusterSecret).update('mirror').digest();
+    const path = `${dir}/${KEY_FILE}`;
+    const stored = await readFileIfExists(disk, path);
+    const key = stored?.length === KEY_BYTES ? stored : context.random.bytes(KEY_BYTES);
+    // A killed process can have left a file that is not durable, so an existing one is synced too.
+    const file = await disk.open(path, { mode: 'create', ownerOnly: true });
+    try {
+      if (key !== stored) {
+        await file.truncate(0);
+        await file.write([key], 0);
+      }
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    await disk.syncDirectory(dir);
+    return key;
+  }
+}

@@ -1,0 +1,180 @@
+// Sends AlterMirror and DescribeMirrors requests, for the CLI, the console and the mirrors themselves.
+//
+// Each broker reports the partitions that it leads, and only the coordinator has notices. `describeMirrors`
+// merges the responses.
+import { KafkaError } from '@moldau/client';
+import { AdminContext, type CallOptions, executeOnBrokers, executeOne, fetchBrokerIds } from '@moldau/client/admin';
+import type { OpenCluster } from '@moldau/client/cluster';
+import { ErrorCode } from '@moldau/protocol';
+import {
+  type AlterMirrorRequest,
+  alterMirrorRequest,
+  type AlterMirrorResponse,
+  alterMirrorResponse,
+  newAlterMirrorRequest,
+} from '@moldau/protocol/messages/alter-mirror';
+import {
+  type DescribedMirror,
+  type DescribedPartition,
+  describeMirrorsRequest,
+  type DescribeMirrorsResponse,
+  describeMirrorsResponse,
+  newDescribedPartition,
+  newDescribeMirrorsRequest,
+} from '@moldau/protocol/messages/describe-mirrors';
+
+export type { MirrorDefinition, MirrorFinding, MirrorSource } from '@moldau/protocol/messages/alter-mirror';
+
+export const DESCRIBE_MIRRORS = { request: describeMirrorsRequest, response: describeMirrorsResponse };
+const ALTER_MIRROR = { request: alterMirrorRequest, response: alterMirrorResponse };
+/** The response to an operation can follow its deadline by this long. */
+const RESPONSE_GRACE_MS = 10_000;
+
+export type MirrorOperation = 'create' | 'update' | 'promote' | 'failover' | 'delete';
+
+/**
+ * - `unknown`: the partition's leader has not reported it.
+ * - `starting`: the mirror has not compared the copy with the source yet.
+ * - `copying`, or `retrying` after an error.
+ * - `diverged`, `expired`, `recreated`: the partition is stopped until the operator acts.
+ * - `deleted`: the source has no such partition, or hides it from the mirror's user.
+ * - `closing`, `closed`: a promotion or a failover is in progress.
+ */
+export type PartitionState =
+  | 'unknown'
+  | 'starting'
+  | 'copying'
+  | 'retrying'
+  | 'diverged'
+  | 'expired'
+  | 'recreated'
+  | 'deleted'
+  | 'closing'
+  | 'closed';
+
+/** The states in which a partition gets no more records, although its mirror is following. */
+export const STOPPED_STATES: ReadonlySet<string> = new Set<PartitionState>([
+  'diverged',
+  'expired',
+  'recreated',
+  'deleted',
+]);
+
+export type PartitionStatus = DescribedPartition & { readonly state: PartitionState };
+
+export interface TopicStatus {
+  readonly name: string;
+  /** The offsets that the source is known to have beyond the copy, in all partitions. */
+  readonly lagRecords: number;
+  /** How long ago the copy last had everything that the source had, for the slowest partition. */
+  readonly lagMs: number;
+  /** All partitions, by index. */
+  readonly partitions: readonly PartitionStatus[];
+}
+
+export type MirrorStatus = Omit<DescribedMirror, 'topics'> & { readonly topics: readonly TopicStatus[] };
+
+/**
+ * Describes all mirrors of a cluster. Resolves to no mirrors for a cluster that is not Moldau. If only some
+ * brokers fail, their partitions have the state `unknown`.
+ *
+ * @throws KafkaError if every broker fails, for example CLUSTER_AUTHORIZATION_FAILED
+ */
+export async function describeMirrors(cluster: OpenCluster, call: CallOptions = {}): Promise<MirrorStatus[]> {
+  const responses = await askBrokers(cluster, true, call);
+  const byName = Map.groupBy(responses.flatMap(({ mirrors }) => mirrors), ({ name }) => name);
+  return Array.from(byName.values(), (reports) => ({
+    ...reports[0]!,
+    notices: reports.find(({ notices }) => notices.length > 0)?.notices ?? [],
+    topics: mergeTopics(reports.flatMap(({ topics }) => topics)),
+  })).sort(byNames);
+}
+
+/** Returns the responses of the brokers that support the request and do not fail. */
+export async function askBrokers(
+  cluster: OpenCluster,
+  includePartitions: boolean,
+  call: CallOptions,
+): Promise<DescribeMirrorsResponse[]> {
+  const [context, description] = [new AdminContext(cluster), 'describing mirrors'];
+  const results = await executeOnBrokers<DescribeMirrorsResponse | undefined>(
+    context,
+    description,
+    await fetchBrokerIds(context, description, call),
+    async (broker, options) => {
+      if ((await cluster.version(broker, DESCRIBE_MIRRORS, options)) === undefined) return { value: undefined };
+      const request = newDescribeMirrorsRequest({ includePartitions });
+      const { message } = await context.request(broker, DESCRIBE_MIRRORS, request, options);
+      const { errorCode, errorMessage } = message;
+      return errorCode === ErrorCode.NONE ? { value: message } : { errorCode, message: errorMessage };
+    },
+    call,
+  );
+  if (results.values.length === 0) throw results.errors[0]!;
+  return results.values.filter((response) => response !== undefined);
+}
+
+/**
+ * Runs an operation on the mirror coordinator, which is the broker with the lowest id. An operation that its
+ * findings prevent resolves with `isApplied: false`.
+ *
+ * @param call `timeout` limits the operation, in ms
+ * @throws KafkaError. After TIMED_OUT or CONNECTION_FAILED, the operation may have been applied.
+ */
+export async function alterMirror(
+  cluster: OpenCluster,
+  request: Partial<AlterMirrorRequest> & { readonly name: string; readonly operation: MirrorOperation },
+  call: CallOptions = {},
+): Promise<AlterMirrorResponse> {
+  const [context, description] = [new AdminContext(cluster), `mirror ${request.operation}`];
+  const { signal, timeout: timeoutMs = cluster.requestTimeout } = call;
+  const outcome = await executeOne<AlterMirrorResponse | KafkaError>(
+    context,
+    description,
+    'any',
+    async (_, options) => {
+      const coordinator = Math.min(...(await fetchBrokerIds(context, description, options)));
+      if ((await cluster.version(coordinator, ALTER_MIRROR, options)) === undefined)
+        return { errorCode: ErrorCode.UNSUPPORTED_VERSION, message: 'Only a Moldau cluster can run a mirror.' };
+      const message = newAlterMirrorRequest({ ...request, timeoutMs: Math.ceil(timeoutMs) });
+      const waiting = { signal, timeout: timeoutMs + RESPONSE_GRACE_MS, connectionKey: 'group' } as const;
+      try {
+        const { message: response } = await cluster.request(coordinator, ALTER_MIRROR, message, waiting);
+        const { errorCode, errorMessage } = response;
+        if (errorCode === ErrorCode.NONE) return { value: response };
+        return { errorCode, message: errorMessage, isFinal: errorCode !== ErrorCode.NOT_CONTROLLER };
+      } catch (error) {
+        // The operations are not idempotent, so a request with an unknown outcome is not sent again.
+        if (error instanceof KafkaError) return { value: error };
+        throw error;
+      }
+    },
+    call,
+  );
+  if (outcome instanceof KafkaError) throw outcome;
+  return outcome;
+}
+
+export const lagRecords = ({ endOffset, sourceEndOffset }: DescribedPartition): number =>
+  Math.max(0, sourceEndOffset - endOffset);
+
+const byNames = (a: { readonly name: string }, b: { readonly name: string }): number => (a.name < b.name ? -1 : 1);
+
+function mergeTopics(reports: DescribedMirror['topics']): TopicStatus[] {
+  return Array.from(Map.groupBy(reports, ({ name }) => name), ([name, ofTopic]) => {
+    const length = Math.max(...ofTopic.map(({ partitionCount }) => partitionCount));
+    const partitions = Array.from({ length }, (_, partition) =>
+      newDescribedPartition({ partition, state: 'unknown', leaderEpoch: -1 }),
+    );
+    // A former leader can still report a partition.
+    for (const reported of ofTopic.flatMap((topic) => topic.partitions))
+      if (reported.leaderEpoch > partitions[reported.partition]!.leaderEpoch)
+        partitions[reported.partition] = reported;
+    return {
+      name,
+      lagRecords: partitions.reduce((sum, each) => sum + lagRecords(each), 0),
+      lagMs: partitions.reduce((max, { lagMs }) => Math.max(max, lagMs), 0),
+      partitions: partitions as PartitionStatus[],
+    };
+  }).sort(byNames);
+}

@@ -1,0 +1,182 @@
+// Fetches the partitions that one broker of the source leads, like a replica fetcher of Kafka. It sends
+// ordinary `read_uncommitted` fetches, which return the stored batches with their transaction markers.
+//
+//   wait for the rate limit -> fetch -> append -> wait until the previous round is durable -> ...
+//
+// Invariants:
+// - At most two responses are in memory and not yet durable.
+// - An error in one partition delays only that partition.
+import { FetchSessionHandler, isSessionError, type PartitionToFetch } from '@moldau/client/cluster';
+import { type CooperativeScheduler, partitionKey, sleep } from '@moldau/primitives';
+import { ErrorCode, errorName, isZeroUuid, uuidToString } from '@moldau/protocol';
+import { type FetchResponse, newFetchRequest, type PartitionData } from '@moldau/protocol/messages/fetch';
+import { MirrorError } from '@moldau/protocol/mirror';
+import { concatRecords } from '@moldau/protocol/records';
+import type { Clock } from '@moldau/runtime';
+import { describeError } from '../finding.ts';
+import { FETCH, FETCH_BY_NAME_VERSION, type Site } from '../site/site.ts';
+import type { PartitionTask } from './partition-task.ts';
+import type { RateLimiter } from './rate-limiter.ts';
+
+const MAX_WAIT_MS = 500;
+const MAX_RESPONSE_BYTES = 8 * 1024 * 1024;
+/** With a round trip of 50 ms, this limits one partition to 80 MB/s. */
+const MAX_PARTITION_BYTES = 4 * 1024 * 1024;
+const MIN_RESPONSE_BYTES = 1024;
+/** How often the fetcher looks for work while no partition can be fetched. */
+const POLL_MS = 100;
+
+export interface FetcherContext {
+  readonly source: Site;
+  readonly clock: Clock;
+  readonly scheduler: CooperativeScheduler;
+  readonly limiter: RateLimiter;
+  /** Called when a partition needs new metadata, its offsets or its log, or has stopped. */
+  readonly onAttention: () => void;
+  readonly onBytes: (bytes: number) => void;
+}
+
+interface Requested {
+  readonly task: PartitionTask;
+  readonly version: number;
+  readonly position: PartitionToFetch;
+}
+
+export class BrokerFetcher {
+  /** The partitions in fetch order. One that has received records moves to the end, so that none starves. */
+  readonly tasks = new Set<PartitionTask>();
+  readonly #broker: number;
+  readonly #context: FetcherContext;
+  readonly #session = new FetchSessionHandler();
+  readonly #closed = new AbortController();
+
+  constructor(broker: number, context: FetcherContext) {
+    this.#broker = broker;
+    this.#context = context;
+  }
+
+  /** Runs until `close` is called. Never rejects. */
+  async run(): Promise<void> {
+    const { clock, limiter, onAttention } = this.#context;
+    const { signal } = this.#closed;
+    let flushed: Promise<unknown> | undefined;
+    while (!signal.aborted) {
+      const delayMs = limiter.delayMs(clock.monotonic());
+      const requested = delayMs >= 1 ? undefined : this.#collect();
+      if (requested === undefined || requested.size === 0) {
+        await sleep(clock, requested === undefined ? Math.min(delayMs, MAX_WAIT_MS) : POLL_MS, signal);
+        continue;
+      }
+      try {
+        const written = await this.#fetch(requested);
+        await flushed;
+        flushed = Promise.all(written.map(({ copy }) => copy.log.flush()));
+      } catch (error) {
+        if (signal.aborted) return;
+        this.#session.handleError();
+        for (const { task, version } of requested.values()) if (task.version === version) task.fail(describeError(error));
+        onAttention();
+      }
+    }
+  }
+
+  close(): void {
+    this.#closed.abort();
+  }
+
+  #collect(): Map<string, Requested> {
+    const nowMs = this.#context.clock.monotonic();
+    const requested = new Map<string, Requested>();
+    for (const task of this.tasks) {
+      const { source, copy, version } = task;
+      if (source?.leader !== this.#broker || !task.isDue(nowMs) || !copy.log.isOpen) continue;
+      const next = copy.nextFetch();
+      if (next === undefined) continue;
+      const position = { ...source, ...next, maxBytes: MAX_PARTITION_BYTES, isEndUnknown: !copy.hasResponse };
+      requested.set(partitionKey(copy.topic, copy.partition), { task, version, position });
+    }
+    return requested;
+  }
+
+  /** Returns the partitions that have received records. */
+  async #fetch(requested: ReadonlyMap<string, Requested>): Promise<PartitionTask[]> {
+    const { source, clock, limiter, scheduler, onAttention, onBytes } = this.#context;
+    const positions = new Map(requested.entries().map(([key, { position }]) => [key, position]));
+    const hasIds = positions.values().every(({ topicId }) => !isZeroUuid(topicId));
+    const [sentMs, sentAt] = [clock.now(), clock.monotonic()];
+    const { message } = await source.cluster.request(
+      this.#broker,
+      FETCH,
+      (version) => {
+        const { forgotten, ...session } = this.#session.next(positions, version > FETCH_BY_NAME_VERSION);
+        return newFetchRequest({
+          ...session,
+          forgottenTopicsData: forgotten,
+          minBytes: 1,
+          maxWaitMs: MAX_WAIT_MS,
+          maxBytes: Math.ceil(Math.min(MAX_RESPONSE_BYTES, Math.max(MIN_RESPONSE_BYTES, limiter.bytesPerSecond / 4))),
+        });
+      },
+      {
+        signal: this.#closed.signal,
+        connectionKey: 'fetch 0',
+        brokerWaitMs: MAX_WAIT_MS,
+        disconnectOnTimeout: true,
+        minVersion: FETCH_BY_NAME_VERSION,
+        ...(!hasIds && { maxVersion: FETCH_BY_NAME_VERSION }),
+      },
+    );
+    if (message.errorCode !== ErrorCode.NONE) {
+      this.#session.handleError(errorName(message.errorCode));
+      // A lost session can mean that the broker has restarted, so the partitions are verified again.
+      const hint = isSessionError(message.errorCode) ? 'has lost the fetch session' : 'rejects the fetch';
+      throw new MirrorError(message.errorCode, `The source ${hint} (${errorName(message.errorCode)}).`);
+    }
+    // A broker that enforces a quota omits all partitions, and does not update the session's partitions.
+    const isThrottled = message.throttleTimeMs > 0;
+    if (isThrottled && message.sessionId === 0) this.#session.handleError();
+    else this.#session.handleResponse(message.sessionId);
+    const { results, bytes } = indexResults(message, positions);
+    limiter.record(bytes, sentAt);
+    onBytes(bytes);
+    const written: PartitionTask[] = [];
+    const nowMs = clock.now();
+    await scheduler.forEach(this, requested, ([key, { task, version }]) => {
+      const data = results.get(key);
+      if (task.version !== version || !task.copy.log.isOpen || (data === undefined && isThrottled)) return;
+      try {
+        task.copy.onFetched(data, sentMs, nowMs, bytes === 0 && !isThrottled);
+        task.onFetched();
+        if (task.copy.nextFetch() === undefined) onAttention();
+      } catch (error) {
+        task.fail(describeError(error));
+        onAttention();
+      }
+      if (countBytes(data) === 0) return;
+      written.push(task);
+      if (this.tasks.delete(task)) this.tasks.add(task);
+    });
+    return written;
+  }
+}
+
+const countBytes = (data: PartitionData | undefined): number => concatRecords(data?.records ?? null).length;
+
+function indexResults(
+  { responses }: FetchResponse,
+  positions: ReadonlyMap<string, PartitionToFetch>,
+): { readonly results: ReadonlyMap<string, PartitionData>; readonly bytes: number } {
+  // The partitions of a topic share one id object, so each id is converted once.
+  const ids = new Map(positions.values().map(({ topicId, topic }) => [topicId, topic]));
+  const names = new Map(ids.entries().map(([id, name]) => [uuidToString(id), name]));
+  const results = new Map<string, PartitionData>();
+  let bytes = 0;
+  for (const { topic, topicId, partitions } of responses) {
+    const name = topic === '' ? (names.get(uuidToString(topicId)) ?? '') : topic;
+    for (const data of partitions) {
+      results.set(partitionKey(name, data.partitionIndex), data);
+      bytes += countBytes(data);
+    }
+  }
+  return { results, bytes };
+}

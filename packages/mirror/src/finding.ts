@@ -1,0 +1,65 @@
+// Findings are what a mirror reports to the operator: in its status, and in the response to an operation.
+//
+// Invariant: a report has a bounded size, although its messages can quote the source.
+import { KafkaError } from '@moldau/client';
+import type { MirrorFinding } from '@moldau/protocol/messages/alter-mirror';
+import { MirrorError } from '@moldau/protocol/mirror';
+
+const MAX_FINDINGS = 1000;
+const MAX_MESSAGE_LENGTH = 1000;
+
+/** Whether a finding of each kind prevents `promote`, or `create` for divergent records. */
+const IS_BLOCKING = {
+  'source-error': true,
+  'topic-skipped': true,
+  'offsets-failed': true,
+  'entry-failed': true,
+  'divergent-records': true,
+  'still-writing': true,
+  'still-committing': true,
+  'open-transaction': true,
+  'not-copied': true,
+  'config-skipped': false,
+  'entry-skipped': false,
+  'offsets-kept': false,
+  'offsets-clamped': false,
+  'discarded-records': false,
+  'missing-records': false,
+  'aborted-transaction': false,
+  'not-carried-over': false,
+  note: false,
+} as const;
+
+export type Finding = MirrorFinding;
+
+export interface MirrorLogger {
+  info(fields: object, message: string): void;
+  warn(fields: object, message: string): void;
+  error(fields: object, message: string): void;
+}
+
+export function finding(
+  kind: keyof typeof IS_BLOCKING,
+  message: string,
+  subject: { readonly topic?: string; readonly partition?: number; readonly group?: string } = {},
+): Finding {
+  const { topic = null, partition = -1, group = null } = subject;
+  return { kind, isBlocking: IS_BLOCKING[kind], topic, partition, group, message: shorten(message) };
+}
+
+/** Puts the blocking findings first, and omits those beyond the limit. */
+export function limitFindings(findings: readonly Finding[]): Finding[] {
+  const sorted = findings.toSorted((a, b) => Number(b.isBlocking) - Number(a.isBlocking));
+  if (sorted.length <= MAX_FINDINGS) return sorted;
+  const omitted = finding('note', `${sorted.length - MAX_FINDINGS} further findings are not shown.`);
+  return [...sorted.slice(0, MAX_FINDINGS), omitted];
+}
+
+/** Returns the message of a failed request or storage operation. Any other error is marked as a bug. */
+export function describeError(error: unknown): string {
+  const isExpected = error instanceof KafkaError || error instanceof MirrorError;
+  return shorten(isExpected ? error.message : `Unexpected error: ${String(error)}`);
+}
+
+const shorten = (text: string): string =>
+  text.length <= MAX_MESSAGE_LENGTH ? text : `${text.slice(0, MAX_MESSAGE_LENGTH)}…`;

@@ -1,0 +1,68 @@
+// One round of a mirror's coordinator: it reads the source's metadata, and copies everything except records.
+//
+//   identify the source -> topics and configs -> ACLs, users, quotas -> group offsets -> share groups
+//
+// Invariants:
+// - Nothing is copied from another cluster than the one that the mirror was created for.
+// - A source that has lost all mirrored topics causes no deletion of offsets, users or ACLs.
+import { ErrorCode } from '@moldau/protocol';
+import { MirrorError } from '@moldau/protocol/mirror';
+import { otherClusterMessage } from '../copy/copier.ts';
+import { finding, type Finding } from '../finding.ts';
+import type { SiteMetadata } from '../site/site.ts';
+import { copyEntries } from './entries.ts';
+import { type FollowContext, identifySource, listMirroredTopics } from './follow-context.ts';
+import { copyGroupOffsets, type GroupOffsets } from './group-offsets.ts';
+import { ShareFollower } from './share-follower.ts';
+import { type FollowOptions, TopicFollower } from './topic-follower.ts';
+
+export interface SourceView {
+  readonly metadata: SiteMetadata;
+  readonly isMoldau: boolean;
+  /** The mirrored topics that the source still has, with the same id. */
+  readonly topics: ReadonlySet<string>;
+  /** True if there are mirrored topics, and the source has none of them. */
+  readonly isReplaced: boolean;
+  readonly findings: readonly Finding[];
+}
+
+export class Follower {
+  readonly #topics = new TopicFollower();
+  readonly #shares = new ShareFollower();
+
+  /** @throws KafkaError or MirrorError if the source cannot be used */
+  async followTopics(context: FollowContext, options: FollowOptions = {}): Promise<SourceView> {
+    const { source, target, mirror, call } = context;
+    const [moldau, metadata] = await Promise.all([identifySource(context), source.metadata('all', call)]);
+    if (metadata.clusterId !== mirror.sourceClusterId)
+      throw new MirrorError(ErrorCode.INCONSISTENT_CLUSTER_ID, otherClusterMessage(metadata.clusterId, mirror.sourceClusterId));
+    if (moldau !== undefined)
+      await target.apply(mirror.name, { kind: 'separate-producer-ids', sourceNextId: moldau.nextProducerId });
+    const findings = await this.#topics.follow(context, metadata, options);
+    const mirrored = listMirroredTopics(context);
+    const topics = new Set(
+      mirrored.filter((name) => metadata.topics.get(name)?.id === target.image.mirroredTopics.get(name)!.sourceId),
+    );
+    const isReplaced = mirrored.length > 0 && topics.size === 0;
+    return { metadata, isMoldau: moldau !== undefined, topics, isReplaced, findings };
+  }
+
+  /**
+   * Copies group offsets, share groups and entries.
+   * @param isStable true to report the offsets that an open transaction holds
+   * @throws KafkaError or MirrorError if the source cannot be used
+   */
+  async followState(
+    context: FollowContext,
+    { topics, isReplaced }: Pick<SourceView, 'topics' | 'isReplaced'>,
+    isStable: boolean,
+  ): Promise<{ readonly findings: Finding[]; readonly offsets: GroupOffsets }> {
+    if (isReplaced) {
+      const message = 'The source has none of the mirrored topics. Offsets, users and ACLs are left as they are.';
+      return { findings: [finding('source-error', message)], offsets: new Map() };
+    }
+    const entries = await copyEntries(context);
+    const { findings, offsets } = await copyGroupOffsets(context, topics, isStable);
+    return { findings: [...entries, ...findings, ...(await this.#shares.follow(context, topics))], offsets };
+  }
+}

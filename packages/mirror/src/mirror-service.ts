@@ -1,0 +1,185 @@
+// Runs the mirrors of one broker process, and handles their operations. The broker loads this module when
+// the cluster first has a mirror. See docs/internals/mirroring.md.
+//
+// Invariants:
+// - A mirror runs in this process exactly while the metadata has it, and it has not ended.
+// - Only the coordinator runs operations.
+import { type ConnectOptions, KafkaError } from '@moldau/client';
+import type { MetricFamily } from '@moldau/metrics';
+import { KeyedMutex } from '@moldau/primitives';
+import { ErrorCode } from '@moldau/protocol';
+import { type AlterMirrorRequest, type AlterMirrorResponse, newAlterMirrorResponse } from '@moldau/protocol/messages/alter-mirror';
+import type { DescribedMirror } from '@moldau/protocol/messages/describe-mirrors';
+import { type HostedMirrors, type Mirror, MirrorError } from '@moldau/protocol/mirror';
+import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
+import { describeError, finding, type Finding, limitFindings } from './finding.ts';
+import { listMirroredTopics } from './follow/follow-context.ts';
+import { compilePatterns } from './follow/selection.ts';
+import { mirrorMetrics } from './mirror-metrics.ts';
+import type { CutOverResult } from './operations/cut-over.ts';
+import { defineMirror } from './operations/define-mirror.ts';
+import { failover } from './operations/failover.ts';
+import { promote } from './operations/promote.ts';
+import { type MirrorEnvironment, RunningMirror } from './running-mirror.ts';
+import { Site } from './site/site.ts';
+
+const MAX_TIMEOUT_MS = 3_600_000;
+/** The mirror fetches an idle partition twice per second, and a promotion needs one such fetch. */
+const MIN_QUIET_MS = 1000;
+
+export interface MirrorServiceOptions extends Omit<MirrorEnvironment, 'local'> {
+  /** Connects to this cluster with the brokers' identity. */
+  readonly connection: ConnectOptions;
+}
+
+export class MirrorService implements HostedMirrors {
+  readonly #environment: MirrorEnvironment;
+  readonly #running = new Map<string, RunningMirror>();
+  readonly #stopping = new Set<Promise<void>>();
+  readonly #operations = new KeyedMutex<string>();
+  #isClosed = false;
+
+  constructor({ connection, ...environment }: MirrorServiceOptions) {
+    this.#environment = { ...environment, local: new Site({ ...connection, clientId: 'moldau-mirror' }) };
+    this.update();
+  }
+
+  update(): void {
+    const { mirrors } = this.#environment.target.image;
+    const isActive = (name: string): boolean => !this.#isClosed && (mirrors.get(name)?.encryptedSource ?? '') !== '';
+    for (const [name, running] of this.#running) {
+      if (isActive(name)) running.copier.reconcile();
+      else this.#stop(running);
+    }
+    for (const name of mirrors.keys())
+      if (isActive(name) && !this.#running.has(name)) this.#running.set(name, new RunningMirror(name, this.#environment));
+  }
+
+  async alter(request: AlterMirrorRequest): Promise<AlterMirrorResponse> {
+    const { target, logger } = this.#environment;
+    const { name: mirror, operation } = request;
+    if (!target.isCoordinator || this.#isClosed) return newAlterMirrorResponse({ errorCode: ErrorCode.NOT_CONTROLLER });
+    try {
+      const { isApplied, topics, findings } = await this.#operations.run(mirror, () => this.#alter(request));
+      if (isApplied) logger.info({ event: 'mirror.altered', mirror, operation }, 'mirror operation applied');
+      return newAlterMirrorResponse({ isApplied, topics: [...topics], findings: limitFindings(findings) });
+    } catch (err) {
+      if (!(err instanceof MirrorError || err instanceof KafkaError))
+        logger.error({ event: 'mirror.operation_failed', mirror, operation, err }, 'mirror operation failed');
+      // The code of a KafkaError can be the source's, and the client would take it for this cluster's.
+      const errorCode = err instanceof MirrorError ? err.errorCode : ErrorCode.INVALID_CONFIG;
+      return newAlterMirrorResponse({ errorCode, errorMessage: describeError(err) });
+    }
+  }
+
+  describe(brokerId: number | undefined): DescribedMirror[] {
+    const { target } = this.#environment;
+    return Array.from(target.image.mirrors.values(), (mirror) => {
+      const { name, state, brokers, security, sourceClusterId, definition } = mirror;
+      const notices = target.isCoordinator ? limitFindings(this.#running.get(name)?.findings ?? []) : [];
+      const topics = this.#describeTopics(mirror, brokerId === undefined ? [] : [brokerId]);
+      return { name, state, brokers: [...brokers], security, sourceClusterId, definition, notices, topics };
+    });
+  }
+
+  collectMetrics(): MetricFamily[] {
+    const { image, brokerIds } = this.#environment.target;
+    return mirrorMetrics(
+      [...this.#running.values()].flatMap(({ name, copier, findings }) => {
+        const mirror = image.mirrors.get(name);
+        if (mirror === undefined) return [];
+        const topics = this.#describeTopics(mirror, brokerIds).filter(({ partitions }) => partitions.length > 0);
+        const problems = findings.filter(({ isBlocking }) => isBlocking).length;
+        return [{ name, fetchedBytes: copier.fetchedBytes, problems, topics }];
+      }),
+    );
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.update();
+    await this.#environment.local.close();
+    await Promise.all(this.#stopping);
+  }
+
+  #stop(running: RunningMirror): void {
+    this.#running.delete(running.name);
+    const stopping = running.close().finally(() => this.#stopping.delete(stopping));
+    this.#stopping.add(stopping);
+  }
+
+  #describeTopics(mirror: Mirror, leaders: readonly number[]): DescribedMirror['topics'] {
+    const { target } = this.#environment;
+    const copier = this.#running.get(mirror.name)?.copier;
+    return listMirroredTopics({ target, mirror }).map((name) => {
+      const { partitions: all } = target.image.topics.get(name)!;
+      const partitions = all.flatMap(({ leader }, index) => (leaders.includes(leader) ? (copier?.describe(name, index) ?? []) : []));
+      return { name, partitionCount: all.length, partitions };
+    });
+  }
+
+  async #alter(request: AlterMirrorRequest): Promise<CutOverResult> {
+    const { target, logger } = this.#environment;
+    const { name, operation, dryRun, timeoutMs, quietMs, selectedTopics } = request;
+    const invalid = (message: string): MirrorError => new MirrorError(ErrorCode.INVALID_REQUEST, message);
+    if (timeoutMs <= 0 || timeoutMs > MAX_TIMEOUT_MS) throw invalid(`The timeout must be between 1 and ${MAX_TIMEOUT_MS} ms.`);
+    const mirror = target.image.mirrors.get(name);
+    if (operation === 'create') {
+      if (mirror === undefined) return await this.#define(request, undefined);
+      const advice = mirror.state === 'following' ? 'Change it with "moldau mirror update"' : 'Remove it with "moldau mirror delete"';
+      throw new MirrorError(ErrorCode.DUPLICATE_RESOURCE, `The mirror ${name} already exists. ${advice}, or choose another name.`);
+    }
+    if (mirror === undefined) throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${name}.`);
+    if (operation === 'delete') {
+      if (!dryRun) await target.apply(name, { kind: 'delete' });
+      return { isApplied: !dryRun, topics: [], findings: [] };
+    }
+    if (mirror.state !== 'following') throw invalid(`The mirror ${name} is already ${mirror.state}.`);
+    if (operation === 'update') return await this.#define(request, mirror);
+    if (operation !== 'promote' && operation !== 'failover') throw invalid('The operation is unknown.');
+    if (operation === 'promote' && (quietMs < MIN_QUIET_MS || quietMs >= timeoutMs))
+      throw invalid(`The quiet period must be at least ${MIN_QUIET_MS} ms, and shorter than the timeout of ${timeoutMs} ms.`);
+    const matches = selectedTopics === null ? () => true : compilePatterns(selectedTopics, target);
+    const isSelected = (topic: string): boolean => matches(scheduleTargetOf(topic) ?? topic);
+    if (selectedTopics !== null && !listMirroredTopics({ target, mirror }).some(isSelected))
+      throw invalid(`No read-only topic of the mirror ${name} matches.`);
+    const running = this.#require(name);
+    return await running.exclusively(timeoutMs, (context) =>
+      (operation === 'promote' ? promote : failover)({ request, running, context, logger, isSelected }),
+    );
+  }
+
+  async #define(request: AlterMirrorRequest, before: Mirror | undefined): Promise<CutOverResult> {
+    const { mirror, topics, existing, findings: found } = await defineMirror(this.#environment, request, before);
+    const findings = found.map((each): Finding =>
+      each.isBlocking && request.discardDivergent ? { ...each, kind: 'discarded-records', isBlocking: false } : each,
+    );
+    if (request.dryRun || findings.some(({ isBlocking }) => isBlocking)) return { isApplied: false, topics, findings };
+    const { target, logger } = this.#environment;
+    const discarded = findings.filter(({ kind }) => kind === 'discarded-records');
+    if (discarded.length > 0)
+      logger.warn(
+        { event: 'mirror.records_discarded', mirror: mirror.name, findings: limitFindings(discarded) },
+        'mirror replaces topics with divergent records',
+      );
+    await target.apply(mirror.name, { kind: before === undefined ? 'create' : 'update', mirror });
+    const running = this.#require(mirror.name);
+    // The mirror exists now, and its periodic work retries what fails here.
+    const followed = await running
+      .exclusively(request.timeoutMs, async (context) => {
+        const all = { ...context(), source: await running.openSource() };
+        const view = await running.follower.followTopics(all, { readsConfigs: true, existing });
+        return [...view.findings, ...(await running.follower.followState(all, view, false)).findings];
+      })
+      .catch((error: unknown) => [finding('source-error', describeError(error))]);
+    running.findings = followed.filter(({ kind }) => kind !== 'offsets-clamped');
+    return { isApplied: true, topics, findings: [...findings, ...running.findings] };
+  }
+
+  #require(name: string): RunningMirror {
+    this.update();
+    const running = this.#running.get(name);
+    if (running === undefined) throw new MirrorError(ErrorCode.BROKER_NOT_AVAILABLE, 'The broker is shutting down.');
+    return running;
+  }
+}

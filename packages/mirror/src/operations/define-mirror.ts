@@ -1,0 +1,91 @@
+// Prepares `create` and `update`: validates the request, connects to the source, and compares the topics
+// that exist on both clusters.
+//
+// Invariant: nothing is stored or deleted here, so a rejected request leaves no trace.
+import { ErrorCode } from '@moldau/protocol';
+import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
+import { type Mirror, MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
+import { describeError, finding, type Finding } from '../finding.ts';
+import { identifySource } from '../follow/follow-context.ts';
+import { Selection } from '../follow/selection.ts';
+import { selectTopics } from '../follow/topic-follower.ts';
+import { connectSource, type MirrorEnvironment } from '../running-mirror.ts';
+import { describeSecurity, type SourceConfig, toSourceConfig } from '../site/source-options.ts';
+import { findDivergence } from './divergence.ts';
+
+const NAME = /^[A-Za-z0-9][\w.-]{0,63}$/;
+/** An unreachable source is reported after this time, even if the operation may take longer. */
+const CONNECT_TIMEOUT_MS = 10_000;
+
+export interface MirrorPlan {
+  readonly mirror: Mirror;
+  /** The topics that the mirror would copy now. */
+  readonly topics: readonly string[];
+  readonly existing: ReadonlyMap<string, SourceTopic['existing']>;
+  readonly findings: readonly Finding[];
+}
+
+/**
+ * @param before the stored mirror, for an update
+ * @throws MirrorError or KafkaError
+ */
+export async function defineMirror(
+  environment: MirrorEnvironment,
+  request: AlterMirrorRequest,
+  before: Mirror | undefined,
+): Promise<MirrorPlan> {
+  const { target, local, clock } = environment;
+  const { name, definition, timeoutMs } = request;
+  const invalid = (message: string): MirrorError => new MirrorError(ErrorCode.INVALID_REQUEST, message);
+  if (!NAME.test(name)) throw invalid('The name of a mirror has 1 to 64 letters, digits, dots, dashes or underscores.');
+  if (definition === null || (request.source === null && before === undefined))
+    throw invalid('The request needs a definition and a source.');
+  if (definition.maxBytesPerSecond < 0) throw invalid('The rate limit must not be negative.');
+  const selection = new Selection(definition, target);
+  // A request replaces the whole source, so that stored credentials are never sent to another address.
+  const config =
+    request.source === null
+      ? (JSON.parse(await target.decrypt(name, before!.encryptedSource)) as SourceConfig)
+      : toSourceConfig(request.source);
+  const source = connectSource(name, config, environment);
+  try {
+    const context = { source, local, call: { timeout: timeoutMs } };
+    const metadata = await source.metadata('all', { timeout: Math.min(timeoutMs, CONNECT_TIMEOUT_MS) }).catch((cause: unknown) => {
+      const message = `The brokers cannot read from the source ${config.brokers.join(',')}: ${describeError(cause)}`;
+      throw new MirrorError(ErrorCode.INVALID_CONFIG, message, { cause });
+    });
+    const moldau = await identifySource(context);
+    if (definition.standby && moldau === undefined)
+      throw invalid('--standby needs a Moldau source, because Kafka does not reveal the secrets of its users.');
+    if (before !== undefined && metadata.clusterId !== before.sourceClusterId)
+      throw invalid(`The address leads to the cluster ${metadata.clusterId}, but the mirror copies ${before.sourceClusterId}.`);
+    const mirror: Mirror = {
+      name,
+      state: 'following',
+      definition,
+      brokers: config.brokers,
+      security: describeSecurity(config),
+      encryptedSource:
+        request.source === null || request.dryRun ? (before?.encryptedSource ?? '') : await target.encrypt(name, JSON.stringify(config)),
+      sourceClusterId: metadata.clusterId,
+      completeAsOfMs: 0,
+      releasedTopics: before?.releasedTopics ?? [],
+    };
+    const selected = selectTopics({ mirror, selection, target }, metadata);
+    const { topics: localTopics, mirroredTopics } = target.image;
+    const writable = selected.filter((topic) => localTopics.has(topic.name) && !mirroredTopics.has(topic.name));
+    const readOnly = new Set(moldau?.mirrors.flatMap(({ topics }) => topics.map((topic) => topic.name)));
+    const circular = writable.find((topic) => readOnly.has(topic.name));
+    if (circular !== undefined)
+      throw invalid(
+        `The source's topic ${circular.name} is itself a read-only copy, so no cluster could write to it. Run ` +
+          '"moldau mirror failover" or "moldau mirror promote" on the source first.',
+      );
+    const { existing, findings } = await findDivergence(context, writable);
+    if (selected.length === 0)
+      findings.push(finding('note', "No topic that the mirror's user may describe matches yet."));
+    return { mirror, topics: selected.map((topic) => topic.name).sort(), existing, findings };
+  } finally {
+    await source.close();
+  }
+}

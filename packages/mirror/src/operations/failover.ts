@@ -1,0 +1,61 @@
+// The unplanned cut-over, for a source that is gone. It reports what the copy is known or likely to lack.
+//
+// Invariant: no step sends a request to the source, and no finding prevents the failover.
+import { describeMirrors, lagRecords, STOPPED_STATES, type TopicStatus } from '../admin.ts';
+import { finding, type Finding } from '../finding.ts';
+import { listMirroredTopics } from '../follow/follow-context.ts';
+import { closeAndRelease, type CutOver, type CutOverResult, listTakeOverNotes } from './cut-over.ts';
+
+/** A source that has responded this recently is probably still running. */
+const ALIVE_MS = 3000;
+/** A broker that does not respond must not delay the failover. Its partitions are reported as unknown. */
+const STATUS_TIMEOUT_MS = 3000;
+
+export async function failover(cutOver: CutOver): Promise<CutOverResult> {
+  const { running, request, isSelected } = cutOver;
+  const context = cutOver.context();
+  const { local, mirror, clock, call } = context;
+  const topics = listMirroredTopics(context).filter(isSelected);
+  const nowMs = clock.now();
+  const mirrors = await describeMirrors(local.cluster, { ...call, timeout: STATUS_TIMEOUT_MS });
+  const before = mirrors.find(({ name }) => name === mirror.name)?.topics.filter(({ name }) => isSelected(name)) ?? [];
+  const { lastCopy } = running;
+  const findings = [
+    ...listMissing(before, nowMs),
+    finding(
+      'note',
+      lastCopy === undefined
+        ? 'Group offsets have not been copied since this coordinator started. Groups can receive records again.'
+        : `Group offsets are as of ${formatTime(lastCopy.atMs)}. Groups receive later records again.`,
+    ),
+    ...(lastCopy?.clamped ?? []),
+    ...listTakeOverNotes(context, topics),
+  ];
+  if (request.dryRun) return { isApplied: false, topics, findings };
+  const released = await closeAndRelease(cutOver, topics, 'failing-over');
+  return { isApplied: true, topics, findings: [...released.findings, ...findings] };
+}
+
+function listMissing(topics: readonly TopicStatus[], nowMs: number): Finding[] {
+  const findings: Finding[] = [];
+  let [lagMs, isAlive] = [-1, false];
+  for (const { name: topic, partitions } of topics)
+    for (const status of partitions) {
+      const { partition, state, problem, endOffset, sourceEndOffset, contactAgeMs } = status;
+      const report = (message: string): number => findings.push(finding('missing-records', message, { topic, partition }));
+      if (state === 'unknown') report("The partition's leader has not reported how much it has copied.");
+      else if (STOPPED_STATES.has(state)) report(`The copy stopped at offset ${endOffset}. ${problem}`);
+      else {
+        if (lagRecords(status) > 0) report(`The offsets ${endOffset} to ${sourceEndOffset - 1} were not copied.`);
+        lagMs = Math.max(lagMs, status.lagMs, contactAgeMs);
+        isAlive ||= state === 'copying' && contactAgeMs <= ALIVE_MS;
+      }
+    }
+  if (lagMs >= 0)
+    findings.unshift(finding('missing-records', `Records that the source received after ${formatTime(nowMs - lagMs)} may be missing.`));
+  if (isAlive)
+    findings.unshift(finding('note', 'The source is still responding. "moldau mirror promote" would lose no records.'));
+  return findings;
+}
+
+const formatTime = (ms: number): string => new Date(ms).toISOString();

@@ -1,0 +1,181 @@
+// One mirror in one process. Every process copies the records of the partitions that it leads. The
+// coordinator also runs the periodic work: following the source, renewing offsets, recording the progress,
+// and completing a cut-over that was interrupted.
+//
+// Invariants:
+// - The periodic work and the operations of one mirror never run at the same time.
+// - An operation never waits for a round of periodic work, which can hang on an unreachable source.
+import type { ConnectOptions } from '@moldau/client';
+import { Mutex, sleep } from '@moldau/primitives';
+import { ErrorCode } from '@moldau/protocol';
+import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
+import type { Clock, Random } from '@moldau/runtime';
+import { describeMirrors, STOPPED_STATES } from './admin.ts';
+import { Copier } from './copy/copier.ts';
+import { describeError, finding, type Finding, type MirrorLogger } from './finding.ts';
+import { type LocalContext, listMirroredTopics } from './follow/follow-context.ts';
+import { Follower } from './follow/follower.ts';
+import { renewGroupOffsets } from './follow/group-offsets.ts';
+import { releaseClosingTopics } from './follow/release.ts';
+import { Selection } from './follow/selection.ts';
+import { Site } from './site/site.ts';
+import { type SourceConfig, sourceOptions } from './site/source-options.ts';
+
+const FOLLOW_INTERVAL_MS = 5000;
+/** How often copied offsets are renewed, and the progress is stored. */
+const MAINTENANCE_INTERVAL_MS = 5 * 60_000;
+
+/** What all mirrors of a process share. */
+export interface MirrorEnvironment {
+  readonly target: MirrorTarget;
+  /** A client of this cluster, with the brokers' identity. */
+  readonly local: Site;
+  /** The brokers' clock. In a cluster, it is the same in all processes. */
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: MirrorLogger;
+  /** Replaces the runtime of the clients of sources, in a simulation. */
+  readonly sourceRuntime?: ConnectOptions['runtime'];
+}
+
+export class RunningMirror {
+  readonly name: string;
+  readonly copier: Copier;
+  readonly follower = new Follower();
+  /** The findings of the latest round. Only the coordinator has any. */
+  findings: readonly Finding[] = [];
+  /** The groups that were ahead of the copy, and the time, when offsets were last copied. */
+  lastCopy: { readonly atMs: number; readonly clamped: readonly Finding[] } | undefined;
+  readonly #environment: MirrorEnvironment;
+  readonly #mutex = new Mutex();
+  readonly #closed = new AbortController();
+  readonly #running: Promise<void>;
+  #round = new AbortController();
+  #source: { readonly encrypted: string; readonly site: Promise<Site> } | undefined;
+  #selection: { readonly definition: Mirror['definition']; readonly value: Selection } | undefined;
+  #maintainedAtMs = -Infinity;
+
+  constructor(name: string, environment: MirrorEnvironment) {
+    this.name = name;
+    this.#environment = environment;
+    this.copier = new Copier({ ...environment, name, openSource: () => this.openSource() });
+    this.#running = this.#run();
+  }
+
+  /** @throws MirrorError if the mirror no longer exists, or its connection config cannot be decrypted */
+  async openSource(): Promise<Site> {
+    const { encryptedSource: encrypted } = this.#mirror;
+    if (this.#closed.signal.aborted) throw new MirrorError(ErrorCode.BROKER_NOT_AVAILABLE, 'The mirror has stopped.');
+    if (this.#source?.encrypted !== encrypted) {
+      void this.#closeSource();
+      const site = this.#environment.target
+        .decrypt(this.name, encrypted)
+        .then((text) => connectSource(this.name, JSON.parse(text) as SourceConfig, this.#environment));
+      this.#source = { encrypted, site };
+      site.catch(() => (this.#source = undefined));
+    }
+    return await this.#source.site;
+  }
+
+  /** Runs an operation instead of the periodic work. Its requests are aborted after `timeoutMs`. */
+  async exclusively<Result>(timeoutMs: number, work: (context: () => LocalContext) => Promise<Result>): Promise<Result> {
+    const deadline = new AbortController();
+    const timer = this.#environment.clock.setTimer(timeoutMs, () => deadline.abort());
+    const signal = AbortSignal.any([deadline.signal, this.#closed.signal]);
+    this.#round.abort();
+    try {
+      return await this.#mutex.run(() => work(() => this.#context(signal)));
+    } catch (cause) {
+      if (!deadline.signal.aborted || cause instanceof MirrorError) throw cause;
+      const reason = (await this.#source?.site.catch(() => undefined))?.cluster.unreachable;
+      const hint = reason === undefined ? 'Raise --timeout.' : `The source is unreachable: ${describeError(reason)}`;
+      throw new MirrorError(ErrorCode.REQUEST_TIMED_OUT, `The operation took more than ${timeoutMs} ms. ${hint}`, { cause });
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#closed.abort();
+    this.#round.abort();
+    this.copier.close();
+    await this.#closeSource();
+    await this.#running;
+  }
+
+  get #mirror(): Mirror {
+    const mirror = this.#environment.target.image.mirrors.get(this.name);
+    if (mirror === undefined) throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${this.name}.`);
+    return mirror;
+  }
+
+  #context(signal: AbortSignal): LocalContext {
+    const { target, local, clock } = this.#environment;
+    const mirror = this.#mirror;
+    const { definition } = mirror;
+    if (this.#selection?.definition !== definition) this.#selection = { definition, value: new Selection(definition, target) };
+    return { mirror, selection: this.#selection.value, target, local, clock, call: { signal } };
+  }
+
+  async #closeSource(): Promise<void> {
+    await this.#source?.site.then((site) => site.close(), () => {});
+  }
+
+  async #run(): Promise<void> {
+    const { target, clock, logger } = this.#environment;
+    const { name: mirror } = this;
+    // `create` follows the source first, because only it may take over existing topics.
+    await sleep(clock, 1, this.#closed.signal);
+    while (!this.#closed.signal.aborted) {
+      await this.#mutex.run(async () => {
+        if (!target.isCoordinator || this.#closed.signal.aborted) return void (this.findings = []);
+        const { signal } = (this.#round = new AbortController());
+        const findings = await this.#runRound(signal).catch((error: unknown) => [finding('source-error', describeError(error))]);
+        if (signal.aborted) return;
+        const [before, problem] = [this.findings, findings].map((all) => all.find(({ isBlocking }) => isBlocking));
+        if (problem !== undefined && before === undefined)
+          logger.warn({ event: 'mirror.incomplete', mirror, problem }, 'mirror cannot copy everything, will retry');
+        if (problem === undefined && before !== undefined)
+          logger.info({ event: 'mirror.recovered', mirror }, 'mirror copies everything again');
+        this.findings = findings;
+      });
+      await sleep(clock, FOLLOW_INTERVAL_MS, this.#closed.signal);
+    }
+  }
+
+  async #runRound(signal: AbortSignal): Promise<Finding[]> {
+    const { clock, logger } = this.#environment;
+    await releaseClosingTopics(this.#context(signal), logger);
+    if (this.#mirror.state !== 'following') return [];
+    if (clock.monotonic() - this.#maintainedAtMs >= MAINTENANCE_INTERVAL_MS) await this.#maintain(this.#context(signal));
+    const context = { ...this.#context(signal), source: await this.openSource() };
+    const view = await this.follower.followTopics(context);
+    const atMs = clock.now();
+    const { findings } = await this.follower.followState(context, view, false);
+    // A busy group is often slightly ahead of the copy. That matters only for a failover.
+    const { clamped = [], other = [] } = Object.groupBy(findings, ({ kind }) => (kind === 'offsets-clamped' ? 'clamped' : 'other'));
+    if (!view.isReplaced) this.lastCopy = { atMs, clamped };
+    return [...view.findings, ...other];
+  }
+
+  async #maintain(context: LocalContext): Promise<void> {
+    const { target, local, clock, mirror, call } = context;
+    const nowMs = clock.now();
+    const topics = listMirroredTopics(context);
+    const status = (await describeMirrors(local.cluster, call)).find(({ name }) => name === this.name);
+    const partitions = status?.topics.flatMap((topic) => topic.partitions).filter(({ state }) => !STOPPED_STATES.has(state)) ?? [];
+    const lagMs = partitions.reduce((max, each) => Math.max(max, each.lagMs, each.contactAgeMs), 0);
+    const completeAsOfMs = Math.floor(nowMs - lagMs);
+    const isKnown = partitions.length > 0 && partitions.every(({ contactAgeMs }) => contactAgeMs >= 0);
+    if (isKnown && completeAsOfMs > mirror.completeAsOfMs)
+      await target.apply(this.name, { kind: 'record-progress', completeAsOfMs });
+    const findings = await renewGroupOffsets(context, new Set(topics));
+    if (!findings.some(({ isBlocking }) => isBlocking)) this.#maintainedAtMs = clock.monotonic();
+  }
+}
+
+/** @throws KafkaError INVALID_ARGUMENT if an address or a certificate is invalid */
+export function connectSource(name: string, config: SourceConfig, { clock, sourceRuntime }: MirrorEnvironment): Site {
+  const runtime = sourceRuntime ?? { clock };
+  return new Site({ ...sourceOptions(config, clock), clientId: `moldau-mirror-${name}`, runtime });
+}

@@ -1,0 +1,215 @@
+// A connection to one of a mirror's two clusters, with the requests that the admin client does not offer.
+//
+// Topic metadata is read from the brokers each time. The client's cache never accepts a lower leader epoch,
+// so it would hide a source that was restored from a backup.
+//
+// Invariant: no request of this module changes a cluster, or creates a topic.
+import type { Admin, ConnectOptions } from '@moldau/client';
+import { AdminContext, type CallOptions, createAdmin, executeOne } from '@moldau/client/admin';
+import { type ApiCodecs, type OpenCluster, openCluster, type Target } from '@moldau/client/cluster';
+import { partitionKey } from '@moldau/primitives';
+import { ErrorCode, errorName, uuidToString, ZERO_UUID } from '@moldau/protocol';
+import { type DescribeMirrorsResponse, newDescribeMirrorsRequest } from '@moldau/protocol/messages/describe-mirrors';
+import { fetchRequest, fetchResponse, newFetchPartition, newFetchRequest } from '@moldau/protocol/messages/fetch';
+import {
+  listOffsetsRequest,
+  listOffsetsResponse,
+  newListOffsetsPartition,
+  newListOffsetsRequest,
+} from '@moldau/protocol/messages/list-offsets';
+import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
+import {
+  newOffsetForLeaderEpochRequest,
+  offsetForLeaderEpochRequest,
+  offsetForLeaderEpochResponse,
+} from '@moldau/protocol/messages/offset-for-leader-epoch';
+import { MirrorError } from '@moldau/protocol/mirror';
+import { batchEnd, checkBatch, concatRecords } from '@moldau/protocol/records';
+import { DESCRIBE_MIRRORS } from '../admin.ts';
+import { describeError } from '../finding.ts';
+
+export const FETCH = { request: fetchRequest, response: fetchResponse };
+/** The last version of Fetch that identifies a topic by its name, and the first that detects truncation. */
+export const FETCH_BY_NAME_VERSION = 12;
+const METADATA = { request: metadataRequest, response: metadataResponse };
+/** The first version of Metadata that reports leader epochs (Kafka 2.1). */
+const LEADER_EPOCH_VERSION = 7;
+const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
+const EPOCH_END = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
+/** After this time without a response, the caller looks for another broker. */
+const ATTEMPT_TIMEOUT_MS = 10_000;
+
+export interface PartitionLeader {
+  readonly topic: string;
+  readonly partition: number;
+  /** -1 if the partition has no leader. */
+  readonly leader: number;
+  readonly leaderEpoch: number;
+}
+
+export interface TopicMetadata {
+  readonly name: string;
+  readonly id: string;
+  readonly isInternal: boolean;
+  readonly errorCode: number;
+  /** The partitions, by index. Empty if there is an error. */
+  readonly partitions: readonly PartitionLeader[];
+}
+
+export interface SiteMetadata {
+  readonly clusterId: string;
+  readonly topics: ReadonlyMap<string, TopicMetadata>;
+}
+
+/** An offset, or the reason why it is unknown, for each `partitionKey`. */
+export type Offsets = ReadonlyMap<string, number | string>;
+
+export class Site {
+  readonly cluster: OpenCluster;
+  readonly admin: Admin;
+
+  /** @throws KafkaError INVALID_ARGUMENT */
+  constructor(options: ConnectOptions) {
+    this.cluster = openCluster(options);
+    this.admin = createAdmin(this.cluster);
+  }
+
+  /** Sends a request until it succeeds or fails permanently. `readError` returns the response's error code. */
+  request<Request, Response>(
+    target: Target,
+    api: ApiCodecs<Request, Response>,
+    request: Request,
+    readError: (response: Response) => number | undefined,
+    call: CallOptions & { readonly minVersion?: number; readonly maxVersion?: number },
+  ): Promise<Response> {
+    return executeOne<Response>(
+      new AdminContext(this.cluster),
+      api.request.name,
+      target,
+      async (to, options) => {
+        const { message } = await this.cluster.request(to, api, request, { ...call, ...attempt(options) });
+        const errorCode = readError(message) ?? ErrorCode.NONE;
+        return errorCode === ErrorCode.NONE ? { value: message } : { errorCode };
+      },
+      call,
+    );
+  }
+
+  /** Describes the given topics, or all that the user may describe. */
+  async metadata(names: readonly string[] | 'all', call: CallOptions): Promise<SiteMetadata> {
+    const request = newMetadataRequest({
+      topics: names === 'all' ? null : names.map((name) => ({ name, topicId: ZERO_UUID })),
+      allowAutoTopicCreation: false,
+    });
+    const options = { ...call, minVersion: LEADER_EPOCH_VERSION };
+    const response = await this.request('any', METADATA, request, ({ errorCode }) => errorCode, options);
+    const topics = new Map<string, TopicMetadata>();
+    for (const { name, topicId, isInternal, errorCode, partitions: reported } of response.topics) {
+      if (name === null) continue;
+      const partitions = reported
+        .map(({ partitionIndex: partition, leaderId: leader, leaderEpoch }) => ({ topic: name, partition, leader, leaderEpoch }))
+        .sort((a, b) => a.partition - b.partition);
+      // A broker that has just learned of a topic can omit partitions.
+      const isComplete = partitions.length > 0 && partitions.every(({ partition }, index) => partition === index);
+      const error = errorCode === ErrorCode.NONE && !isComplete ? ErrorCode.LEADER_NOT_AVAILABLE : errorCode;
+      const id = uuidToString(topicId);
+      topics.set(name, { name, id, isInternal, errorCode: error, partitions: error === ErrorCode.NONE ? partitions : [] });
+    }
+    return { clusterId: response.clusterId ?? '', topics };
+  }
+
+  /** Asks each leader once. `end` is the high watermark, and `stable` is the last stable offset. */
+  async offsets(
+    partitions: readonly PartitionLeader[],
+    which: 'start' | 'end' | 'stable',
+    call: CallOptions,
+  ): Promise<Offsets> {
+    const offsets = new Map<string, number | string>();
+    const setAll = (items: readonly PartitionLeader[], reason: string): void => {
+      for (const { topic, partition } of items) offsets.set(partitionKey(topic, partition), reason);
+    };
+    setAll(partitions, 'The partition has no leader.');
+    const timestamp = which === 'start' ? -2 : -1;
+    const byLeader = Map.groupBy(partitions.filter(({ leader }) => leader >= 0), ({ leader }) => leader);
+    await Promise.all(
+      Array.from(byLeader, async ([leader, led]) => {
+        const topics = Array.from(Map.groupBy(led, ({ topic }) => topic), ([name, ofTopic]) => ({
+          name,
+          partitions: ofTopic.map(({ partition, leaderEpoch }) =>
+            newListOffsetsPartition({ partitionIndex: partition, currentLeaderEpoch: leaderEpoch, timestamp }),
+          ),
+        }));
+        const isolationLevel = Number(which === 'stable');
+        const request = newListOffsetsRequest({ replicaId: -1, isolationLevel, topics, timeoutMs: ATTEMPT_TIMEOUT_MS });
+        try {
+          const { message } = await this.cluster.request(leader, LIST_OFFSETS, request, attempt(call));
+          for (const { name, partitions: results } of message.topics)
+            for (const { partitionIndex, errorCode, offset } of results) {
+              const isKnown = errorCode === ErrorCode.NONE && offset >= 0;
+              const reason = `ListOffsets failed with ${errorName(errorCode)}.`;
+              offsets.set(partitionKey(name, partitionIndex), isKnown ? offset : reason);
+            }
+        } catch (error) {
+          setAll(led, describeError(error));
+        }
+      }),
+    );
+    return offsets;
+  }
+
+  /** Returns the batch that contains `offset`, or else the next one. The offset must be in the log. */
+  async readBatch(at: PartitionLeader, offset: number, call: CallOptions): Promise<Uint8Array | undefined> {
+    const { topic, partition, leader } = at;
+    const partitions = [newFetchPartition({ partition, fetchOffset: offset, partitionMaxBytes: 1 })];
+    const request = newFetchRequest({ minBytes: 1, maxWaitMs: 2000, topics: [{ topic, topicId: ZERO_UUID, partitions }] });
+    const { responses } = await this.request(
+      leader,
+      FETCH,
+      request,
+      (response) => response.errorCode || response.responses[0]?.partitions[0]?.errorCode,
+      { ...call, maxVersion: FETCH_BY_NAME_VERSION },
+    );
+    const bytes = concatRecords(responses[0]?.partitions[0]?.records ?? null);
+    if (bytes.length === 0) return undefined;
+    const failure = checkBatch(bytes, 0, bytes.length, 'log');
+    if (failure === undefined) return bytes.subarray(0, batchEnd(bytes, 0));
+    const message = `The batch at offset ${offset} of ${topic}-${partition} is invalid (${failure}).`;
+    throw new MirrorError(ErrorCode.CORRUPT_MESSAGE, message);
+  }
+
+  /** Returns the largest epoch up to `leaderEpoch` and its end offset, or -1 for both (KIP-101). */
+  async epochEnd(
+    { topic, partition, leader }: PartitionLeader,
+    leaderEpoch: number,
+    call: CallOptions,
+  ): Promise<{ readonly leaderEpoch: number; readonly endOffset: number }> {
+    const partitions = [{ partition, leaderEpoch, currentLeaderEpoch: -1 }];
+    const request = newOffsetForLeaderEpochRequest({ replicaId: -1, topics: [{ topic, partitions }] });
+    const { topics } = await this.request(
+      leader,
+      EPOCH_END,
+      request,
+      (response) => response.topics[0]?.partitions[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR,
+      call,
+    );
+    return topics[0]!.partitions[0]!;
+  }
+
+  /** Sends DescribeMirrors to one broker. Resolves to undefined if the cluster is not Moldau. */
+  async describeMoldau(includeUsers: boolean, call: CallOptions): Promise<DescribeMirrorsResponse | undefined> {
+    if ((await this.cluster.version('any', DESCRIBE_MIRRORS, attempt(call))) === undefined) return undefined;
+    const request = newDescribeMirrorsRequest({ includeUsers });
+    return await this.request('any', DESCRIBE_MIRRORS, request, () => ErrorCode.NONE, call);
+  }
+
+  close(): Promise<void> {
+    return this.cluster.close();
+  }
+}
+
+const attempt = ({ signal, timeout = Infinity }: CallOptions) => ({
+  signal,
+  timeout: Math.min(timeout, ATTEMPT_TIMEOUT_MS),
+  // A short deadline of the caller does not show that the connection is dead.
+  disconnectOnTimeout: timeout >= ATTEMPT_TIMEOUT_MS,
+});

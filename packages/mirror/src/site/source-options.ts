@@ -1,0 +1,116 @@
+// The connection config of a mirror's source: its validation, its stored form, and its client options.
+//
+// Invariant: no message or description contains a password, a token or a private key.
+import type { ConnectOptions } from '@moldau/client';
+import { ErrorCode } from '@moldau/protocol';
+import type { MirrorSasl, MirrorSource } from '@moldau/protocol/messages/alter-mirror';
+import { MirrorError } from '@moldau/protocol/mirror';
+import type { Clock } from '@moldau/runtime';
+
+const PASSWORD_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] as const;
+const MAX_STORED_LENGTH = 512 * 1024;
+const MAX_BROKERS = 100;
+const TOKEN_TIMEOUT_MS = 8000;
+const MAX_TOKEN_RESPONSE_BYTES = 1024 * 1024;
+
+/** A `MirrorSource` whose certificates and key are PEM text. It is stored as encrypted JSON. */
+export interface SourceConfig {
+  readonly brokers: readonly string[];
+  readonly tls?: {
+    readonly ca?: string;
+    readonly cert?: string;
+    readonly key?: string;
+    readonly servername?: string;
+    readonly rejectUnauthorized: boolean;
+  };
+  readonly sasl?: MirrorSasl;
+}
+
+/** Returns the options for the client of the source. */
+export function sourceOptions({ brokers, tls, sasl }: SourceConfig, clock: Clock): ConnectOptions {
+  if (sasl === undefined) return { brokers, tls };
+  const { user: username, password, tokenUrl } = sasl;
+  const mechanism = PASSWORD_MECHANISMS.find((each) => each === sasl.mechanism);
+  if (mechanism !== undefined) return { brokers, tls, sasl: { mechanism, username, password } };
+  const token = () => (tokenUrl === null ? { value: password } : requestToken(tokenUrl, sasl, clock));
+  return { brokers, tls, sasl: { mechanism: 'OAUTHBEARER', token } };
+}
+
+/** @throws MirrorError if the source is invalid. The client checks the addresses and the certificates. */
+export function toSourceConfig({ brokers, tls, sasl }: MirrorSource): SourceConfig {
+  const invalid = (message: string): MirrorError => new MirrorError(ErrorCode.INVALID_REQUEST, message);
+  if (brokers.length > MAX_BROKERS) throw invalid(`A source can have at most ${MAX_BROKERS} addresses.`);
+  if (sasl !== null) {
+    const mechanisms: readonly string[] = [...PASSWORD_MECHANISMS, 'OAUTHBEARER'];
+    if (!mechanisms.includes(sasl.mechanism))
+      throw invalid(`The SASL mechanism must be one of ${mechanisms.join(', ')}.`);
+    if (sasl.tokenUrl !== null && sasl.mechanism !== 'OAUTHBEARER')
+      throw invalid('A token URL needs the SASL mechanism OAUTHBEARER.');
+    const url = sasl.tokenUrl === null ? undefined : URL.parse(sasl.tokenUrl);
+    if (url === null || (url !== undefined && (!/^https?:$/.test(url.protocol) || url.username + url.password !== '')))
+      throw invalid('The token URL must be an HTTP or HTTPS URL without a user name or a password.');
+  }
+  const pem = (name: 'ca' | 'cert' | 'key') => tls?.[name] && { [name]: new TextDecoder().decode(tls[name]) };
+  const config: SourceConfig = {
+    brokers,
+    ...(tls && {
+      tls: {
+        ...pem('ca'),
+        ...pem('cert'),
+        ...pem('key'),
+        ...(tls.serverName !== null && { servername: tls.serverName }),
+        rejectUnauthorized: !tls.insecure,
+      },
+    }),
+    ...(sasl && { sasl }),
+  };
+  if (JSON.stringify(config).length > MAX_STORED_LENGTH)
+    throw invalid(`The connection config of the source exceeds ${MAX_STORED_LENGTH} characters.`);
+  return config;
+}
+
+export function describeSecurity({ tls, sasl }: SourceConfig): string {
+  const transport = tls === undefined ? 'plaintext' : tls.rejectUnauthorized ? 'TLS' : 'TLS without verification';
+  return sasl === undefined ? transport : `${transport}, ${sasl.mechanism}`;
+}
+
+/**
+ * Gets an access token with the client credentials grant (RFC 6749, section 4.4), as Kafka does (KIP-768).
+ * The client caches the token, and calls this again before it expires.
+ */
+async function requestToken(
+  url: string,
+  { user, password, scope }: MirrorSasl,
+  clock: Clock,
+): Promise<{ value: string; expiresAt?: number }> {
+  const startMs = clock.now();
+  const response = await fetch(url, {
+    method: 'POST',
+    headers: {
+      accept: 'application/json',
+      authorization: `Basic ${btoa(`${encodeURIComponent(user)}:${encodeURIComponent(password)}`)}`,
+    },
+    body: new URLSearchParams({ grant_type: 'client_credentials', ...(scope !== null && { scope }) }),
+    redirect: 'error',
+    signal: AbortSignal.timeout(TOKEN_TIMEOUT_MS),
+  });
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of response.body ?? []) {
+    if ((length += chunk.length) > MAX_TOKEN_RESPONSE_BYTES) break;
+    chunks.push(chunk);
+  }
+  // The body is never quoted, because the URL can lead to a service that the operator may not read.
+  const { access_token: value, expires_in: seconds } = parseObject(Buffer.concat(chunks).toString());
+  if (!response.ok || typeof value !== 'string')
+    throw new Error(`the token endpoint responded with the status ${response.status} and no access token`);
+  return Number(seconds) > 0 ? { value, expiresAt: startMs + Number(seconds) * 1000 } : { value };
+}
+
+function parseObject(text: string): Record<string, unknown> {
+  try {
+    return { ...(JSON.parse(text) as object) };
+  } catch {
+    return {};
+  }
+}

@@ -1,0 +1,193 @@
+// The interface between the broker and @moldau/mirror, which must not import each other. The broker stores
+// the state of mirrors and appends their batches. The mirror reads the source, and decides what to append.
+// See docs/internals/mirroring.md.
+//
+// Invariant: only `MirrorTarget.apply` changes the state, and the change is durable when it resolves.
+import type { AlterMirrorRequest, AlterMirrorResponse, MirrorDefinition } from './generated/alter-mirror.ts';
+import type { DescribedMirror, ExportedCredential } from './generated/describe-mirrors.ts';
+
+/** An operation on a mirror has failed. The message is for the operator. */
+export class MirrorError extends Error {
+  override readonly name = 'MirrorError';
+  /** The Kafka error code for the response. */
+  readonly errorCode: number;
+  constructor(errorCode: number, message: string, options?: { cause?: unknown }) {
+    super(message, options);
+    this.errorCode = errorCode;
+  }
+}
+
+/**
+ *   following --> promoting ----> promoted
+ *       +-------> failing-over -> failed-over
+ */
+export type MirrorState = 'following' | 'promoting' | 'failing-over' | 'promoted' | 'failed-over';
+
+export interface Mirror {
+  readonly name: string;
+  readonly state: MirrorState;
+  readonly definition: MirrorDefinition;
+  /** The source's bootstrap addresses. */
+  readonly brokers: readonly string[];
+  /** Describes the connection for display, such as `TLS, SCRAM-SHA-512`. */
+  readonly security: string;
+  /** The result of `MirrorTarget.encrypt` for the connection config. Empty after the mirror has ended. */
+  readonly encryptedSource: string;
+  readonly sourceClusterId: string;
+  /** Every partition had the records that the source had at this time, in ms since the Unix epoch. */
+  readonly completeAsOfMs: number;
+  /** The topics that were made writable ahead of the others. The mirror does not copy them again. */
+  readonly releasedTopics: readonly string[];
+}
+
+/** Why a partition is no longer copied. */
+export interface PartitionStop {
+  readonly reason: 'diverged' | 'expired';
+  readonly message: string;
+}
+
+export interface MirroredTopic {
+  readonly mirror: string;
+  /** The topic's id in the source, which is all zeros before Kafka 2.8. */
+  readonly sourceId: string;
+  /** When the mirror began to copy the topic, in ms since the Unix epoch. */
+  readonly sinceMs: number;
+  /** The source's end offset of each partition at `sinceMs`. */
+  readonly initialEnds: readonly number[];
+  /** The stopped partitions, by index. */
+  readonly stopped: Readonly<Record<number, PartitionStop>>;
+  /** True from the end of the copying until the topic is writable. */
+  readonly isClosing: boolean;
+}
+
+/** The part of the cluster's metadata that describes mirrors. */
+export interface MirrorImage {
+  readonly mirrors: ReadonlyMap<string, Mirror>;
+  /** The read-only topics, by name. */
+  readonly mirroredTopics: ReadonlyMap<string, MirroredTopic>;
+  /** Maps the key of each copied ACL, user, quota and group config to the name of its mirror. */
+  readonly mirroredEntries: ReadonlyMap<string, string>;
+}
+
+/** A topic as the source describes it. */
+export interface SourceTopic {
+  readonly name: string;
+  readonly id: string;
+  /** The leader epoch of each partition. */
+  readonly leaderEpochs: readonly number[];
+  /** The end offset of each partition. It is used only if the topic is not mirrored yet. */
+  readonly endOffsets: readonly number[];
+  /** The effective configs. `isOverride` is true for those that are set on the topic itself. */
+  readonly configs: readonly { readonly name: string; readonly value: string; readonly isOverride: boolean }[];
+  /** What to do with a writable topic that has this name, and its id. By default, it is left alone. */
+  readonly existing?: { readonly action: 'attach' | 'replace'; readonly id: string } | undefined;
+}
+
+export type MirrorCommand =
+  /** Stores a new mirror, or replaces the definition and the source of one that is following. */
+  | { readonly kind: 'create' | 'update'; readonly mirror: Mirror }
+  | { readonly kind: 'delete' }
+  /** Creates the topics, and adds their partitions and configs. */
+  | { readonly kind: 'follow'; readonly topics: readonly SourceTopic[] }
+  /** Moves the cluster's producer ids away from the source's. `sourceNextId` is 0 if it is unknown. */
+  | { readonly kind: 'separate-producer-ids'; readonly sourceNextId: number }
+  | {
+      readonly kind: 'stop';
+      readonly topic: string;
+      readonly topicId: string;
+      readonly partition: number;
+      readonly stop: PartitionStop;
+    }
+  | { readonly kind: 'record-progress'; readonly completeAsOfMs: number }
+  /** Adds and removes keys of `mirroredEntries`. */
+  | { readonly kind: 'claim'; readonly added: readonly string[]; readonly removed: readonly string[] }
+  | {
+      readonly kind: 'set-users';
+      readonly added: readonly ExportedCredential[];
+      readonly removed: readonly ExportedCredential[];
+    }
+  /** Ends the copying of some topics, or of the whole mirror. It fences appends by raising the epochs. */
+  | {
+      readonly kind: 'close';
+      readonly scope: { readonly topics: readonly string[] } | { readonly state: 'promoting' | 'failing-over' };
+    }
+  /** Makes closing topics writable. */
+  | { readonly kind: 'release'; readonly topics: readonly string[] };
+
+/** Something of a topic that a command did not copy. */
+export interface TopicNotice {
+  readonly kind: 'topic-skipped' | 'config-skipped';
+  readonly topic: string;
+  readonly message: string;
+}
+
+export interface TargetTopic {
+  readonly id: string;
+  readonly partitions: readonly { readonly leader: number; readonly leaderEpoch: number }[];
+}
+
+/** The broker process, as a mirror sees it. */
+export interface MirrorTarget {
+  readonly image: MirrorImage & {
+    readonly clusterId: string;
+    readonly topics: ReadonlyMap<string, TargetTopic>;
+    /** Producer ids below this one were allocated before the first mirror, and can equal a source's. */
+    readonly sharedProducerIdsBelow: number;
+  };
+  readonly brokerIds: readonly number[];
+  /** True in the one process that follows the source's metadata and runs the operations. */
+  readonly isCoordinator: boolean;
+  /** The topic of the built-in schema registry. */
+  readonly schemasTopic: string;
+  /** @throws MirrorError */
+  apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]>;
+  /** Returns undefined unless the topic is mirrored, and this process leads and has opened the partition. */
+  openLog(topic: string, partition: number): MirroredLog | undefined;
+  /** Compiles a regular expression that matches whole names. Returns undefined if it is invalid or large. */
+  compilePattern(expression: string): { matches(name: string): boolean } | undefined;
+  encrypt(mirror: string, text: string): Promise<string>;
+  /** @throws MirrorError if the cluster's key is not the one that has encrypted the text */
+  decrypt(mirror: string, encrypted: string): Promise<string>;
+}
+
+export interface OpenTransaction {
+  readonly producerId: number;
+  readonly firstOffset: number;
+}
+
+/** The log of a mirrored partition in one leader epoch. Every method can throw a MirrorError. */
+export interface MirroredLog {
+  readonly leaderEpoch: number;
+  /** False once the leader epoch has changed, or the topic is no longer mirrored. */
+  readonly isOpen: boolean;
+  readonly startOffset: number;
+  /** Includes batches that are not durable yet. It decreases if their write fails. */
+  readonly endOffset: number;
+  readonly durableEndOffset: number;
+  /** The topic's `delete.retention.ms`, or undefined if the topic is not compacted. */
+  readonly tombstoneRetentionMs: number | undefined;
+  /** Resolves to the batch that contains the last offset, or to undefined if it has been removed. */
+  readLastBatch(): Promise<Uint8Array | undefined>;
+  /** Appends a valid batch that starts at or after `endOffset`. Its bytes must never change. */
+  append(batch: Uint8Array): void;
+  /** Advances the end offset over records that compaction has removed. */
+  extendTo(offset: number): void;
+  /** Like `extendTo`, for records that have expired. It aborts open transactions, whose markers are lost. */
+  skipTo(offset: number): void;
+  /** Resolves when all appended batches are durable or have failed. */
+  flush(): Promise<void>;
+  deleteBefore(offset: number): Promise<void>;
+  /** Aborts the open transactions of a closing topic, and resolves to them once that is durable. */
+  seal(): Promise<readonly OpenTransaction[]>;
+}
+
+/** The mirrors of one process, as the broker sees them. */
+export interface HostedMirrors {
+  /** Called after the metadata has changed. */
+  update(): void;
+  /** Handles a request that the broker has authorized. Never rejects for an invalid request. */
+  alter(request: AlterMirrorRequest): Promise<AlterMirrorResponse>;
+  /** Describes all mirrors, with the partitions that this broker leads if `brokerId` is set. */
+  describe(brokerId: number | undefined): DescribedMirror[];
+  close(): Promise<void>;
+}
