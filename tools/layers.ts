@@ -105,8 +105,16 @@ const modules: Record<string, readonly string[]> = {
     'errors',
   ],
   mirror: [
- 'mirror-service.ts', 'mirror-metrics.ts', 'operations', 'running-mirror.ts', 'follow', 'copy', 'site', 'admin.ts', 'finding.ts'
-],
+    'mirror-service.ts',
+    'mirror-metrics.ts',
+    'operations',
+    'running-mirror.ts',
+    'follow',
+    'copy',
+    'site',
+    'admin.ts',
+    'finding.ts',
+  ],
   streams: [
     'index.ts',
     'admin.ts',

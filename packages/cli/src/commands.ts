@@ -151,7 +151,7 @@ export const COMMANDS: CommandTable = {
       },
       status: {
         summary: 'show the lag and the problems of mirrors',
-aliases: ['list', 'ls'],
+        aliases: ['list', 'ls'],
         add: async (parent) => (await import('./mirror/status.ts')).addMirrorStatus(parent),
       },
       promote: {

@@ -3,7 +3,13 @@
 // Each broker reports the partitions that it leads, and only the coordinator has notices. `describeMirrors`
 // merges the responses.
 import { KafkaError } from '@moldau/client';
-import { AdminContext, type CallOptions, executeOnBrokers, executeOne, fetchBrokerIds } from '@moldau/client/admin';
+import {
+  AdminContext,
+  type CallOptions,
+  executeOnBrokers,
+  executeOne,
+  fetchBrokerIds,
+} from '@moldau/client/admin';
 import type { OpenCluster } from '@moldau/client/cluster';
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -82,7 +88,10 @@ export type MirrorStatus = Omit<DescribedMirror, 'topics'> & { readonly topics: 
  */
 export async function describeMirrors(cluster: OpenCluster, call: CallOptions = {}): Promise<MirrorStatus[]> {
   const responses = await askBrokers(cluster, true, call);
-  const byName = Map.groupBy(responses.flatMap(({ mirrors }) => mirrors), ({ name }) => name);
+  const byName = Map.groupBy(
+    responses.flatMap(({ mirrors }) => mirrors),
+    ({ name }) => name,
+  );
   return Array.from(byName.values(), (reports) => ({
     ...reports[0]!,
     notices: reports.find(({ notices }) => notices.length > 0)?.notices ?? [],
@@ -102,7 +111,8 @@ export async function askBrokers(
     description,
     await fetchBrokerIds(context, description, call),
     async (broker, options) => {
-      if ((await cluster.version(broker, DESCRIBE_MIRRORS, options)) === undefined) return { value: undefined };
+      if ((await cluster.version(broker, DESCRIBE_MIRRORS, options)) === undefined)
+        return { value: undefined };
       const request = newDescribeMirrorsRequest({ includePartitions });
       const { message } = await context.request(broker, DESCRIBE_MIRRORS, request, options);
       const { errorCode, errorMessage } = message;
@@ -135,7 +145,10 @@ export async function alterMirror(
     async (_, options) => {
       const coordinator = Math.min(...(await fetchBrokerIds(context, description, options)));
       if ((await cluster.version(coordinator, ALTER_MIRROR, options)) === undefined)
-        return { errorCode: ErrorCode.UNSUPPORTED_VERSION, message: 'Only a Moldau cluster can run a mirror.' };
+        return {
+          errorCode: ErrorCode.UNSUPPORTED_VERSION,
+          message: 'Only a Moldau cluster can run a mirror.',
+        };
       const message = newAlterMirrorRequest({ ...request, timeoutMs: Math.ceil(timeoutMs) });
       const waiting = { signal, timeout: timeoutMs + RESPONSE_GRACE_MS, connectionKey: 'group' } as const;
       try {
@@ -158,23 +171,27 @@ export async function alterMirror(
 export const lagRecords = ({ endOffset, sourceEndOffset }: DescribedPartition): number =>
   Math.max(0, sourceEndOffset - endOffset);
 
-const byNames = (a: { readonly name: string }, b: { readonly name: string }): number => (a.name < b.name ? -1 : 1);
+const byNames = (a: { readonly name: string }, b: { readonly name: string }): number =>
+  a.name < b.name ? -1 : 1;
 
 function mergeTopics(reports: DescribedMirror['topics']): TopicStatus[] {
-  return Array.from(Map.groupBy(reports, ({ name }) => name), ([name, ofTopic]) => {
-    const length = Math.max(...ofTopic.map(({ partitionCount }) => partitionCount));
-    const partitions = Array.from({ length }, (_, partition) =>
-      newDescribedPartition({ partition, state: 'unknown', leaderEpoch: -1 }),
-    );
-    // A former leader can still report a partition.
-    for (const reported of ofTopic.flatMap((topic) => topic.partitions))
-      if (reported.leaderEpoch > partitions[reported.partition]!.leaderEpoch)
-        partitions[reported.partition] = reported;
-    return {
-      name,
-      lagRecords: partitions.reduce((sum, each) => sum + lagRecords(each), 0),
-      lagMs: partitions.reduce((max, { lagMs }) => Math.max(max, lagMs), 0),
-      partitions: partitions as PartitionStatus[],
-    };
-  }).sort(byNames);
+  return Array.from(
+    Map.groupBy(reports, ({ name }) => name),
+    ([name, ofTopic]) => {
+      const length = Math.max(...ofTopic.map(({ partitionCount }) => partitionCount));
+      const partitions = Array.from({ length }, (_, partition) =>
+        newDescribedPartition({ partition, state: 'unknown', leaderEpoch: -1 }),
+      );
+      // A former leader can still report a partition.
+      for (const reported of ofTopic.flatMap((topic) => topic.partitions))
+        if (reported.leaderEpoch > partitions[reported.partition]!.leaderEpoch)
+          partitions[reported.partition] = reported;
+      return {
+        name,
+        lagRecords: partitions.reduce((sum, each) => sum + lagRecords(each), 0),
+        lagMs: partitions.reduce((max, { lagMs }) => Math.max(max, lagMs), 0),
+        partitions: partitions as PartitionStatus[],
+      };
+    },
+  ).sort(byNames);
 }

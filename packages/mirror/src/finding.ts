@@ -61,5 +61,9 @@ export function describeError(error: unknown): string {
   return shorten(isExpected ? error.message : `Unexpected error: ${String(error)}`);
 }
 
+/** Joins the first few names, and counts the others. */
+export const listSome = (names: readonly string[]): string =>
+  names.slice(0, 3).join(', ') + (names.length > 3 ? ` and ${names.length - 3} more` : '');
+
 const shorten = (text: string): string =>
   text.length <= MAX_MESSAGE_LENGTH ? text : `${text.slice(0, MAX_MESSAGE_LENGTH)}…`;

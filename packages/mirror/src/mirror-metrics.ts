@@ -20,7 +20,10 @@ export const MIRROR_METRICS = defineMetrics('Mirrors', {
     'Partitions that are no longer copied, because the source has truncated, deleted or recreated them, or ' +
       'their records have expired.',
   ),
-  moldau_mirror_fetched_bytes_total: counter(['mirror'], 'Bytes of batches that were fetched from the source.'),
+  moldau_mirror_fetched_bytes_total: counter(
+    ['mirror'],
+    'Bytes of batches that were fetched from the source.',
+  ),
   moldau_mirror_problems: gauge(
     ['mirror'],
     'Topics, groups, ACLs and other entries that the mirror fails to copy, or 1 if it cannot read the ' +
@@ -58,8 +61,12 @@ export function mirrorMetrics(mirrors: readonly MirrorSample[]): MetricFamily[] 
     labelValues: mirrors.map((mirror) => mirror.name),
   });
   return [
-    byTopic('moldau_mirror_lag_records', ({ active }) => active.reduce((sum, each) => sum + lagRecords(each), 0)),
-    byTopic('moldau_mirror_lag_seconds', ({ active }) => active.reduce((max, { lagMs }) => Math.max(max, lagMs / 1000), 0)),
+    byTopic('moldau_mirror_lag_records', ({ active }) =>
+      active.reduce((sum, each) => sum + lagRecords(each), 0),
+    ),
+    byTopic('moldau_mirror_lag_seconds', ({ active }) =>
+      active.reduce((max, { lagMs }) => Math.max(max, lagMs / 1000), 0),
+    ),
     byTopic('moldau_mirror_stopped_partitions', ({ count, active }) => count - active.length),
     byMirror('moldau_mirror_fetched_bytes_total', ({ fetchedBytes }) => fetchedBytes),
     byMirror('moldau_mirror_problems', ({ problems }) => problems),

@@ -8,7 +8,11 @@ import { type ConnectOptions, KafkaError } from '@moldau/client';
 import type { MetricFamily } from '@moldau/metrics';
 import { KeyedMutex } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
-import { type AlterMirrorRequest, type AlterMirrorResponse, newAlterMirrorResponse } from '@moldau/protocol/messages/alter-mirror';
+import {
+  type AlterMirrorRequest,
+  type AlterMirrorResponse,
+  newAlterMirrorResponse,
+} from '@moldau/protocol/messages/alter-mirror';
 import type { DescribedMirror } from '@moldau/protocol/messages/describe-mirrors';
 import { type HostedMirrors, type Mirror, MirrorError } from '@moldau/protocol/mirror';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
@@ -46,19 +50,22 @@ export class MirrorService implements HostedMirrors {
 
   update(): void {
     const { mirrors } = this.#environment.target.image;
-    const isActive = (name: string): boolean => !this.#isClosed && (mirrors.get(name)?.encryptedSource ?? '') !== '';
+    const isActive = (name: string): boolean =>
+      !this.#isClosed && (mirrors.get(name)?.encryptedSource ?? '') !== '';
     for (const [name, running] of this.#running) {
       if (isActive(name)) running.copier.reconcile();
       else this.#stop(running);
     }
     for (const name of mirrors.keys())
-      if (isActive(name) && !this.#running.has(name)) this.#running.set(name, new RunningMirror(name, this.#environment));
+      if (isActive(name) && !this.#running.has(name))
+        this.#running.set(name, new RunningMirror(name, this.#environment));
   }
 
   async alter(request: AlterMirrorRequest): Promise<AlterMirrorResponse> {
     const { target, logger } = this.#environment;
     const { name: mirror, operation } = request;
-    if (!target.isCoordinator || this.#isClosed) return newAlterMirrorResponse({ errorCode: ErrorCode.NOT_CONTROLLER });
+    if (!target.isCoordinator || this.#isClosed)
+      return newAlterMirrorResponse({ errorCode: ErrorCode.NOT_CONTROLLER });
     try {
       const { isApplied, topics, findings } = await this.#operations.run(mirror, () => this.#alter(request));
       if (isApplied) logger.info({ event: 'mirror.altered', mirror, operation }, 'mirror operation applied');
@@ -67,7 +74,7 @@ export class MirrorService implements HostedMirrors {
       if (!(err instanceof MirrorError || err instanceof KafkaError))
         logger.error({ event: 'mirror.operation_failed', mirror, operation, err }, 'mirror operation failed');
       // The code of a KafkaError can be the source's, and the client would take it for this cluster's.
-      const errorCode = err instanceof MirrorError ? err.errorCode : ErrorCode.INVALID_CONFIG;
+      const errorCode = err instanceof MirrorError ? err.errorCode : ErrorCode.INVALID_REQUEST;
       return newAlterMirrorResponse({ errorCode, errorMessage: describeError(err) });
     }
   }
@@ -88,7 +95,9 @@ export class MirrorService implements HostedMirrors {
       [...this.#running.values()].flatMap(({ name, copier, findings }) => {
         const mirror = image.mirrors.get(name);
         if (mirror === undefined) return [];
-        const topics = this.#describeTopics(mirror, brokerIds).filter(({ partitions }) => partitions.length > 0);
+        const topics = this.#describeTopics(mirror, brokerIds).filter(
+          ({ partitions }) => partitions.length > 0,
+        );
         const problems = findings.filter(({ isBlocking }) => isBlocking).length;
         return [{ name, fetchedBytes: copier.fetchedBytes, problems, topics }];
       }),
@@ -113,7 +122,9 @@ export class MirrorService implements HostedMirrors {
     const copier = this.#running.get(mirror.name)?.copier;
     return listMirroredTopics({ target, mirror }).map((name) => {
       const { partitions: all } = target.image.topics.get(name)!;
-      const partitions = all.flatMap(({ leader }, index) => (leaders.includes(leader) ? (copier?.describe(name, index) ?? []) : []));
+      const partitions = all.flatMap(({ leader }, index) =>
+        leaders.includes(leader) ? (copier?.describe(name, index) ?? []) : [],
+      );
       return { name, partitionCount: all.length, partitions };
     });
   }
@@ -122,14 +133,22 @@ export class MirrorService implements HostedMirrors {
     const { target, logger } = this.#environment;
     const { name, operation, dryRun, timeoutMs, quietMs, selectedTopics } = request;
     const invalid = (message: string): MirrorError => new MirrorError(ErrorCode.INVALID_REQUEST, message);
-    if (timeoutMs <= 0 || timeoutMs > MAX_TIMEOUT_MS) throw invalid(`The timeout must be between 1 and ${MAX_TIMEOUT_MS} ms.`);
+    if (timeoutMs <= 0 || timeoutMs > MAX_TIMEOUT_MS)
+      throw invalid(`The timeout must be between 1 and ${MAX_TIMEOUT_MS} ms.`);
     const mirror = target.image.mirrors.get(name);
     if (operation === 'create') {
       if (mirror === undefined) return await this.#define(request, undefined);
-      const advice = mirror.state === 'following' ? 'Change it with "moldau mirror update"' : 'Remove it with "moldau mirror delete"';
-      throw new MirrorError(ErrorCode.DUPLICATE_RESOURCE, `The mirror ${name} already exists. ${advice}, or choose another name.`);
+      const advice =
+        mirror.state === 'following'
+          ? 'Change it with "moldau mirror update"'
+          : 'Remove it with "moldau mirror delete"';
+      throw new MirrorError(
+        ErrorCode.DUPLICATE_RESOURCE,
+        `The mirror ${name} already exists. ${advice}, or choose another name.`,
+      );
     }
-    if (mirror === undefined) throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${name}.`);
+    if (mirror === undefined)
+      throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${name}.`);
     if (operation === 'delete') {
       if (!dryRun) await target.apply(name, { kind: 'delete' });
       return { isApplied: !dryRun, topics: [], findings: [] };
@@ -138,7 +157,9 @@ export class MirrorService implements HostedMirrors {
     if (operation === 'update') return await this.#define(request, mirror);
     if (operation !== 'promote' && operation !== 'failover') throw invalid('The operation is unknown.');
     if (operation === 'promote' && (quietMs < MIN_QUIET_MS || quietMs >= timeoutMs))
-      throw invalid(`The quiet period must be at least ${MIN_QUIET_MS} ms, and shorter than the timeout of ${timeoutMs} ms.`);
+      throw invalid(
+        `The quiet period must be at least ${MIN_QUIET_MS} ms, and shorter than the timeout of ${timeoutMs} ms.`,
+      );
     const matches = selectedTopics === null ? () => true : compilePatterns(selectedTopics, target);
     const isSelected = (topic: string): boolean => matches(scheduleTargetOf(topic) ?? topic);
     if (selectedTopics !== null && !listMirroredTopics({ target, mirror }).some(isSelected))
@@ -150,11 +171,19 @@ export class MirrorService implements HostedMirrors {
   }
 
   async #define(request: AlterMirrorRequest, before: Mirror | undefined): Promise<CutOverResult> {
-    const { mirror, topics, existing, findings: found } = await defineMirror(this.#environment, request, before);
+    const {
+      mirror,
+      topics,
+      existing,
+      findings: found,
+    } = await defineMirror(this.#environment, request, before);
     const findings = found.map((each): Finding =>
-      each.isBlocking && request.discardDivergent ? { ...each, kind: 'discarded-records', isBlocking: false } : each,
+      each.isBlocking && request.discardDivergent
+        ? { ...each, kind: 'discarded-records', isBlocking: false }
+        : each,
     );
-    if (request.dryRun || findings.some(({ isBlocking }) => isBlocking)) return { isApplied: false, topics, findings };
+    if (request.dryRun || findings.some(({ isBlocking }) => isBlocking))
+      return { isApplied: false, topics, findings };
     const { target, logger } = this.#environment;
     const discarded = findings.filter(({ kind }) => kind === 'discarded-records');
     if (discarded.length > 0)
@@ -179,7 +208,8 @@ export class MirrorService implements HostedMirrors {
   #require(name: string): RunningMirror {
     this.update();
     const running = this.#running.get(name);
-    if (running === undefined) throw new MirrorError(ErrorCode.BROKER_NOT_AVAILABLE, 'The broker is shutting down.');
+    if (running === undefined)
+      throw new MirrorError(ErrorCode.BROKER_NOT_AVAILABLE, 'The broker is shutting down.');
     return running;
   }
 }

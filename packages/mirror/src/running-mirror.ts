@@ -65,7 +65,8 @@ export class RunningMirror {
   /** @throws MirrorError if the mirror no longer exists, or its connection config cannot be decrypted */
   async openSource(): Promise<Site> {
     const { encryptedSource: encrypted } = this.#mirror;
-    if (this.#closed.signal.aborted) throw new MirrorError(ErrorCode.BROKER_NOT_AVAILABLE, 'The mirror has stopped.');
+    if (this.#closed.signal.aborted)
+      throw new MirrorError(ErrorCode.BROKER_NOT_AVAILABLE, 'The mirror has stopped.');
     if (this.#source?.encrypted !== encrypted) {
       void this.#closeSource();
       const site = this.#environment.target
@@ -78,7 +79,10 @@ export class RunningMirror {
   }
 
   /** Runs an operation instead of the periodic work. Its requests are aborted after `timeoutMs`. */
-  async exclusively<Result>(timeoutMs: number, work: (context: () => LocalContext) => Promise<Result>): Promise<Result> {
+  async exclusively<Result>(
+    timeoutMs: number,
+    work: (context: () => LocalContext) => Promise<Result>,
+  ): Promise<Result> {
     const deadline = new AbortController();
     const timer = this.#environment.clock.setTimer(timeoutMs, () => deadline.abort());
     const signal = AbortSignal.any([deadline.signal, this.#closed.signal]);
@@ -88,8 +92,13 @@ export class RunningMirror {
     } catch (cause) {
       if (!deadline.signal.aborted || cause instanceof MirrorError) throw cause;
       const reason = (await this.#source?.site.catch(() => undefined))?.cluster.unreachable;
-      const hint = reason === undefined ? 'Raise --timeout.' : `The source is unreachable: ${describeError(reason)}`;
-      throw new MirrorError(ErrorCode.REQUEST_TIMED_OUT, `The operation took more than ${timeoutMs} ms. ${hint}`, { cause });
+      const hint =
+        reason === undefined ? 'Raise --timeout.' : `The source is unreachable: ${describeError(reason)}`;
+      throw new MirrorError(
+        ErrorCode.REQUEST_TIMED_OUT,
+        `The operation took more than ${timeoutMs} ms. ${hint}`,
+        { cause },
+      );
     } finally {
       timer.cancel();
     }
@@ -105,7 +114,8 @@ export class RunningMirror {
 
   get #mirror(): Mirror {
     const mirror = this.#environment.target.image.mirrors.get(this.name);
-    if (mirror === undefined) throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${this.name}.`);
+    if (mirror === undefined)
+      throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${this.name}.`);
     return mirror;
   }
 
@@ -113,12 +123,16 @@ export class RunningMirror {
     const { target, local, clock } = this.#environment;
     const mirror = this.#mirror;
     const { definition } = mirror;
-    if (this.#selection?.definition !== definition) this.#selection = { definition, value: new Selection(definition, target) };
+    if (this.#selection?.definition !== definition)
+      this.#selection = { definition, value: new Selection(definition, target) };
     return { mirror, selection: this.#selection.value, target, local, clock, call: { signal } };
   }
 
   async #closeSource(): Promise<void> {
-    await this.#source?.site.then((site) => site.close(), () => {});
+    await this.#source?.site.then(
+      (site) => site.close(),
+      () => {},
+    );
   }
 
   async #run(): Promise<void> {
@@ -130,11 +144,18 @@ export class RunningMirror {
       await this.#mutex.run(async () => {
         if (!target.isCoordinator || this.#closed.signal.aborted) return void (this.findings = []);
         const { signal } = (this.#round = new AbortController());
-        const findings = await this.#runRound(signal).catch((error: unknown) => [finding('source-error', describeError(error))]);
+        const findings = await this.#runRound(signal).catch((error: unknown) => [
+          finding('source-error', describeError(error)),
+        ]);
         if (signal.aborted) return;
-        const [before, problem] = [this.findings, findings].map((all) => all.find(({ isBlocking }) => isBlocking));
+        const [before, problem] = [this.findings, findings].map((all) =>
+          all.find(({ isBlocking }) => isBlocking),
+        );
         if (problem !== undefined && before === undefined)
-          logger.warn({ event: 'mirror.incomplete', mirror, problem }, 'mirror cannot copy everything, will retry');
+          logger.warn(
+            { event: 'mirror.incomplete', mirror, problem },
+            'mirror cannot copy everything, will retry',
+          );
         if (problem === undefined && before !== undefined)
           logger.info({ event: 'mirror.recovered', mirror }, 'mirror copies everything again');
         this.findings = findings;
@@ -147,13 +168,16 @@ export class RunningMirror {
     const { clock, logger } = this.#environment;
     await releaseClosingTopics(this.#context(signal), logger);
     if (this.#mirror.state !== 'following') return [];
-    if (clock.monotonic() - this.#maintainedAtMs >= MAINTENANCE_INTERVAL_MS) await this.#maintain(this.#context(signal));
+    if (clock.monotonic() - this.#maintainedAtMs >= MAINTENANCE_INTERVAL_MS)
+      await this.#maintain(this.#context(signal));
     const context = { ...this.#context(signal), source: await this.openSource() };
     const view = await this.follower.followTopics(context);
     const atMs = clock.now();
     const { findings } = await this.follower.followState(context, view, false);
     // A busy group is often slightly ahead of the copy. That matters only for a failover.
-    const { clamped = [], other = [] } = Object.groupBy(findings, ({ kind }) => (kind === 'offsets-clamped' ? 'clamped' : 'other'));
+    const { clamped = [], other = [] } = Object.groupBy(findings, ({ kind }) =>
+      kind === 'offsets-clamped' ? 'clamped' : 'other',
+    );
     if (!view.isReplaced) this.lastCopy = { atMs, clamped };
     return [...view.findings, ...other];
   }
@@ -163,7 +187,9 @@ export class RunningMirror {
     const nowMs = clock.now();
     const topics = listMirroredTopics(context);
     const status = (await describeMirrors(local.cluster, call)).find(({ name }) => name === this.name);
-    const partitions = status?.topics.flatMap((topic) => topic.partitions).filter(({ state }) => !STOPPED_STATES.has(state)) ?? [];
+    const partitions =
+      status?.topics.flatMap((topic) => topic.partitions).filter(({ state }) => !STOPPED_STATES.has(state)) ??
+      [];
     const lagMs = partitions.reduce((max, each) => Math.max(max, each.lagMs, each.contactAgeMs), 0);
     const completeAsOfMs = Math.floor(nowMs - lagMs);
     const isKnown = partitions.length > 0 && partitions.every(({ contactAgeMs }) => contactAgeMs >= 0);
@@ -175,7 +201,11 @@ export class RunningMirror {
 }
 
 /** @throws KafkaError INVALID_ARGUMENT if an address or a certificate is invalid */
-export function connectSource(name: string, config: SourceConfig, { clock, sourceRuntime }: MirrorEnvironment): Site {
+export function connectSource(
+  name: string,
+  config: SourceConfig,
+  { clock, sourceRuntime }: MirrorEnvironment,
+): Site {
   const runtime = sourceRuntime ?? { clock };
   return new Site({ ...sourceOptions(config, clock), clientId: `moldau-mirror-${name}`, runtime });
 }

@@ -15,7 +15,10 @@ export {
   CONNECT_ASSIGNOR,
   GROUP_STALLED_AFTER_MS,
   OVERRIDE_STATIC_PASSWORD,
-  overridesStaticPassword,isExtensionApi,isMirroredOffset,MIRRORED_OFFSET,
+  overridesStaticPassword,
+  isExtensionApi,
+  isMirroredOffset,
+  MIRRORED_OFFSET,
   SCHEMAS_MAX_BATCH_BYTES,
 } from './conventions.ts';
 export { ApiKey, type ApiName, APIS } from './generated/apis.ts';

@@ -78,7 +78,11 @@ export interface SourceTopic {
   /** The end offset of each partition. It is used only if the topic is not mirrored yet. */
   readonly endOffsets: readonly number[];
   /** The effective configs. `isOverride` is true for those that are set on the topic itself. */
-  readonly configs: readonly { readonly name: string; readonly value: string; readonly isOverride: boolean }[];
+  readonly configs: readonly {
+    readonly name: string;
+    readonly value: string;
+    readonly isOverride: boolean;
+  }[];
   /** What to do with a writable topic that has this name, and its id. By default, it is left alone. */
   readonly existing?: { readonly action: 'attach' | 'replace'; readonly id: string } | undefined;
 }
@@ -109,7 +113,9 @@ export type MirrorCommand =
   /** Ends the copying of some topics, or of the whole mirror. It fences appends by raising the epochs. */
   | {
       readonly kind: 'close';
-      readonly scope: { readonly topics: readonly string[] } | { readonly state: 'promoting' | 'failing-over' };
+      readonly scope:
+        | { readonly topics: readonly string[] }
+        | { readonly state: 'promoting' | 'failing-over' };
     }
   /** Makes closing topics writable. */
   | { readonly kind: 'release'; readonly topics: readonly string[] };

@@ -149,7 +149,9 @@ export class MirroredPartition implements MirroredLog {
       // The new epoch fences a producer that continues its transaction on this cluster.
       const producerEpoch = Math.min(epoch + 1, MAX_PRODUCER_EPOCH);
       const marker = { producerId, producerEpoch, coordinatorEpoch, committed: false, transactionVersion: 0 };
-      return new Promise<AppendResult>((done) => this.#partition.appendMarker(marker, this.leaderEpoch, done));
+      return new Promise<AppendResult>((done) =>
+        this.#partition.appendMarker(marker, this.leaderEpoch, done),
+      );
     });
     const failed = (await Promise.all(outcomes)).find(({ error }) => error !== ErrorCode.NONE);
     if (failed !== undefined)
@@ -190,4 +192,6 @@ export class MirroredPartition implements MirroredLog {
 }
 
 const toMirrorError = (cause: unknown): unknown =>
-  cause instanceof LogError ? new MirrorError(ErrorCode.KAFKA_STORAGE_ERROR, cause.message, { cause }) : cause;
+  cause instanceof LogError
+    ? new MirrorError(ErrorCode.KAFKA_STORAGE_ERROR, cause.message, { cause })
+    : cause;

@@ -394,8 +394,8 @@ export class Partition implements LogObserver, AppendTarget {
   }
 
   /**
-   * Appends a batch of a mirror's source unchanged. Unlike `importBatch`, it can be rolled back, and it fences
-   * the appends of earlier leader epochs.
+   * Appends a batch of a mirror's source unchanged. Unlike `importBatch`, it can be rolled back, and it
+   * fences the appends of earlier leader epochs.
    * @throws LogError if the batch was not added
    */
   appendCopy(batch: AppendedBatch, leaderEpoch: number): void {

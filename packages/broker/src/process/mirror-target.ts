@@ -69,7 +69,8 @@ export class BrokerMirrorTarget implements MirrorTarget {
     const { partitions, clock } = this.#options.context;
     const topic = this.image.topics.get(name);
     const state = topic?.partitions[index];
-    if (topic === undefined || state === undefined || !this.brokerIds.includes(state.leader)) return undefined;
+    if (topic === undefined || state === undefined || !this.brokerIds.includes(state.leader))
+      return undefined;
     const partition = partitions.get(topic.id, index);
     const log = partition && new MirroredPartition(partition, state.leaderEpoch, () => this.image, clock);
     return log?.isOpen === true ? log : undefined;
@@ -87,7 +88,7 @@ export class BrokerMirrorTarget implements MirrorTarget {
     const text = (await this.#openCipher()).decrypt(mirror, encrypted);
     if (text !== encrypted) return text;
     throw new MirrorError(
-      ErrorCode.INVALID_CONFIG,
+      ErrorCode.INVALID_REQUEST,
       'The connection config cannot be decrypted, because the key has changed. Set the config again with ' +
         `"moldau mirror update ${mirror} --from ...".`,
     );
@@ -99,7 +100,9 @@ export class BrokerMirrorTarget implements MirrorTarget {
       (cause: unknown) => {
         this.#cipher = undefined;
         if (!(cause instanceof DiskError)) throw cause;
-        throw new MirrorError(ErrorCode.KAFKA_STORAGE_ERROR, `Cannot use ${KEY_FILE}: ${cause.message}`, { cause });
+        throw new MirrorError(ErrorCode.KAFKA_STORAGE_ERROR, `Cannot use ${KEY_FILE}: ${cause.message}`, {
+          cause,
+        });
       },
     ));
   }

@@ -121,7 +121,9 @@ export interface StartOptions {
    */
   readonly loadScheduler?: ((running: RunningBrokers) => Promise<HostedScheduler>) | undefined;
   /** Called when the cluster first needs a mirror. Without this function, mirrored topics are not updated. */
-  readonly loadMirrors?: ((running: RunningBrokers, target: MirrorTarget) => Promise<LoadedMirrors>) | undefined;
+  readonly loadMirrors?:
+    | ((running: RunningBrokers, target: MirrorTarget) => Promise<LoadedMirrors>)
+    | undefined;
   /** A test hook that sees every request before the request's handler does. */
   readonly interceptor?: RequestInterceptor;
 }

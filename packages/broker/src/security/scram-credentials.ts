@@ -168,7 +168,12 @@ function validateUser(user: string, mechanism: number): Outcome | undefined {
   return undefined;
 }
 
-function validateUpsertion({ name, mechanism, iterations, salt }: Omit<CredentialUpsertion, 'saltedPassword'>): Outcome | undefined {
+function validateUpsertion({
+  name,
+  mechanism,
+  iterations,
+  salt,
+}: Omit<CredentialUpsertion, 'saltedPassword'>): Outcome | undefined {
   const error = validateUser(name, mechanism);
   if (error !== undefined) return error;
   if (iterations < MIN_ITERATIONS)
@@ -314,7 +319,10 @@ export function importCredentials(
   for (const { user, mechanism, iterations, salt, storedKey, serverKey } of added) {
     const error = validateUpsertion({ name: user, mechanism, iterations, salt: Buffer.from(salt, 'base64') });
     const keyBytes = mechanism === ScramMechanism.SCRAM_SHA_256 ? 32 : 64;
-    if (error !== undefined || [storedKey, serverKey].some((key) => Buffer.from(key, 'base64').length !== keyBytes))
+    if (
+      error !== undefined ||
+      [storedKey, serverKey].some((key) => Buffer.from(key, 'base64').length !== keyBytes)
+    )
       return `The source's credential of the user ${user} is invalid: ${error?.errorMessage ?? 'wrong key size'}.`;
     const existing = image.scramCredentials.get(scramKey(user, mechanism));
     const createdVersion = existing === undefined ? image.version : existing.createdVersion;

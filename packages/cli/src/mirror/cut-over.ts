@@ -8,7 +8,8 @@ import { pluralize } from '../output/format.ts';
 import { formatFindings, type MirrorResponse, sendOperation, showOutcome } from './findings.ts';
 
 const DEFAULT_QUIET_MS = 2000;
-const TOPICS_HELP = 'only the topics whose whole name matches; the mirror keeps copying the others (repeatable)';
+const TOPICS_HELP =
+  'only the topics whose whole name matches; the mirror keeps copying the others (repeatable)';
 
 interface CutOverOptions {
   readonly topics?: string[];
@@ -32,14 +33,27 @@ export function addMirrorPromote(parent: Command): void {
       commandAction<CutOverOptions>(async (context, options, name: string) => {
         const { topics: selectedTopics = null, dryRun = false, quietPeriod = DEFAULT_QUIET_MS } = options;
         const quietMs = Math.min(Math.ceil(quietPeriod), context.call.timeout);
-        const response = await sendOperation(context, { name, operation: 'promote', selectedTopics, dryRun, quietMs });
+        const response = await sendOperation(context, {
+          name,
+          operation: 'promote',
+          selectedTopics,
+          dryRun,
+          quietMs,
+        });
         const blocking = response.findings.filter(({ isBlocking }) => isBlocking);
         if (blocking.length === 0) {
-          const outcome = response.isApplied ? `Made ${countTopics(response)} writable.` : `Ready to promote ${countTopics(response)}.`;
+          const outcome = response.isApplied
+            ? `Made ${countTopics(response)} writable.`
+            : `Ready to promote ${countTopics(response)}.`;
           await showOutcome(context, name, response, outcome);
           return response.findings.some(({ kind }) => kind === 'missing-records') ? EXIT.partial : EXIT.ok;
         }
-        await showOutcome(context, name, response, 'The topics are still read-only, and the mirror keeps copying.');
+        await showOutcome(
+          context,
+          name,
+          response,
+          'The topics are still read-only, and the mirror keeps copying.',
+        );
         throw new CommandFailure(
           EXIT.failed,
           `The mirror ${name} is not ready: ${[...new Set(blocking.map(({ kind }) => kind))].join(', ')}.`,
@@ -58,17 +72,24 @@ export function addMirrorFailover(parent: Command): void {
     .option('--topics <regex>', TOPICS_HELP, collect)
     .option('--dry-run', 'list what may be missing')
     .action(
-      commandAction<CutOverOptions>(async (context, { topics: selectedTopics = null, dryRun = false }, name: string) => {
-        const request = { name, operation: 'failover', selectedTopics } as const;
-        if (!dryRun)
-          await context.confirm(async () => {
-            const preview = await sendOperation(context, { ...request, dryRun: true });
-            context.note(formatFindings(preview.findings));
-            return `The mirror ${name} will stop copying ${countTopics(preview)} permanently.`;
-          });
-        const response = await sendOperation(context, { ...request, dryRun });
-        await showOutcome(context, name, response, `${dryRun ? 'Would make' : 'Made'} ${countTopics(response)} writable.`);
-      }),
+      commandAction<CutOverOptions>(
+        async (context, { topics: selectedTopics = null, dryRun = false }, name: string) => {
+          const request = { name, operation: 'failover', selectedTopics } as const;
+          if (!dryRun)
+            await context.confirm(async () => {
+              const preview = await sendOperation(context, { ...request, dryRun: true });
+              context.note(formatFindings(preview.findings));
+              return `The mirror ${name} will stop copying ${countTopics(preview)} permanently.`;
+            });
+          const response = await sendOperation(context, { ...request, dryRun });
+          await showOutcome(
+            context,
+            name,
+            response,
+            `${dryRun ? 'Would make' : 'Made'} ${countTopics(response)} writable.`,
+          );
+        },
+      ),
     );
 }
 

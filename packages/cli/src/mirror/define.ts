@@ -41,7 +41,9 @@ export function addMirrorCreate(parent: Command): void {
         'read-only until "moldau mirror promote" or "moldau mirror failover".',
     )
     .action(
-      commandAction<DefineOptions>((context, options, name: string) => define(context, 'create', name, options, DEFAULTS)),
+      commandAction<DefineOptions>((context, options, name: string) =>
+        define(context, 'create', name, options, DEFAULTS),
+      ),
     );
 }
 
@@ -64,14 +66,32 @@ export function addMirrorUpdate(parent: Command): void {
 function addDefinitionOptions(command: Command): Command {
   return addSourceOptions(
     command
-      .option('--topics <regex>', 'copy the topics whose whole name matches (repeatable; default: all)', collect)
+      .option(
+        '--topics <regex>',
+        'copy the topics whose whole name matches (repeatable; default: all)',
+        collect,
+      )
       .option('--exclude <regex>', 'skip the topics whose whole name matches (repeatable)', collect)
-      .option('--groups <regex>', 'copy the offsets of the matching groups (repeatable; default: all)', collect)
+      .option(
+        '--groups <regex>',
+        'copy the offsets of the matching groups (repeatable; default: all)',
+        collect,
+      )
       .option('--acls', 'also copy the ACLs')
       .option('--schemas', 'also copy the topic of the schema registry, with the same schema ids')
-      .option('--standby', 'from Moldau: also copy ACLs, schemas, users, quotas, group configs and all share group state')
-      .option('--rate-limit <size>', 'fetch at most this many bytes per second, such as 50MB (default: 0, no limit)', parseSize)
-      .option('--discard-divergent', 'delete the topics of this cluster that have records which the source lacks')
+      .option(
+        '--standby',
+        'from Moldau: also copy ACLs, schemas, users, quotas, group configs and all share group state',
+      )
+      .option(
+        '--rate-limit <size>',
+        'fetch at most this many bytes per second, such as 50MB (default: 0, no limit)',
+        parseSize,
+      )
+      .option(
+        '--discard-divergent',
+        'delete the topics of this cluster that have records which the source lacks',
+      )
       .option('--dry-run', 'check the source and compare existing topics, without changing anything'),
   );
 }
@@ -84,7 +104,8 @@ async function define(
   before: MirrorDefinition,
 ): Promise<ExitCode> {
   const source = resolveSource(options, createProcessSource(readProfiles));
-  if (source === null && operation === 'create') throw usageFailure('A mirror needs a source. Pass --from host:port.');
+  if (source === null && operation === 'create')
+    throw usageFailure('A mirror needs a source. Pass --from host:port.');
   const { dryRun = false, discardDivergent = false } = options;
   const definition: MirrorDefinition = {
     topics: options.topics ?? before.topics,
@@ -95,14 +116,26 @@ async function define(
     standby: options.standby ?? before.standby,
     maxBytesPerSecond: options.rateLimit ?? before.maxBytesPerSecond,
   };
-  const response = await sendOperation(context, { name, operation, source, definition, dryRun, discardDivergent });
+  const response = await sendOperation(context, {
+    name,
+    operation,
+    source,
+    definition,
+    dryRun,
+    discardDivergent,
+  });
   const topics = pluralize(response.topics.length, 'topic');
   const hasProblems = response.findings.some(({ isBlocking }) => isBlocking);
   if (response.isApplied) {
     await showOutcome(context, name, response, `The mirror ${name} is ${operation}d, and selects ${topics}.`);
     return hasProblems ? EXIT.partial : EXIT.ok;
   }
-  await showOutcome(context, name, response, `Nothing was changed. The mirror ${name} would select ${topics}.`);
+  await showOutcome(
+    context,
+    name,
+    response,
+    `Nothing was changed. The mirror ${name} would select ${topics}.`,
+  );
   if (!hasProblems) return EXIT.ok;
   throw new CommandFailure(
     EXIT.failed,

@@ -1,7 +1,7 @@
 // Sends a mirror operation, and prints its findings.
 import type { alterMirror, MirrorFinding } from '@moldau/mirror/admin';
+import { escapeControlChars } from '@moldau/primitives';
 import type { CommandContext } from '../command/client-command.ts';
-import { escapeControlChars } from '../output/table.ts';
 
 export type MirrorResponse = Awaited<ReturnType<typeof alterMirror>>;
 
@@ -39,7 +39,12 @@ export const toFindingData = ({ kind, isBlocking, topic, partition, group, messa
 export function formatFindings(findings: readonly MirrorFinding[]): string {
   return findings
     .map(({ kind, topic, partition, group, message }) => {
-      const subject = group === null ? (topic === null ? '' : ` ${topic}${partition < 0 ? '' : `-${partition}`}`) : ` group ${group}`;
+      const subject =
+        group === null
+          ? topic === null
+            ? ''
+            : ` ${topic}${partition < 0 ? '' : `-${partition}`}`
+          : ` group ${group}`;
       // The source controls parts of this text.
       return escapeControlChars(`[${kind}]${subject}${subject === '' ? '' : ':'} ${message}`);
     })

@@ -26,13 +26,20 @@ export type SourceOptions = Readonly<Record<`from${string}`, unknown>> & {
 export function addSourceOptions(command: Command): Command {
   const all = connectionOptions();
   const copy = (flags: string, description: string, { parseArg }: Option): Option =>
-    parseArg === undefined ? new Option(flags, description) : new Option(flags, description).argParser(parseArg);
+    parseArg === undefined
+      ? new Option(flags, description)
+      : new Option(flags, description).argParser(parseArg);
   const options = [
     copy('--from <host:port,…>', "the source's bootstrap servers, as the brokers reach them", all[0]!),
     ...all
       .filter(({ long }) => FLAGS.test(long ?? ''))
-      .map((option) => copy(option.flags.replace('--', '--from-'), option.description.replace(/ \(env: .*\)/, ''), option)),
-    new Option('--from-oauth-url <url>', 'get OAUTHBEARER tokens here, with the user and password as client id and secret'),
+      .map((option) =>
+        copy(option.flags.replace('--', '--from-'), option.description.replace(/ \(env: .*\)/, ''), option),
+      ),
+    new Option(
+      '--from-oauth-url <url>',
+      'get OAUTHBEARER tokens here, with the user and password as client id and secret',
+    ),
     new Option('--from-oauth-scope <scope>', 'the scope of those tokens'),
   ];
   for (const option of options) command.addOption(option.helpGroup(HELP_GROUP));
@@ -47,11 +54,19 @@ export function resolveSource(options: SourceOptions, sources: ConfigSource): Mi
   const given = Object.entries(options).filter(([name]) => /^from(?:$|[A-Z])/.test(name));
   if (given.length === 0) return null;
   const connection: ConnectionOptions = Object.fromEntries(
-    given.map(([name, value]) => [name === 'from' ? 'brokers' : name[4]!.toLowerCase() + name.slice(5), value]),
+    given.map(([name, value]) => [
+      name === 'from' ? 'brokers' : name[4]!.toLowerCase() + name.slice(5),
+      value,
+    ]),
   );
   if (connection.brokers === undefined && connection.profile === undefined)
-    throw usageFailure('The source options need --from or --from-profile.', 'They replace all earlier ones together.');
-  const hasSecret = [connection.saslPasswordEnv, connection.saslPasswordFile, connection.profile].some((each) => each !== undefined);
+    throw usageFailure(
+      'The source options need --from or --from-profile.',
+      'They replace all earlier ones together.',
+    );
+  const hasSecret = [connection.saslPasswordEnv, connection.saslPasswordFile, connection.profile].some(
+    (each) => each !== undefined,
+  );
   const { MOLDAU_SASL_PASSWORD: _, ...environment } = sources.environment;
   const { brokers, tls, sasl } = resolveConnectionConfig(
     hasSecret ? connection : { ...connection, saslPasswordEnv: PASSWORD_VARIABLE },
@@ -59,17 +74,29 @@ export function resolveSource(options: SourceOptions, sources: ConfigSource): Mi
   );
   const { fromOauthUrl: tokenUrl = null, fromOauthScope: scope = null } = options;
   if (tokenUrl !== null && (sasl?.mechanism !== 'OAUTHBEARER' || sasl.username === ''))
-    throw usageFailure('--from-oauth-url needs --from-sasl OAUTHBEARER, and the client id in --from-sasl-user.');
+    throw usageFailure(
+      '--from-oauth-url needs --from-sasl OAUTHBEARER, and the client id in --from-sasl-user.',
+    );
   if (scope !== null && tokenUrl === null) throw usageFailure('--from-oauth-scope needs --from-oauth-url.');
   if (sasl === undefined && (connection.saslPasswordEnv ?? connection.saslPasswordFile) !== undefined)
     throw usageFailure('A password for the source needs --from-sasl with a mechanism.');
-  const pem = (text: string | undefined): Uint8Array | null => (text === undefined ? null : Buffer.from(text));
+  const pem = (text: string | undefined): Uint8Array | null =>
+    text === undefined ? null : Buffer.from(text);
   return {
     brokers: [...brokers],
     tls:
       tls === undefined
         ? null
-        : { ca: pem(tls.ca), cert: pem(tls.cert), key: pem(tls.key), serverName: tls.servername ?? null, insecure: tls.rejectUnauthorized === false },
-    sasl: sasl === undefined ? null : { mechanism: sasl.mechanism, user: sasl.username, password: sasl.secret(), tokenUrl, scope },
+        : {
+            ca: pem(tls.ca),
+            cert: pem(tls.cert),
+            key: pem(tls.key),
+            serverName: tls.servername ?? null,
+            insecure: tls.rejectUnauthorized === false,
+          },
+    sasl:
+      sasl === undefined
+        ? null
+        : { mechanism: sasl.mechanism, user: sasl.username, password: sasl.secret(), tokenUrl, scope },
   };
 }

@@ -74,7 +74,8 @@ export class BrokerFetcher {
       } catch (error) {
         if (signal.aborted) return;
         this.#session.handleError();
-        for (const { task, version } of requested.values()) if (task.version === version) task.fail(describeError(error));
+        for (const { task, version } of requested.values())
+          if (task.version === version) task.fail(describeError(error));
         onAttention();
       }
     }
@@ -93,7 +94,7 @@ export class BrokerFetcher {
       const next = copy.nextFetch();
       if (next === undefined) continue;
       const position = { ...source, ...next, maxBytes: MAX_PARTITION_BYTES, isEndUnknown: !copy.hasResponse };
-      requested.set(partitionKey(copy.topic, copy.partition), { task, version, position });
+      requested.set(partitionKey(copy), { task, version, position });
     }
     return requested;
   }
@@ -114,7 +115,9 @@ export class BrokerFetcher {
           forgottenTopicsData: forgotten,
           minBytes: 1,
           maxWaitMs: MAX_WAIT_MS,
-          maxBytes: Math.ceil(Math.min(MAX_RESPONSE_BYTES, Math.max(MIN_RESPONSE_BYTES, limiter.bytesPerSecond / 4))),
+          maxBytes: Math.ceil(
+            Math.min(MAX_RESPONSE_BYTES, Math.max(MIN_RESPONSE_BYTES, limiter.bytesPerSecond / 4)),
+          ),
         });
       },
       {
@@ -174,7 +177,7 @@ function indexResults(
   for (const { topic, topicId, partitions } of responses) {
     const name = topic === '' ? (names.get(uuidToString(topicId)) ?? '') : topic;
     for (const data of partitions) {
-      results.set(partitionKey(name, data.partitionIndex), data);
+      results.set(partitionKey({ topic: name, partition: data.partitionIndex }), data);
       bytes += countBytes(data);
     }
   }

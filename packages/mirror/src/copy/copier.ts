@@ -69,7 +69,7 @@ export class Copier {
       if (owner !== name) continue;
       for (const partition of target.image.topics.get(topic)!.partitions.keys()) {
         partitionCount += 1;
-        const task = this.#tasks.get(partitionKey(topic, partition)) ?? this.#addTask(topic, partition);
+        const task = this.#tasks.get(partitionKey({ topic, partition })) ?? this.#addTask(topic, partition);
         if (task === undefined) continue;
         const { copy } = task;
         copy.stop ??= stopped[partition];
@@ -85,12 +85,14 @@ export class Copier {
     void forEachConcurrent(unloaded, CONCURRENT_LOADS, (task) => task.load());
     const { maxBytesPerSecond } = mirror.definition;
     const isLimited = maxBytesPerSecond > 0 && this.#tasks.size > 0;
-    this.#limiter.bytesPerSecond = isLimited ? (maxBytesPerSecond * this.#tasks.size) / partitionCount : Infinity;
+    this.#limiter.bytesPerSecond = isLimited
+      ? (maxBytesPerSecond * this.#tasks.size) / partitionCount
+      : Infinity;
   }
 
   /** Returns undefined if this process has not opened the partition. */
   describe(topic: string, partition: number): PartitionStatus | undefined {
-    const task = this.#tasks.get(partitionKey(topic, partition));
+    const task = this.#tasks.get(partitionKey({ topic, partition }));
     return task?.copy.log.isOpen === true ? task.describe() : undefined;
   }
 
@@ -107,9 +109,15 @@ export class Copier {
     const { mirrors, mirroredTopics, topics } = target.image;
     const { initialEnds, sinceMs } = mirroredTopics.get(topic)!;
     const completeAsOfMs = Math.max(sinceMs, mirrors.get(name)!.completeAsOfMs);
-    const copy = new PartitionCopy({ topic, partition, log, initialEnd: initialEnds[partition] ?? 0, completeAsOfMs });
+    const copy = new PartitionCopy({
+      topic,
+      partition,
+      log,
+      initialEnd: initialEnds[partition] ?? 0,
+      completeAsOfMs,
+    });
     const task = new PartitionTask(copy, topics.get(topic)!.id, clock, random);
-    this.#tasks.set(partitionKey(topic, partition), task);
+    this.#tasks.set(partitionKey({ topic, partition }), task);
     this.#attention.abort();
     return task;
   }
@@ -119,9 +127,14 @@ export class Copier {
     const { name: mirror, target, logger } = this.#context;
     const { topic, partition } = task.copy;
     this.#storingStops.add(task);
-    logger.error({ event: 'mirror.partition_stopped', mirror, topic, partition, ...stop }, 'mirror stopped a partition');
+    logger.error(
+      { event: 'mirror.partition_stopped', mirror, topic, partition, ...stop },
+      'mirror stopped a partition',
+    );
     // `reconcile` retries while the metadata lacks the stop.
-    await target.apply(mirror, { kind: 'stop', topic, topicId: task.topicId, partition, stop }).catch(() => {});
+    await target
+      .apply(mirror, { kind: 'stop', topic, topicId: task.topicId, partition, stop })
+      .catch(() => {});
     this.#storingStops.delete(task);
   }
 
@@ -166,10 +179,11 @@ export class Copier {
       source.offsets(partitions, 'end', call),
     ]);
     for (const task of locating) {
-      const key = partitionKey(task.copy.topic, task.copy.partition);
+      const key = partitionKey(task.copy);
       const [start, end] = [starts.get(key)!, ends.get(key)!];
       if (task.copy.step !== 'locating') continue;
-      if (typeof start === 'string' || typeof end === 'string') task.fail(typeof start === 'string' ? start : String(end));
+      if (typeof start === 'string' || typeof end === 'string')
+        task.fail(typeof start === 'string' ? start : String(end));
       else task.copy.onLocated(start, end);
     }
     if (locating.length > 0) this.reconcile();
@@ -178,14 +192,23 @@ export class Copier {
   #routesOf(name: string, { clusterId, topics }: SiteMetadata): (partition: number) => Route {
     const { mirrors, mirroredTopics } = this.#context.target.image;
     const expected = mirrors.get(this.#context.name)?.sourceClusterId;
-    if (clusterId !== expected) return () => ({ state: 'retrying', problem: otherClusterMessage(clusterId, expected) });
-    const { errorCode = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, id = '', partitions = [] } = topics.get(name) ?? {};
+    if (clusterId !== expected)
+      return () => ({ state: 'retrying', problem: otherClusterMessage(clusterId, expected) });
+    const {
+      errorCode = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+      id = '',
+      partitions = [],
+    } = topics.get(name) ?? {};
     if (errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
       return () => ({ state: 'deleted', problem: 'The source has deleted the topic. The copy is kept.' });
     if (errorCode !== ErrorCode.NONE)
-      return () => ({ state: 'retrying', problem: `The source reports ${errorName(errorCode)} for the topic.` });
+      return () => ({
+        state: 'retrying',
+        problem: `The source reports ${errorName(errorCode)} for the topic.`,
+      });
     if (id !== mirroredTopics.get(name)?.sourceId) {
-      const problem = 'The source has recreated the topic. To copy the new topic, delete the old one on this cluster.';
+      const problem =
+        'The source has recreated the topic. To copy the new topic, delete the old one on this cluster.';
       return () => ({ state: 'recreated', problem });
     }
     const topicId = uuidFromString(id);

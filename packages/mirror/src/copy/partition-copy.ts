@@ -126,7 +126,9 @@ export class PartitionCopy {
     this.lag.record(this.#end, this.sourceEnd, sentMs);
   }
 
-  /** Handles the source's offsets in the step `locating`. Unlike a fetch, they are never outdated (KIP-207). */
+  /**
+   * Handles the source's offsets in the step `locating`. Unlike a fetch, they are never outdated (KIP-207).
+   */
   onLocated(start: number, end: number): void {
     this.sourceEnd = end;
     if (end < this.#end)
@@ -167,13 +169,14 @@ export class PartitionCopy {
 
   #copyBatches(response: Uint8Array, sentMs: number, nowMs: number): void {
     this.#empty.count = 0;
-    if (this.log.endOffset === this.log.startOffset || this.#skipTo !== undefined) this.#firstFetchMs = sentMs;
+    if (this.log.endOffset === this.log.startOffset || this.#skipTo !== undefined)
+      this.#firstFetchMs = sentMs;
     // The log holds the batches in memory. A view would keep the whole response there, without accounting.
     const bytes = Buffer.allocUnsafeSlow(response.length);
     bytes.set(response);
     let last: Uint8Array | undefined;
     try {
-      for (let at = 0; this.stop === undefined; ) {
+      for (let at = 0; this.stop === undefined;) {
         const end = batchEnd(bytes, at);
         // A response can end with a part of a batch.
         if (end < 0) break;
@@ -195,11 +198,15 @@ export class PartitionCopy {
     const failure =
       checkBatch(batch, 0, batch.length, 'log') ??
       // The CRC does not cover the base offset.
-      (batchBaseOffset(batch, 0) < 0 || batchLastOffset(batch, 0) >= this.sourceEnd ? 'offset-range' : undefined) ??
+      (batchBaseOffset(batch, 0) < 0 || batchLastOffset(batch, 0) >= this.sourceEnd
+        ? 'offset-range'
+        : undefined) ??
       (batchIsControl(batch, 0) && batchCodecId(batch, 0) !== 0 ? 'compressed-marker' : undefined);
     if (failure === undefined) return;
     const problem =
-      failure === 'old-magic' ? 'has the message format of Kafka 0.10, which Moldau does not store' : `is invalid (${failure})`;
+      failure === 'old-magic'
+        ? 'has the message format of Kafka 0.10, which Moldau does not store'
+        : `is invalid (${failure})`;
     throw new MirrorError(ErrorCode.CORRUPT_MESSAGE, `The source's batch at offset ${this.#end} ${problem}.`);
   }
 
@@ -227,8 +234,8 @@ export class PartitionCopy {
   #onNoRecords(isIdle: boolean, nowMs: number): void {
     if (this.#skipTo === this.sourceEnd) return this.#skip(this.#skipTo);
     const expectsRecords = this.step === 'verifying' || this.sourceEnd > this.#end;
-    // Kafka before 3.9 can compact the last batches of a log away. Without compaction, a response can be empty
-    // because the broker is reading from remote storage.
+    // Kafka before 3.9 can compact the last batches of a log away. Without compaction, a response can be
+    // empty because the broker is reading from remote storage.
     if (!expectsRecords || !isIdle || this.log.tombstoneRetentionMs === undefined) return;
     if (this.#empty.count++ === 0) this.#empty.sourceEnd = this.sourceEnd;
     if (this.#empty.count < MAX_EMPTY_RESPONSES) return;

@@ -130,10 +130,14 @@ export class PartitionTask {
   #describeState(): { readonly state: PartitionState; readonly problem: string | null } {
     const { stop, contactMs } = this.copy;
     const problem = this.problem ?? null;
-    if (this.#sealing !== undefined) return { state: typeof this.#sealing === 'object' ? 'closed' : 'closing', problem };
+    if (this.#sealing !== undefined)
+      return { state: typeof this.#sealing === 'object' ? 'closed' : 'closing', problem };
     if (stop !== undefined) return { state: stop.reason, problem: stop.message };
     if (this.#route !== undefined && 'problem' in this.#route) return this.#route;
-    return { state: problem !== null ? 'retrying' : contactMs === undefined ? 'starting' : 'copying', problem };
+    return {
+      state: problem !== null ? 'retrying' : contactMs === undefined ? 'starting' : 'copying',
+      problem,
+    };
   }
 
   async #followStart(): Promise<void> {

@@ -22,7 +22,8 @@ export class RateLimiter {
   }
 
   #repay(nowMs: number): void {
-    const repaid = this.bytesPerSecond === Infinity ? Infinity : ((nowMs - this.#updatedMs) / 1000) * this.bytesPerSecond;
+    const repaid =
+      this.bytesPerSecond === Infinity ? Infinity : ((nowMs - this.#updatedMs) / 1000) * this.bytesPerSecond;
     this.#debtBytes = Math.max(0, this.#debtBytes - repaid);
     this.#updatedMs = nowMs;
   }

@@ -49,7 +49,15 @@ const sortKeys = <Value>(entries: readonly (readonly [string, Value])[]): Record
 const ACLS: EntryKind<Required<Acl>> = {
   name: 'ACL',
   key: (acl) =>
-    JSON.stringify([acl.permission, acl.principal, acl.host, acl.operation, acl.resourceType, acl.pattern, acl.resourceName]),
+    JSON.stringify([
+      acl.permission,
+      acl.principal,
+      acl.host,
+      acl.operation,
+      acl.resourceType,
+      acl.pattern,
+      acl.resourceName,
+    ]),
   read: (site, call) => site.admin.acls.list({}, call),
   exclude: ({ permission, principal, operation, resourceType }) =>
     permission === 'deny' && principal === 'User:*' && operation === 'write' && resourceType === 'topic'
@@ -73,51 +81,59 @@ const USERS: EntryKind<ExportedCredential> = {
     throw new MirrorError(errorCode, response?.errorMessage ?? message);
   },
   async write({ target, mirror }, changes) {
-    await target.apply(mirror.name, { kind: 'set-users', added: listAdded(changes), removed: listRemoved(changes) });
+    await target.apply(mirror.name, {
+      kind: 'set-users',
+      added: listAdded(changes),
+      removed: listRemoved(changes),
+    });
     return [];
   },
 };
 
-const QUOTAS: EntryKind<{ readonly entity: QuotaEntity; readonly values: Readonly<Record<string, number>> }> = {
-  name: 'quota',
-  key: ({ entity }) => JSON.stringify(entity),
-  read: async (site, call) =>
-    (await site.admin.quotas.describe({}, call)).map(({ entity, values }) => ({
-      entity: sortKeys(Object.entries(entity)),
-      values: sortKeys(Object.entries(values)),
-    })),
-  async write({ local, call }, changes) {
-    const requests = changes.map(({ before, after }) => ({
-      entity: (after ?? before)!.entity,
-      set: after?.values ?? {},
-      remove: listStaleKeys(before?.values, after?.values),
-    }));
-    return (await local.admin.quotas.alter(requests, call)).errors;
-  },
-};
+const QUOTAS: EntryKind<{ readonly entity: QuotaEntity; readonly values: Readonly<Record<string, number>> }> =
+  {
+    name: 'quota',
+    key: ({ entity }) => JSON.stringify(entity),
+    read: async (site, call) =>
+      (await site.admin.quotas.describe({}, call)).map(({ entity, values }) => ({
+        entity: sortKeys(Object.entries(entity)),
+        values: sortKeys(Object.entries(values)),
+      })),
+    async write({ local, call }, changes) {
+      const requests = changes.map(({ before, after }) => ({
+        entity: (after ?? before)!.entity,
+        set: after?.values ?? {},
+        remove: listStaleKeys(before?.values, after?.values),
+      }));
+      return (await local.admin.quotas.alter(requests, call)).errors;
+    },
+  };
 
-const GROUP_CONFIGS: EntryKind<{ readonly name: string; readonly values: Readonly<Record<string, string>> }> = {
-  name: 'group config',
-  key: ({ name }) => name,
-  async read({ admin }, call) {
-    const resources = await admin.configs.listResources({ ...call, types: ['group'] });
-    const described = (await admin.configs.describe(resources, call)).orThrow();
-    return described.flatMap((configs, index) => {
-      const own = [...configs.values()].filter(({ source, value, readOnly }) => source === 'group' && value !== null && !readOnly);
-      const values = sortKeys(own.map(({ name, value }) => [name, value!]));
-      return own.length === 0 ? [] : [{ name: resources[index]!.name, values }];
-    });
-  },
-  async write({ local, call }, changes) {
-    const requests = changes.map(({ before, after }) => ({
-      type: 'group' as const,
-      name: (after ?? before)!.name,
-      set: after?.values ?? {},
-      remove: listStaleKeys(before?.values, after?.values),
-    }));
-    return (await local.admin.configs.alter(requests, call)).errors;
-  },
-};
+const GROUP_CONFIGS: EntryKind<{ readonly name: string; readonly values: Readonly<Record<string, string>> }> =
+  {
+    name: 'group config',
+    key: ({ name }) => name,
+    async read({ admin }, call) {
+      const resources = await admin.configs.listResources({ ...call, types: ['group'] });
+      const described = (await admin.configs.describe(resources, call)).orThrow();
+      return described.flatMap((configs, index) => {
+        const own = [...configs.values()].filter(
+          ({ source, value, readOnly }) => source === 'group' && value !== null && !readOnly,
+        );
+        const values = sortKeys(own.map(({ name, value }) => [name, value!]));
+        return own.length === 0 ? [] : [{ name: resources[index]!.name, values }];
+      });
+    },
+    async write({ local, call }, changes) {
+      const requests = changes.map(({ before, after }) => ({
+        type: 'group' as const,
+        name: (after ?? before)!.name,
+        set: after?.values ?? {},
+        remove: listStaleKeys(before?.values, after?.values),
+      }));
+      return (await local.admin.configs.alter(requests, call)).errors;
+    },
+  };
 
 /** Copies the kinds of entry that the mirror's definition asks for. */
 export async function copyEntries(context: FollowContext): Promise<Finding[]> {
@@ -130,29 +146,43 @@ export async function copyEntries(context: FollowContext): Promise<Finding[]> {
     } catch (error) {
       // A standby of a cluster without an authorizer has no ACLs to copy.
       const hasNoAcls = kind === ACLS && !acls && (error as { code?: string }).code === 'SECURITY_DISABLED';
-      if (!hasNoAcls) findings.push(finding('entry-failed', `The ${kind.name}s cannot be copied: ${describeError(error)}`));
+      if (!hasNoAcls)
+        findings.push(finding('entry-failed', `The ${kind.name}s cannot be copied: ${describeError(error)}`));
     }
   }
   return findings;
 }
 
-async function copyKind<Entry>(context: FollowContext, kind: EntryKind<Entry>, findings: Finding[]): Promise<void> {
+async function copyKind<Entry>(
+  context: FollowContext,
+  kind: EntryKind<Entry>,
+  findings: Finding[],
+): Promise<void> {
   const { source, local, target, mirror, call } = context;
   const prefix = `${kind.name} `;
-  const index = (entries: readonly Entry[]) => new Map(entries.map((entry) => [prefix + kind.key(entry), entry]));
+  const index = (entries: readonly Entry[]) =>
+    new Map(entries.map((entry) => [prefix + kind.key(entry), entry]));
   const wanted = index(await kind.read(source, call));
   const current = index(
     await kind.read(local, call).catch((error: unknown) => {
-      throw new MirrorError(ErrorCode.INVALID_CONFIG, `This cluster cannot store them. ${describeError(error)}`);
+      throw new MirrorError(
+        ErrorCode.INVALID_CONFIG,
+        `This cluster cannot store them. ${describeError(error)}`,
+      );
     }),
   );
   const owners = target.image.mirroredEntries;
-  const work: { readonly key: string; readonly change: Change<Entry> | undefined; readonly isKept: boolean }[] = [];
+  const work: {
+    readonly key: string;
+    readonly change: Change<Entry> | undefined;
+    readonly isKept: boolean;
+  }[] = [];
   for (const [key, after] of wanted) {
     const [before, owner] = [current.get(key), owners.get(key)];
     const isEqual = JSON.stringify(before) === JSON.stringify(after);
     const isOwn = owner === mirror.name || (owner === undefined && (before === undefined || isEqual));
-    const reason = kind.exclude?.(after) ?? (isOwn || isEqual ? undefined : 'This cluster has its own, which differs.');
+    const reason =
+      kind.exclude?.(after) ?? (isOwn || isEqual ? undefined : 'This cluster has its own, which differs.');
     if (reason !== undefined) findings.push(finding('entry-skipped', `The ${key} is not copied. ${reason}`));
     else if (isOwn && (!isEqual || owner === undefined))
       work.push({ key, change: isEqual ? undefined : { before, after }, isKept: true });
@@ -169,9 +199,13 @@ async function copyKind<Entry>(context: FollowContext, kind: EntryKind<Entry>, f
     const changes = part.flatMap(({ change }) => change ?? []);
     const errors = changes.length === 0 ? [] : await kind.write(context, changes);
     for (const error of errors)
-      findings.push(finding('entry-failed', `One of the ${kind.name}s cannot be copied: ${describeError(error)}`));
+      findings.push(
+        finding('entry-failed', `One of the ${kind.name}s cannot be copied: ${describeError(error)}`),
+      );
     // A claim is dropped once its entry is seen to be gone, so a failed removal is retried.
-    const removed = part.filter(({ change, isKept }) => !isKept && change === undefined).map(({ key }) => key);
+    const removed = part
+      .filter(({ change, isKept }) => !isKept && change === undefined)
+      .map(({ key }) => key);
     if (removed.length > 0) await target.apply(mirror.name, { kind: 'claim', added: [], removed });
   }
 }

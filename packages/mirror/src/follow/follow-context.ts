@@ -25,7 +25,9 @@ export interface FollowContext extends LocalContext {
 
 /** Lists the mirror's read-only topics. */
 export const listMirroredTopics = ({ target, mirror }: Pick<LocalContext, 'target' | 'mirror'>): string[] =>
-  [...target.image.mirroredTopics].flatMap(([topic, { mirror: owner }]) => (owner === mirror.name ? [topic] : []));
+  [...target.image.mirroredTopics].flatMap(([topic, { mirror: owner }]) =>
+    owner === mirror.name ? [topic] : [],
+  );
 
 /**
  * Resolves to the source's description if it is Moldau. The cluster id cannot show whether the source is this
@@ -33,14 +35,17 @@ export const listMirroredTopics = ({ target, mirror }: Pick<LocalContext, 'targe
  *
  * @throws MirrorError if the source is this cluster, or KafkaError
  */
-export async function identifySource(
-  { source, local, call }: Pick<FollowContext, 'source' | 'local' | 'call'>,
-): Promise<DescribeMirrorsResponse | undefined> {
+export async function identifySource({
+  source,
+  local,
+  call,
+}: Pick<FollowContext, 'source' | 'local' | 'call'>): Promise<DescribeMirrorsResponse | undefined> {
   const described = await source.describeMoldau(false, call);
   if (described === undefined) return undefined;
   // A broker that does not respond must not use up the time of the caller.
   const own = await askBrokers(local.cluster, false, { ...call, timeout: 2000 });
-  if (described.processId === '' || own.every(({ processId }) => processId !== described.processId)) return described;
+  if (described.processId === '' || own.every(({ processId }) => processId !== described.processId))
+    return described;
   throw new MirrorError(
     ErrorCode.INVALID_REQUEST,
     "The source's address leads to this cluster itself. Give the mirror an address that always leads to the source.",

@@ -35,13 +35,18 @@ export class Follower {
     const { source, target, mirror, call } = context;
     const [moldau, metadata] = await Promise.all([identifySource(context), source.metadata('all', call)]);
     if (metadata.clusterId !== mirror.sourceClusterId)
-      throw new MirrorError(ErrorCode.INCONSISTENT_CLUSTER_ID, otherClusterMessage(metadata.clusterId, mirror.sourceClusterId));
+      throw new MirrorError(
+        ErrorCode.INCONSISTENT_CLUSTER_ID,
+        otherClusterMessage(metadata.clusterId, mirror.sourceClusterId),
+      );
     if (moldau !== undefined)
       await target.apply(mirror.name, { kind: 'separate-producer-ids', sourceNextId: moldau.nextProducerId });
     const findings = await this.#topics.follow(context, metadata, options);
     const mirrored = listMirroredTopics(context);
     const topics = new Set(
-      mirrored.filter((name) => metadata.topics.get(name)?.id === target.image.mirroredTopics.get(name)!.sourceId),
+      mirrored.filter(
+        (name) => metadata.topics.get(name)?.id === target.image.mirroredTopics.get(name)!.sourceId,
+      ),
     );
     const isReplaced = mirrored.length > 0 && topics.size === 0;
     return { metadata, isMoldau: moldau !== undefined, topics, isReplaced, findings };
@@ -58,7 +63,8 @@ export class Follower {
     isStable: boolean,
   ): Promise<{ readonly findings: Finding[]; readonly offsets: GroupOffsets }> {
     if (isReplaced) {
-      const message = 'The source has none of the mirrored topics. Offsets, users and ACLs are left as they are.';
+      const message =
+        'The source has none of the mirrored topics. Offsets, users and ACLs are left as they are.';
       return { findings: [finding('source-error', message)], offsets: new Map() };
     }
     const entries = await copyEntries(context);

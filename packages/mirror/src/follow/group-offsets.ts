@@ -7,7 +7,11 @@
 // Invariant: a copied offset is never beyond the end of the copy.
 import { forEachConcurrent, partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName, isRetriable, MIRRORED_OFFSET, ZERO_UUID } from '@moldau/protocol';
-import { newOffsetCommitRequest, offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/messages/offset-commit';
+import {
+  newOffsetCommitRequest,
+  offsetCommitRequest,
+  offsetCommitResponse,
+} from '@moldau/protocol/messages/offset-commit';
 import { describeError, finding, type Finding } from '../finding.ts';
 import type { Offsets, Site } from '../site/site.ts';
 import type { FollowContext, LocalContext } from './follow-context.ts';
@@ -44,7 +48,9 @@ export async function copyGroupOffsets(
   const { source, local } = context;
   const current = await readGroupOffsets(context, local, topics);
   // A group that the source does not list is asked for too, because only OffsetFetch proves its deletion.
-  const known = [...current].flatMap(([group, offsets]) => ('size' in offsets && offsets.size > 0 ? [group] : []));
+  const known = [...current].flatMap(([group, offsets]) =>
+    'size' in offsets && offsets.size > 0 ? [group] : [],
+  );
   const offsets = await readGroupOffsets(context, source, topics, { isStable, groups: known });
   const ends = await readLocalEnds(context, topics);
   const findings: Finding[] = [];
@@ -56,7 +62,7 @@ export async function copyGroupOffsets(
       wanted.has(key) ? [] : [{ ...each, offset: -1, leaderEpoch: -1, metadata: '' }],
     );
     const changed = clamp(group, [...wanted.values()], ends, findings).filter((each) => {
-      const before = stored.get(partitionKey(each.topic, each.partition));
+      const before = stored.get(partitionKey(each));
       return before?.offset !== each.offset || before.metadata !== each.metadata;
     });
     findings.push(...(await commit(context, group, [...changed, ...removed])));
@@ -68,7 +74,10 @@ export async function copyGroupOffsets(
  * Commits the copied offsets again, clamped to the end of the copy. That keeps them from expiring, and needs
  * no source.
  */
-export async function renewGroupOffsets(context: LocalContext, topics: ReadonlySet<string>): Promise<Finding[]> {
+export async function renewGroupOffsets(
+  context: LocalContext,
+  topics: ReadonlySet<string>,
+): Promise<Finding[]> {
   const current = await readGroupOffsets(context, context.local, topics);
   const ends = await readLocalEnds(context, topics);
   const findings: Finding[] = [];
@@ -84,35 +93,54 @@ export async function readGroupOffsets(
   { selection, target, call }: LocalContext,
   site: Site,
   topics: ReadonlySet<string>,
-  { isStable = false, groups: others = [] }: { readonly isStable?: boolean; readonly groups?: readonly string[] } = {},
+  {
+    isStable = false,
+    groups: others = [],
+  }: { readonly isStable?: boolean; readonly groups?: readonly string[] } = {},
 ): Promise<GroupOffsets> {
   const listed = (await site.admin.groups.list(call)).filter(({ type }) => type !== 'share');
   const groups = [...new Set([...listed.map(({ group }) => group), ...others])].filter(selection.hasGroup);
   const options = isStable ? { ...call, requireStable: true, timeout: STABLE_TIMEOUT_MS } : call;
   const isCopied = ({ topic, partition, offset }: GroupOffset): boolean =>
-    offset >= 0 && topics.has(topic) && target.image.mirroredTopics.get(topic)?.stopped[partition] === undefined;
+    offset >= 0 &&
+    topics.has(topic) &&
+    target.image.mirroredTopics.get(topic)?.stopped[partition] === undefined;
   return new Map(
     Array.from(await site.admin.groups.committed(groups, options), ({ item: group, value, error }) => [
       group,
       error === undefined
-        ? new Map(value.filter(isCopied).map((each) => [partitionKey(each.topic, each.partition), each]))
+        ? new Map(value.filter(isCopied).map((each) => [partitionKey(each), each]))
         : error.code === 'UNSTABLE_OFFSET_COMMIT'
           ? finding('open-transaction', 'An open transaction holds offsets of the group.', { group })
-          : finding('offsets-failed', `The group's offsets cannot be read: ${describeError(error)}`, { group }),
+          : finding('offsets-failed', `The group's offsets cannot be read: ${describeError(error)}`, {
+              group,
+            }),
     ]),
   );
 }
 
-export async function readLocalEnds({ local, call }: LocalContext, topics: ReadonlySet<string>): Promise<Offsets> {
+export async function readLocalEnds(
+  { local, call }: LocalContext,
+  topics: ReadonlySet<string>,
+): Promise<Offsets> {
   const metadata = await local.metadata([...topics], call);
-  return await local.offsets([...metadata.topics.values()].flatMap(({ partitions }) => partitions), 'end', call);
+  return await local.offsets(
+    [...metadata.topics.values()].flatMap(({ partitions }) => partitions),
+    'end',
+    call,
+  );
 }
 
 /** Omits the partitions whose end is unknown. Adds a finding for those, and one for clamped offsets. */
-function clamp(group: string, offsets: readonly GroupOffset[], ends: Offsets, findings: Finding[]): GroupOffset[] {
+function clamp(
+  group: string,
+  offsets: readonly GroupOffset[],
+  ends: Offsets,
+  findings: Finding[],
+): GroupOffset[] {
   let [excess, unknown] = [0, ''];
   const clamped = offsets.flatMap((each) => {
-    const end = ends.get(partitionKey(each.topic, each.partition)) ?? 'The partition does not exist yet.';
+    const end = ends.get(partitionKey(each)) ?? 'The partition does not exist yet.';
     if (typeof end === 'string') {
       unknown = end;
       return [];
@@ -121,7 +149,8 @@ function clamp(group: string, offsets: readonly GroupOffset[], ends: Offsets, fi
     // The copy does not have the leader epoch of a later record.
     return [each.offset <= end ? each : { ...each, offset: end, leaderEpoch: -1 }];
   });
-  if (unknown !== '') findings.push(finding('offsets-failed', `The end of a copy is unknown. ${unknown}`, { group }));
+  if (unknown !== '')
+    findings.push(finding('offsets-failed', `The end of a copy is unknown. ${unknown}`, { group }));
   if (excess > 0) {
     const message = `The group has consumed ${excess} offsets that the copy lacks. It continues at the end of the copy.`;
     findings.push(finding('offsets-clamped', message, { group }));
@@ -129,20 +158,28 @@ function clamp(group: string, offsets: readonly GroupOffset[], ends: Offsets, fi
   return clamped;
 }
 
-async function commit({ local, call }: LocalContext, group: string, offsets: readonly GroupOffset[]): Promise<Finding[]> {
+async function commit(
+  { local, call }: LocalContext,
+  group: string,
+  offsets: readonly GroupOffset[],
+): Promise<Finding[]> {
   if (offsets.length === 0) return [];
-  const topics = Array.from(Map.groupBy(offsets, ({ topic }) => topic), ([name, ofTopic]) => ({
-    name,
-    topicId: ZERO_UUID,
-    partitions: ofTopic.map(({ partition, offset, leaderEpoch, metadata }) => ({
-      partitionIndex: partition,
-      committedOffset: offset,
-      committedLeaderEpoch: leaderEpoch,
-      committedMetadata: metadata,
-    })),
-  }));
-  const listErrors = (response: { readonly topics: readonly { partitions: { errorCode: number }[] }[] }): number[] =>
-    response.topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode));
+  const topics = Array.from(
+    Map.groupBy(offsets, ({ topic }) => topic),
+    ([name, ofTopic]) => ({
+      name,
+      topicId: ZERO_UUID,
+      partitions: ofTopic.map(({ partition, offset, leaderEpoch, metadata }) => ({
+        partitionIndex: partition,
+        committedOffset: offset,
+        committedLeaderEpoch: leaderEpoch,
+        committedMetadata: metadata,
+      })),
+    }),
+  );
+  const listErrors = (response: {
+    readonly topics: readonly { partitions: { errorCode: number }[] }[];
+  }): number[] => response.topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode));
   try {
     const response = await local.request(
       { coordinator: 'group', key: group },
@@ -157,10 +194,22 @@ async function commit({ local, call }: LocalContext, group: string, offsets: rea
       const reason = KEPT_REASONS.get(code);
       if (code === ErrorCode.NONE || (reason !== undefined && isRemoval)) return [];
       return reason === undefined
-        ? [finding('offsets-failed', `The commit of the group's offsets failed with ${errorName(code)}.`, { group })]
-        : [finding('offsets-kept', `${reason}, so the source's different offsets are not copied.`, { group })];
+        ? [
+            finding('offsets-failed', `The commit of the group's offsets failed with ${errorName(code)}.`, {
+              group,
+            }),
+          ]
+        : [
+            finding('offsets-kept', `${reason}, so the source's different offsets are not copied.`, {
+              group,
+            }),
+          ];
     });
   } catch (error) {
-    return [finding('offsets-failed', `The group's offsets cannot be committed: ${describeError(error)}`, { group })];
+    return [
+      finding('offsets-failed', `The group's offsets cannot be committed: ${describeError(error)}`, {
+        group,
+      }),
+    ];
   }
 }

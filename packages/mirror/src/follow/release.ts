@@ -26,24 +26,31 @@ export async function releaseClosingTopics(
   logger: MirrorLogger,
 ): Promise<{ readonly topics: readonly TopicStatus[]; readonly findings: readonly Finding[] }> {
   const { target, mirror, clock, call } = context;
-  const closing = new Set(listMirroredTopics(context).filter((topic) => target.image.mirroredTopics.get(topic)!.isClosing));
-  if (closing.size === 0 && mirror.state !== 'promoting' && mirror.state !== 'failing-over') return { topics: [], findings: [] };
+  const closing = new Set(
+    listMirroredTopics(context).filter((topic) => target.image.mirroredTopics.get(topic)!.isClosing),
+  );
+  if (closing.size === 0 && mirror.state !== 'promoting' && mirror.state !== 'failing-over')
+    return { topics: [], findings: [] };
   const deadlineMs = clock.monotonic() + MAX_WAIT_MS;
   let obstacle = 'The brokers have not responded.';
-  while (call.signal?.aborted !== true && clock.monotonic() < deadlineMs) {
+  const isAborted = (): boolean => call.signal?.aborted === true;
+  while (!isAborted() && clock.monotonic() < deadlineMs) {
     try {
       const topics = await readSealedTopics(context, closing);
       const offsets = await renewGroupOffsets(context, closing);
       const failure = offsets.find(({ isBlocking }) => isBlocking);
       if (failure !== undefined) throw new MirrorError(ErrorCode.COORDINATOR_NOT_AVAILABLE, failure.message);
-      const findings = [...topics.flatMap(listAborted), ...offsets.filter(({ kind }) => kind === 'offsets-clamped')];
+      const findings = [
+        ...topics.flatMap(listAborted),
+        ...offsets.filter(({ kind }) => kind === 'offsets-clamped'),
+      ];
       await target.apply(mirror.name, { kind: 'release', topics: [...closing] });
       // The log is the only record of the findings if the operator's command has ended.
       const fields = { mirror: mirror.name, topicCount: closing.size, findings: findings.slice(0, 100) };
       logger.info({ event: 'mirror.topics_released', ...fields }, 'mirrored topics are writable');
       return { topics, findings };
     } catch (error) {
-      if (call.signal?.aborted !== true) obstacle = describeError(error);
+      if (!isAborted()) obstacle = describeError(error);
     }
     await sleep(clock, POLL_MS, call.signal);
   }
@@ -59,18 +66,25 @@ async function readSealedTopics(
   { target, local, mirror, call }: LocalContext,
   closing: ReadonlySet<string>,
 ): Promise<TopicStatus[]> {
-  const status = (await describeMirrors(local.cluster, { ...call, timeout: 2000 })).find(({ name }) => name === mirror.name);
+  const status = (await describeMirrors(local.cluster, { ...call, timeout: 2000 })).find(
+    ({ name }) => name === mirror.name,
+  );
   const reported = new Map(status?.topics.map((topic) => [topic.name, topic]));
   // A topic can be deleted while it is closing.
-  return [...closing].filter((name) => target.image.mirroredTopics.has(name)).map((name) => {
-    for (const [index, { leaderEpoch }] of target.image.topics.get(name)!.partitions.entries()) {
-      const partition = reported.get(name)?.partitions[index];
-      if (partition?.state === 'closed' && partition.leaderEpoch >= leaderEpoch) continue;
-      const reason = partition?.problem ?? 'Its leader has not sealed it.';
-      throw new MirrorError(ErrorCode.LEADER_NOT_AVAILABLE, `The partition ${name}-${index} is not ready. ${reason}`);
-    }
-    return reported.get(name)!;
-  });
+  return [...closing]
+    .filter((name) => target.image.mirroredTopics.has(name))
+    .map((name) => {
+      for (const [index, { leaderEpoch }] of target.image.topics.get(name)!.partitions.entries()) {
+        const partition = reported.get(name)?.partitions[index];
+        if (partition?.state === 'closed' && partition.leaderEpoch >= leaderEpoch) continue;
+        const reason = partition?.problem ?? 'Its leader has not sealed it.';
+        throw new MirrorError(
+          ErrorCode.LEADER_NOT_AVAILABLE,
+          `The partition ${name}-${index} is not ready. ${reason}`,
+        );
+      }
+      return reported.get(name)!;
+    });
 }
 
 const listAborted = ({ name: topic, partitions }: TopicStatus): Finding[] =>

@@ -34,7 +34,10 @@ export class Selection {
  * Returns a function that is true if a whole name matches one of the regular expressions.
  * @throws MirrorError if a pattern is invalid
  */
-export function compilePatterns(expressions: readonly string[], target: MirrorTarget): (name: string) => boolean {
+export function compilePatterns(
+  expressions: readonly string[],
+  target: MirrorTarget,
+): (name: string) => boolean {
   if (expressions.length > MAX_PATTERNS)
     throw new MirrorError(ErrorCode.INVALID_REQUEST, `An option can have at most ${MAX_PATTERNS} patterns.`);
   const patterns = expressions.map((expression) => {

@@ -14,7 +14,10 @@ import {
   readShareGroupStateResponse,
   type StateBatch,
 } from '@moldau/protocol/messages/read-share-group-state';
-import { writeShareGroupStateRequest, writeShareGroupStateResponse } from '@moldau/protocol/messages/write-share-group-state';
+import {
+  writeShareGroupStateRequest,
+  writeShareGroupStateResponse,
+} from '@moldau/protocol/messages/write-share-group-state';
 import { describeError, finding, type Finding } from '../finding.ts';
 import type { Offsets, Site } from '../site/site.ts';
 import type { FollowContext } from './follow-context.ts';
@@ -53,14 +56,21 @@ export class ShareFollower {
     await forEachConcurrent(groups, CONCURRENT_GROUPS, async (group) => {
       try {
         const isKept = await this.#followGroup(context, group, ends);
-        const message = "The share group is further ahead on this cluster, so the source's state is not copied.";
+        const message =
+          "The share group is further ahead on this cluster, so the source's state is not copied.";
         if (isKept) findings.push(finding('offsets-kept', message, { group }));
       } catch (error) {
         const isActive = error instanceof KafkaError && error.code === 'NON_EMPTY_GROUP';
         findings.push(
           isActive
-            ? finding('offsets-kept', "The share group has members on this cluster, so the source's state is not copied.", { group })
-            : finding('offsets-failed', `The share group cannot be copied: ${describeError(error)}`, { group }),
+            ? finding(
+                'offsets-kept',
+                "The share group has members on this cluster, so the source's state is not copied.",
+                { group },
+              )
+            : finding('offsets-failed', `The share group cannot be copied: ${describeError(error)}`, {
+                group,
+              }),
         );
       }
     });
@@ -73,9 +83,10 @@ export class ShareFollower {
     const written = new Map(this.#written.get(group));
     const changed = new Map<string, ShareState>();
     for (const { topic, partition, startOffset } of await source.admin.shareGroups.offsets(group, call)) {
-      const key = partitionKey(topic, partition);
+      const key = partitionKey({ topic, partition });
       const [end, mirrored] = [ends.get(key), target.image.mirroredTopics.get(topic)];
-      if (end === undefined || mirrored === undefined || partition in mirrored.stopped || startOffset < 0) continue;
+      if (end === undefined || mirrored === undefined || partition in mirrored.stopped || startOffset < 0)
+        continue;
       if (typeof end === 'string') throw new KafkaError('LEADER_NOT_AVAILABLE', { message: end });
       const id = { group, topic, partition };
       const state = context.mirror.definition.standby
@@ -90,7 +101,7 @@ export class ShareFollower {
     if (changed.size === 0) return false;
     const count = changed.size;
     for (const { topic, partition, startOffset } of await readLocalStarts(context, group)) {
-      const key = partitionKey(topic, partition);
+      const key = partitionKey({ topic, partition });
       const isAhead = startOffset > (changed.get(key)?.startOffset ?? Infinity);
       if (isAhead && startOffset !== written.get(key)?.startOffset) changed.delete(key);
     }
@@ -121,9 +132,22 @@ const firstError = ({ results }: { readonly results: { partitions: { errorCode: 
   results[0]?.partitions[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
 
 /** The leader epoch -1 reads the state without fencing the partition's leader. */
-async function readState({ call }: FollowContext, site: Site, id: SharePartition, topicId: string): Promise<PartitionResult> {
-  const topics = [{ topicId: uuidFromString(topicId), partitions: [{ partition: id.partition, leaderEpoch: -1 }] }];
-  const { results } = await site.request(coordinatorOf(id, topicId), READ_STATE, { groupId: id.group, topics }, firstError, call);
+async function readState(
+  { call }: FollowContext,
+  site: Site,
+  id: SharePartition,
+  topicId: string,
+): Promise<PartitionResult> {
+  const topics = [
+    { topicId: uuidFromString(topicId), partitions: [{ partition: id.partition, leaderEpoch: -1 }] },
+  ];
+  const { results } = await site.request(
+    coordinatorOf(id, topicId),
+    READ_STATE,
+    { groupId: id.group, topics },
+    firstError,
+    call,
+  );
   return results[0]!.partitions[0]!;
 }
 
@@ -134,8 +158,21 @@ async function writeBatches(context: FollowContext, state: ShareState): Promise<
   const { stateEpoch } = await readState(context, local, state, topicId);
   const deliveryCompleteCount = batches
     .filter(({ deliveryState }) => deliveryState !== AVAILABLE)
-    .reduce((sum, { firstOffset, lastOffset }) => sum + Math.max(0, lastOffset - Math.max(firstOffset, startOffset) + 1), 0);
-  const partitions = [{ partition, stateEpoch, leaderEpoch: -1, startOffset, deliveryCompleteCount, stateBatches: [...batches] }];
+    .reduce(
+      (sum, { firstOffset, lastOffset }) =>
+        sum + Math.max(0, lastOffset - Math.max(firstOffset, startOffset) + 1),
+      0,
+    );
+  const partitions = [
+    {
+      partition,
+      stateEpoch,
+      leaderEpoch: -1,
+      startOffset,
+      deliveryCompleteCount,
+      stateBatches: [...batches],
+    },
+  ];
   const request = { groupId: group, topics: [{ topicId: uuidFromString(topicId), partitions }] };
   await local.request(coordinatorOf(state, topicId), WRITE_STATE, request, firstError, call);
 }

@@ -50,44 +50,69 @@ export class TopicFollower {
     return [...this.#followed.values()].flatMap(({ findings }) => findings);
   }
 
-  async #followSome(context: FollowContext, topics: readonly TopicMetadata[], { existing }: FollowOptions): Promise<void> {
+  async #followSome(
+    context: FollowContext,
+    topics: readonly TopicMetadata[],
+    { existing }: FollowOptions,
+  ): Promise<void> {
     const { source, target, mirror, call } = context;
     const resources = topics.map(({ name }) => ({ type: 'topic' as const, name }));
     const added = topics.filter(({ name }) => !target.image.mirroredTopics.has(name));
     const [described, ends] = await Promise.all([
       source.admin.configs.describe(resources, call),
-      source.offsets(added.flatMap(({ partitions }) => partitions), 'end', call),
+      source.offsets(
+        added.flatMap(({ partitions }) => partitions),
+        'end',
+        call,
+      ),
     ]);
     const changed: (readonly [TopicMetadata, SourceTopic])[] = [];
     for (const [index, { value, error }] of [...described].entries()) {
       const topic = topics[index]!;
       const { name, id, errorCode, partitions } = topic;
-      const endOffsets = partitions.flatMap(({ partition }) => ends.get(partitionKey(name, partition)) ?? []);
+      const endOffsets = partitions.flatMap(
+        ({ partition }) => ends.get(partitionKey({ topic: name, partition })) ?? [],
+      );
       const problem =
-        (errorCode === ErrorCode.NONE ? undefined : `The source reports ${errorName(errorCode)} for the topic.`) ??
+        (errorCode === ErrorCode.NONE
+          ? undefined
+          : `The source reports ${errorName(errorCode)} for the topic.`) ??
         (error && `The topic's configs cannot be read: ${describeError(error)}`) ??
         endOffsets.find((end) => typeof end === 'string');
       if (problem !== undefined) {
-        this.#followed.set(name, { shape: '', configs: '', findings: [finding('topic-skipped', problem, { topic: name })] });
+        this.#followed.set(name, {
+          shape: '',
+          configs: '',
+          findings: [finding('topic-skipped', problem, { topic: name })],
+        });
         continue;
       }
       const configs = toConfigs(value!);
       const before = this.#followed.get(name);
-      const isUnchanged = before?.shape === describeShape(context, topic) && before.configs === JSON.stringify(configs);
+      const isUnchanged =
+        before?.shape === describeShape(context, topic) && before.configs === JSON.stringify(configs);
       // A topic that was skipped is retried, because a limit of this cluster may have changed.
       if (isUnchanged && !before.findings.some(({ isBlocking }) => isBlocking)) continue;
       const leaderEpochs = partitions.map(({ leaderEpoch }) => leaderEpoch);
       const numbers = endOffsets.filter((end) => typeof end === 'number');
-      changed.push([topic, { name, id, leaderEpochs, endOffsets: numbers, configs, existing: existing?.get(name) }]);
+      changed.push([
+        topic,
+        { name, id, leaderEpochs, endOffsets: numbers, configs, existing: existing?.get(name) },
+      ]);
     }
     for (let from = 0; from < changed.length; from += TOPICS_PER_CHANGE) {
       const part = changed.slice(from, from + TOPICS_PER_CHANGE);
-      const notices = await target.apply(mirror.name, { kind: 'follow', topics: part.map(([, each]) => each) });
+      const notices = await target.apply(mirror.name, {
+        kind: 'follow',
+        topics: part.map(([, each]) => each),
+      });
       for (const [topic, { name, configs }] of part)
         this.#followed.set(name, {
           shape: describeShape(context, topic),
           configs: JSON.stringify(configs),
-          findings: notices.flatMap((each) => (each.topic === name ? [finding(each.kind, each.message, each)] : [])),
+          findings: notices.flatMap((each) =>
+            each.topic === name ? [finding(each.kind, each.message, each)] : [],
+          ),
         });
     }
   }
@@ -107,7 +132,11 @@ export function selectTopics(
 }
 
 const describeShape = ({ target }: FollowContext, { name, id, partitions }: TopicMetadata): string =>
-  [id, target.image.topics.get(name)?.id, ...partitions.map(({ leaderEpoch }) => Math.floor(leaderEpoch / EPOCH_STEP))].join();
+  [
+    id,
+    target.image.topics.get(name)?.id,
+    ...partitions.map(({ leaderEpoch }) => Math.floor(leaderEpoch / EPOCH_STEP)),
+  ].join();
 
 const toConfigs = (entries: ReadonlyMap<string, ConfigEntry>): SourceTopic['configs'] =>
   [...entries.values()].flatMap(({ name, value, source }) =>

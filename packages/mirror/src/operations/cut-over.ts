@@ -1,6 +1,6 @@
 // What `promote` and `failover` have in common: their input, their last step, and their notes about clients.
 import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
-import { finding, type Finding, type MirrorLogger } from '../finding.ts';
+import { finding, type Finding, listSome, type MirrorLogger } from '../finding.ts';
 import type { LocalContext } from '../follow/follow-context.ts';
 import { releaseClosingTopics } from '../follow/release.ts';
 import type { RunningMirror } from '../running-mirror.ts';
@@ -28,18 +28,26 @@ export async function closeAndRelease(
   state: 'promoting' | 'failing-over',
 ): ReturnType<typeof releaseClosingTopics> {
   const { target, mirror } = context();
-  await target.apply(mirror.name, { kind: 'close', scope: request.selectedTopics === null ? { state } : { topics } });
+  await target.apply(mirror.name, {
+    kind: 'close',
+    scope: request.selectedTopics === null ? { state } : { topics },
+  });
   return await releaseClosingTopics(context(), logger);
 }
 
 /** Lists what running clients would notice when they move to this cluster. */
-export function listTakeOverNotes({ target: { image }, mirror }: LocalContext, topics: readonly string[]): Finding[] {
-  const renamed = topics.filter((name) => image.topics.get(name)?.id !== image.mirroredTopics.get(name)?.sourceId);
+export function listTakeOverNotes(
+  { target: { image }, mirror }: LocalContext,
+  topics: readonly string[],
+): Finding[] {
+  const renamed = topics.filter(
+    (name) => image.topics.get(name)?.id !== image.mirroredTopics.get(name)?.sourceId,
+  );
   return [
     image.clusterId !== mirror.sourceClusterId &&
       `This cluster's id is ${image.clusterId}, and the source's is ${mirror.sourceClusterId}. Restart the clients when you move them.`,
     renamed.length > 0 &&
-      `${renamed.length} topics have another id than in the source, such as ${renamed[0]}. Restart their clients when you move them.`,
+      `These topics have another id than in the source: ${listSome(renamed)}. Restart their clients when you move them.`,
     image.sharedProducerIdsBelow > 0 &&
       'A producer that has been connected to this cluster since before its first mirror can have the producer ' +
         'id of one in the source. Restart it before it writes to these topics.',

@@ -34,10 +34,11 @@ export async function defineMirror(
   request: AlterMirrorRequest,
   before: Mirror | undefined,
 ): Promise<MirrorPlan> {
-  const { target, local, clock } = environment;
+  const { target, local } = environment;
   const { name, definition, timeoutMs } = request;
   const invalid = (message: string): MirrorError => new MirrorError(ErrorCode.INVALID_REQUEST, message);
-  if (!NAME.test(name)) throw invalid('The name of a mirror has 1 to 64 letters, digits, dots, dashes or underscores.');
+  if (!NAME.test(name))
+    throw invalid('The name of a mirror has 1 to 64 letters, digits, dots, dashes or underscores.');
   if (definition === null || (request.source === null && before === undefined))
     throw invalid('The request needs a definition and a source.');
   if (definition.maxBytesPerSecond < 0) throw invalid('The rate limit must not be negative.');
@@ -50,15 +51,21 @@ export async function defineMirror(
   const source = connectSource(name, config, environment);
   try {
     const context = { source, local, call: { timeout: timeoutMs } };
-    const metadata = await source.metadata('all', { timeout: Math.min(timeoutMs, CONNECT_TIMEOUT_MS) }).catch((cause: unknown) => {
-      const message = `The brokers cannot read from the source ${config.brokers.join(',')}: ${describeError(cause)}`;
-      throw new MirrorError(ErrorCode.INVALID_CONFIG, message, { cause });
-    });
+    const metadata = await source
+      .metadata('all', { timeout: Math.min(timeoutMs, CONNECT_TIMEOUT_MS) })
+      .catch((cause: unknown) => {
+        const message = `The brokers cannot read from the source ${config.brokers.join(',')}: ${describeError(cause)}`;
+        throw new MirrorError(ErrorCode.NETWORK_EXCEPTION, message, { cause });
+      });
     const moldau = await identifySource(context);
     if (definition.standby && moldau === undefined)
-      throw invalid('--standby needs a Moldau source, because Kafka does not reveal the secrets of its users.');
+      throw invalid(
+        '--standby needs a Moldau source, because Kafka does not reveal the secrets of its users.',
+      );
     if (before !== undefined && metadata.clusterId !== before.sourceClusterId)
-      throw invalid(`The address leads to the cluster ${metadata.clusterId}, but the mirror copies ${before.sourceClusterId}.`);
+      throw invalid(
+        `The address leads to the cluster ${metadata.clusterId}, but the mirror copies ${before.sourceClusterId}.`,
+      );
     const mirror: Mirror = {
       name,
       state: 'following',
@@ -66,14 +73,18 @@ export async function defineMirror(
       brokers: config.brokers,
       security: describeSecurity(config),
       encryptedSource:
-        request.source === null || request.dryRun ? (before?.encryptedSource ?? '') : await target.encrypt(name, JSON.stringify(config)),
+        request.source === null || request.dryRun
+          ? (before?.encryptedSource ?? '')
+          : await target.encrypt(name, JSON.stringify(config)),
       sourceClusterId: metadata.clusterId,
       completeAsOfMs: 0,
       releasedTopics: before?.releasedTopics ?? [],
     };
     const selected = selectTopics({ mirror, selection, target }, metadata);
     const { topics: localTopics, mirroredTopics } = target.image;
-    const writable = selected.filter((topic) => localTopics.has(topic.name) && !mirroredTopics.has(topic.name));
+    const writable = selected.filter(
+      (topic) => localTopics.has(topic.name) && !mirroredTopics.has(topic.name),
+    );
     const readOnly = new Set(moldau?.mirrors.flatMap(({ topics }) => topics.map((topic) => topic.name)));
     const circular = writable.find((topic) => readOnly.has(topic.name));
     if (circular !== undefined)

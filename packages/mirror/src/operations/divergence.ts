@@ -40,8 +40,18 @@ export async function findDivergence(
   topics: readonly TopicMetadata[],
 ): Promise<{ readonly existing: Map<string, SourceTopic['existing']>; readonly findings: Finding[] }> {
   const { source, local, call } = context;
-  const own = [...(await local.metadata(topics.map(({ name }) => name), call)).topics.values()];
-  const [ownLogs, sourceLogs] = await Promise.all([readLogs(local, own, context), readLogs(source, topics, context)]);
+  const own = [
+    ...(
+      await local.metadata(
+        topics.map(({ name }) => name),
+        call,
+      )
+    ).topics.values(),
+  ];
+  const [ownLogs, sourceLogs] = await Promise.all([
+    readLogs(local, own, context),
+    readLogs(source, topics, context),
+  ]);
   const sourceIds = new Map(topics.map(({ name, id }) => [name, id]));
   const ownIds = new Map(own.map(({ name, id }) => [name, id]));
   const findings: Finding[] = [];
@@ -61,19 +71,33 @@ export async function findDivergence(
   const existing = new Map<string, SourceTopic['existing']>(
     own.map(({ name, id }) => [name, { action: divergent.has(name) ? 'replace' : 'attach', id }]),
   );
-  return { existing, findings: findings.sort((a, b) => a.topic!.localeCompare(b.topic!) || a.partition - b.partition) };
+  return {
+    existing,
+    findings: findings.sort((a, b) => a.topic!.localeCompare(b.topic!) || a.partition - b.partition),
+  };
 }
 
-async function readLogs(site: Site, topics: readonly TopicMetadata[], { call }: CompareContext): Promise<Map<string, Log>> {
+async function readLogs(
+  site: Site,
+  topics: readonly TopicMetadata[],
+  { call }: CompareContext,
+): Promise<Map<string, Log>> {
   const unavailable = (name: string, reason: string): MirrorError =>
-    new MirrorError(ErrorCode.LEADER_NOT_AVAILABLE, `${name} exists on both clusters, but cannot be compared now. ${reason}`);
+    new MirrorError(
+      ErrorCode.LEADER_NOT_AVAILABLE,
+      `${name} exists on both clusters, but cannot be compared now. ${reason}`,
+    );
   const failed = topics.find(({ errorCode }) => errorCode !== ErrorCode.NONE);
-  if (failed !== undefined) throw unavailable(failed.name, `Metadata reports ${errorName(failed.errorCode)}.`);
+  if (failed !== undefined)
+    throw unavailable(failed.name, `Metadata reports ${errorName(failed.errorCode)}.`);
   const partitions = topics.flatMap((topic) => topic.partitions);
-  const [starts, ends] = await Promise.all([site.offsets(partitions, 'start', call), site.offsets(partitions, 'end', call)]);
+  const [starts, ends] = await Promise.all([
+    site.offsets(partitions, 'start', call),
+    site.offsets(partitions, 'end', call),
+  ]);
   return new Map(
     partitions.map((at) => {
-      const key = partitionKey(at.topic, at.partition);
+      const key = partitionKey(at);
       const [start, end] = [starts.get(key)!, ends.get(key)!];
       if (typeof start === 'number' && typeof end === 'number') return [key, { site, at, start, end }];
       throw unavailable(`${at.topic}-${at.partition}`, typeof start === 'string' ? start : String(end));
@@ -82,7 +106,12 @@ async function readLogs(site: Site, topics: readonly TopicMetadata[], { call }: 
 }
 
 /** Returns the offset before which both logs are the same. */
-async function findCommonEnd({ call }: CompareContext, own: Log, other: Log, isSameTopic: boolean): Promise<number> {
+async function findCommonEnd(
+  { call }: CompareContext,
+  own: Log,
+  other: Log,
+  isSameTopic: boolean,
+): Promise<number> {
   let common = Math.min(own.end, other.end);
   if (own.start === own.end) return common;
   const last = await own.site.readBatch(own.at, own.end - 1, call);
@@ -97,7 +126,8 @@ async function findCommonEnd({ call }: CompareContext, own: Log, other: Log, isS
   }
   if (common <= own.start) return 0;
   // A source that has deleted the epoch reports its log start offset instead, which proves nothing.
-  if (common <= other.start) return isSameTopic && other.start === own.end && other.start === other.end ? common : 0;
+  if (common <= other.start)
+    return isSameTopic && other.start === own.end && other.start === other.end ? common : 0;
   const [ours, theirs] = await Promise.all(
     [own, other].map(async ({ site, at }) => {
       const batch = await site.readBatch(at, common - 1, call);

@@ -18,7 +18,8 @@ export async function failover(cutOver: CutOver): Promise<CutOverResult> {
   const topics = listMirroredTopics(context).filter(isSelected);
   const nowMs = clock.now();
   const mirrors = await describeMirrors(local.cluster, { ...call, timeout: STATUS_TIMEOUT_MS });
-  const before = mirrors.find(({ name }) => name === mirror.name)?.topics.filter(({ name }) => isSelected(name)) ?? [];
+  const before =
+    mirrors.find(({ name }) => name === mirror.name)?.topics.filter(({ name }) => isSelected(name)) ?? [];
   const { lastCopy } = running;
   const findings = [
     ...listMissing(before, nowMs),
@@ -42,19 +43,28 @@ function listMissing(topics: readonly TopicStatus[], nowMs: number): Finding[] {
   for (const { name: topic, partitions } of topics)
     for (const status of partitions) {
       const { partition, state, problem, endOffset, sourceEndOffset, contactAgeMs } = status;
-      const report = (message: string): number => findings.push(finding('missing-records', message, { topic, partition }));
+      const report = (message: string): number =>
+        findings.push(finding('missing-records', message, { topic, partition }));
       if (state === 'unknown') report("The partition's leader has not reported how much it has copied.");
       else if (STOPPED_STATES.has(state)) report(`The copy stopped at offset ${endOffset}. ${problem}`);
       else {
-        if (lagRecords(status) > 0) report(`The offsets ${endOffset} to ${sourceEndOffset - 1} were not copied.`);
+        if (lagRecords(status) > 0)
+          report(`The offsets ${endOffset} to ${sourceEndOffset - 1} were not copied.`);
         lagMs = Math.max(lagMs, status.lagMs, contactAgeMs);
         isAlive ||= state === 'copying' && contactAgeMs <= ALIVE_MS;
       }
     }
   if (lagMs >= 0)
-    findings.unshift(finding('missing-records', `Records that the source received after ${formatTime(nowMs - lagMs)} may be missing.`));
+    findings.unshift(
+      finding(
+        'missing-records',
+        `Records that the source received after ${formatTime(nowMs - lagMs)} may be missing.`,
+      ),
+    );
   if (isAlive)
-    findings.unshift(finding('note', 'The source is still responding. "moldau mirror promote" would lose no records.'));
+    findings.unshift(
+      finding('note', 'The source is still responding. "moldau mirror promote" would lose no records.'),
+    );
   return findings;
 }
 

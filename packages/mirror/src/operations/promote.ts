@@ -10,7 +10,7 @@
 import { partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { describeMirrors, STOPPED_STATES } from '../admin.ts';
-import { describeError, finding, type Finding } from '../finding.ts';
+import { describeError, finding, type Finding, listSome } from '../finding.ts';
 import { type FollowContext, listMirroredTopics } from '../follow/follow-context.ts';
 import type { SourceView } from '../follow/follower.ts';
 import { type GroupOffsets, readGroupOffsets } from '../follow/group-offsets.ts';
@@ -35,7 +35,10 @@ export async function promote(cutOver: CutOver): Promise<CutOverResult> {
   const view = await running.follower.followTopics(context, { readsConfigs: true });
   const topics = listMirroredTopics(context).filter(isSelected);
   const live = new Set(topics.filter((topic) => view.topics.has(topic)));
-  const [before, offsetsBefore] = await Promise.all([readEnds(context, live), readGroupOffsets(context, source, live)]);
+  const [before, offsetsBefore] = await Promise.all([
+    readEnds(context, live),
+    readGroupOffsets(context, source, live),
+  ]);
   const quietSinceMs = clock.monotonic();
   await sleep(clock, request.quietMs, call.signal);
   const findings = [
@@ -45,17 +48,32 @@ export async function promote(cutOver: CutOver): Promise<CutOverResult> {
   const waitsUntilMs = request.dryRun || isBlocked(findings) ? 0 : deadlineMs;
   findings.push(...(await awaitCopy(context, topics, before, quietSinceMs, waitsUntilMs)));
   const state = await running.follower.followState(context, { ...view, topics: live }, true);
-  findings.push(...state.findings.filter(({ kind }) => kind !== 'offsets-clamped'), ...findCommits(offsetsBefore, state.offsets));
-  findings.push(...(await listLeftBehind(context, view, state.offsets)), ...listTakeOverNotes(context, topics));
+  findings.push(
+    ...state.findings.filter(({ kind }) => kind !== 'offsets-clamped'),
+    ...findCommits(offsetsBefore, state.offsets),
+  );
+  findings.push(
+    ...(await listLeftBehind(context, view, state.offsets)),
+    ...listTakeOverNotes(context, topics),
+  );
   if (!isBlocked(findings))
-    findings.push(...(await findWrites(context, live, before)), ...(await findNewTopics(context, isSelected)));
+    findings.push(
+      ...(await findWrites(context, live, before)),
+      ...(await findNewTopics(context, isSelected)),
+    );
   if (request.dryRun || isBlocked(findings)) return { isApplied: false, topics, findings };
   const released = await closeAndRelease(cutOver, topics, 'promoting');
   // Only a fence on the source can rule this out.
   const late = await findWrites({ ...context, call: { timeout: 2000 } }, live, before).catch(() => []);
-  const missed = late.filter(({ kind }) => kind === 'still-writing').map(({ topic }) =>
-    finding('missing-records', 'The source received records during the promotion. They may not be in the copy.', { topic: topic! }),
-  );
+  const missed = late
+    .filter(({ kind }) => kind === 'still-writing')
+    .map(({ topic }) =>
+      finding(
+        'missing-records',
+        'The source received records during the promotion. They may not be in the copy.',
+        { topic: topic! },
+      ),
+    );
   return { isApplied: true, topics, findings: [...missed, ...released.findings, ...findings] };
 }
 
@@ -68,35 +86,52 @@ async function readEnds({ source, call }: FollowContext, topics: ReadonlySet<str
 }
 
 /** Reports the partitions that have changed since `before`, or have an open transaction. */
-async function findWrites(context: FollowContext, topics: ReadonlySet<string>, before: Ends): Promise<Finding[]> {
+async function findWrites(
+  context: FollowContext,
+  topics: ReadonlySet<string>,
+  before: Ends,
+): Promise<Finding[]> {
   // The stable offsets are read first. A transaction that ends in between then shows as a new end offset.
   const stable = await context.source.offsets(before.partitions, 'stable', context.call);
   const after = await readEnds(context, topics);
   const byTopic = Map.groupBy(after.partitions, ({ topic }) => topic);
   return [...topics].flatMap((topic) => {
     const partitions = byTopic.get(topic) ?? [];
-    if (partitions.length === 0) return [finding('source-error', "The topic's metadata is unavailable.", { topic })];
+    if (partitions.length === 0)
+      return [finding('source-error', "The topic's metadata is unavailable.", { topic })];
     const findings: Finding[] = [];
     let added = 0;
     for (const at of partitions) {
-      const key = partitionKey(topic, at.partition);
-      const offsets = [before.offsets, stable, after.offsets].map((all) => all.get(key) ?? 'The partition is new.');
+      const key = partitionKey({ topic, partition: at.partition });
+      const offsets = [before.offsets, stable, after.offsets].map(
+        (all) => all.get(key) ?? 'The partition is new.',
+      );
       const [first, lastStable, last] = offsets as [number, number, number];
       const problem = offsets.find((offset) => typeof offset === 'string');
-      if (problem !== undefined) findings.push(finding('source-error', `The source's end offset is unknown. ${problem}`, at));
+      if (problem !== undefined)
+        findings.push(finding('source-error', `The source's end offset is unknown. ${problem}`, at));
       else if (last !== first) added += Math.abs(last - first);
-      else if (lastStable < last) findings.push(finding('open-transaction', `A transaction is open from offset ${lastStable} on.`, at));
+      else if (lastStable < last)
+        findings.push(finding('open-transaction', `A transaction is open from offset ${lastStable} on.`, at));
     }
-    if (added > 0) findings.push(finding('still-writing', `The source received ${added} offsets during the check.`, { topic }));
+    if (added > 0)
+      findings.push(
+        finding('still-writing', `The source received ${added} offsets during the check.`, { topic }),
+      );
     return findings;
   });
 }
 
-async function findNewTopics(context: FollowContext, isSelected: (topic: string) => boolean): Promise<Finding[]> {
+async function findNewTopics(
+  context: FollowContext,
+  isSelected: (topic: string) => boolean,
+): Promise<Finding[]> {
   const { source, target, call } = context;
   return selectTopics(context, await source.metadata('all', call))
     .filter(({ name }) => isSelected(name) && !target.image.mirroredTopics.has(name))
-    .map(({ name: topic }) => finding('still-writing', 'The source created the topic during the check.', { topic }));
+    .map(({ name: topic }) =>
+      finding('still-writing', 'The source created the topic during the check.', { topic }),
+    );
 }
 
 /** Waits until every partition has reached `ends`, with a fetch that was sent after `sinceMs`. */
@@ -116,16 +151,26 @@ async function awaitCopy(
     const findings = topics.flatMap((topic): Finding[] => {
       const partitions = reported.get(topic) ?? [];
       const expected = sourcePartitions.get(topic);
-      if (expected === undefined && partitions.length > 0 && partitions.every(({ state }) => state === 'deleted'))
+      if (
+        expected === undefined &&
+        partitions.length > 0 &&
+        partitions.every(({ state }) => state === 'deleted')
+      )
         return [finding('note', 'The source has deleted the topic. Its copy becomes writable.', { topic })];
       const length = Math.max(expected?.length ?? 1, partitions.length);
       const problems = Array.from({ length }, (_, partition) => {
-        const { state = 'unknown', problem = null, endOffset = 0, contactAgeMs = -1 } = partitions[partition] ?? {};
-        const end = ends.offsets.get(partitionKey(topic, partition));
+        const {
+          state = 'unknown',
+          problem = null,
+          endOffset = 0,
+          contactAgeMs = -1,
+        } = partitions[partition] ?? {};
+        const end = ends.offsets.get(partitionKey({ topic, partition }));
         const lag = typeof end === 'number' ? end - endOffset : 0;
         isHopeless ||= STOPPED_STATES.has(state);
         const isVerified = state === 'copying' && contactAgeMs >= 0 && contactAgeMs <= maxAgeMs;
-        const message = problem ?? (lag > 0 ? `The copy lacks ${lag} offsets.` : 'The copy is not verified yet.');
+        const message =
+          problem ?? (lag > 0 ? `The copy lacks ${lag} offsets.` : 'The copy is not verified yet.');
         return isVerified && lag <= 0 ? [] : [finding('not-copied', message, { topic, partition })];
       });
       return problems.flat();
@@ -140,20 +185,34 @@ function findCommits(before: GroupOffsets, after: GroupOffsets): Finding[] {
     const earlier = before.get(group) ?? new Map<string, { offset: number }>();
     // The copy of the offsets has reported a failed read.
     if (!('size' in offsets)) return [];
-    const isSame = 'size' in earlier && [...offsets].every(([key, { offset }]) => earlier.get(key)?.offset === offset);
-    return isSame ? [] : [finding('still-committing', 'The group committed new offsets on the source during the check.', { group })];
+    const isSame =
+      'size' in earlier && [...offsets].every(([key, { offset }]) => earlier.get(key)?.offset === offset);
+    return isSame
+      ? []
+      : [
+          finding('still-committing', 'The group committed new offsets on the source during the check.', {
+            group,
+          }),
+        ];
   });
 }
 
 /** Lists what the source has, and this cluster will not have. */
-async function listLeftBehind(context: FollowContext, view: SourceView, offsets: GroupOffsets): Promise<Finding[]> {
+async function listLeftBehind(
+  context: FollowContext,
+  view: SourceView,
+  offsets: GroupOffsets,
+): Promise<Finding[]> {
   const { source, target, mirror, call } = context;
   const { acls, standby } = mirror.definition;
   const notes: string[] = [];
   const others = [...view.metadata.topics.values()]
-    .filter(({ name, isInternal, errorCode }) => !isInternal && errorCode === ErrorCode.NONE && !target.image.topics.has(name))
+    .filter(
+      ({ name, isInternal, errorCode }) =>
+        !isInternal && errorCode === ErrorCode.NONE && !target.image.topics.has(name),
+    )
     .map(({ name }) => name);
-  if (others.length > 0) notes.push(`${others.length} topics of the source are not mirrored, such as ${others.slice(0, 3).join(', ')}.`);
+  if (others.length > 0) notes.push(`These topics of the source are not mirrored: ${listSome(others)}.`);
   if (!standby) notes.push(`${acls ? 'Users' : 'ACLs, users'}, quotas and group configs are not copied.`);
   notes.push('Broker configs, delegation tokens and transactional ids are not copied.');
   const groups = await source.admin.groups.list(call).catch((error: unknown) => {
@@ -162,12 +221,22 @@ async function listLeftBehind(context: FollowContext, view: SourceView, offsets:
   });
   const active = groups.filter(({ group, state }) => {
     const copied = offsets.get(group);
-    return state !== undefined && !/^(?:empty|dead)$/i.test(state) && copied !== undefined && 'size' in copied && copied.size > 0;
+    return (
+      state !== undefined &&
+      !/^(?:empty|dead)$/i.test(state) &&
+      copied !== undefined &&
+      'size' in copied &&
+      copied.size > 0
+    );
   });
   return [
     ...notes.map((message) => finding('not-carried-over', message)),
     ...active.map(({ group }) =>
-      finding('note', 'The group has members on the source. Records that they have not committed are delivered again.', { group }),
+      finding(
+        'note',
+        'The group has members on the source. Records that they have not committed are delivered again.',
+        { group },
+      ),
     ),
   ];
 }

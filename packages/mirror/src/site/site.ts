@@ -7,10 +7,18 @@
 import type { Admin, ConnectOptions } from '@moldau/client';
 import { AdminContext, type CallOptions, createAdmin, executeOne } from '@moldau/client/admin';
 import { type ApiCodecs, type OpenCluster, openCluster, type Target } from '@moldau/client/cluster';
-import { partitionKey } from '@moldau/primitives';
+import { partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode, errorName, uuidToString, ZERO_UUID } from '@moldau/protocol';
-import { type DescribeMirrorsResponse, newDescribeMirrorsRequest } from '@moldau/protocol/messages/describe-mirrors';
-import { fetchRequest, fetchResponse, newFetchPartition, newFetchRequest } from '@moldau/protocol/messages/fetch';
+import {
+  type DescribeMirrorsResponse,
+  newDescribeMirrorsRequest,
+} from '@moldau/protocol/messages/describe-mirrors';
+import {
+  fetchRequest,
+  fetchResponse,
+  newFetchPartition,
+  newFetchRequest,
+} from '@moldau/protocol/messages/fetch';
 import {
   listOffsetsRequest,
   listOffsetsResponse,
@@ -38,6 +46,10 @@ const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsRespons
 const EPOCH_END = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
 /** After this time without a response, the caller looks for another broker. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
+
+const OFFSETS_RETRY = { intervalMs: 100, totalMs: 2000 };
+
+type OffsetKind = 'start' | 'end' | 'stable';
 
 export interface PartitionLeader {
   readonly topic: string;
@@ -74,7 +86,9 @@ export class Site {
     this.admin = createAdmin(this.cluster);
   }
 
-  /** Sends a request until it succeeds or fails permanently. `readError` returns the response's error code. */
+  /**
+   * Sends a request until it succeeds or fails permanently. `readError` returns the response's error code.
+   */
   request<Request, Response>(
     target: Target,
     api: ApiCodecs<Request, Response>,
@@ -107,47 +121,104 @@ export class Site {
     for (const { name, topicId, isInternal, errorCode, partitions: reported } of response.topics) {
       if (name === null) continue;
       const partitions = reported
-        .map(({ partitionIndex: partition, leaderId: leader, leaderEpoch }) => ({ topic: name, partition, leader, leaderEpoch }))
+        .map(({ partitionIndex: partition, leaderId: leader, leaderEpoch }) => ({
+          topic: name,
+          partition,
+          leader,
+          leaderEpoch,
+        }))
         .sort((a, b) => a.partition - b.partition);
       // A broker that has just learned of a topic can omit partitions.
-      const isComplete = partitions.length > 0 && partitions.every(({ partition }, index) => partition === index);
+      const isComplete =
+        partitions.length > 0 && partitions.every(({ partition }, index) => partition === index);
       const error = errorCode === ErrorCode.NONE && !isComplete ? ErrorCode.LEADER_NOT_AVAILABLE : errorCode;
       const id = uuidToString(topicId);
-      topics.set(name, { name, id, isInternal, errorCode: error, partitions: error === ErrorCode.NONE ? partitions : [] });
+      topics.set(name, {
+        name,
+        id,
+        isInternal,
+        errorCode: error,
+        partitions: error === ErrorCode.NONE ? partitions : [],
+      });
     }
     return { clusterId: response.clusterId ?? '', topics };
   }
 
-  /** Asks each leader once. `end` is the high watermark, and `stable` is the last stable offset. */
+  /**
+   * Lists offsets. `end` is the high watermark, and `stable` is the last stable offset. A failed partition is
+   * retried briefly, so that an ordinary leader change causes no error.
+   */
   async offsets(
     partitions: readonly PartitionLeader[],
-    which: 'start' | 'end' | 'stable',
+    which: OffsetKind,
     call: CallOptions,
   ): Promise<Offsets> {
+    const { clock } = this.cluster;
+    const deadlineMs = clock.monotonic() + OFFSETS_RETRY.totalMs;
+    const offsets = await this.#askLeaders(partitions, which, call);
+    for (;;) {
+      const failed = partitions.filter((each) => typeof offsets.get(partitionKey(each)) === 'string');
+      if (failed.length === 0 || clock.monotonic() >= deadlineMs || call.signal?.aborted === true)
+        return offsets;
+      await sleep(clock, OFFSETS_RETRY.intervalMs, call.signal);
+      const names = [...new Set(failed.map(({ topic }) => topic))];
+      const metadata = await this.metadata(names, { ...call, timeout: OFFSETS_RETRY.totalMs }).catch(
+        () => undefined,
+      );
+      const current = failed.flatMap(
+        ({ topic, partition }) => metadata?.topics.get(topic)?.partitions[partition] ?? [],
+      );
+      for (const [key, offset] of await this.#askLeaders(current, which, call)) offsets.set(key, offset);
+    }
+  }
+
+  async #askLeaders(
+    partitions: readonly PartitionLeader[],
+    which: OffsetKind,
+    call: CallOptions,
+  ): Promise<Map<string, number | string>> {
     const offsets = new Map<string, number | string>();
     const setAll = (items: readonly PartitionLeader[], reason: string): void => {
-      for (const { topic, partition } of items) offsets.set(partitionKey(topic, partition), reason);
+      for (const { topic, partition } of items) offsets.set(partitionKey({ topic, partition }), reason);
     };
     setAll(partitions, 'The partition has no leader.');
     const timestamp = which === 'start' ? -2 : -1;
-    const byLeader = Map.groupBy(partitions.filter(({ leader }) => leader >= 0), ({ leader }) => leader);
+    const byLeader = Map.groupBy(
+      partitions.filter(({ leader }) => leader >= 0),
+      ({ leader }) => leader,
+    );
     await Promise.all(
       Array.from(byLeader, async ([leader, led]) => {
-        const topics = Array.from(Map.groupBy(led, ({ topic }) => topic), ([name, ofTopic]) => ({
-          name,
-          partitions: ofTopic.map(({ partition, leaderEpoch }) =>
-            newListOffsetsPartition({ partitionIndex: partition, currentLeaderEpoch: leaderEpoch, timestamp }),
-          ),
-        }));
+        const topics = Array.from(
+          Map.groupBy(led, ({ topic }) => topic),
+          ([name, ofTopic]) => ({
+            name,
+            partitions: ofTopic.map(({ partition, leaderEpoch }) =>
+              newListOffsetsPartition({
+                partitionIndex: partition,
+                currentLeaderEpoch: leaderEpoch,
+                timestamp,
+              }),
+            ),
+          }),
+        );
         const isolationLevel = Number(which === 'stable');
-        const request = newListOffsetsRequest({ replicaId: -1, isolationLevel, topics, timeoutMs: ATTEMPT_TIMEOUT_MS });
+        const request = newListOffsetsRequest({
+          replicaId: -1,
+          isolationLevel,
+          topics,
+          timeoutMs: ATTEMPT_TIMEOUT_MS,
+        });
         try {
           const { message } = await this.cluster.request(leader, LIST_OFFSETS, request, attempt(call));
           for (const { name, partitions: results } of message.topics)
             for (const { partitionIndex, errorCode, offset } of results) {
               const isKnown = errorCode === ErrorCode.NONE && offset >= 0;
               const reason = `ListOffsets failed with ${errorName(errorCode)}.`;
-              offsets.set(partitionKey(name, partitionIndex), isKnown ? offset : reason);
+              offsets.set(
+                partitionKey({ topic: name, partition: partitionIndex }),
+                isKnown ? offset : reason,
+              );
             }
         } catch (error) {
           setAll(led, describeError(error));
@@ -161,7 +232,11 @@ export class Site {
   async readBatch(at: PartitionLeader, offset: number, call: CallOptions): Promise<Uint8Array | undefined> {
     const { topic, partition, leader } = at;
     const partitions = [newFetchPartition({ partition, fetchOffset: offset, partitionMaxBytes: 1 })];
-    const request = newFetchRequest({ minBytes: 1, maxWaitMs: 2000, topics: [{ topic, topicId: ZERO_UUID, partitions }] });
+    const request = newFetchRequest({
+      minBytes: 1,
+      maxWaitMs: 2000,
+      topics: [{ topic, topicId: ZERO_UUID, partitions }],
+    });
     const { responses } = await this.request(
       leader,
       FETCH,
@@ -196,7 +271,10 @@ export class Site {
   }
 
   /** Sends DescribeMirrors to one broker. Resolves to undefined if the cluster is not Moldau. */
-  async describeMoldau(includeUsers: boolean, call: CallOptions): Promise<DescribeMirrorsResponse | undefined> {
+  async describeMoldau(
+    includeUsers: boolean,
+    call: CallOptions,
+  ): Promise<DescribeMirrorsResponse | undefined> {
     if ((await this.cluster.version('any', DESCRIBE_MIRRORS, attempt(call))) === undefined) return undefined;
     const request = newDescribeMirrorsRequest({ includeUsers });
     return await this.request('any', DESCRIBE_MIRRORS, request, () => ErrorCode.NONE, call);

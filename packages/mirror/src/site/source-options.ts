@@ -47,7 +47,10 @@ export function toSourceConfig({ brokers, tls, sasl }: MirrorSource): SourceConf
     if (sasl.tokenUrl !== null && sasl.mechanism !== 'OAUTHBEARER')
       throw invalid('A token URL needs the SASL mechanism OAUTHBEARER.');
     const url = sasl.tokenUrl === null ? undefined : URL.parse(sasl.tokenUrl);
-    if (url === null || (url !== undefined && (!/^https?:$/.test(url.protocol) || url.username + url.password !== '')))
+    if (
+      url === null ||
+      (url !== undefined && (!/^https?:$/.test(url.protocol) || url.username + url.password !== ''))
+    )
       throw invalid('The token URL must be an HTTP or HTTPS URL without a user name or a password.');
   }
   const pem = (name: 'ca' | 'cert' | 'key') => tls?.[name] && { [name]: new TextDecoder().decode(tls[name]) };
@@ -70,7 +73,8 @@ export function toSourceConfig({ brokers, tls, sasl }: MirrorSource): SourceConf
 }
 
 export function describeSecurity({ tls, sasl }: SourceConfig): string {
-  const transport = tls === undefined ? 'plaintext' : tls.rejectUnauthorized ? 'TLS' : 'TLS without verification';
+  const transport =
+    tls === undefined ? 'plaintext' : tls.rejectUnauthorized ? 'TLS' : 'TLS without verification';
   return sasl === undefined ? transport : `${transport}, ${sasl.mechanism}`;
 }
 

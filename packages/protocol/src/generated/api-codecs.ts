@@ -458,4 +458,13 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
       await import('./describe-activity.ts');
     return { request, response };
   },
+  21001: async () => {
+    const { alterMirrorRequest: request, alterMirrorResponse: response } = await import('./alter-mirror.ts');
+    return { request, response };
+  },
+  21002: async () => {
+    const { describeMirrorsRequest: request, describeMirrorsResponse: response } =
+      await import('./describe-mirrors.ts');
+    return { request, response };
+  },
 };

@@ -102,6 +102,8 @@ export const ApiKey = {
   StreamsGroupTopologyDescriptionUpdate: 93,
   UnregisterController: 94,
   DescribeActivity: 21000,
+  AlterMirror: 21001,
+  DescribeMirrors: 21002,
 } as const;
 
 export type ApiName = keyof typeof ApiKey;
@@ -986,7 +988,25 @@ const API_LIST: readonly Api[] = [
     listeners: ['broker'],
     latestVersionUnstable: false,
   },
+  {
+    key: 21001,
+    name: 'AlterMirror',
+    lowestVersion: 0,
+    highestVersion: 0,
+    flexibleFrom: 0,
+    listeners: ['broker'],
+    latestVersionUnstable: false,
+  },
+  {
+    key: 21002,
+    name: 'DescribeMirrors',
+    lowestVersion: 0,
+    highestVersion: 0,
+    flexibleFrom: 0,
+    listeners: ['broker'],
+    latestVersionUnstable: false,
+  },
 ];
 
-/** All APIs by API key: those of Apache Kafka, and DescribeActivity, which is a Moldau extension. */
+/** All APIs by API key: those of Apache Kafka, and Moldau's extensions (see isExtensionApi). */
 export const APIS: ReadonlyMap<number, Api> = new Map(API_LIST.map((api) => [api.key, api]));

@@ -105,4 +105,6 @@ export const INCREMENTAL_CODECS: Readonly<Record<number, () => Promise<Increment
       .streamsGroupTopologyDescriptionUpdateIncremental,
   94: async () => (await import('./incremental/unregister-controller.ts')).unregisterControllerIncremental,
   21000: async () => (await import('./incremental/describe-activity.ts')).describeActivityIncremental,
+  21001: async () => (await import('./incremental/alter-mirror.ts')).alterMirrorIncremental,
+  21002: async () => (await import('./incremental/describe-mirrors.ts')).describeMirrorsIncremental,
 };

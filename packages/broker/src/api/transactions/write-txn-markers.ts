@@ -74,7 +74,9 @@ export const writeTxnMarkers = defineApi<WriteTxnMarkersRequest, WriteTxnMarkers
     // A coordinator retries, and then finds that the topic needs no marker.
     const mirroredError =
       principal === BROKER_PRINCIPAL ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.POLICY_VIOLATION;
-    const markers = await Promise.all(request.markers.map((each) => writeMarker(broker, each, mirroredError)));
+    const markers = await Promise.all(
+      request.markers.map((each) => writeMarker(broker, each, mirroredError)),
+    );
     return newWriteTxnMarkersResponse({ markers: mergeByProducer(markers) });
   },
 });
@@ -93,7 +95,9 @@ async function writeMarker(
   };
   const topics = requested.topics.map(async ({ name, partitionIndexes }) => {
     const partitions = partitionIndexes.map(async (partitionIndex) => {
-      const errorCode = broker.metadata.image.mirroredTopics.has(name) ? mirroredError : await appendMarker(broker, name, partitionIndex, marker);
+      const errorCode = broker.metadata.image.mirroredTopics.has(name)
+        ? mirroredError
+        : await appendMarker(broker, name, partitionIndex, marker);
       return newWritableTxnMarkerPartitionResult({ partitionIndex, errorCode });
     });
     return newWritableTxnMarkerTopicResult({ name, partitions: await Promise.all(partitions) });

@@ -20,7 +20,15 @@ import {
   offsetCommitValue,
   type OffsetCommitValue,
 } from '@moldau/protocol/messages/records/offset-commit';
-import { isMirroredOffset, isZeroUuid, MIRRORED_OFFSET, Reader, uuidFromString, uuidToString, ZERO_UUID } from '@moldau/protocol';
+import {
+  isMirroredOffset,
+  isZeroUuid,
+  MIRRORED_OFFSET,
+  Reader,
+  uuidFromString,
+  uuidToString,
+  ZERO_UUID,
+} from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import {
   type ClassicGroup,

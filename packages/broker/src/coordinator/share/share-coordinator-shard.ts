@@ -421,7 +421,8 @@ export function readState(
   const entry = state.get(id);
   const error = validateAccess(state, entry, leaderEpoch);
   if (error !== undefined || entry === undefined) return respondWith(context, error);
-  if (entry.leaderEpoch === leaderEpoch || leaderEpoch === -1) return respondWith(context, { entry } satisfies ReadStateResult);
+  if (entry.leaderEpoch === leaderEpoch || leaderEpoch === -1)
+    return respondWith(context, { entry } satisfies ReadStateResult);
   const { startOffset, deliveryCompleteCount } = entry;
   const epochUpdate = { leaderEpoch, startOffset, deliveryCompleteCount, batches: [] };
   return respondWith(context, { entry } satisfies ReadStateResult, [

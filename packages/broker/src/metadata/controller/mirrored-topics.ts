@@ -127,7 +127,9 @@ class FollowPlan {
     const local = this.#image.topics.get(name);
     if (isNew && local !== undefined && existing?.action === 'replace')
       this.#add([{ kind: 'topic-deleted', name, id: local.id }]);
-    const problem = this.#image.topics.has(name) ? this.#alter(source, configs) : this.#create(source, configs);
+    const problem = this.#image.topics.has(name)
+      ? this.#alter(source, configs)
+      : this.#create(source, configs);
     if (problem !== undefined) return problem;
     // The first change of the epochs also fences the producers of a topic that was writable.
     const raise = (epoch: number, partition: number): number => {
@@ -157,11 +159,15 @@ class FollowPlan {
       assignments: [],
       configs: Array.from(configs, ([key, value]) => ({ name: key, value })),
     };
-    const { changes, response } = createTopics(this.#image, [request], { ...this.#context, validateOnly: false });
+    const { changes, response } = createTopics(this.#image, [request], {
+      ...this.#context,
+      validateOnly: false,
+    });
     const [created] = changes;
     if (created?.kind !== 'topic-created') return response[0]!.errorMessage ?? 'The topic cannot be created.';
     const { topicNamesById, deletedTopicIds } = this.#image;
-    const isUsable = !isZeroUuid(uuidFromString(id)) && !topicNamesById.has(id) && !deletedTopicIds.includes(id);
+    const isUsable =
+      !isZeroUuid(uuidFromString(id)) && !topicNamesById.has(id) && !deletedTopicIds.includes(id);
     const partitions = created.partitions.map((state, index) => ({
       ...state,
       leaderEpoch: Math.max(leaderEpochs[index]!, 0) + EPOCH_MARGIN,

@@ -49,7 +49,10 @@ function planChanges(
       if (image.mirrors.has(name))
         throw new MirrorError(ErrorCode.DUPLICATE_RESOURCE, `The mirror ${name} already exists.`);
       if (image.mirrors.size >= MAX_MIRRORS)
-        throw new MirrorError(ErrorCode.POLICY_VIOLATION, `A cluster can have at most ${MAX_MIRRORS} mirrors.`);
+        throw new MirrorError(
+          ErrorCode.POLICY_VIOLATION,
+          `A cluster can have at most ${MAX_MIRRORS} mirrors.`,
+        );
       return [setMirror(command.mirror), ...separateProducerIds(image, 0, random)];
     case 'update': {
       const { completeAsOfMs, releasedTopics } = requireFollowing(image, name);
@@ -84,7 +87,8 @@ function planChanges(
 
 function requireMirror(image: MetadataImage, name: string): Mirror {
   const mirror = image.mirrors.get(name);
-  if (mirror === undefined) throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${name}.`);
+  if (mirror === undefined)
+    throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${name}.`);
   return mirror;
 }
 

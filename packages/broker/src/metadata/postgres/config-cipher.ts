@@ -19,7 +19,12 @@ import { findBrokerDefinition } from '../../config/config-lookup.ts';
 import { isSensitive } from '../../config/config-definition.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../metadata-image/snapshot.ts';
 import { MetadataError } from '../metadata-store.ts';
-import { aesGcmCipher, ENCRYPTED_PREFIX as PREFIX, type ValueCipher, type ValueMapper } from '../value-cipher.ts';
+import {
+  aesGcmCipher,
+  ENCRYPTED_PREFIX as PREFIX,
+  type ValueCipher,
+  type ValueMapper,
+} from '../value-cipher.ts';
 import { fingerprintKey, IdentityTables } from './cluster-identity.ts';
 import { readSnapshot } from './metadata-tables.ts';
 

@@ -116,12 +116,25 @@ export function isSessionError(errorCode: number): boolean {
 }
 
 function differs(a: PartitionToFetch, b: PartitionToFetch): boolean {
-  return a.offset !== b.offset || a.maxBytes !== b.maxBytes || a.leaderEpoch !== b.leaderEpoch || a.lastFetchedEpoch !== b.lastFetchedEpoch;
+  return (
+    a.offset !== b.offset ||
+    a.maxBytes !== b.maxBytes ||
+    a.leaderEpoch !== b.leaderEpoch ||
+    a.lastFetchedEpoch !== b.lastFetchedEpoch
+  );
 }
 
 function groupByTopic(partitions: readonly PartitionToFetch[]): FetchTopic[] {
   const topics = new Map<string, FetchTopic>();
-  for (const { topic, topicId, partition, offset, leaderEpoch, maxBytes, lastFetchedEpoch = -1 } of partitions) {
+  for (const {
+    topic,
+    topicId,
+    partition,
+    offset,
+    leaderEpoch,
+    maxBytes,
+    lastFetchedEpoch = -1,
+  } of partitions) {
     let entry = topics.get(topic);
     if (entry === undefined) topics.set(topic, (entry = newFetchTopic({ topic, topicId })));
     entry.partitions.push(

@@ -106,7 +106,9 @@ function buildOffsetRecords(
     partitions,
     producer,
     mirroredSinceMs,
-  }: Pick<CommitRequest, 'groupId' | 'partitions' | 'mirroredSinceMs'> & { readonly producer?: TransactionalProducer },
+  }: Pick<CommitRequest, 'groupId' | 'partitions' | 'mirroredSinceMs'> & {
+    readonly producer?: TransactionalProducer;
+  },
   retentionTimeMs: number,
 ): { readonly records: readonly CoordinatorRecord[]; readonly errors: CommitResult } {
   const records: CoordinatorRecord[] = [];
