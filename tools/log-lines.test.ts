@@ -28,7 +28,7 @@ function findLogCalls(source: string): { level: string; text: string; event?: st
   });
 }
 
-const calls = globSync('packages/{broker,storage-tools,cli,connect,registry,scheduler}/src/**/*.ts', {
+const calls = globSync('packages/{broker,storage-tools,cli,connect,registry,scheduler,mirror}/src/**/*.ts', {
   cwd: root,
 })
   .filter((file) => !file.endsWith('.test.ts'))

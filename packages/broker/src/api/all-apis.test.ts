@@ -154,6 +154,8 @@ const REQUESTS: Readonly<Record<string, RequestBuilder>> = {
   RenewDelegationToken: () => ({ hmac: new Uint8Array(64) }),
   DeleteAcls: () => ({ filters: [{ ...MATCH_ALL_ACLS, patternTypeFilter: 1 }] }),
   DescribeAcls: () => ({ ...MATCH_ALL_ACLS, patternTypeFilter: 1 }),
+  AlterMirror: () => ({ name: 'old', operation: 'promote', timeoutMs: 1000 }),
+  DescribeMirrors: () => ({ includePartitions: true }),
   DescribeActivity: () => ({
     includeTopics: true,
     includeGroups: true,

@@ -25,6 +25,8 @@ function growsMetadata(change: MetadataChange): boolean {
     case 'delegation-tokens-changed':
     case 'logouts-changed':
       return change.added.length > 0;
+    case 'mirrors-changed':
+      return change.entries?.some(([, mirror]) => mirror !== null) === true;
     default:
       return false;
   }

@@ -1,7 +1,7 @@
 // Tests what the server accepts and rejects, and that a misbehaving client does not affect others.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { ApiKey, ErrorCode, Reader } from '@moldau/protocol';
+import { ApiKey, ErrorCode, isExtensionApi, Reader } from '@moldau/protocol';
 import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 import { fetchRequest } from '@moldau/protocol/messages/fetch';
 import { allApis } from '../api/all-apis.ts';
@@ -33,7 +33,7 @@ test('ApiVersions advertises exactly what is served', () =>
     assert.deepEqual(
       response.apiKeys.map(({ apiKey }) => apiKey),
       [...allApis().keys()]
-        .filter((key) => !TELEMETRY.includes(key) && key !== ApiKey.DescribeActivity)
+        .filter((key) => !TELEMETRY.includes(key) && !isExtensionApi(key))
         .sort((a, b) => a - b),
     );
     for (const { apiKey, maxVersion } of response.apiKeys)

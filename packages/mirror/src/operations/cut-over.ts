@@ -1,8 +1,8 @@
-// What `promote` and `failover` have in common: their input, their last step, and their notes about clients.
+// What `promote` and `failover` have in common: their input, closing the topics, and their notes about
+// clients.
 import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
 import { finding, type Finding, listSome, type MirrorLogger } from '../finding.ts';
 import type { LocalContext } from '../follow/follow-context.ts';
-import { releaseClosingTopics } from '../follow/release.ts';
 import type { RunningMirror } from '../running-mirror.ts';
 
 export interface CutOver {
@@ -21,18 +21,17 @@ export interface CutOverResult {
   readonly findings: readonly Finding[];
 }
 
-/** Ends the copying of the topics, or of the whole mirror if none were selected, and makes them writable. */
-export async function closeAndRelease(
-  { request, context, logger }: CutOver,
+/** Ends the copying of the topics, or of the whole mirror if none were selected. */
+export async function closeTopics(
+  { request, context }: CutOver,
   topics: readonly string[],
   state: 'promoting' | 'failing-over',
-): ReturnType<typeof releaseClosingTopics> {
+): Promise<void> {
   const { target, mirror } = context();
   await target.apply(mirror.name, {
     kind: 'close',
     scope: request.selectedTopics === null ? { state } : { topics },
   });
-  return await releaseClosingTopics(context(), logger);
 }
 
 /** Lists what running clients would notice when they move to this cluster. */

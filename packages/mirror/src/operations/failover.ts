@@ -4,7 +4,8 @@
 import { describeMirrors, lagRecords, STOPPED_STATES, type TopicStatus } from '../admin.ts';
 import { finding, type Finding } from '../finding.ts';
 import { listMirroredTopics } from '../follow/follow-context.ts';
-import { closeAndRelease, type CutOver, type CutOverResult, listTakeOverNotes } from './cut-over.ts';
+import { releaseClosingTopics } from '../follow/release.ts';
+import { closeTopics, type CutOver, type CutOverResult, listTakeOverNotes } from './cut-over.ts';
 
 /** A source that has responded this recently is probably still running. */
 const ALIVE_MS = 3000;
@@ -33,7 +34,8 @@ export async function failover(cutOver: CutOver): Promise<CutOverResult> {
     ...listTakeOverNotes(context, topics),
   ];
   if (request.dryRun) return { isApplied: false, topics, findings };
-  const released = await closeAndRelease(cutOver, topics, 'failing-over');
+  await closeTopics(cutOver, topics, 'failing-over');
+  const released = await releaseClosingTopics(cutOver.context(), cutOver.logger);
   return { isApplied: true, topics, findings: [...released.findings, ...findings] };
 }
 

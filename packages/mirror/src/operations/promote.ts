@@ -14,9 +14,10 @@ import { describeError, finding, type Finding, listSome } from '../finding.ts';
 import { type FollowContext, listMirroredTopics } from '../follow/follow-context.ts';
 import type { SourceView } from '../follow/follower.ts';
 import { type GroupOffsets, readGroupOffsets } from '../follow/group-offsets.ts';
+import { releaseClosingTopics } from '../follow/release.ts';
 import { selectTopics } from '../follow/topic-follower.ts';
 import type { Offsets, PartitionLeader } from '../site/site.ts';
-import { closeAndRelease, type CutOver, type CutOverResult, listTakeOverNotes } from './cut-over.ts';
+import { closeTopics, type CutOver, type CutOverResult, listTakeOverNotes } from './cut-over.ts';
 
 const POLL_MS = 100;
 /** The time that is kept for the remaining steps while the copy drains. */
@@ -62,7 +63,7 @@ export async function promote(cutOver: CutOver): Promise<CutOverResult> {
       ...(await findNewTopics(context, isSelected)),
     );
   if (request.dryRun || isBlocked(findings)) return { isApplied: false, topics, findings };
-  const released = await closeAndRelease(cutOver, topics, 'promoting');
+  await closeTopics(cutOver, topics, 'promoting');
   // Only a fence on the source can rule this out.
   const late = await findWrites({ ...context, call: { timeout: 2000 } }, live, before).catch(() => []);
   const missed = late
@@ -74,6 +75,7 @@ export async function promote(cutOver: CutOver): Promise<CutOverResult> {
         { topic: topic! },
       ),
     );
+  const released = await releaseClosingTopics(cutOver.context(), cutOver.logger);
   return { isApplied: true, topics, findings: [...missed, ...released.findings, ...findings] };
 }
 

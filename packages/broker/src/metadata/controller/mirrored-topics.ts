@@ -131,11 +131,12 @@ class FollowPlan {
       ? this.#alter(source, configs)
       : this.#create(source, configs);
     if (problem !== undefined) return problem;
-    // The first change of the epochs also fences the producers of a topic that was writable.
+    // A new epoch fences the producers of a topic that was writable.
+    const isAttached = isNew && this.#image.topics.get(name)!.id === local?.id;
     const raise = (epoch: number, partition: number): number => {
       const sourceEpoch = leaderEpochs[partition] ?? 0;
       const isAhead = epoch > sourceEpoch + EPOCH_MARGIN / 2;
-      return isAhead ? epoch + Number(isNew) : sourceEpoch + EPOCH_MARGIN;
+      return isAhead ? epoch + Number(isAttached) : sourceEpoch + EPOCH_MARGIN;
     };
     this.#add(raiseEpochs(this.#image.topics.get(name)!, raise));
     if (!isNew) return undefined;

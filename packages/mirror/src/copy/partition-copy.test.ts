@@ -1,0 +1,217 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ErrorCode } from '@moldau/protocol';
+import { newPartitionData, type PartitionData } from '@moldau/protocol/messages/fetch';
+import { type MirroredLog, MirrorError } from '@moldau/protocol/mirror';
+import { batchBaseOffset, batchLastOffset, buildBatch, setBatchBaseOffset } from '@moldau/protocol/records';
+import fc from 'fast-check';
+import { PartitionCopy } from './partition-copy.ts';
+
+const DAY = 86_400_000;
+
+/** Builds a batch for the offsets `from` to `to`. With `kept`, compaction has removed the other records. */
+function batch(
+  from: number,
+  to: number,
+  { value = 'v', leaderEpoch = 0, kept = to - from + 1 } = {},
+): Uint8Array {
+  const records = Array.from({ length: kept }, (_, index) => ({
+    offset: from + index,
+    timestamp: 1,
+    value: Buffer.from(value),
+  }));
+  return buildBatch({ baseOffset: from, lastOffset: to, leaderEpoch, records });
+}
+
+function createCopy({
+  topic = 'orders',
+  initialEnd = 0,
+  compacts = false,
+  stored = [] as Uint8Array[],
+} = {}) {
+  const written: string[] = [];
+  const last = stored.at(-1);
+  const advance = (kind: string) => (offset: number) => {
+    if (offset <= log.endOffset) return;
+    written.push(`${kind} to ${offset}`);
+    log.endOffset = offset;
+  };
+  const log = {
+    startOffset: 0,
+    endOffset: last === undefined ? 0 : batchLastOffset(last, 0) + 1,
+    tombstoneRetentionMs: compacts ? DAY : undefined,
+    append(bytes: Uint8Array) {
+      assert(batchBaseOffset(bytes, 0) >= log.endOffset);
+      written.push(`${batchBaseOffset(bytes, 0)}..${batchLastOffset(bytes, 0)}`);
+      log.endOffset = batchLastOffset(bytes, 0) + 1;
+    },
+    extendTo: advance('extend'),
+    skipTo: advance('skip'),
+  };
+  const copy = new PartitionCopy({
+    topic,
+    partition: 0,
+    log: log as unknown as MirroredLog,
+    initialEnd,
+    completeAsOfMs: 0,
+  });
+  copy.load(last);
+  const respond = (
+    highWatermark: number,
+    batches: Uint8Array[],
+    fields: Partial<PartitionData> = {},
+    nowMs = 1000,
+  ): void => {
+    const data = newPartitionData({
+      highWatermark,
+      logStartOffset: 0,
+      records: Buffer.concat(batches),
+      ...fields,
+    });
+    copy.onFetched(data, nowMs, nowMs, batches.length === 0);
+  };
+  const outOfRange = (start: number, end: number): void => {
+    respond(-1, [], { errorCode: ErrorCode.OFFSET_OUT_OF_RANGE });
+    assert.equal(copy.nextFetch(), undefined);
+    copy.onLocated(start, end);
+  };
+  return { copy, log, written, respond, outOfRange };
+}
+
+test('appends complete batches, and ignores a partial one at the end of a response', () => {
+  const { copy, written, respond } = createCopy();
+  respond(9, [batch(0, 2), batch(3, 4, { leaderEpoch: 7 }), batch(5, 8).subarray(0, 70)]);
+  assert.deepEqual(written, ['0..2', '3..4']);
+  assert.deepEqual(copy.nextFetch(), { offset: 5, lastFetchedEpoch: 7 });
+  assert.equal(copy.lag.completeAsOfMs, 0);
+  respond(9, [batch(5, 8)], {}, 2000);
+  assert.equal(copy.lag.completeAsOfMs, 2000);
+});
+
+test('fetches the last batch again after a restart, and continues if it is the same', () => {
+  const { copy, written, respond } = createCopy({ stored: [batch(0, 2)] });
+  assert.deepEqual(copy.nextFetch(), { offset: 2, lastFetchedEpoch: 0 });
+  respond(5, [batch(0, 2), batch(3, 4)]);
+  assert.deepEqual(written, ['3..4']);
+  copy.restart();
+  assert.equal(copy.nextFetch()?.offset, 4);
+});
+
+test('accepts a last batch that the source has compacted or removed', () => {
+  for (const first of [[batch(0, 2, { kept: 1 })], []]) {
+    const { written, respond } = createCopy({ stored: [batch(0, 2)], compacts: true });
+    respond(5, [...first, batch(3, 4)]);
+    assert.deepEqual(written, ['3..4']);
+  }
+});
+
+for (const [difference, other] of Object.entries({
+  records: batch(0, 2, { value: 'w' }),
+  offsets: batch(2, 3),
+  'leader epoch': batch(0, 2, { leaderEpoch: 1 }),
+}))
+  test(`stops if the source's last batch has other ${difference}`, () => {
+    const { copy, written, respond } = createCopy({ stored: [batch(0, 2)] });
+    respond(9, [other, batch(4, 8)], { logStartOffset: 2 });
+    assert.equal(copy.stop?.reason, 'diverged');
+    assert.deepEqual([written, copy.sourceStart, copy.nextFetch()], [[], 0, undefined]);
+  });
+
+test('stops if the source reports a diverging epoch', () => {
+  const { copy, respond } = createCopy({ stored: [batch(0, 2)] });
+  respond(9, [], { divergingEpoch: { epoch: 0, endOffset: 1 } });
+  assert.equal(copy.stop?.reason, 'diverged');
+});
+
+test('stops for a low high watermark only if ListOffsets confirms it', () => {
+  for (const [end, reason] of [
+    [3, undefined],
+    [2, 'diverged'],
+  ] as const) {
+    const { copy, respond } = createCopy({ stored: [batch(0, 2)] });
+    respond(2, []);
+    assert.equal(copy.step, 'locating');
+    copy.onLocated(0, end);
+    assert.equal(copy.stop?.reason, reason);
+  }
+});
+
+test('stops if records that were written after the start of the mirror have expired', () => {
+  const { copy, outOfRange } = createCopy({ initialEnd: 0 });
+  outOfRange(10, 20);
+  assert.equal(copy.stop?.reason, 'expired');
+  assert.match(copy.stop.message, /offsets 0 to 9/);
+});
+
+test('skips to the batch that contains the log start offset, if the records predate the mirror', () => {
+  const { copy, written, respond, outOfRange } = createCopy({ initialEnd: 20 });
+  outOfRange(10, 20);
+  assert.equal(copy.nextFetch()?.offset, 10);
+  respond(20, [batch(8, 19)], { logStartOffset: 10 });
+  assert.deepEqual([written, copy.sourceStart], [['skip to 8', '8..19'], 10]);
+});
+
+test('follows a repartition topic whose records were all deleted', () => {
+  const { copy, written, respond, outOfRange } = createCopy({
+    topic: 'app-x-repartition',
+    stored: [batch(0, 2)],
+  });
+  outOfRange(20, 20);
+  respond(20, [], { logStartOffset: 20 });
+  assert.deepEqual([written, copy.stop, copy.sourceStart], [['skip to 20'], undefined, 20]);
+});
+
+test('stops at a gap only if the lag exceeds delete.retention.ms', () => {
+  for (const [nowMs, reason] of [
+    [DAY, undefined],
+    [DAY + 1, 'expired'],
+  ] as const) {
+    const { copy, respond } = createCopy({ stored: [batch(0, 2)], compacts: true });
+    respond(9, [batch(0, 2), batch(7, 8)], {}, nowMs);
+    assert.equal(copy.stop?.reason, reason);
+  }
+});
+
+test('skips the compacted end of a log after repeated empty responses, but never without compaction', () => {
+  for (const compacts of [true, false]) {
+    const { written, respond } = createCopy({ compacts });
+    respond(9, [batch(0, 2)]);
+    for (let count = 0; count < 3; count++) respond(9, []);
+    assert.deepEqual(written, compacts ? ['0..2', 'extend to 9'] : ['0..2']);
+  }
+});
+
+test('loads the log again after a write has failed', () => {
+  const { copy, log, written, respond } = createCopy();
+  respond(5, [batch(0, 2)]);
+  log.endOffset = 0;
+  respond(5, [batch(3, 4)]);
+  assert.deepEqual([written, copy.step], [['0..2'], 'unloaded']);
+});
+
+test('rejects a batch whose base offset is beyond the high watermark', () => {
+  const { written, respond } = createCopy();
+  const moved = batch(0, 2);
+  setBatchBaseOffset(moved, 0, 1000);
+  assert.throws(() => respond(3, [moved]), /is invalid/);
+  assert.deepEqual(written, []);
+});
+
+test('reports any damaged response as a MirrorError', () => {
+  const intact = Buffer.concat([batch(0, 2), batch(3, 4)]);
+  const damage = fc.array(fc.tuple(fc.nat(intact.length - 1), fc.nat(255)), { minLength: 1, maxLength: 4 });
+  fc.assert(
+    fc.property(damage, (changes) => {
+      const bytes = Buffer.from(intact);
+      for (const [at, value] of changes) bytes[at] = value;
+      const { log, respond } = createCopy();
+      try {
+        respond(5, [bytes]);
+      } catch (error) {
+        assert(error instanceof MirrorError, String(error));
+      }
+      assert(log.endOffset <= 5);
+    }),
+    { numRuns: 2000 },
+  );
+});
