@@ -147,8 +147,12 @@ export const SIMULATIONS = {
   streams: {
     description: 'A stream processing application for weeks, with crashes, zombies and lost state',
     weight: 2,
-    // An input whose broker does not respond must hold back the other input of a join.
-    regressions: [395_642_423],
+    regressions: [
+      // An input whose broker does not respond must hold back the other input of a join.
+      395_642_423,
+      // An empty Fetch response that a network partition has delayed must not end that wait.
+      1_112_651_735,
+    ],
     run: async (swarm) => {
       await (await import('./streams/streams-simulation.ts')).runStreamsSimulation(swarm);
       return [];

@@ -110,7 +110,10 @@ export class AssignedPartition {
   leaderEpoch = -1;
   highWatermark = -1;
   lastStableOffset = -1;
-  /** The monotonic time of the last Fetch response that had these two offsets, or left them unchanged. */
+  /**
+   * The monotonic time of the last Fetch response that had these two offsets, or left them unchanged. For a
+   * delayed response, it is the time at which the response was due.
+   */
   endConfirmedAt = 0;
   logStartOffset = -1;
   /**

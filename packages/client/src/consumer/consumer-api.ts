@@ -44,6 +44,7 @@ export interface PartitionLag extends TopicPartition {
   readonly lag: number;
   /**
    * The time since a broker last confirmed `endOffset`, in ms. It grows while the partition is not fetched.
+   * It includes the time by which the broker's response arrived after the end of the long poll.
    */
   readonly age: number;
 }

@@ -85,12 +85,18 @@ export class AssignedTask implements TaskToRecover {
     if (channel.input.size >= BATCH_RECORDS) this.#consumer.source.hold(partition);
   }
 
-  /** Every record before `position` must have been added. */
-  setPosition({ topic, position, lag, age }: PartitionLag): void {
+  /**
+   * Every record before `position` must have been added.
+   *
+   * @param nowMs the monotonic time to which `age` refers
+   */
+  setPosition({ topic, position, lag, age }: PartitionLag, nowMs: number): void {
     const channel = this.#channelOf(topic);
     if (channel === undefined) return;
     channel.input.add([], position);
-    channel.input.isBehind = lag > 0 || age > MAX_LAG_AGE_MS;
+    channel.input.isBehind = lag > 0;
+    channel.input.endConfirmedAt = nowMs - age;
+    channel.input.observeLogEnd(position + lag, nowMs);
     channel.lag = lag;
   }
 
@@ -167,10 +173,5 @@ export class AssignedTask implements TaskToRecover {
   }
 }
 
-/**
- * An input whose broker has not responded for this long can have records. The other inputs wait for it,
- * because they would make those records late. An idle fetch takes 500 ms.
- */
-const MAX_LAG_AGE_MS = 1000;
 /** Reading the clock costs as much as a simple step. */
 const STEPS_PER_CHECK = 16;

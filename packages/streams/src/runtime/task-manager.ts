@@ -144,8 +144,8 @@ export class TaskManager {
     const running = this.#tasks.filter(({ task }) => task !== undefined);
     for (const assigned of running) assigned.holdFullInputs();
     pull();
-    for (const lag of this.#options.consumer.lag) this.findTask(lag)?.setPosition(lag);
     const [now, startedAt] = [Math.floor(clock.now()), clock.monotonic()];
+    for (const lag of this.#options.consumer.lag) this.findTask(lag)?.setPosition(lag, startedAt);
     for (const { task } of running) task!.setTime(now, startedAt);
     let [checks, space, hasWorked] = [0, MAX_UNCOMMITTED_BYTES - this.uncommittedBytes, false];
     for (let count = 0; count < running.length && space > 0; count++) {

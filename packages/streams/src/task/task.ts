@@ -8,6 +8,8 @@
 // Invariants:
 // - A step takes effect completely or not at all.
 // - Inputs are merged by timestamp. The task waits for an input that is behind (KIP-695).
+// - A record waits until each empty input is confirmed to have been empty at about the time when the record
+//   was first seen. An unreachable broker therefore stops the task, and a slow one only delays it.
 // - While records wait for asynchronous calls, only the input that they came from continues. The other inputs
 //   would otherwise get ahead of them.
 
@@ -61,6 +63,11 @@ export interface TaskHost {
 
 /** An operator that emits by itself yields after the first size. A record fails at the second. */
 const STEP_BYTES = { yields: 2 * 1024 * 1024, fails: 64 * 1024 * 1024 };
+/**
+ * How long before a record was first seen another input may have been confirmed as empty. An idle fetch takes
+ * 500 ms, so records do not wait while the brokers respond promptly.
+ */
+const MAX_CONFIRMATION_AGE_MS = 1000;
 
 export class Task implements TaskContext {
   readonly subtopology: Subtopology;
@@ -170,15 +177,17 @@ export class Task implements TaskContext {
       if (this.#resume()) return true;
     }
     let next: Input | undefined;
+    let emptyAt = Infinity;
     for (const input of this.inputs) {
       if (input.size === 0) {
         if (input.isBehind) return false;
+        emptyAt = Math.min(emptyAt, input.endConfirmedAt);
         continue;
       }
       if (input.timestamp < 0 && !this.#decode(input)) return true;
       if (next === undefined || input.timestamp < next.timestamp) next = input;
     }
-    if (next === undefined) return false;
+    if (next === undefined || next.firstSeenAt > emptyAt + MAX_CONFIRMATION_AGE_MS) return false;
     for (const { size, limit } of this.#backlogs)
       if (size >= limit || (size > 0 && next !== this.#lastInput)) return false;
     this.#process(next);

@@ -71,12 +71,15 @@ export class FetchResponseHandler {
   /**
    * Buffers the records of a response and handles its partition errors.
    * @param positionVersions each partition's `positionVersion` when the request was sent
+   * @param dueAt the monotonic time at which the long poll was due to end. A response that arrives later
+   *   may have been delayed in the network, so it confirms the end offsets only for that time.
    */
   handle(
     broker: number,
     plan: BrokerPlan,
     message: FetchResponse,
     positionVersions: ReadonlyMap<string, number>,
+    dueAt: number,
   ): void {
     const names = new Map<string, string>();
     for (const { topic, topicId } of plan.requested.values()) names.set(uuidToString(topicId), topic);
@@ -108,7 +111,8 @@ export class FetchResponseHandler {
     for (const [key, partition] of plan.partitions) {
       if (positionVersions.get(key) !== partition.positionVersion) continue;
       this.#checkProgress(broker, partition, plan.requested.get(key)!.offset);
-      if (partition.state.phase === 'ready' && partition.retryAt <= now) partition.endConfirmedAt = now;
+      if (partition.state.phase === 'ready' && partition.retryAt <= now)
+        partition.endConfirmedAt = Math.min(now, dueAt);
     }
   }
 

@@ -263,6 +263,7 @@ export class Fetcher {
       plan.draining.length > 0 || this.#hasSlowPartition(plan)
         ? Math.min(SHORT_MAX_WAIT_MS, maxWait)
         : maxWait;
+    const dueAt = this.#cluster.clock.monotonic() + wait;
     let sessionRequest: SessionRequest | undefined;
     let response: BrokerResponse<FetchResponseMessage> | undefined;
     let failure: unknown;
@@ -289,7 +290,7 @@ export class Fetcher {
     this.#budget.unreserve(reserved);
     if (this.#closing.signal.aborted) return;
     if (response === undefined) this.#handleFailure(broker, state, plan, failure);
-    else this.#handleResponse(broker, state, plan, response.message, positionVersions);
+    else this.#handleResponse(broker, state, plan, response.message, positionVersions, dueAt);
     this.wake();
   }
 
@@ -316,6 +317,7 @@ export class Fetcher {
     plan: BrokerPlan,
     message: FetchResponseMessage,
     positionVersions: ReadonlyMap<string, number>,
+    dueAt: number,
   ): void {
     if (message.errorCode !== ErrorCode.NONE) {
       state.session.handleError(errorName(message.errorCode));
@@ -334,7 +336,7 @@ export class Fetcher {
     const size = measureFetchResponse(message);
     state.sizer.update(size);
     this.#gcTrigger.onResponse(size);
-    this.#responseHandler.handle(broker, plan, message, positionVersions);
+    this.#responseHandler.handle(broker, plan, message, positionVersions, dueAt);
   }
 
   #handleFailure(broker: number, state: BrokerFetchState, plan: BrokerPlan, failure: unknown): void {

@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { json, string, topic } from '@moldau/client';
+import { Application, StateDatabase } from '@moldau/streams/test-support';
+import { MINUTE, SECOND, simulate } from '../world.ts';
+
+const clicks = topic('clicks', { key: string(), value: json<number>() });
+const users = topic('users', { key: string(), value: json<string>() });
+
+// A task buffers about 1,000 records of an input. A wait for each such buffer would limit the throughput.
+for (const count of [1, 30_000])
+  it(`joins ${count} record(s) with an idle input while each fetch has a latency of 2 s`, () =>
+    simulate({}, async (world) => {
+      const kafka = world.connect();
+      const created = await kafka.admin.topics.create(
+        [clicks, users].map(({ name }) => ({ topic: name, partitions: 1 })),
+      );
+      created.orThrow();
+      const producer = kafka.producer();
+      await producer.send(users, { key: 'a', value: 'Ada' });
+      const app = new Application(world.connect(), { id: 'shop', onEvent() {} }, () => new StateDatabase());
+      let joined = 0;
+      app
+        .stream(clicks)
+        .join(app.table(users), (_, name) => name)
+        .peek(() => joined++);
+      await world.within(MINUTE, app.start());
+      await world.sleep(5 * SECOND);
+
+      world.network.setLatency({ minMs: SECOND, maxMs: SECOND });
+      await world.sleep(10 * SECOND);
+      await producer.sendMany(
+        clicks,
+        Array.from({ length: count }, (_, value) => ({ key: 'a', value })),
+      );
+      await world.until(20 * SECOND, () => joined === count);
+      assert.equal(joined, count);
+    }));
