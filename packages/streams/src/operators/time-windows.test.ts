@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { json, string, topic } from '@moldau/client';
+import { Store } from '../state/store.ts';
 import { testDriver } from '../test-driver.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });
@@ -91,4 +92,22 @@ it('emits every final result after a jump in time that closes many windows', asy
   );
   await driver.send(clicks, ...at(2 ** 40));
   assert.equal((await driver.read(results)).length, 600);
+});
+
+it('spreads the expiry of many large windows over transactions, which keep them in memory', async (t) => {
+  const driver = testDriver({ cacheBytes: 1_000_000 });
+  const texts = driver
+    .stream(clicks)
+    .groupByKey()
+    .window({ size: 10, grace: 0, retention: 10 })
+    .aggregate({ name: 'texts', initial: () => '', add: (_, length) => 'x'.repeat(length) });
+  const keys = Array.from({ length: 40 }, (_, key) => `${key}`);
+  await driver.send(clicks, ...keys.map((key) => ({ key, value: 900_000, timestamp: 1 })));
+  const commit = t.mock.method(Store.prototype, 'commit');
+  await driver.send(clicks, { key: 'a', value: 1, timestamp: 100 });
+  const deletions = commit.mock.calls.map(
+    ({ arguments: [{ entries }] }) => entries.filter((entry) => entry === undefined).length,
+  );
+  assert(Math.max(...deletions) <= 3, `the transactions have deleted ${deletions.join(', ')} windows`);
+  for (const key of keys) assert.equal((await texts.get(key)).length, 0);
 });

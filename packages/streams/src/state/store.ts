@@ -140,16 +140,21 @@ export class Store implements Undoable {
     return slot === undefined ? this.#load(key) : slot.committed;
   }
 
-  /** Sets or deletes an entry. */
-  put(key: string, entry: Entry | undefined, undoLog: UndoLog): void {
+  /**
+   * Sets or deletes an entry. Returns the size of the committed entry that this call replaces, or 0. That
+   * entry stays in memory until the commit, but `bytes` no longer includes it.
+   */
+  put(key: string, entry: Entry | undefined, undoLog: UndoLog): number {
     const slot = this.#slot(key);
+    const replacedBytes = slot.current === slot.committed ? sizeOf(slot.committed) : 0;
     undoLog.remember(slot, slot.current);
     this.bytes += sizeOf(entry) - sizeOf(slot.current);
     slot.current = entry;
-    if (slot.isChanged) return;
+    if (slot.isChanged) return replacedBytes;
     slot.isChanged = true;
     this.#changed.push(slot);
     this.#index(slot);
+    return replacedBytes;
   }
 
   setProgress(progress: Progress, undoLog: UndoLog): void {

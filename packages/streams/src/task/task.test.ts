@@ -149,3 +149,23 @@ it('escapes the control characters of a record in an error', async () => {
   driver.stream(letters).peek((text) => assert.fail(text));
   await assert.rejects(driver.send(letters, { key: 'a', value: 'a\n\u001b' }), /a\\n\\x1b/);
 });
+
+it('does not count the entries that a record deletes in the limit on its outputs', async () => {
+  const driver = testDriver();
+  const texts = driver.store<number, string>('texts');
+  const keys = Array.from({ length: 80 }, (_, key) => key);
+  driver
+    .stream(clicks)
+    .process<string, number>({
+      name: 'cleaner',
+      stores: [texts],
+      onRecord({ key, value }, context) {
+        if (value >= 0) return context.store(texts).put(value, 'x'.repeat(900_000));
+        for (const each of keys) context.store(texts).delete(each);
+        context.forward(key, keys.length);
+      },
+    })
+    .to(results);
+  await driver.send(clicks, ...[...keys, -1].map((value) => ({ key: 'a', value })));
+  assert.equal((await driver.read(results)).length, 1);
+});

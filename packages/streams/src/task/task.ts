@@ -81,7 +81,7 @@ export class Task implements TaskContext {
   headers: TaskContext['headers'];
   origin = -1;
   undoCount = 0;
-  /** The size of the outputs and changes since `takeOutputs()`. */
+  /** The size of the outputs and changes since `takeOutputs()`, and of the entries that they replace. */
   uncommittedBytes = 0;
   /**
    * Set while the task cannot continue until a serde has loaded something. The caller loads and clears it.
@@ -98,6 +98,8 @@ export class Task implements TaskContext {
   readonly #undoLog: unknown[] = [];
   #undoLength = 0;
   #bytesBeforeStep = 0;
+  /** The size of the committed entries that this step has replaced. They never make a record fail. */
+  #replacedBytes = 0;
   #isResumeDue = true;
   #lastInput: Input | undefined;
 
@@ -217,17 +219,17 @@ export class Task implements TaskContext {
     const text = typeof value === 'number' ? '' : value;
     checkSize(store.id, { key, value: text }, this.#limits, growth);
     this.uncommittedBytes += key.length + text.length + RECORD_BYTES;
-    store.put(key, { value, timestamp }, this);
+    this.#countReplaced(store.put(key, { value, timestamp }, this));
   }
 
   delete(store: Store, key: string): void {
     this.uncommittedBytes += key.length;
-    store.put(key, undefined, this);
+    this.#countReplaced(store.put(key, undefined, this));
   }
 
   emit(topic: string, output: Output): void {
     this.uncommittedBytes += checkOutput(topic, output, this.#limitsOf(topic), this.now);
-    if (this.uncommittedBytes - this.#bytesBeforeStep > STEP_BYTES.fails)
+    if (this.uncommittedBytes - this.#bytesBeforeStep - this.#replacedBytes > STEP_BYTES.fails)
       throw new RangeError(`the outputs of one record need more than ${STEP_BYTES.fails} bytes of memory`);
     this.#append(topic, output);
   }
@@ -290,13 +292,22 @@ export class Task implements TaskContext {
     return this.#host.setTimer(delayMs, callback);
   }
 
+  #beginStep(): void {
+    this.#undoLength = this.#replacedBytes = 0;
+    this.#bytesBeforeStep = this.uncommittedBytes;
+  }
+
+  #countReplaced(bytes: number): void {
+    this.uncommittedBytes += bytes;
+    this.#replacedBytes += bytes;
+  }
+
   /** Returns whether an operator had something to do. */
   #resume(): boolean {
     let hasWorked = false;
     for (const operator of this.#resumable) {
       const outputs = this.#outputs.length;
-      this.#undoLength = 0;
-      this.#bytesBeforeStep = this.uncommittedBytes;
+      this.#beginStep();
       this.headers = undefined;
       this.origin = -1;
       try {
@@ -344,8 +355,7 @@ export class Task implements TaskContext {
   #process(input: Input): void {
     const { headers, offset } = input.first!;
     const outputs = this.#outputs.length;
-    this.#undoLength = 0;
-    this.#bytesBeforeStep = this.uncommittedBytes;
+    this.#beginStep();
     this.#lastInput = input;
     this.headers = headers.size === 0 ? undefined : headers;
     this.origin = offset;
