@@ -15,6 +15,7 @@ import { JavaLoad } from './load/java.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
 import { checkDataDir, coresInUse, machine, UnsuitableDisk } from './machine.ts';
 import { type Failure, type Group, GROUPS, type Measurement, type Sample, summarize } from './measurement.ts';
+import { mirrorBench } from './mirror/mirror-bench.ts';
 import { applyDefaults, comparisonFlags, type ComparisonOptions, readOptions } from './options.ts';
 import { pairedBench } from './paired/paired-bench.ts';
 import { postgresBench } from './processes/postgres-bench.ts';
@@ -207,6 +208,7 @@ const SUBCOMMANDS = new Map<string, Benchmark>([
   ['connect', connectorBench],
   ['console', consoleBench],
   ['growth', growthBench],
+  ['mirror', mirrorBench],
   ['paired', pairedBench],
   ['postgres', postgresBench],
   ['processes', processesBench],
