@@ -174,7 +174,7 @@ export interface MirroredLog {
   readonly tombstoneRetentionMs: number | undefined;
   /** Resolves to the batch that contains the last offset, or to undefined if it has been removed. */
   readLastBatch(): Promise<Uint8Array | undefined>;
-  /** Appends a valid batch that starts at or after `endOffset`. Its bytes must never change. */
+  /** Appends a copy of a valid batch that starts at or after `endOffset`. */
   append(batch: Uint8Array): void;
   /** Advances the end offset over records that compaction has removed. */
   extendTo(offset: number): void;

@@ -7,6 +7,7 @@ import { LocalLogFixture, TOPIC_ID } from '../../test-support/storage/local-log-
 import { parseBrokerConfig } from '../config/broker-config.ts';
 import { getTopicConfig } from '../config/topic-config.ts';
 import { emptyImage } from '../metadata-image/apply-change.ts';
+import { BufferPool, MAX_POOLED_BYTES } from '../storage/buffer-pool.ts';
 import { MirroredPartition } from './mirrored-partition.ts';
 import { Partition } from './partition.ts';
 
@@ -28,7 +29,13 @@ async function openCopy() {
     topics: new Map([[id.topic, { name: id.topic, id: TOPIC_ID, internal: false, partitions: [state] }]]),
     mirroredTopics: new Map([[id.topic, mirrored as MirroredTopic]]),
   };
-  const log = new MirroredPartition(partition, EPOCH, () => image, fixture.scheduler.clock);
+  const log = new MirroredPartition(
+    partition,
+    EPOCH,
+    () => image,
+    fixture.scheduler.clock,
+    new BufferPool(2 ** 20),
+  );
   const timestamp = fixture.scheduler.clock.now();
   const batch = (options: BatchOptions, ageMs = 0): Uint8Array =>
     buildBatch({
@@ -60,6 +67,22 @@ test('covers a gap with the epoch of the batch before it, and keeps the bytes of
   await fixture.run(log.flush());
   assert.deepEqual(partition.log.endOffsetForEpoch(2), { epoch: 2, endOffset: 2 ** 33 });
   assert.deepEqual([...(await fixture.run(log.readLastBatch()))!], [...last]);
+});
+
+test('keeps a batch of any size after the caller has overwritten its bytes', async () => {
+  const { fixture, partition, log } = await openCopy();
+  const batches = [10, 5000, 5000, MAX_POOLED_BYTES].map((size, baseOffset) =>
+    buildBatch({ baseOffset, leaderEpoch: 2, records: [{ value: Buffer.alloc(size, baseOffset + 1) }] }),
+  );
+  const expected = Buffer.concat(batches);
+  for (const batch of batches) {
+    log.append(batch);
+    batch.fill(0);
+  }
+  await fixture.run(log.flush());
+  const limits = { maxBytes: expected.length, atLeastOneBatch: true, upToOffset: batches.length };
+  const { buffers } = await fixture.run(Promise.resolve(partition.read(0, limits)));
+  assert.ok(Buffer.concat(buffers).equals(expected));
 });
 
 test('rejects a batch with a later epoch, and any batch after the topic has closed or the epoch has changed', async () => {

@@ -25,6 +25,7 @@ import {
 import type { Clock } from '@moldau/runtime';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import { emptyBatches } from '../storage/batches.ts';
+import { type BufferPool, MIN_POOLED_BYTES } from '../storage/buffer-pool.ts';
 import { LogError } from '../storage/partition-log.ts';
 import type { AppendResult } from './append-result.ts';
 import type { Partition } from './partition.ts';
@@ -38,12 +39,20 @@ export class MirroredPartition implements MirroredLog {
   readonly #partition: Partition;
   readonly #image: () => MetadataImage;
   readonly #clock: Clock;
+  readonly #bufferPool: BufferPool;
 
-  constructor(partition: Partition, leaderEpoch: number, image: () => MetadataImage, clock: Clock) {
+  constructor(
+    partition: Partition,
+    leaderEpoch: number,
+    image: () => MetadataImage,
+    clock: Clock,
+    bufferPool: BufferPool,
+  ) {
     this.#partition = partition;
     this.leaderEpoch = leaderEpoch;
     this.#image = image;
     this.#clock = clock;
+    this.#bufferPool = bufferPool;
   }
 
   get isOpen(): boolean {
@@ -100,7 +109,18 @@ export class MirroredPartition implements MirroredLog {
     assert(baseOffset >= this.endOffset, 'a mirror must not append a batch twice');
     if (baseOffset > this.endOffset) this.extendTo(baseOffset);
     const [lastOffset, maxTimestamp] = [batchLastOffset(bytes, 0), batchMaxTimestamp(bytes, 0)];
-    this.#append({ bytes, baseOffset, lastOffset, leaderEpoch, maxTimestamp });
+    // The log holds the batch in memory. A view would keep the whole response there, without accounting.
+    const { length } = bytes;
+    const memory = this.#bufferPool.allocate(length);
+    const copy =
+      memory?.bytes ??
+      (length < MIN_POOLED_BYTES ? this.#bufferPool.allocateSmall(length) : Buffer.allocUnsafeSlow(length));
+    copy.set(bytes);
+    try {
+      this.#append({ bytes: copy, memory, baseOffset, lastOffset, leaderEpoch, maxTimestamp });
+    } finally {
+      memory?.release();
+    }
   }
 
   extendTo(offset: number): void {

@@ -21,6 +21,7 @@ import { applyMirrorCommand } from '../metadata/controller/mirrors.ts';
 import { MetadataError } from '../metadata/metadata-store.ts';
 import { MirroredPartition } from '../partition/mirrored-partition.ts';
 import { type BoundedPattern, compileBoundedPattern } from '../resources/bounded-pattern.ts';
+import type { BufferPool } from '../storage/buffer-pool.ts';
 
 const KEY_FILE = 'mirror.key';
 const KEY_BYTES = 32;
@@ -28,6 +29,7 @@ const KEY_BYTES = 32;
 export interface MirrorTargetOptions {
   readonly context: ProcessContext;
   readonly brokerIds: readonly number[];
+  readonly bufferPool: BufferPool;
   readonly disk: Disk;
   /** The data directory. */
   readonly dir: string;
@@ -72,7 +74,9 @@ export class BrokerMirrorTarget implements MirrorTarget {
     if (topic === undefined || state === undefined || !this.brokerIds.includes(state.leader))
       return undefined;
     const partition = partitions.get(topic.id, index);
-    const log = partition && new MirroredPartition(partition, state.leaderEpoch, () => this.image, clock);
+    const log =
+      partition &&
+      new MirroredPartition(partition, state.leaderEpoch, () => this.image, clock, this.#options.bufferPool);
     return log?.isOpen === true ? log : undefined;
   }
 

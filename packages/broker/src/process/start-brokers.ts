@@ -310,6 +310,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       const host = new MirrorHost({
         context: shared,
         brokerIds: storage.brokerIds,
+        bufferPool: network.bufferPool,
         disk: options.runtime.disk,
         dir: options.dir,
         load: (target) => loadMirrors(running, target),

@@ -167,13 +167,10 @@ export class PartitionCopy {
     return true;
   }
 
-  #copyBatches(response: Uint8Array, sentMs: number, nowMs: number): void {
+  #copyBatches(bytes: Uint8Array, sentMs: number, nowMs: number): void {
     this.#empty.count = 0;
     if (this.log.endOffset === this.log.startOffset || this.#skipTo !== undefined)
       this.#firstFetchMs = sentMs;
-    // The log holds the batches in memory. A view would keep the whole response there, without accounting.
-    const bytes = Buffer.allocUnsafeSlow(response.length);
-    bytes.set(response);
     let last: Uint8Array | undefined;
     try {
       for (let at = 0; this.stop === undefined;) {
