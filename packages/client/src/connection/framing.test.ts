@@ -5,7 +5,7 @@ import { heartbeatRequest, newHeartbeatRequest } from '@moldau/protocol/messages
 import fc from 'fast-check';
 
 import { KafkaError } from '../errors/kafka-error.ts';
-import { encodeRequestFrame, FrameReader } from './framing.ts';
+import { encodeRequestFrame, FrameReader, freeResponse } from './framing.ts';
 
 const LIMIT = 5_000;
 
@@ -17,6 +17,17 @@ function toFrame(bytes: Uint8Array): Buffer {
 }
 
 describe('frames', () => {
+  it('are freed on request if they are large, without affecting other frames', () => {
+    const frames: Uint8Array[] = [];
+    const reader = new FrameReader(2 ** 20, (frame) => frames.push(frame));
+    reader.push(Buffer.concat([10, 10, 2 ** 20, 2 ** 20].map((size) => toFrame(Buffer.alloc(size)))));
+    for (const index of [0, 2]) freeResponse(frames[index]!.subarray(4, 8));
+    assert.deepEqual(
+      frames.map(({ length }) => length),
+      [10, 10, 0, 2 ** 20],
+    );
+  });
+
   it('are reassembled from any chunking, even when chunk memory is reused', () => {
     const frames = fc.array(fc.uint8Array({ minLength: 4, maxLength: 3_000 }), { maxLength: 6 });
     const cuts = fc.array(fc.integer({ min: 1, max: 900 }), { minLength: 1, maxLength: 8 });

@@ -22,6 +22,8 @@ const MIN_FRAME_BYTES = 4;
  * separate allocation.
  */
 const POOLED_FRAME_LIMIT = 2048;
+/** The garbage collector frees smaller frames soon enough. */
+const MIN_FREED_BYTES = 256 * 1024;
 
 export class FrameReader {
   readonly #maxBytes: number;
@@ -92,6 +94,16 @@ export class FrameReader {
     this.#filled = 0;
     return position;
   }
+}
+
+/**
+ * Frees a large response at once. Otherwise V8 runs a major garbage collection for every few such responses.
+ *
+ * @param view any bytes of the response. All views of that response can be empty afterwards.
+ */
+export function freeResponse({ buffer }: Uint8Array): void {
+  // A buffer that is larger than Node's shared pool holds only one frame.
+  if (buffer.byteLength > Math.max(MIN_FREED_BYTES, Buffer.poolSize)) (buffer as ArrayBuffer).transfer(0);
 }
 
 /** Creates the error for an invalid length prefix, using its bytes to detect HTTP and TLS peers. */

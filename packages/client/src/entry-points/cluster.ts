@@ -4,6 +4,7 @@
 export { waitAtMost } from '../cluster/close-options.ts';
 export type { ApiCodecs, BrokerInfo, Target, TopicInfo } from '../cluster/cluster.ts';
 export { openCluster, type OpenCluster } from '../cluster/open-cluster.ts';
+export { freeResponse } from '../connection/framing.ts';
 export {
   FetchSessionHandler,
   isSessionError,

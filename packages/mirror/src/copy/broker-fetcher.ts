@@ -6,7 +6,7 @@
 // Invariants:
 // - At most two responses are in memory and not yet durable.
 // - An error in one partition delays only that partition.
-import { FetchSessionHandler, isSessionError, type PartitionToFetch } from '@moldau/client/cluster';
+import { FetchSessionHandler, freeResponse, isSessionError, type PartitionToFetch } from '@moldau/client/cluster';
 import { type CooperativeScheduler, partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode, errorName, isZeroUuid, uuidToString } from '@moldau/protocol';
 import { type FetchResponse, newFetchRequest, type PartitionData } from '@moldau/protocol/messages/fetch';
@@ -159,6 +159,9 @@ export class BrokerFetcher {
       written.push(task);
       if (this.tasks.delete(task)) this.tasks.add(task);
     });
+    // The logs have copied their batches.
+    const received = results.values().find((data) => countBytes(data) > 0);
+    if (received !== undefined) freeResponse(concatRecords(received.records));
     return written;
   }
 }
