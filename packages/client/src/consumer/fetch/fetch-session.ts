@@ -8,7 +8,7 @@
 // Invariant: either the broker's session contains exactly the partitions in `#sent`, or the next request is a
 // full fetch.
 
-import { ErrorCode, MAX_INT32, uuidEquals } from '@moldau/protocol';
+import { ErrorCode, MAX_INT32, uuidEquals, uuidToString } from '@moldau/protocol';
 import {
   newFetchPartition,
   newFetchTopic,
@@ -151,15 +151,11 @@ function groupByTopic(partitions: readonly PartitionToFetch[]): FetchTopic[] {
 }
 
 function forgottenTopics(partitions: readonly PartitionToFetch[]): ForgottenTopic[] {
-  const topics: ForgottenTopic[] = [];
-  for (const { topic, topicId, partition } of partitions) {
-    const entry = topics.find(
-      (candidate) => uuidEquals(candidate.topicId, topicId) && candidate.topic === topic,
-    );
-    if (entry === undefined) topics.push({ topic, topicId, partitions: [partition] });
-    else entry.partitions.push(partition);
-  }
-  return topics;
+  const byTopic = Map.groupBy(partitions, ({ topic, topicId }) => `${topic}:${uuidToString(topicId)}`);
+  return Array.from(byTopic.values(), (ofTopic) => {
+    const { topic, topicId } = ofTopic[0]!;
+    return { topic, topicId, partitions: ofTopic.map(({ partition }) => partition) };
+  });
 }
 
 /** Returns the next epoch of a fetch or share session. It wraps to 1, because epoch 0 opens a new session. */
