@@ -36,10 +36,9 @@ export interface FetcherContext {
   readonly onBytes: (bytes: number) => void;
 }
 
-interface Requested {
+interface Requested extends PartitionToFetch {
   readonly task: PartitionTask;
   readonly version: number;
-  readonly position: PartitionToFetch;
 }
 
 export class BrokerFetcher {
@@ -49,6 +48,8 @@ export class BrokerFetcher {
   readonly #context: FetcherContext;
   readonly #session = new FetchSessionHandler();
   readonly #closed = new AbortController();
+  /** The names of the requested topics by id. It is rebuilt when a response has an unknown id. */
+  #names = new Map<string, string>();
 
   constructor(broker: number, context: FetcherContext) {
     this.#broker = broker;
@@ -93,8 +94,19 @@ export class BrokerFetcher {
       if (source?.leader !== this.#broker || !task.isDue(nowMs) || !copy.log.isOpen) continue;
       const next = copy.nextFetch();
       if (next === undefined) continue;
-      const position = { ...source, ...next, maxBytes: MAX_PARTITION_BYTES, isEndUnknown: !copy.hasResponse };
-      requested.set(partitionKey(copy), { task, version, position });
+      // Each fetch runs this for every partition, and object spread is much slower.
+      requested.set(task.key, {
+        task,
+        version,
+        topic: source.topic,
+        topicId: source.topicId,
+        partition: source.partition,
+        leaderEpoch: source.leaderEpoch,
+        offset: next.offset,
+        lastFetchedEpoch: next.lastFetchedEpoch,
+        maxBytes: MAX_PARTITION_BYTES,
+        isEndUnknown: !copy.hasResponse,
+      });
     }
     return requested;
   }
@@ -102,14 +114,13 @@ export class BrokerFetcher {
   /** Returns the partitions that have received records. */
   async #fetch(requested: ReadonlyMap<string, Requested>): Promise<PartitionTask[]> {
     const { source, clock, limiter, scheduler, onAttention, onBytes } = this.#context;
-    const positions = new Map(requested.entries().map(([key, { position }]) => [key, position]));
-    const hasIds = positions.values().every(({ topicId }) => !isZeroUuid(topicId));
+    const hasIds = requested.values().every(({ topicId }) => !isZeroUuid(topicId));
     const [sentMs, sentAt] = [clock.now(), clock.monotonic()];
     const { message } = await source.cluster.request(
       this.#broker,
       FETCH,
       (version) => {
-        const { forgotten, ...session } = this.#session.next(positions, version > FETCH_BY_NAME_VERSION);
+        const { forgotten, ...session } = this.#session.next(requested, version > FETCH_BY_NAME_VERSION);
         return newFetchRequest({
           ...session,
           forgottenTopicsData: forgotten,
@@ -139,13 +150,13 @@ export class BrokerFetcher {
     const isThrottled = message.throttleTimeMs > 0;
     if (isThrottled && message.sessionId === 0) this.#session.handleError();
     else this.#session.handleResponse(message.sessionId);
-    const { results, bytes } = indexResults(message, positions);
+    const { results, bytes } = this.#indexResults(message, requested);
     limiter.record(bytes, sentAt);
     onBytes(bytes);
     const written: PartitionTask[] = [];
     const nowMs = clock.now();
-    await scheduler.forEach(this, requested, ([key, { task, version }]) => {
-      const data = results.get(key);
+    await scheduler.forEach(this, requested.values(), ({ task, version }) => {
+      const data = results.get(task.key);
       if (task.version !== version || !task.copy.log.isOpen || (data === undefined && isThrottled)) return;
       try {
         task.copy.onFetched(data, sentMs, nowMs, bytes === 0 && !isThrottled);
@@ -164,25 +175,25 @@ export class BrokerFetcher {
     if (received !== undefined) freeResponse(concatRecords(received.records));
     return written;
   }
-}
 
-const countBytes = (data: PartitionData | undefined): number => concatRecords(data?.records ?? null).length;
-
-function indexResults(
-  { responses }: FetchResponse,
-  positions: ReadonlyMap<string, PartitionToFetch>,
-): { readonly results: ReadonlyMap<string, PartitionData>; readonly bytes: number } {
-  // The partitions of a topic share one id object, so each id is converted once.
-  const ids = new Map(positions.values().map(({ topicId, topic }) => [topicId, topic]));
-  const names = new Map(ids.entries().map(([id, name]) => [uuidToString(id), name]));
-  const results = new Map<string, PartitionData>();
-  let bytes = 0;
-  for (const { topic, topicId, partitions } of responses) {
-    const name = topic === '' ? (names.get(uuidToString(topicId)) ?? '') : topic;
-    for (const data of partitions) {
-      results.set(partitionKey({ topic: name, partition: data.partitionIndex }), data);
-      bytes += countBytes(data);
+  #indexResults(
+    { responses }: FetchResponse,
+    requested: ReadonlyMap<string, Requested>,
+  ): { readonly results: ReadonlyMap<string, PartitionData>; readonly bytes: number } {
+    if (responses.some(({ topic, topicId }) => topic === '' && !this.#names.has(uuidToString(topicId))))
+      this.#names = new Map(requested.values().map(({ topicId, topic }) => [uuidToString(topicId), topic]));
+    const results = new Map<string, PartitionData>();
+    let bytes = 0;
+    for (const { topic, topicId, partitions } of responses) {
+      const name = topic === '' ? (this.#names.get(uuidToString(topicId)) ?? '') : topic;
+      for (const data of partitions) {
+        results.set(partitionKey({ topic: name, partition: data.partitionIndex }), data);
+        bytes += countBytes(data);
+      }
     }
+    return { results, bytes };
   }
-  return { results, bytes };
 }
+
+const countBytes = (data: PartitionData | undefined): number =>
+  data === undefined ? 0 : concatRecords(data.records).length;

@@ -118,8 +118,13 @@ export class Copier {
     });
     const task = new PartitionTask(copy, topics.get(topic)!.id, clock, random);
     this.#tasks.set(partitionKey({ topic, partition }), task);
-    this.#attention.abort();
+    this.#requestRouting();
     return task;
+  }
+
+  #requestRouting(): void {
+    // Every call of `abort` captures a stack trace, even if it has no effect.
+    if (!this.#attention.signal.aborted) this.#attention.abort();
   }
 
   async #storeStop(task: PartitionTask, stop: PartitionStop): Promise<void> {
@@ -216,7 +221,7 @@ export class Copier {
       const found = partitions[partition];
       if (found === undefined) return { state: 'deleted', problem: 'The source has no such partition.' };
       if (found.leader >= 0) return { ...found, topicId };
-      this.#attention.abort();
+      this.#requestRouting();
       return { state: 'retrying', problem: 'The partition has no leader in the source.' };
     };
   }
@@ -242,7 +247,7 @@ export class Copier {
           clock,
           scheduler: this.#scheduler,
           limiter: this.#limiter,
-          onAttention: () => this.#attention.abort(),
+          onAttention: () => this.#requestRouting(),
           onBytes: (bytes) => (this.fetchedBytes += bytes),
         });
       for (const task of tasks) fetcher.tasks.add(task);

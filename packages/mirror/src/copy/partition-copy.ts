@@ -117,8 +117,8 @@ export class PartitionCopy {
   onFetched(data: PartitionData | undefined, sentMs: number, nowMs: number, isIdle: boolean): void {
     if (this.nextFetch() === undefined || (data === undefined && !this.hasResponse)) return;
     if (data !== undefined && !this.#acceptHeader(data)) return;
-    const bytes = concatRecords(data?.records ?? null);
-    if (bytes.length > 0) this.#copyBatches(bytes, sentMs, nowMs);
+    const bytes = data && concatRecords(data.records);
+    if (bytes !== undefined && bytes.length > 0) this.#copyBatches(bytes, sentMs, nowMs);
     else this.#onNoRecords(isIdle, nowMs);
     if (this.stop !== undefined || this.step !== 'copying' || this.#skipTo !== undefined) return;
     if (data !== undefined) this.sourceStart = data.logStartOffset;

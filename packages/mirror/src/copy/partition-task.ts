@@ -2,7 +2,7 @@
 // backing off after errors, and sealing the log at the end.
 //
 // Invariant: a response is applied only if `version` is the same as when its request was built.
-import { backoff } from '@moldau/primitives';
+import { backoff, partitionKey } from '@moldau/primitives';
 import { newDescribedPartition } from '@moldau/protocol/messages/describe-mirrors';
 import type { OpenTransaction } from '@moldau/protocol/mirror';
 import type { Clock, Random } from '@moldau/runtime';
@@ -22,6 +22,8 @@ export type Route =
 
 export class PartitionTask {
   readonly copy: PartitionCopy;
+  /** The `partitionKey`, which every fetch needs. */
+  readonly key: string;
   /** The id of the topic on this cluster. */
   readonly topicId: string;
   version = 0;
@@ -39,6 +41,7 @@ export class PartitionTask {
 
   constructor(copy: PartitionCopy, topicId: string, clock: Clock, random: Random) {
     this.copy = copy;
+    this.key = partitionKey(copy);
     this.topicId = topicId;
     this.#clock = clock;
     this.#random = random;
