@@ -56,11 +56,14 @@ export class BrokerMirrorTarget implements MirrorTarget {
   }
 
   async apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]> {
-    const { metadata, staticConfig: config, random, clock } = this.#options.context;
+    const { metadata, partitions, staticConfig: config, random, clock } = this.#options.context;
     try {
-      return await metadata.propose((image) =>
+      const notices = await metadata.propose((image) =>
         applyMirrorCommand(image, mirror, command, { config, random, nowMs: Math.floor(clock.now()) }),
       );
+      // The mirror reads the end offsets of new partitions next, and opening thousands takes seconds.
+      if (command.kind === 'follow') await partitions.whenIdle();
+      return notices;
     } catch (cause) {
       if (!(cause instanceof MetadataError)) throw cause;
       throw new MirrorError(ErrorCode.KAFKA_STORAGE_ERROR, cause.message, { cause });
