@@ -1,7 +1,7 @@
 // The planned cut-over. The operator has stopped or fenced the source's producers.
 //
-//   follow the topics -> read ends and offsets -> wait for the quiet period -> wait for the copy
-//     -> copy the offsets -> read the ends again -> close -> release
+//   follow the topics -> read ends and offsets -> copy the configs during the quiet period
+//     -> wait for the copy -> copy the offsets -> read the ends again -> close -> release
 //
 // Invariants:
 // - The topics close only if the source has not changed from the first read to the last, and the copy has
@@ -33,15 +33,18 @@ export async function promote(cutOver: CutOver): Promise<CutOverResult> {
   const context: FollowContext = { ...cutOver.context(), source: await running.openSource() };
   const { source, clock, call } = context;
   const deadlineMs = clock.monotonic() + request.timeoutMs - FINISH_MS;
-  const view = await running.follower.followTopics(context, { readsConfigs: true });
+  const { topics: inSource } = await running.follower.followTopics(context);
   const topics = listMirroredTopics(context).filter(isSelected);
-  const live = new Set(topics.filter((topic) => view.topics.has(topic)));
+  const live = new Set(topics.filter((topic) => inSource.has(topic)));
   const [before, offsetsBefore] = await Promise.all([
     readEnds(context, live),
     readGroupOffsets(context, source, live),
   ]);
   const quietSinceMs = clock.monotonic();
-  await sleep(clock, request.quietMs, call.signal);
+  const [view] = await Promise.all([
+    running.follower.followTopics(context, { readsConfigs: true }),
+    sleep(clock, request.quietMs, call.signal),
+  ]);
   const findings = [
     ...view.findings.filter(({ topic }) => topic === null || isSelected(topic)),
     ...(await findWrites(context, live, before)),
@@ -53,15 +56,13 @@ export async function promote(cutOver: CutOver): Promise<CutOverResult> {
     ...state.findings.filter(({ kind }) => kind !== 'offsets-clamped'),
     ...findCommits(offsetsBefore, state.offsets),
   );
-  findings.push(
-    ...(await listLeftBehind(context, view, state.offsets)),
-    ...listTakeOverNotes(context, topics),
-  );
-  if (!isBlocked(findings))
-    findings.push(
-      ...(await findWrites(context, live, before)),
-      ...(await findNewTopics(context, isSelected)),
-    );
+  const checked = new Set(topics);
+  const isUnchecked = (topic: string): boolean => isSelected(topic) && !checked.has(topic);
+  const [leftBehind, ...changes] = await Promise.all([
+    listLeftBehind(context, view, state.offsets),
+    ...(isBlocked(findings) ? [] : [findWrites(context, live, before), findNewTopics(context, isUnchecked)]),
+  ]);
+  findings.push(...leftBehind, ...listTakeOverNotes(context, topics), ...changes.flat());
   if (request.dryRun || isBlocked(findings)) return { isApplied: false, topics, findings };
   await closeTopics(cutOver, topics, 'promoting');
   // Only a fence on the source can rule this out.
@@ -81,8 +82,13 @@ export async function promote(cutOver: CutOver): Promise<CutOverResult> {
 
 const isBlocked = (findings: readonly Finding[]): boolean => findings.some(({ isBlocking }) => isBlocking);
 
-async function readEnds({ source, call }: FollowContext, topics: ReadonlySet<string>): Promise<Ends> {
-  const metadata = await source.metadata([...topics], call);
+/** @param earlier a read that must have ended before the offsets are read */
+async function readEnds(
+  { source, call }: FollowContext,
+  topics: ReadonlySet<string>,
+  earlier?: Promise<unknown>,
+): Promise<Ends> {
+  const [metadata] = await Promise.all([source.metadata([...topics], call), earlier]);
   const partitions = [...metadata.topics.values()].flatMap((topic) => topic.partitions);
   return { partitions, offsets: await source.offsets(partitions, 'end', call) };
 }
@@ -94,8 +100,8 @@ async function findWrites(
   before: Ends,
 ): Promise<Finding[]> {
   // The stable offsets are read first. A transaction that ends in between then shows as a new end offset.
-  const stable = await context.source.offsets(before.partitions, 'stable', context.call);
-  const after = await readEnds(context, topics);
+  const reading = context.source.offsets(before.partitions, 'stable', context.call);
+  const [stable, after] = await Promise.all([reading, readEnds(context, topics, reading)]);
   const byTopic = Map.groupBy(after.partitions, ({ topic }) => topic);
   return [...topics].flatMap((topic) => {
     const partitions = byTopic.get(topic) ?? [];
@@ -126,11 +132,11 @@ async function findWrites(
 
 async function findNewTopics(
   context: FollowContext,
-  isSelected: (topic: string) => boolean,
+  isUnchecked: (topic: string) => boolean,
 ): Promise<Finding[]> {
-  const { source, target, call } = context;
+  const { source, call } = context;
   return selectTopics(context, await source.metadata('all', call))
-    .filter(({ name }) => isSelected(name) && !target.image.mirroredTopics.has(name))
+    .filter(({ name }) => isUnchecked(name))
     .map(({ name: topic }) =>
       finding('still-writing', 'The source created the topic during the check.', { topic }),
     );
