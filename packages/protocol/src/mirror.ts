@@ -143,6 +143,8 @@ export interface MirrorTarget {
   readonly brokerIds: readonly number[];
   /** True in the one process that follows the source's metadata and runs the operations. */
   readonly isCoordinator: boolean;
+  /** True while the storage engine pauses producers, because too many batches are only in memory. */
+  readonly hasBackpressure: boolean;
   /** The topic of the built-in schema registry. */
   readonly schemasTopic: string;
   /** @throws MirrorError */

@@ -55,6 +55,10 @@ export class BrokerMirrorTarget implements MirrorTarget {
     return this.brokerIds.includes(Math.min(...this.image.brokers.keys()));
   }
 
+  get hasBackpressure(): boolean {
+    return this.#options.context.logs.pressure;
+  }
+
   async apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]> {
     const { metadata, partitions, staticConfig: config, random, clock } = this.#options.context;
     try {

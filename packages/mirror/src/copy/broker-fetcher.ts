@@ -5,8 +5,14 @@
 //
 // Invariants:
 // - At most two responses are in memory and not yet durable.
+// - No fetch starts while the storage engine pauses producers. The mirror would otherwise starve them.
 // - An error in one partition delays only that partition.
-import { FetchSessionHandler, freeResponse, isSessionError, type PartitionToFetch } from '@moldau/client/cluster';
+import {
+  FetchSessionHandler,
+  freeResponse,
+  isSessionError,
+  type PartitionToFetch,
+} from '@moldau/client/cluster';
 import { type CooperativeScheduler, partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode, errorName, isZeroUuid, uuidToString } from '@moldau/protocol';
 import { type FetchResponse, newFetchRequest, type PartitionData } from '@moldau/protocol/messages/fetch';
@@ -25,12 +31,14 @@ const MAX_PARTITION_BYTES = 4 * 1024 * 1024;
 const MIN_RESPONSE_BYTES = 1024;
 /** How often the fetcher looks for work while no partition can be fetched. */
 const POLL_MS = 100;
+const BACKPRESSURE_POLL_MS = 5;
 
 export interface FetcherContext {
   readonly source: Site;
   readonly clock: Clock;
   readonly scheduler: CooperativeScheduler;
   readonly limiter: RateLimiter;
+  readonly hasBackpressure: () => boolean;
   /** Called when a partition needs new metadata, its offsets or its log, or has stopped. */
   readonly onAttention: () => void;
   readonly onBytes: (bytes: number) => void;
@@ -58,11 +66,11 @@ export class BrokerFetcher {
 
   /** Runs until `close` is called. Never rejects. */
   async run(): Promise<void> {
-    const { clock, limiter, onAttention } = this.#context;
+    const { clock, limiter, hasBackpressure, onAttention } = this.#context;
     const { signal } = this.#closed;
     let flushed: Promise<unknown> | undefined;
     while (!signal.aborted) {
-      const delayMs = limiter.delayMs(clock.monotonic());
+      const delayMs = hasBackpressure() ? BACKPRESSURE_POLL_MS : limiter.delayMs(clock.monotonic());
       const requested = delayMs >= 1 ? undefined : this.#collect();
       if (requested === undefined || requested.size === 0) {
         await sleep(clock, requested === undefined ? Math.min(delayMs, MAX_WAIT_MS) : POLL_MS, signal);

@@ -247,6 +247,7 @@ export class Copier {
           clock,
           scheduler: this.#scheduler,
           limiter: this.#limiter,
+          hasBackpressure: () => this.#context.target.hasBackpressure,
           onAttention: () => this.#requestRouting(),
           onBytes: (bytes) => (this.fetchedBytes += bytes),
         });
