@@ -4,6 +4,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
+import { openCluster } from '@moldau/client/cluster';
+import { describeMirrors } from '@moldau/mirror/admin';
 import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { createTempDirectory } from '../../test-support/serve-process.ts';
 
@@ -17,19 +19,22 @@ function traceModules(file: string): string {
   return `--import=data:text/javascript,${encodeURIComponent(source)}`;
 }
 
-test('a broker loads neither the scheduler nor the client until it has a schedule topic', async (t) => {
+test('a broker loads the scheduler, the mirror and the client only when it needs them', async (t) => {
   const directory = createTempDirectory(t);
   const trace = join(directory, 'modules');
   const findLoaded = (): string[] =>
     readFileSync(trace, 'utf8')
       .split(' ')
-      .filter((url) => /\/packages\/(?:scheduler|client)\//.test(url));
+      .filter((url) => /\/packages\/(?:scheduler|mirror|client)\//.test(url));
   const main = join(import.meta.dirname, '../main.ts');
   const flags = ['--data', join(directory, 'data'), '--listen', '127.0.0.1:0', '--http', '127.0.0.1:0'];
   const command = [process.execPath, traceModules(trace), main, 'serve', ...flags];
   const broker = new ProgramProcess({ name: 'moldau serve', command, readyPattern: READY_LINE });
   try {
-    await using kafka = connect({ brokers: [await broker.ready()] });
+    const brokers = [await broker.ready()];
+    await using kafka = connect({ brokers });
+    await using cluster = openCluster({ brokers });
+    assert.deepEqual(await describeMirrors(cluster), []);
     await kafka.admin.topics.create({ topic: 'mails', partitions: 1 });
     const producer = kafka.producer();
     const consumer = kafka.consumer({ assign: [{ topic: 'mails', partition: 0, offset: 0 }] });
@@ -41,6 +46,7 @@ test('a broker loads neither the scheduler nor the client until it has a schedul
     await producer.send('mails', { value: 'scheduled', delay: 1 });
     await records.next();
     assert.ok(findLoaded().some((url) => url.endsWith('/scheduler/src/scheduler.ts')));
+    assert.ok(!findLoaded().some((url) => url.includes('/packages/mirror/')));
   } finally {
     await broker.terminate();
   }
