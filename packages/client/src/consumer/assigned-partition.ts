@@ -129,8 +129,8 @@ export class AssignedPartition {
   /** The last error, or undefined after recovery. */
   lastError: KafkaError | undefined;
   /**
-   * The size in bytes of a batch that arrived truncated, or an estimate if its header was truncated too. The
-   * next fetch requests at least this many bytes. 0 if there is no such batch.
+   * The size in bytes of a batch that arrived truncated, or an estimate if its header is missing. The next
+   * fetch requests at least this many bytes. 0 if there is no such batch.
    */
   oversizedBatchBytes = 0;
   preferredReplica = -1;

@@ -16,6 +16,7 @@ import type { AssignedPartition } from '../assigned-partition.ts';
 import { countRecords, scanCompleteBatches } from './batch-scan.ts';
 import { type ByteBudget, ResponseBuffer } from './byte-budget.ts';
 import { type BrokerPlan, MAX_RETENTION_RATIO } from './fetch-plan.ts';
+import { MIN_RESPONSE_BYTES } from './fetch-sizer.ts';
 import { AbortedTransactions } from './partition-buffer.ts';
 
 export interface FetchEvents {
@@ -90,6 +91,7 @@ export class FetchResponseHandler {
     }
     const responseBuffer = new ResponseBuffer(this.#budget, responseBytes);
     responseBuffer.retain();
+    let oversizedBytes = 0;
     for (const { topic, topicId, partitions } of message.responses) {
       const name = topic === '' ? names.get(uuidToString(topicId)) : topic;
       if (name === undefined) continue;
@@ -103,6 +105,8 @@ export class FetchResponseHandler {
         // Skip a partition whose position is being validated after a leader change. Its records are fetched
         // again from the new leader.
         if (partition.state.phase !== 'ready') continue;
+        const bytes = data.records instanceof Uint8Array ? data.records.length : 0;
+        if (bytes > plan.requested.get(key)!.maxBytes) oversizedBytes = bytes;
         this.#handlePartition(broker, partition, data, message, responseBuffer, responseBytes);
       }
     }
@@ -111,6 +115,10 @@ export class FetchResponseHandler {
     for (const [key, partition] of plan.partitions) {
       if (positionVersions.get(key) !== partition.positionVersion) continue;
       this.#checkProgress(broker, partition, plan.requested.get(key)!.offset);
+      // Only a response's first batch may exceed its partition's limit. Kafka truncates the others, which
+      // reveals their size, but Moldau omits them. Without an estimate, each would need a fetch of its own.
+      if (partition.emptyFetchesSince !== undefined && responseBytes < MIN_RESPONSE_BYTES / 2)
+        partition.oversizedBatchBytes = Math.max(partition.oversizedBatchBytes, oversizedBytes);
       if (partition.state.phase === 'ready' && partition.retryAt <= now)
         partition.endConfirmedAt = Math.min(now, dueAt);
     }
