@@ -3,8 +3,11 @@
 // Invariants: the brokers use their real defaults, apart from the configs that the caller passes.
 import type { RunningBrokers } from '@moldau/broker';
 import { internalClientOptions } from '@moldau/broker/internal-client';
-import { SimulatedCluster, SimulatedMachines } from '@moldau/broker/test-support';
+import { type SharedSimulation, SimulatedCluster, SimulatedMachines } from '@moldau/broker/test-support';
+import { MirrorService } from '@moldau/mirror';
+import type { MirrorTarget } from '@moldau/protocol/mirror';
 import type { Address, Disk } from '@moldau/runtime';
+import type { SimulatedNetwork } from '@moldau/runtime/simulated';
 import { Scheduler } from '@moldau/scheduler';
 
 export const ENGINES = ['local', 'cluster'] as const;
@@ -43,14 +46,22 @@ export interface Brokers {
   extendLeases(ms: number): void;
 }
 
-export function createBrokers(options: BrokersOptions): Brokers {
+export function createBrokers(options: BrokersOptions, shared?: SharedSimulation): Brokers {
   const { seed = 1, engine = 'local', brokers, config = [], readUrl } = options;
   const length = brokers ?? (engine === 'local' ? 1 : 2);
+  let network: SimulatedNetwork;
   const loadScheduler = async (running: RunningBrokers): Promise<Scheduler> => {
     const { clock, random, logger } = running.brokers[0]!.context;
     const { brokers: addresses, runtime } = internalClientOptions(running);
     const connection = { brokers: addresses, runtime: { ...runtime, clock, random } };
     return new Scheduler({ connection, logger, maxBytes: options.schedulerBytes });
+  };
+  const loadMirrors = async (running: RunningBrokers, target: MirrorTarget): Promise<MirrorService> => {
+    const { clock, random, logger } = running.brokers[0]!.context;
+    const { brokers: addresses, runtime } = internalClientOptions(running);
+    const connection = { brokers: addresses, runtime: { ...runtime, clock, random } };
+    const sourceRuntime = { clock, random, network: network.host(running.addresses[0]!.host) };
+    return new MirrorService({ target, connection, clock, random, logger, sourceRuntime });
   };
   if (engine === 'local') {
     const cluster = new SimulatedCluster({
@@ -59,8 +70,11 @@ export function createBrokers(options: BrokersOptions): Brokers {
       config,
       readUrl,
       loadScheduler,
+      loadMirrors,
+      shared,
       defaults: true,
     });
+    network = cluster.network;
     return {
       cluster,
       addresses: Array.from({ length }, (_, index) => cluster.address(index)),
@@ -78,8 +92,11 @@ export function createBrokers(options: BrokersOptions): Brokers {
     config,
     readUrl,
     loadScheduler,
+    loadMirrors,
+    shared,
     defaults: true,
   });
+  network = cluster.network;
   const addresses = Array.from({ length }, (_, index) => cluster.address(index));
   return {
     cluster,

@@ -36,21 +36,32 @@ export class World {
   readonly random: SeededRandom;
   /** The run fails if this many callbacks run within a simulated minute, which indicates a busy loop. */
   maxCallbacksPerMinute = Infinity;
+  readonly #clusters: Brokers[];
   #minute = { index: 0, callbacks: 0 };
   #processes = 0;
   #hangsAtMs = HANG_MS;
 
   constructor(options: BrokersOptions) {
     this.brokers = createBrokers(options);
+    this.#clusters = [this.brokers];
     const { scheduler, network, random } = this.brokers.cluster;
     this.clock = scheduler.clock;
     this.network = network;
     this.random = random;
   }
 
-  /** Creates an application process on a new host. */
-  spawn(name = 'application'): ApplicationProcess {
-    return new ApplicationProcess(`${name}-${++this.#processes}`, this.brokers);
+  /** Starts another cluster on the same clock and network. Its host names begin with `name`. */
+  async addCluster(name: string, options: Omit<BrokersOptions, 'seed'> = {}): Promise<Brokers> {
+    const { scheduler, network } = this.brokers.cluster;
+    const brokers = createBrokers(options, { scheduler, network, hostPrefix: `${name}-` });
+    this.#clusters.push(brokers);
+    await Promise.all(brokers.hosts.map((_, process) => brokers.start(process)));
+    return brokers;
+  }
+
+  /** Creates an application process on a new host. Its clients connect to `brokers`. */
+  spawn(name = 'application', brokers = this.brokers): ApplicationProcess {
+    return new ApplicationProcess(`${name}-${++this.#processes}`, brokers);
   }
 
   /** Creates a client in a process of its own. */
@@ -75,7 +86,7 @@ export class World {
     if (!(skippedMs > 0)) return await this.sleep(ms);
     for (let step = 0; step < steps; step++) {
       this.clock.skip(skippedMs, HEARTBEAT_GRACE_MS);
-      this.brokers.extendLeases(skippedMs);
+      for (const brokers of this.#clusters) brokers.extendLeases(skippedMs);
       await this.sleep(SETTLE_MS);
     }
   }

@@ -15,5 +15,10 @@ export { createTopic, describeTopic, fetch, produce, readAll } from './requests/
 export { runClusterSimulation } from './simulation/cluster-simulation.ts';
 export { runShareSimulation } from './simulation/share-simulation.ts';
 export { DisconnectedError, SimulatedClient } from './simulation/simulated-client.ts';
-export { BROKER_HOST, simulate, SimulatedCluster } from './simulation/simulated-cluster.ts';
+export {
+  BROKER_HOST,
+  type SharedSimulation,
+  simulate,
+  SimulatedCluster,
+} from './simulation/simulated-cluster.ts';
 export { runTransactionSimulation } from './simulation/transaction-simulation.ts';

@@ -4,8 +4,9 @@
 // the queries equal a batch computation of the inputs. The same seed gives the same history.
 import { DatabaseSync } from 'node:sqlite';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
-import { connect, deadLetter, type Kafka } from '@moldau/client';
+import { deadLetter, type Kafka } from '@moldau/client';
 import { Application, defineWorkload, StateDatabase, USERS, Workload } from '@moldau/streams/test-support';
+import { loadAdminModules } from '../admin-modules.ts';
 import type { ApplicationProcess } from '../application-process.ts';
 import { formatDuration, formatError, type Journal, runWithJournal } from '../applications/journal.ts';
 import { pick } from '../applications/plan.ts';
@@ -288,11 +289,4 @@ class StreamsSystem {
 
 function createDisk(): DatabaseSync {
   return Object.assign(new DatabaseSync(':memory:'), { close() {} });
-}
-
-/** The first import of a module takes real time, which would make the history depend on the earlier seeds. */
-async function loadAdminModules(): Promise<void> {
-  await using kafka = connect({ brokers: ['unused:9092'] });
-  const { topics, configs, groups, offsets } = kafka.admin;
-  await Promise.all([topics.describe([]), configs.describe([]), groups.describe([]), offsets.list([])]);
 }

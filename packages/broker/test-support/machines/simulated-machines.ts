@@ -21,6 +21,7 @@ import {
 } from '@moldau/runtime/simulated';
 import { parseBrokerConfig } from '../../src/config/broker-config.ts';
 import type { Broker } from '../../src/process/broker.ts';
+import { newUuid } from '../../src/metadata/ids.ts';
 import { type RunningBrokers, startBrokers } from '../../src/process/start-brokers.ts';
 import type { OpenStorage } from '../../src/process/storage.ts';
 import type { ReadUrl } from '../../src/security/sasl/jwt-validator.ts';
@@ -30,7 +31,7 @@ import { UNGUARDED_DELETION } from '../../src/storage/cluster/maintenance/garbag
 import { recordingLogger } from '../recording-logger.ts';
 import type { SimulatedBrokers } from '../simulation/run-state.ts';
 import { SimulatedClient } from '../simulation/simulated-client.ts';
-import { CLIENT_HOST, TEST_CONFIG } from '../simulation/simulated-cluster.ts';
+import { CLIENT_HOST, type SharedSimulation, TEST_CONFIG } from '../simulation/simulated-cluster.ts';
 import { databaseFaults, FaultyConnection } from '../storage/cluster/faulty-connection.ts';
 import {
   type DisabledChecks,
@@ -49,6 +50,7 @@ const DEFAULT_LEASE_MS = 6000;
 const ENGINE_CONFIG = { snapshotIntervalMs: 40, mergeIntervalMs: 60, mergeMinRows: 4, gcIntervalMs: 200 };
 
 export interface MachinesOptions {
+  readonly shared?: SharedSimulation | undefined;
   readonly seed: number;
   readonly machines: number;
   /** Broker configs as `key=value`. `{machine}` is replaced by the machine's host name. */
@@ -60,6 +62,7 @@ export interface MachinesOptions {
   /** Serves the JSON Web Key Set for OAUTHBEARER. */
   readonly readUrl?: ReadUrl | undefined;
   readonly loadScheduler?: Parameters<typeof startBrokers>[0]['loadScheduler'];
+  readonly loadMirrors?: Parameters<typeof startBrokers>[0]['loadMirrors'];
   /** A safeguard to disable, to verify that the simulation detects its absence. */
   readonly disabledSafeguard?: DisabledChecks | undefined;
 }
@@ -89,9 +92,9 @@ export class SimulatedMachines implements SimulatedBrokers {
 
   constructor(options: MachinesOptions) {
     this.#options = options;
-    this.scheduler = SimulatedScheduler.fromSeed(options.seed);
+    this.scheduler = options.shared?.scheduler ?? SimulatedScheduler.fromSeed(options.seed);
     this.random = this.scheduler.random.fork();
-    this.network = new SimulatedNetwork({ scheduler: this.scheduler });
+    this.network = options.shared?.network ?? new SimulatedNetwork({ scheduler: this.scheduler });
     this.sequencer = new SimulatedSequencer(options.disabledSafeguard, () =>
       this.scheduler.clock.monotonic(),
     );
@@ -100,6 +103,7 @@ export class SimulatedMachines implements SimulatedBrokers {
       this.scheduler,
       this.sequencer,
       options.defaults === true ? DEFAULT_LEASE_MS : LEASE_MS,
+      options.shared && newUuid(this.random),
     );
     this.#processes = Array.from({ length: options.machines });
     const expire = (): void => {
@@ -147,7 +151,7 @@ export class SimulatedMachines implements SimulatedBrokers {
     this.#processes[machine] = process;
     const { config, errors } = parseBrokerConfig('', [
       ...(this.#options.defaults === true ? [] : TEST_CONFIG),
-      ...(this.#options.config ?? []).map((line) => line.replaceAll('{machine}', machineHost(machine))),
+      ...(this.#options.config ?? []).map((line) => line.replaceAll('{machine}', this.#host(machine))),
       `broker.rack=${this.getRack(machine)}`,
     ]);
     assert.deepEqual(errors, []);
@@ -157,7 +161,7 @@ export class SimulatedMachines implements SimulatedBrokers {
           clock: process.clock,
           random: scheduler.random.fork(),
           disk: new SimulatedDisk({ scheduler }),
-          network: this.network.host(machineHost(machine)),
+          network: this.network.host(this.#host(machine)),
           threads: false,
           ...(this.#options.readUrl && { readUrl: this.#options.readUrl }),
         },
@@ -169,6 +173,7 @@ export class SimulatedMachines implements SimulatedBrokers {
         config,
         logger: recordingLogger(this.logged),
         loadScheduler: this.#options.loadScheduler,
+        loadMirrors: this.#options.loadMirrors,
         onFatal: (reason) => {
           process.fatal ??= reason;
         },
@@ -195,11 +200,12 @@ export class SimulatedMachines implements SimulatedBrokers {
         logs,
         shared: logs,
         membership: {
-          id: machineHost(machine),
-          secret: machineSecret(machineHost(machine)),
+          id: this.#host(machine),
+          secret: machineSecret(this.#host(machine)),
           findSecret: async (id) => ({ secret: machineSecret(id), isLegacy: id === LEGACY_MEMBER_ID }),
           findLegacySecret: async () => undefined,
         },
+        clusterSecret: `secret of ${this.metadata.image.clusterId}`,
         brokerIds: [machine],
         logDir: 's3://simulated',
         join: ([broker]) => metadata.join(broker!),
@@ -229,7 +235,7 @@ export class SimulatedMachines implements SimulatedBrokers {
     process.metadata.kill();
     process.database.kill();
     process.objects.kill();
-    this.network.crash(machineHost(machine));
+    this.network.crash(this.#host(machine));
   }
 
   /** Disconnects the process from PostgreSQL without stopping it. */
@@ -255,7 +261,11 @@ export class SimulatedMachines implements SimulatedBrokers {
   }
 
   address(machine: number): Address {
-    return { host: machineHost(machine), port: PORT };
+    return { host: this.#host(machine), port: PORT };
+  }
+
+  #host(machine: number): string {
+    return `${this.#options.shared?.hostPrefix ?? ''}${machineHost(machine)}`;
   }
 
   getRack(machine: number): string {

@@ -42,12 +42,17 @@ export class SimulatedMetadata {
   readonly leaseMs: number;
   image: MetadataImage;
 
-  constructor(scheduler: SimulatedScheduler, sequencer: SimulatedSequencer, leaseMs: number) {
+  constructor(
+    scheduler: SimulatedScheduler,
+    sequencer: SimulatedSequencer,
+    leaseMs: number,
+    clusterId = CLUSTER_ID,
+  ) {
     this.leaseMs = leaseMs;
     this.scheduler = scheduler;
     this.random = scheduler.random.fork();
     this.#sequencer = sequencer;
-    this.image = applyChanges(emptyImage(), [{ kind: 'cluster-created', clusterId: CLUSTER_ID }]);
+    this.image = applyChanges(emptyImage(), [{ kind: 'cluster-created', clusterId }]);
   }
 
   /** Creates the metadata store of one process. */

@@ -34,7 +34,16 @@ export const CLIENT_HOST = 'client';
 const DATA_DIRECTORY = '/data';
 const PORT = 9092;
 
+/** Places a cluster in the simulation of another one. */
+export interface SharedSimulation {
+  readonly scheduler: SimulatedScheduler;
+  readonly network: SimulatedNetwork;
+  /** Precedes the cluster's host names, so that they differ from the other cluster's. */
+  readonly hostPrefix: string;
+}
+
 export interface ClusterOptions {
+  readonly shared?: SharedSimulation | undefined;
   readonly seed?: number;
   /** The number of brokers in the process. Default 1. */
   readonly brokers?: number;
@@ -49,6 +58,7 @@ export interface ClusterOptions {
   readonly readUrl?: ReadUrl | undefined;
   readonly loadSchemaValidator?: Parameters<typeof startBrokers>[0]['loadSchemaValidator'];
   readonly loadScheduler?: Parameters<typeof startBrokers>[0]['loadScheduler'];
+  readonly loadMirrors?: Parameters<typeof startBrokers>[0]['loadMirrors'];
 }
 
 /** Keeps tests short: small internal topics and no initial rebalance delay. */
@@ -70,16 +80,18 @@ export class SimulatedCluster implements SimulatedBrokers {
   /** The fatal storage error of the current process, if any. */
   fatal: Error | undefined;
   readonly #options: ClusterOptions;
+  readonly #host: string;
   #disk: SimulatedDisk;
   #running: RunningBrokers | undefined;
   #clock: SimulatedProcessClock | undefined;
 
   constructor(options: ClusterOptions = {}) {
     this.#options = options;
-    this.scheduler = SimulatedScheduler.fromSeed(options.seed ?? 1);
+    this.scheduler = options.shared?.scheduler ?? SimulatedScheduler.fromSeed(options.seed ?? 1);
     this.random = this.scheduler.random.fork();
     this.#disk = new SimulatedDisk({ scheduler: this.scheduler });
-    this.network = new SimulatedNetwork({ scheduler: this.scheduler });
+    this.network = options.shared?.network ?? new SimulatedNetwork({ scheduler: this.scheduler });
+    this.#host = `${options.shared?.hostPrefix ?? ''}${BROKER_HOST}`;
   }
 
   /** The current process's disk, for injecting faults and setting its capacity. */
@@ -125,18 +137,19 @@ export class SimulatedCluster implements SimulatedBrokers {
           clock,
           random: this.scheduler.random.fork(),
           disk: this.#options.wrapDisk?.(this.#disk) ?? this.#disk,
-          network: this.network.host(BROKER_HOST),
+          network: this.network.host(this.#host),
           threads: false,
           ...(this.#options.readUrl && { readUrl: this.#options.readUrl }),
         },
         dir: DATA_DIRECTORY,
-        listen: { host: BROKER_HOST, port: PORT },
+        listen: { host: this.#host, port: PORT },
         brokers: this.#options.brokers ?? 1,
         durability: this.#options.durability ?? 'fsync',
         config,
         logger: this.#logger,
         loadSchemaValidator: this.#options.loadSchemaValidator,
         loadScheduler: this.#options.loadScheduler,
+        loadMirrors: this.#options.loadMirrors,
         onFatal: (reason) => {
           if (this.#clock === clock) this.fatal ??= reason;
         },
@@ -203,7 +216,7 @@ export class SimulatedCluster implements SimulatedBrokers {
     this.#clock?.kill();
     this.#clock = undefined;
     this.#running = undefined;
-    this.network.crash(BROKER_HOST);
+    this.network.crash(this.#host);
   }
 
   /** Connects to the broker with this zero-based index. */
@@ -212,7 +225,7 @@ export class SimulatedCluster implements SimulatedBrokers {
   }
 
   address(broker = 0): Address {
-    return { host: BROKER_HOST, port: PORT + broker };
+    return { host: this.#host, port: PORT + broker };
   }
 
   getRack(): string {
