@@ -108,7 +108,6 @@ const describeApi = {
   response: describeUserScramCredentialsResponse,
 };
 const alterApi = { request: alterUserScramCredentialsRequest, response: alterUserScramCredentialsResponse };
-const derive = promisify(pbkdf2);
 
 export function usersAdmin(context: AdminContext): UsersAdmin {
   return {
@@ -320,7 +319,7 @@ export async function saltPassword(
   mechanism: ScramMechanism,
 ): Promise<Uint8Array> {
   const { name, bytes } = DIGESTS[mechanism];
-  return derive(Buffer.from(password, 'utf8'), salt, iterations, bytes, name);
+  return promisify(pbkdf2)(Buffer.from(password, 'utf8'), salt, iterations, bytes, name);
 }
 
 function mechanismId(mechanism: ScramMechanism): number {
