@@ -44,7 +44,7 @@ export class RunningMirror {
   readonly follower = new Follower();
   /** The findings of the latest round. Only the coordinator has any. */
   findings: readonly Finding[] = [];
-  /** The groups that were ahead of the copy, and the time, when offsets were last copied. */
+  /** The groups that were ahead of the copy, and the time, when topics and offsets were last followed. */
   lastCopy: { readonly atMs: number; readonly clamped: readonly Finding[] } | undefined;
   readonly #environment: MirrorEnvironment;
   readonly #mutex = new Mutex();
@@ -171,8 +171,8 @@ export class RunningMirror {
     if (clock.monotonic() - this.#maintainedAtMs >= MAINTENANCE_INTERVAL_MS)
       await this.#maintain(this.#context(signal));
     const context = { ...this.#context(signal), source: await this.openSource() };
-    const view = await this.follower.followTopics(context);
     const atMs = clock.now();
+    const view = await this.follower.followTopics(context);
     const { findings } = await this.follower.followState(context, view, false);
     // A busy group is often slightly ahead of the copy. That matters only for a failover.
     const { clamped = [], other = [] } = Object.groupBy(findings, ({ kind }) =>

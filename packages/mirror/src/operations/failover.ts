@@ -24,6 +24,7 @@ export async function failover(cutOver: CutOver): Promise<CutOverResult> {
   const { lastCopy } = running;
   const findings = [
     ...listMissing(before, nowMs),
+    ...listMissingTopics(cutOver),
     finding(
       'note',
       lastCopy === undefined
@@ -68,6 +69,20 @@ function listMissing(topics: readonly TopicStatus[], nowMs: number): Finding[] {
       finding('note', 'The source is still responding. "moldau mirror promote" would lose no records.'),
     );
   return findings;
+}
+
+/** The lag of the copied partitions says nothing about those that the mirror has not created. */
+function listMissingTopics({ running: { lastCopy, findings }, isSelected }: CutOver): Finding[] {
+  const since =
+    lastCopy === undefined ? 'shortly before the last contact' : `after ${formatTime(lastCopy.atMs)}`;
+  return [
+    finding('missing-records', `Topics and partitions that the source created ${since} may be missing.`),
+    ...findings.flatMap(({ kind, topic, message }) =>
+      kind === 'topic-skipped' && isSelected(topic!)
+        ? finding('missing-records', `The topic was not followed. ${message}`, { topic: topic! })
+        : [],
+    ),
+  ];
 }
 
 const formatTime = (ms: number): string => new Date(ms).toISOString();
