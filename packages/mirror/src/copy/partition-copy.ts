@@ -53,7 +53,7 @@ export class PartitionCopy {
   readonly lag: LagTracker;
   step: 'unloaded' | 'verifying' | 'copying' | 'locating' = 'unloaded';
   stop: PartitionStop | undefined;
-  /** The source's high watermark, or -1 if it has never been reported. */
+  /** The source's high watermark, or -1 if it is unknown. */
   sourceEnd = -1;
   /** The source's log start offset, as of the latest verified response. */
   sourceStart = 0;
@@ -78,6 +78,8 @@ export class PartitionCopy {
     this.partition = partition;
     this.log = log;
     this.#initialEnd = initialEnd;
+    // A failover must report these records even if the source never responds to this process.
+    if (log.endOffset < initialEnd) this.sourceEnd = initialEnd;
     this.lag = new LagTracker(completeAsOfMs);
   }
 
