@@ -5,13 +5,14 @@
 //   source         [ epoch 0: 0..99 ][ epoch 20000: 100..180 ]
 //
 // The leader epochs give the end of the common prefix (KIP-279). The batch before it is then compared,
-// because unrelated topics have equal epochs too.
+// because unrelated topics have equal epochs too. If compaction has removed it, an equal topic id or an
+// earlier batch shows that the topics are related.
 //
 // Invariant: records count as common only with evidence. Without it, they are reported as divergent.
 import { forEachConcurrent, partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import { MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
-import { batchLeaderEpoch } from '@moldau/protocol/records';
+import { batchLeaderEpoch, batchNextOffset } from '@moldau/protocol/records';
 import { batchIdentity, isSameBatch } from '../copy/batch-identity.ts';
 import { finding, type Finding } from '../finding.ts';
 import type { FollowContext } from '../follow/follow-context.ts';
@@ -20,6 +21,8 @@ import type { PartitionLeader, Site, TopicMetadata } from '../site/site.ts';
 const CONCURRENT_PARTITIONS = 32;
 /** Each round of the epoch search lowers the epoch, and a real log needs few. */
 const MAX_EPOCH_ROUNDS = 100;
+/** Each round of the search for a batch that both logs have skips a gap in one of them. */
+const MAX_BATCH_ROUNDS = 100;
 
 type CompareContext = Pick<FollowContext, 'source' | 'local' | 'call'>;
 
@@ -128,13 +131,31 @@ async function findCommonEnd(
   // A source that has deleted the epoch reports its log start offset instead, which proves nothing.
   if (common <= other.start)
     return isSameTopic && other.start === own.end && other.start === other.end ? common : 0;
-  const [ours, theirs] = await Promise.all(
-    [own, other].map(async ({ site, at }) => {
-      const batch = await site.readBatch(at, common - 1, call);
-      const identity = batch && batchIdentity(batch);
-      return identity !== undefined && identity.baseOffset < common ? identity : undefined;
-    }),
-  );
-  const isEqual = ours === undefined || theirs === undefined ? isSameTopic : isSameBatch(ours, theirs);
-  return isEqual ? common : 0;
+  const isEqual =
+    (await compareBatches([own, other], common - 1, common, call)) ??
+    (isSameTopic || (await compareBatches([own, other], Math.max(own.start, other.start), common, call)));
+  return isEqual === true ? common : 0;
+}
+
+/**
+ * Compares the first batch from `from` up to `to` that compaction has left in both logs. Resolves to undefined
+ * if it finds none.
+ */
+async function compareBatches(
+  logs: readonly [Log, Log],
+  from: number,
+  to: number,
+  call: CompareContext['call'],
+): Promise<boolean | undefined> {
+  for (let offset = from, round = 0; offset < to && round < MAX_BATCH_ROUNDS; round++) {
+    const batches = await Promise.all(logs.map(({ site, at }) => site.readBatch(at, offset, call)));
+    const starts = batches.map((batch) => {
+      if (batch === undefined) return to;
+      return batchIdentity(batch)?.baseOffset ?? batchNextOffset(batch, 0);
+    });
+    if (Math.max(...starts) <= offset)
+      return isSameBatch(batchIdentity(batches[0]!)!, batchIdentity(batches[1]!)!);
+    offset = Math.max(...starts);
+  }
+  return undefined;
 }
