@@ -158,6 +158,15 @@ export const SIMULATIONS = {
       return [];
     },
   },
+  mirror: {
+    description: 'Two clusters that mirror each other in turn, with promotions, failovers and faults',
+    weight: 2,
+    regressions: [],
+    run: async (swarm) => {
+      await (await import('./mirror/mirror-simulation.ts')).runMirrorSimulation(swarm);
+      return [];
+    },
+  },
 } satisfies Record<string, Simulation>;
 
 export type Kind = keyof typeof SIMULATIONS;

@@ -11,7 +11,7 @@ export {
 } from './requests/groups.ts';
 export { authenticate, authenticateWithScram, computeScramProof, handshake } from './requests/sasl.ts';
 export { buildMessage, type RequestSender, sendRequest } from './requests/send-request.ts';
-export { createTopic, describeTopic, fetch, produce, readAll } from './requests/topics.ts';
+export { createTopic, describeTopic, fetch, newProducerId, produce, readAll } from './requests/topics.ts';
 export { runClusterSimulation } from './simulation/cluster-simulation.ts';
 export { runShareSimulation } from './simulation/share-simulation.ts';
 export { DisconnectedError, SimulatedClient } from './simulation/simulated-client.ts';
