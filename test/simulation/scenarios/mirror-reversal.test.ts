@@ -1,0 +1,32 @@
+// Tests how a reverse mirror compares the topics that exist on both clusters.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { readValues, simulatePair } from '../mirror/pair.ts';
+import { SECOND } from '../world.ts';
+
+test('attaches a topic with another id although compaction has removed the last common batch', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0' };
+    await source.kafka.admin.topics.create({ topic: 'state', partitions: 1, configs });
+    const before = source.kafka.producer({ idempotent: false });
+    for (const key of ['a', 'b']) await before.send('state', { key, value: `old ${key}` });
+    await target.follow(source);
+    // The second copy gets a new id.
+    await target.kafka.admin.topics.delete('state');
+    assert.equal((await target.alter('promote')).isApplied, true);
+    const [first, second] = await Promise.all(
+      [source, target].map(({ kafka }) => kafka.admin.topics.describe('state')),
+    );
+    assert.notEqual(first!.id, second!.id);
+    const after = target.kafka.producer({ idempotent: false });
+    for (const key of ['b', 'c']) {
+      await after.send('state', { key, value: `new ${key}` });
+      await world.sleep(2 * SECOND);
+    }
+    const expected = ['old a', 'new b', 'new c'];
+    await expectSoon(() => readValues(target, 'state'), expected);
+    const { isApplied, findings } = await source.follow(target);
+    assert.deepEqual({ isApplied, findings }, { isApplied: true, findings: [] });
+    await expectSoon(() => readValues(source, 'state'), expected);
+  }));

@@ -1,0 +1,160 @@
+// Tests what a standby copies besides records, and who may operate a mirror.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Acl } from '@moldau/client/admin';
+import {
+  localCluster,
+  type Pair,
+  readState,
+  readTree,
+  readValues,
+  send,
+  simulatePair,
+} from '../mirror/pair.ts';
+import { Side } from '../mirror/side.ts';
+import { useSynchronousCrypto } from '../synchronous-crypto.ts';
+import { MINUTE, SECOND } from '../world.ts';
+
+const SCRAM = 'SCRAM-SHA-256';
+const MIRROR_PASSWORD = 'password of the mirror';
+const SECURE = {
+  config: [
+    'listeners=SASL_PLAINTEXT://:9092',
+    `sasl.enabled.mechanisms=PLAIN,${SCRAM}`,
+    'listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.' +
+      'PlainLoginModule required user_operator="secret" user_guest="secret";',
+    'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users=User:operator;User:mirror',
+  ],
+};
+const logIn = (username: string) => ({ sasl: { mechanism: 'PLAIN', username, password: 'secret' } }) as const;
+const allow = (user: string, operation: Acl['operation'], resourceType: Acl['resourceType']): Acl => ({
+  principal: `User:${user}`,
+  operation,
+  resourceType,
+  resourceName: resourceType === 'cluster' ? 'kafka-cluster' : 'orders',
+  permission: 'allow',
+});
+
+async function simulateSecureStandby(body: (pair: Pair) => Promise<void>): Promise<void> {
+  using _ = useSynchronousCrypto();
+  await simulatePair({ source: SECURE, target: SECURE, client: logIn('operator') }, async (pair) => {
+    const credentials = { mechanism: SCRAM, user: 'mirror', password: MIRROR_PASSWORD } as const;
+    await pair.source.kafka.admin.users.set(credentials);
+    const source = { brokers: [], tls: null, sasl: { ...credentials, tokenUrl: null, scope: null } };
+    assert.deepEqual((await pair.target.follow(pair.source, { standby: true }, { source })).findings, []);
+    await body(pair);
+  });
+}
+
+test('copies and revokes users, ACLs, quotas and group configs, but not the fence of the source', () =>
+  simulateSecureStandby(async ({ source, target, world, expectSoon }) => {
+    const { admin } = source.kafka;
+    const readEntries = async ({ kafka: { admin: each } }: Side) => ({
+      users: await each.users.list(),
+      acls: (await each.acls.list({})).filter(({ permission }) => permission === 'allow'),
+      quotas: await each.quotas.describe({}),
+      config: (await each.configs.describe({ type: 'group', name: 'workers' })).get(
+        'share.auto.offset.reset',
+      )!.value,
+    });
+    await admin.users.set({ user: 'ada', password: 'first', mechanism: SCRAM });
+    await admin.acls.create([allow('ada', 'write', 'topic'), allow('eve', 'read', 'topic')]);
+    await admin.quotas.alter({ entity: { user: 'ada' }, set: { producer_byte_rate: 1e6 } });
+    await admin.configs.alter({
+      type: 'group',
+      name: 'workers',
+      set: { 'share.auto.offset.reset': 'earliest' },
+    });
+    await expectSoon(() => readEntries(target), await readEntries(source));
+
+    await admin.users.set({ user: 'ada', password: 'second', mechanism: SCRAM });
+    await admin.acls.delete(allow('eve', 'read', 'topic'));
+    await admin.quotas.alter({ entity: { user: 'ada' }, remove: ['producer_byte_rate'] });
+    await admin.configs.alter({ type: 'group', name: 'workers', remove: ['share.auto.offset.reset'] });
+    await admin.acls.create({ ...allow('*', 'write', 'topic'), permission: 'deny' });
+    assert.equal((await target.alter('promote')).isApplied, true);
+    assert.deepEqual(await readEntries(target), await readEntries(source));
+    const connect = (password: string): Side =>
+      new Side(world, 'ada', target.brokers, { sasl: { mechanism: SCRAM, username: 'ada', password } });
+    await send(connect('second'), ['a']);
+    await assert.rejects(send(connect('first'), ['b']), { code: 'SASL_AUTHENTICATION_FAILED' });
+  }));
+
+test('requires permissions on the cluster, and audits the operations', () =>
+  simulateSecureStandby(async ({ target, world }) => {
+    const guest = new Side(world, 'guest', target.brokers, logIn('guest'));
+    const denied = { code: 'CLUSTER_AUTHORIZATION_FAILED' };
+    await assert.rejects(guest.status(), denied);
+    await target.kafka.admin.acls.create(allow('guest', 'describe', 'cluster'));
+    assert.deepEqual((await guest.status()).topics, []);
+    await assert.rejects(guest.alter('failover'), denied);
+    await target.kafka.admin.acls.create(allow('guest', 'alter', 'cluster'));
+    await guest.alter('failover', { dryRun: true });
+    await guest.alter('failover');
+    const { recent } = localCluster(target).running.brokers[0]!.context.audit;
+    assert.deepEqual(
+      recent.flatMap(({ action, user }) => (/^mirror|^denied/.test(action) ? `${user} ${action}` : [])),
+      [
+        'operator mirror.create',
+        'guest denied',
+        'guest denied',
+        'guest mirror.check',
+        'guest mirror.failover',
+      ],
+    );
+  }));
+
+test("stores the source's password encrypted, and uses it after a power failure", () =>
+  simulateSecureStandby(async ({ source, target, expectSoon }) => {
+    target.brokers.crash(0);
+    for (const [path, bytes = []] of await readTree(localCluster(target).disk))
+      assert(!Buffer.from(bytes).includes(MIRROR_PASSWORD), path);
+    await target.brokers.start(0);
+    await send(source, ['a']);
+    await expectSoon(() => readValues(target), ['a']);
+    assert(!JSON.stringify([await target.status(), target.brokers.cluster.logged]).includes(MIRROR_PASSWORD));
+  }));
+
+test('delivers only the unacknowledged records of a share group after a promotion', () =>
+  simulatePair({ target: { engine: 'cluster' } }, async ({ source, target, world }) => {
+    const set = { 'share.auto.offset.reset': 'earliest' };
+    await source.kafka.admin.configs.alter({ type: 'group', name: 'workers', set });
+    await send(source, ['a', 'b', 'c', 'd', 'e']);
+    await target.follow(source, { standby: true });
+    const options = { group: 'workers', topics: ['orders'], acknowledge: 'explicit' } as const;
+    const before = source.kafka.shareConsumer(options);
+    for await (const record of before) {
+      if (record.offset % 2 === 0) record.accept();
+      if (record.offset === 4) break;
+    }
+    await before.close();
+    assert.equal((await target.alter('promote')).isApplied, true);
+    const received: number[] = [];
+    void (async () => {
+      for await (const record of target.kafka.shareConsumer(options)) {
+        received.push(record.offset);
+        record.accept();
+      }
+    })();
+    await world.sleep(15 * SECOND);
+    assert.deepEqual(received, [1, 3]);
+  }));
+
+test('delivers a scheduled record once, and on the standby only after its promotion', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    const producer = source.kafka.producer();
+    await producer.send('orders', { value: 'early', deliverAt: world.clock.now() + 10 * SECOND });
+    await producer.send('orders', { value: 'late', deliverAt: world.clock.now() + MINUTE });
+    await target.follow(source, { standby: true });
+    await expectSoon(() => readState(target), 'copying');
+    await world.sleep(2 * SECOND);
+    target.setLink(source, 'partition');
+    await world.sleep(15 * SECOND);
+    assert.deepEqual([await readValues(source), await readValues(target)], [['early'], []]);
+    target.setLink(source, 'heal');
+    assert.equal((await target.alter('promote')).isApplied, true);
+    await world.sleep(MINUTE);
+    assert.deepEqual(await readValues(target), ['early', 'late']);
+  }));

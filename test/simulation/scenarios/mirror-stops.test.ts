@@ -1,0 +1,123 @@
+// Tests that a mirror stops a partition whose source has changed in a way that the copy cannot follow.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  listBlocking,
+  localCluster,
+  ORDERS,
+  readState,
+  readTree,
+  readValues,
+  send,
+  simulatePair,
+} from '../mirror/pair.ts';
+import type { Side } from '../mirror/side.ts';
+import { DAY, MINUTE, SECOND } from '../world.ts';
+
+/** Copies the data directory, and returns a function that restores it. */
+async function backUp(side: Side): Promise<() => Promise<void>> {
+  const cluster = localCluster(side);
+  await cluster.stop();
+  const tree = await readTree(cluster.disk);
+  await cluster.start();
+  return async () => {
+    await cluster.stop();
+    await cluster.disk.removeTree('/data');
+    for (const [path, bytes] of tree) {
+      if (bytes === undefined) await cluster.disk.makeDirectory(path);
+      else {
+        const file = await cluster.disk.open(path, { mode: 'create' });
+        await file.write([bytes], 0);
+        await file.close();
+      }
+    }
+    await cluster.start();
+  };
+}
+
+for (const [condition, movesLeader, rewritten, problem] of [
+  ['is shorter than the copy', false, [], /ends at offset 1/],
+  ['has grown again in the same leader epoch', false, ['x', 'y', 'z'], /batch at offset 2 differs/],
+  ['has grown again in a new leader epoch', true, ['x', 'y', 'z'], /leader epoch \d+ ends at offset 1/],
+] as const)
+  test(`stops a partition whose truncated source ${condition}`, () =>
+    simulatePair({ source: { brokers: 2 } }, async ({ source, target, expectSoon }) => {
+      await send(source, ['a']);
+      const restore = await backUp(source);
+      await send(source, ['b', 'c']);
+      await target.follow(source);
+      await expectSoon(() => readValues(target), ['a', 'b', 'c']);
+      target.setLink(source, 'partition');
+      await restore();
+      const { admin } = source.kafka;
+      const { leader } = (await admin.topics.describe('orders')).partitions[0]!;
+      const other = (await admin.cluster.describe()).brokers.find(({ id }) => id !== leader)!;
+      if (movesLeader) await admin.reassignments.alter({ ...ORDERS, replicas: [other.id] });
+      await send(source, rewritten);
+      target.setLink(source, 'heal');
+      await expectSoon(() => readState(target), 'diverged');
+      assert.match((await target.status()).topics[0]!.partitions[0]!.problem!, problem);
+      assert.deepEqual(await readValues(target), ['a', 'b', 'c']);
+      assert(listBlocking(await target.alter('promote')).includes('not-copied'));
+    }));
+
+test('keeps the copy of a topic that the source deletes and recreates, until the operator deletes it', () =>
+  simulatePair({}, async ({ source, target, expectSoon }) => {
+    await send(source, ['a']);
+    await target.follow(source);
+    await expectSoon(() => readValues(target), ['a']);
+    await source.kafka.admin.topics.delete('orders');
+    await expectSoon(() => readState(target), 'deleted');
+    await source.kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
+    await send(source, ['x', 'y']);
+    await expectSoon(() => readState(target), 'recreated');
+    assert.deepEqual(await readValues(target), ['a']);
+    await target.kafka.admin.topics.delete('orders');
+    await expectSoon(() => readState(target), 'copying');
+    await expectSoon(() => readValues(target), ['x', 'y']);
+  }));
+
+test('stops a partition whose records expire before they are copied, and stays stopped after a restart', () =>
+  simulatePair({ target: { engine: 'cluster' } }, async ({ source, target, world, expectSoon }) => {
+    await send(source, ['a']);
+    await target.follow(source);
+    await expectSoon(() => readValues(target), ['a']);
+    target.setLink(source, 'partition');
+    // The first record can be part of a response that the network delivers after it has healed.
+    await send(source, ['b', 'c', 'd', 'e']);
+    await source.kafka.admin.topics.deleteRecords({ ...ORDERS, before: 4 });
+    target.setLink(source, 'heal');
+    await expectSoon(() => readState(target), 'expired');
+    const values = await readValues(target);
+    await world.sleep(SECOND);
+    // Without the source, only the metadata can tell that the partition is stopped.
+    target.setLink(source, 'partition');
+    for (const process of [0, 1]) target.brokers.crash(process);
+    for (const process of [0, 1]) await target.brokers.start(process);
+    await expectSoon(() => readState(target), 'expired');
+    const { findings } = await target.alter('failover');
+    assert.match(findings.find(({ topic }) => topic === 'orders')!.message, /deleted the offsets \d to 3/);
+    assert.deepEqual(await readValues(target), values);
+  }));
+
+test('stops a compacted partition that has missed a tombstone', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0' };
+    await source.kafka.admin.topics.create({ topic: 'state', partitions: 1, configs });
+    const producer = source.kafka.producer();
+    await producer.send('state', { key: 'deleted', value: 'a' });
+    await target.follow(source);
+    await expectSoon(() => readValues(target, 'state'), ['a']);
+    await target.brokers.stop(0);
+    await producer.send('state', { key: 'deleted', value: null });
+    for (const value of ['b', 'c', 'd']) {
+      await world.sleep(2 * SECOND);
+      await producer.send('state', { key: value, value });
+      await world.skip(DAY + MINUTE, DAY / 2);
+    }
+    assert.deepEqual(await readValues(source, 'state'), ['b', 'c', 'd']);
+    await target.brokers.start(0);
+    await expectSoon(() => readState(target, 'state'), 'expired');
+    assert.deepEqual(await readValues(target, 'state'), ['a']);
+  }));
