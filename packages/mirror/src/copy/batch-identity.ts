@@ -6,6 +6,7 @@ import {
   batchAttributes,
   batchBaseOffset,
   batchCrc,
+  batchHasDeleteHorizon,
   batchLastOffset,
   batchLeaderEpoch,
   batchProducerId,
@@ -18,7 +19,7 @@ export interface BatchIdentity {
   readonly leaderEpoch: number;
   readonly producerId: number;
   readonly attributes: number;
-  /** The CRC, or undefined if compaction has removed records. */
+  /** The CRC, or undefined if compaction has rewritten the batch. */
   readonly crc: number | undefined;
 }
 
@@ -27,7 +28,8 @@ export function batchIdentity(bytes: Uint8Array): BatchIdentity | undefined {
   const [producerId, recordCount] = [batchProducerId(bytes, 0), batchRecordCount(bytes, 0)];
   if (recordCount === 0 && producerId < 0) return undefined;
   const [baseOffset, lastOffset] = [batchBaseOffset(bytes, 0), batchLastOffset(bytes, 0)];
-  const isIntact = recordCount === lastOffset - baseOffset + 1;
+  // Each cluster sets its own delete horizon, which the CRC covers.
+  const isIntact = recordCount === lastOffset - baseOffset + 1 && !batchHasDeleteHorizon(bytes, 0);
   return {
     baseOffset,
     lastOffset,
