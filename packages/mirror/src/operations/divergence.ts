@@ -138,8 +138,8 @@ async function findCommonEnd(
 }
 
 /**
- * Compares the first batch from `from` up to `to` that compaction has left in both logs. Resolves to undefined
- * if it finds none.
+ * Compares the first batch from `from` up to `to` that compaction has left in both logs. Resolves to
+ * undefined if it finds none.
  */
 async function compareBatches(
   logs: readonly [Log, Log],
