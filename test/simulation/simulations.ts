@@ -161,7 +161,8 @@ export const SIMULATIONS = {
   mirror: {
     description: 'Two clusters that mirror each other in turn, with promotions, failovers and faults',
     weight: 2,
-    regressions: [],
+    // Each cluster sets its own delete horizon in a batch.
+    regressions: [2_000_026],
     run: async (swarm) => {
       await (await import('./mirror/mirror-simulation.ts')).runMirrorSimulation(swarm);
       return [];

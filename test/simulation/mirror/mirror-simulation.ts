@@ -79,6 +79,7 @@ class MirrorSystem {
     ];
     (await this.#source.kafka.admin.topics.create(topics)).orThrow();
     await this.#startWorkload(0);
+    if (swarm.enables('used-target')) await this.#useTarget();
     if (swarm.enables('backlog')) {
       for (let count = 0; count < 4; count++) this.#workload.writeSome();
       await this.#workload.drain();
@@ -103,6 +104,15 @@ class MirrorSystem {
     }
     this.#workload.writeSome();
     await this.#settle();
+  }
+
+  /** Gives the target the producer ids and the transactional id that the source also has. */
+  async #useTarget(): Promise<void> {
+    const { kafka } = this.#target;
+    await kafka.admin.topics.create('own');
+    await using producer = kafka.producer({ transactionalId: 'payments' });
+    await producer.transaction((transaction) => transaction.send('own', { value: 'unused' }));
+    await kafka.admin.topics.delete('own');
   }
 
   async #startWorkload(round: number): Promise<void> {
@@ -200,6 +210,20 @@ class MirrorSystem {
     });
   }
 
+  /** The process keeps running, while another one takes over its partitions and the mirror. */
+  async #loseDatabase(side: Side, process?: number): Promise<void> {
+    const { cluster, hosts } = side.brokers;
+    if (cluster instanceof SimulatedCluster) return;
+    const machine = process ?? this.#world.random.integer(hosts.length);
+    this.#journal.note(`${hosts[machine]} loses the database`);
+    await this.#disturb(side, async () => {
+      cluster.disconnectFromDatabase(machine);
+      await this.#wait(3 * SECOND, 20 * SECOND);
+      cluster.reconnect(machine);
+      await this.#world.sleep(2 * SECOND);
+    });
+  }
+
   #events(): Record<string, () => Promise<void>> {
     const [world, source, target, workload] = [this.#world, this.#source, this.#target, this.#workload];
     const { random, network } = world;
@@ -232,19 +256,7 @@ class MirrorSystem {
         for (const host of target.brokers.hosts)
           network.resetConnections(host, pick(random, source.brokers.hosts), () => random.chance(0.7));
       },
-      // The process keeps running, while another one takes over its partitions and the mirror.
-      'lose-database': async () => {
-        const side = anySide();
-        const { cluster, hosts } = side.brokers;
-        if (cluster instanceof SimulatedCluster) return;
-        const machine = random.integer(hosts.length);
-        await this.#disturb(side, async () => {
-          cluster.disconnectFromDatabase(machine);
-          await this.#wait(3 * SECOND, 20 * SECOND);
-          cluster.reconnect(machine);
-          await world.sleep(2 * SECOND);
-        });
-      },
+      'lose-database': () => this.#loseDatabase(anySide()),
       'failed-writes': async () => {
         const { cluster } = target.brokers;
         const [after, times] = [random.integer(4), 1 + random.integer(3)];
@@ -286,7 +298,8 @@ class MirrorSystem {
         const others = workload.partitions.filter((each) => each.topic !== CONSUMED);
         const { topic } = pick(random, others);
         const total = others.filter((each) => each.topic === topic).length + 1;
-        await source.kafka.admin.topics.addPartitions({ topic, total });
+        // A producer can have cached the old partition count.
+        await this.#disturb(source, () => source.kafka.admin.topics.addPartitions({ topic, total }));
         await announce();
       },
       // Only records that the copy has are deleted.
@@ -325,12 +338,13 @@ class MirrorSystem {
     operation: () => ReturnType<Side['alter']>,
   ): Promise<readonly MirrorFinding[] | undefined> {
     const [world, target] = [this.#world, this.#target];
-    const [before, how] = [target.mirrorState, pick(world.random, ['crash', 'kill', 'stop'] as const)];
+    const [before, how] = [target.mirrorState, pick(world.random, ['crash', 'kill', 'stop', 'cut'] as const)];
     const fault = async (): Promise<void> => {
       // The steps after the first metadata change take only a few round trips.
       for (let waited = 0; waited < 2000 && target.mirrorState === before; waited++) await world.sleep(2);
       await this.#wait(3, 30, 100);
-      await this.#restart(target, how, world.random.chance(0.7) ? 0 : undefined);
+      const process = world.random.chance(0.7) ? 0 : undefined;
+      await (how === 'cut' ? this.#loseDatabase(target, process) : this.#restart(target, how, process));
     };
     const faulting = this.#swarm.enables('interrupt-operation') && world.random.chance(0.6) && fault();
     let findings: readonly MirrorFinding[] | undefined;
@@ -439,6 +453,8 @@ class MirrorSystem {
     await this.#causeLag();
     await this.#workload.stop();
     target.setLink(source, 'heal');
+    if (this.#swarm.enables('promote-one-topic', 0.3))
+      await target.alter('promote', { selectedTopics: [CONSUMED] }).catch(() => {});
     await this.#operate('promoted', () => target.alter('promote'));
     const [copies, sources] = [await target.readLogs(), await source.readLogs()];
     const problem = findLag(copies, sources) ?? (await this.#findOffsetDifference());

@@ -156,7 +156,7 @@ export class Side {
         throw new Error(`fetch of ${topic}: ${errorName(data.errorCode)}`);
       end ??= isolationLevel === 1 ? data.lastStableOffset : data.highWatermark;
       const read = parseBatches(concatRecords(data.records));
-      batches.push(...read.filter(({ baseOffset }) => baseOffset < end!));
+      batches.push(...read.filter(({ baseOffset }) => baseOffset < end));
       aborted.push(...(data.abortedTransactions ?? []));
       fetchOffset = read.at(-1)?.nextOffset ?? fetchOffset;
       if (fetchOffset >= end) return { batches, aborted, end };
@@ -166,7 +166,7 @@ export class Side {
 
   async #findLeader({ topic, partition }: TopicPartition): Promise<{ leader: number; leaderEpoch: number }> {
     const { leader, leaderEpoch } = (await this.kafka.admin.topics.describe(topic)).partitions[partition]!;
-    return { leader: leader!, leaderEpoch: leaderEpoch! };
+    return { leader, leaderEpoch };
   }
 
   async #request<Request, Response>(leader: number, api: ApiCodecs<Request, Response>, request: Request) {

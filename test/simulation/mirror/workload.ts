@@ -74,12 +74,13 @@ export class Workload {
   /** Queues some writes, which continue during the next fault. */
   writeSome(): void {
     const { random, clock } = this.#world;
-    const writes = [this.#send, this.#send, this.#transact, this.#transact, this.#commit];
+    const [send, transact] = [() => this.#send(), () => this.#transact()];
+    const writes = [send, send, transact, transact, () => this.#commit()];
     for (let count = 2 + random.integer(8); count > 0; count--) {
       const [write, pauseMs] = [pick(random, writes), random.integer(pick(random, [10, 600]))];
       this.#writing = this.#writing.then(async () => {
         const startMs = clock.monotonic();
-        await write.call(this).catch((error: unknown) => {
+        await write().catch((error: unknown) => {
           if (startMs < this.disturbedUntilMs) this.#journal.note(`write failed: ${formatError(error)}`);
           else this.#journal.fail(`a write failed without a fault: ${formatError(error)}`, error);
         });
