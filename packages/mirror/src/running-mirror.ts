@@ -142,7 +142,8 @@ export class RunningMirror {
     await sleep(clock, 1, this.#closed.signal);
     while (!this.#closed.signal.aborted) {
       await this.#mutex.run(async () => {
-        if (!target.isCoordinator || this.#closed.signal.aborted) return void (this.findings = []);
+        if (!target.isCoordinator) this.findings = [];
+        if (!target.isCoordinator || this.#closed.signal.aborted) return;
         const { signal } = (this.#round = new AbortController());
         const findings = await this.#runRound(signal).catch((error: unknown) => [
           finding('source-error', describeError(error)),

@@ -47,11 +47,6 @@ export interface ConnectionOptions {
   readonly saslPasswordFile?: string;
 }
 
-export function addConnectionOptions(command: Command): Command {
-  for (const option of connectionOptions()) command.addOption(option.helpGroup(HELP_GROUP));
-  return command;
-}
-
 /** Creates the connection options. The first one is `--brokers`. */
 export function connectionOptions(): Option[] {
   return [
@@ -87,6 +82,11 @@ export function connectionOptions(): Option[] {
       'the password (visible to other users of this machine)',
     ).hideHelp(),
   ];
+}
+
+export function addConnectionOptions(command: Command): Command {
+  for (const option of connectionOptions()) command.addOption(option.helpGroup(HELP_GROUP));
+  return command;
 }
 
 function parseBrokers(text: string, all: readonly string[] = []): string[] {

@@ -39,6 +39,10 @@ interface GroupOffset {
 /** The offsets of each group by `partitionKey`, or the finding that explains why they are unknown. */
 export type GroupOffsets = ReadonlyMap<string, ReadonlyMap<string, GroupOffset> | Finding>;
 
+/** Whether a value of `GroupOffsets` is a finding. */
+export const isUnknown = (offsets: ReadonlyMap<string, unknown> | Finding): offsets is Finding =>
+  'message' in offsets;
+
 /** Copies the offsets in `topics`. With `isStable`, offsets in an open transaction cause a finding. */
 export async function copyGroupOffsets(
   context: FollowContext,
@@ -49,15 +53,17 @@ export async function copyGroupOffsets(
   const current = await readGroupOffsets(context, local, topics);
   // A group that the source does not list is asked for too, because only OffsetFetch proves its deletion.
   const known = [...current].flatMap(([group, offsets]) =>
-    'size' in offsets && offsets.size > 0 ? [group] : [],
+    !isUnknown(offsets) && offsets.size > 0 ? [group] : [],
   );
   const offsets = await readGroupOffsets(context, source, topics, { isStable, groups: known });
   const ends = await readLocalEnds(context, topics);
   const findings: Finding[] = [];
   await forEachConcurrent(offsets, CONCURRENT_COMMITS, async ([group, wanted]) => {
     const stored = current.get(group) ?? new Map<string, GroupOffset>();
-    if (!('size' in wanted)) return void findings.push(wanted);
-    if (!('size' in stored)) return void findings.push(stored);
+    if (isUnknown(wanted) || isUnknown(stored)) {
+      findings.push(...[wanted, stored].filter(isUnknown));
+      return;
+    }
     const removed = [...stored].flatMap(([key, each]) =>
       wanted.has(key) ? [] : [{ ...each, offset: -1, leaderEpoch: -1, metadata: '' }],
     );
@@ -82,8 +88,8 @@ export async function renewGroupOffsets(
   const ends = await readLocalEnds(context, topics);
   const findings: Finding[] = [];
   await forEachConcurrent(current, CONCURRENT_COMMITS, async ([group, stored]) => {
-    if (!('size' in stored)) return void findings.push(stored);
-    findings.push(...(await commit(context, group, clamp(group, [...stored.values()], ends, findings))));
+    if (isUnknown(stored)) findings.push(stored);
+    else findings.push(...(await commit(context, group, clamp(group, [...stored.values()], ends, findings))));
   });
   return findings;
 }

@@ -13,7 +13,7 @@ import { describeMirrors, STOPPED_STATES } from '../admin.ts';
 import { describeError, finding, type Finding, listSome } from '../finding.ts';
 import { type FollowContext, listMirroredTopics } from '../follow/follow-context.ts';
 import type { SourceView } from '../follow/follower.ts';
-import { type GroupOffsets, readGroupOffsets } from '../follow/group-offsets.ts';
+import { type GroupOffsets, isUnknown, readGroupOffsets } from '../follow/group-offsets.ts';
 import { releaseClosingTopics } from '../follow/release.ts';
 import { selectTopics } from '../follow/topic-follower.ts';
 import type { Offsets, PartitionLeader } from '../site/site.ts';
@@ -176,7 +176,9 @@ async function awaitCopy(
         const end = ends.offsets.get(partitionKey({ topic, partition }));
         const lag = typeof end === 'number' ? end - endOffset : 0;
         isHopeless ||= STOPPED_STATES.has(state);
-        const isVerified = state === 'copying' && contactAgeMs >= 0 && contactAgeMs <= maxAgeMs;
+        // Without an end offset, an outdated broker of the source has omitted the partition.
+        const isVerified =
+          end !== undefined && state === 'copying' && contactAgeMs >= 0 && contactAgeMs <= maxAgeMs;
         const message =
           problem ?? (lag > 0 ? `The copy lacks ${lag} offsets.` : 'The copy is not verified yet.');
         return isVerified && lag <= 0 ? [] : [finding('not-copied', message, { topic, partition })];
@@ -192,9 +194,9 @@ function findCommits(before: GroupOffsets, after: GroupOffsets): Finding[] {
   return [...after].flatMap(([group, offsets]) => {
     const earlier = before.get(group) ?? new Map<string, { offset: number }>();
     // The copy of the offsets has reported a failed read.
-    if (!('size' in offsets)) return [];
+    if (isUnknown(offsets)) return [];
     const isSame =
-      'size' in earlier && [...offsets].every(([key, { offset }]) => earlier.get(key)?.offset === offset);
+      !isUnknown(earlier) && [...offsets].every(([key, { offset }]) => earlier.get(key)?.offset === offset);
     return isSame
       ? []
       : [
@@ -233,7 +235,7 @@ async function listLeftBehind(
       state !== undefined &&
       !/^(?:empty|dead)$/i.test(state) &&
       copied !== undefined &&
-      'size' in copied &&
+      !isUnknown(copied) &&
       copied.size > 0
     );
   });
