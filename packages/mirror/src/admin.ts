@@ -43,7 +43,7 @@ export type MirrorOperation = 'create' | 'update' | 'promote' | 'failover' | 'de
  * - `starting`: the mirror has not compared the copy with the source yet.
  * - `copying`, or `retrying` after an error.
  * - `diverged`, `expired`, `recreated`: the partition is stopped until the operator acts.
- * - `deleted`: the source has no such partition, or hides it from the mirror's user.
+ * - `deleted`: the source has no such partition.
  * - `closing`, `closed`: a promotion or a failover is in progress.
  */
 export type PartitionState =

@@ -23,8 +23,10 @@ const ENTRIES_PER_CHANGE = 1000;
 interface EntryKind<Entry> {
   /** The singular noun, which also starts each key. */
   readonly name: string;
-  /** Identifies an entry, for its claim and in messages. */
+  /** Identifies an entry, for its claim. */
   key(entry: Entry): string;
+  /** Names an entry in messages. Default: its key. */
+  describe?(entry: Entry): string;
   read(site: Site, call: CallOptions): Promise<readonly Entry[]>;
   /** Returns why an entry of the source must not be copied. */
   exclude?(entry: Entry): string | undefined;
@@ -58,6 +60,8 @@ const ACLS: EntryKind<Required<Acl>> = {
       acl.pattern,
       acl.resourceName,
     ]),
+  describe: ({ principal, permission, operation, resourceType, resourceName, pattern, host }) =>
+    `"${principal} ${permission} ${operation} ${resourceType} ${resourceName}${pattern === 'prefixed' ? '*' : ''} from ${host}"`,
   read: (site, call) => site.admin.acls.list({}, call),
   exclude: ({ permission, principal, operation, resourceType }) =>
     permission === 'deny' && principal === 'User:*' && operation === 'write' && resourceType === 'topic'
@@ -183,8 +187,10 @@ async function copyKind<Entry>(
     const isOwn = owner === mirror.name || (owner === undefined && (before === undefined || isEqual));
     const reason =
       kind.exclude?.(after) ?? (isOwn || isEqual ? undefined : 'This cluster has its own, which differs.');
-    if (reason !== undefined) findings.push(finding('entry-skipped', `The ${key} is not copied. ${reason}`));
-    else if (isOwn && (!isEqual || owner === undefined))
+    if (reason !== undefined) {
+      const subject = prefix + (kind.describe?.(after) ?? kind.key(after));
+      findings.push(finding('entry-skipped', `The ${subject} is not copied. ${reason}`));
+    } else if (isOwn && (!isEqual || owner === undefined))
       work.push({ key, change: isEqual ? undefined : { before, after }, isKept: true });
   }
   for (const [key, owner] of owners) {
