@@ -15,6 +15,7 @@ import { createEndpoints, type Endpoints } from './endpoint.ts';
 import { flowEndpoints } from './flow/flow-endpoints.ts';
 import { groupEndpoints } from './groups/group-endpoints.ts';
 import { jobEndpoints } from './jobs/job-endpoints.ts';
+import { mirrorEndpoints } from './mirrors/mirror-endpoints.ts';
 import { overviewEndpoints } from './overview/overview-endpoints.ts';
 import { ReadLimiter } from './records/read-limiter.ts';
 import { recordEndpoints } from './records/record-endpoints.ts';
@@ -84,6 +85,7 @@ export function createApi({
   api.route('/', schemaEndpoints(schemaRegistry));
   api.route('/', groupEndpoints());
   api.route('/', jobEndpoints(limiter));
+  api.route('/', mirrorEndpoints());
   api.route('/', clusterEndpoints());
   api.route('/', transactionEndpoints());
   api.route('/', securityEndpoints());

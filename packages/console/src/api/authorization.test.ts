@@ -102,6 +102,10 @@ const ENDPOINTS: Readonly<Record<string, Row>> = {
   'POST /topics/{topic}/schedules/cancel': { body: { id: SECRET } },
   'POST /topics/{topic}/schedules/deliver': { body: { id: SECRET } },
 
+  'GET /mirrors': {},
+  'GET /mirrors/{name}/topics': {},
+  'GET /topics/{topic}/mirror': { filtered: true },
+
   'GET /cluster': { filtered: true },
   'GET /cluster/clients': {},
   'GET /quotas': {},

@@ -1,4 +1,4 @@
-// Links to the pages of topics, groups, subjects and connectors.
+// Links to the pages of topics, groups, subjects, connectors and mirrors.
 import { Anchor } from '@mantine/core';
 import { Link } from 'wouter';
 import { path } from '../data/api.ts';
@@ -15,3 +15,4 @@ export const TopicLink = linkTo('topics');
 export const GroupLink = linkTo('groups');
 export const SubjectLink = linkTo('schemas');
 export const ConnectorLink = linkTo('connectors');
+export const MirrorLink = linkTo('mirrors');

@@ -2,6 +2,7 @@
 import {
   Braces,
   Cable,
+  Copy,
   Layers,
   LayoutDashboard,
   ListChecks,
@@ -73,6 +74,13 @@ export const SECTIONS: readonly Section[] = [
     icon: Cable,
     shortcut: 'c',
     load: () => import('../views/connectors/connectors.tsx'),
+  },
+  {
+    segment: 'mirrors',
+    title: defineMessages({ en: 'Mirrors', ko: '미러' }),
+    icon: Copy,
+    shortcut: 'm',
+    load: () => import('../views/mirrors/mirrors.tsx'),
   },
   {
     segment: 'cluster',

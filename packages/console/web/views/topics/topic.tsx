@@ -3,6 +3,7 @@ import { Badge, Button, Group, Progress, Text } from '@mantine/core';
 import { Eraser, Plus, Trash2, Users, Workflow } from 'lucide-react';
 import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
+import type { TopicMirror } from '../../../src/api/mirrors/mirror-contract.ts';
 import type { Partition, TopicConsumer, TopicSummary } from '../../../src/api/topics/topic-contract.ts';
 import { ActionButton } from '../../components/action.tsx';
 import { type Column, ListTable } from '../../components/data-table.tsx';
@@ -22,6 +23,7 @@ const t = defineMessages({
   en: {
     facts: (partitions: number, records: string) =>
       `${formatCount(partitions)} ${partitions === 1 ? 'partition' : 'partitions'} · ${records} records`,
+    mirrored: (mirror: string) => `Read-only, mirrored by ${mirror}`,
     messages: 'Messages',
     partitions: 'Partitions',
     consumers: 'Consumers',
@@ -47,6 +49,7 @@ const t = defineMessages({
   },
   ko: {
     facts: (partitions, records) => `파티션 ${formatCount(partitions)}개 · 레코드 ${records}개`,
+    mirrored: (mirror) => `읽기 전용, 미러: ${mirror}`,
     messages: '메시지',
     partitions: '파티션',
     consumers: '컨슈머',
@@ -197,6 +200,7 @@ export function TopicPage({ name, tab, listTitle }: TopicPageProps) {
     <Page
       title={name}
       parent={{ title: listTitle, href: '/topics' }}
+      badges={topic && <MirrorBadge topic={name} />}
       description={
         topic &&
         [
@@ -239,5 +243,16 @@ export function TopicPage({ name, tab, listTitle }: TopicPageProps) {
         )}
       </Loaded>
     </Page>
+  );
+}
+
+function MirrorBadge({ topic }: { readonly topic: string }) {
+  // Polling would keep adding denials to the audit log for a user without DESCRIBE on the cluster.
+  const mirror = useApi<TopicMirror>(path`/topics/${topic}/mirror`, {}, { interval: false }).data?.mirror;
+  if (!mirror) return null;
+  return (
+    <Badge component={Link} href={path`/mirrors/${mirror}`} color="yellow" style={{ cursor: 'pointer' }}>
+      {t.mirrored(mirror)}
+    </Badge>
   );
 }
