@@ -2,6 +2,7 @@
 import { BROKER_METRICS } from '@moldau/broker/metrics';
 import { CONNECT_METRICS } from '@moldau/connect/metrics';
 import type { Catalog } from '@moldau/metrics';
+import { MIRROR_METRICS } from '@moldau/mirror/metrics';
 import { SCHEMA_REGISTRY_METRICS } from '@moldau/registry/metrics';
 import { SCHEDULER_METRICS } from '@moldau/scheduler/metrics';
 import { markdownTable } from './replace-section.ts';
@@ -10,6 +11,7 @@ import { markdownTable } from './replace-section.ts';
 const CATALOGS: readonly Catalog[] = [
   BROKER_METRICS,
   SCHEDULER_METRICS,
+  MIRROR_METRICS,
   SCHEMA_REGISTRY_METRICS,
   CONNECT_METRICS,
 ];

@@ -684,3 +684,40 @@ tests:
           - labels: '{alertname="MoldauConnectorRetrying",severity="warning",job="connect",connector="c"}'
             value: 1
       - { eval_time: 16m, expr: *firing, exp_samples: [] }
+
+  - name: the source of a mirror is unreachable, and another mirror lags briefly
+    interval: 1m
+    input_series:
+      - series: 'moldau_mirror_lag_seconds{job="m",instance="a",mirror="old",topic="t"}'
+        values: 0+60x14 0x5
+      - series: 'moldau_mirror_lag_seconds{job="m",instance="b",mirror="old",topic="t"}'
+        values: 0+60x14 0x5
+      - { series: 'moldau_mirror_problems{job="m",instance="a",mirror="old"}', values: 0 1x13 0x5 }
+      - { series: 'moldau_mirror_problems{job="m",instance="b",mirror="old"}', values: 0x20 }
+      - series: 'moldau_mirror_lag_seconds{job="m",instance="a",mirror="busy",topic="u"}'
+        values: 30x8 90x3 30x8
+    promql_expr_test:
+      - { eval_time: 6m, expr: *firing, exp_samples: [] }
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="MoldauMirrorLagging",severity="warning",job="m",mirror="old"}', value: 1 }
+          - labels: '{alertname="MoldauMirrorIncomplete",severity="warning",job="m",mirror="old"}'
+            value: 1
+      - { eval_time: 15m, expr: *firing, exp_samples: [] }
+
+  - name: a mirror has stopped a partition on one of two processes
+    interval: 1m
+    input_series:
+      - series: 'moldau_mirror_stopped_partitions{job="m",instance="a",mirror="old",topic="t"}'
+        values: 0 1x4 stale
+      - series: 'moldau_mirror_stopped_partitions{job="m",instance="b",mirror="old",topic="t"}'
+        values: 0x10
+    promql_expr_test:
+      - { eval_time: 2m, expr: *firing, exp_samples: [] }
+      - eval_time: 3m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauMirrorStopped",severity="warning",job="m",mirror="old",topic="t"}'
+            value: 1
+      - { eval_time: 7m, expr: *firing, exp_samples: [] }

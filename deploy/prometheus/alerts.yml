@@ -369,6 +369,38 @@ groups:
           description: '{{ $labels.instance }} has reached its series limit, or a collector keeps failing.'
           runbook_url: docs/operations/runbook.md#moldaumetricsincomplete
 
+  - name: moldau-mirrors
+    rules:
+      - alert: MoldauMirrorLagging
+        expr: max by (namespace, job, mirror) (moldau_mirror_lag_seconds) > 1 * 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A mirror lags behind its source.
+          description: >-
+            A failover of mirror {{ $labels.mirror }} would lose the records of the last
+            {{ $value | humanizeDuration }}.
+          runbook_url: docs/operations/runbook.md#moldaumirrorlagging
+
+      - alert: MoldauMirrorStopped
+        expr: sum by (namespace, job, mirror, topic) (moldau_mirror_stopped_partitions) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: A mirror no longer copies some partitions.
+          description: >-
+            Mirror {{ $labels.mirror }} has stopped {{ $value }} partitions of topic {{ $labels.topic }}.
+          runbook_url: docs/operations/runbook.md#moldaumirrorstopped
+
+      - alert: MoldauMirrorIncomplete
+        expr: max by (namespace, job, mirror) (moldau_mirror_problems) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A mirror fails to copy topics, group offsets, ACLs or users.
+          description: 'Mirror {{ $labels.mirror }} has {{ $value }} problems, which its status lists.'
+          runbook_url: docs/operations/runbook.md#moldaumirrorincomplete
+
   - name: moldau-connect
     rules:
       - alert: MoldauConnectorFailed

@@ -12,6 +12,7 @@ import { produceBatch } from '../harness/requests.ts';
 import { CONNECT_FAULTS } from './connect-faults.ts';
 import type { Deployment } from './deployment.ts';
 import { BLOCKED_WRITES, DELAYED_CONSUMERS, type Fault, type InjectedFault, RESTART } from './fault.ts';
+import { MIRROR_FAULTS } from './mirror-faults.ts';
 import { RESOURCE_FAULTS } from './resource-faults.ts';
 import { GROUP, LARGE, PARTITIONS, RETRY_MS, SHARE_GROUP, type Workload } from './workload.ts';
 
@@ -419,6 +420,7 @@ export const FAULTS: readonly Fault[] = [
   },
   ...RESOURCE_FAULTS,
   ...CONNECT_FAULTS,
+  ...MIRROR_FAULTS,
 ];
 
 async function killBroker({ brokers }: Deployment): Promise<InjectedFault> {

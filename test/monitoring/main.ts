@@ -5,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, freePort } from '@moldau/runtime/test-support';
 import { flag } from '../harness/flags.ts';
 import { print, Suite } from '../harness/suite.ts';
+import { startTestMirror } from '../harness/test-mirror.ts';
 import { checkAccuracy } from './accuracy.ts';
 import { startConnectWorker } from './connect-worker.ts';
 import { checkDashboard } from './dashboard.ts';
@@ -125,9 +126,14 @@ async function checkDeployment(deployment: Deployment, monitors: Monitors, start
     if (!(await suite.test(`${name}: ${fault.name}`, run, { only: fault.name }))) break;
   }
   if (!ONLY_FAULTS && (name === 'cluster' || name === 'local'))
-    await suite.test(`${name}: the dashboard has data`, () =>
-      checkDashboard(deployment, prometheus, startedAt),
-    );
+    await suite.test(`${name}: the dashboard has data`, async () => {
+      await using _ = await startTestMirror(workload.kafka, 'shown');
+      // A rate needs two scrapes.
+      const scraped = `count_over_time(moldau_mirror_lag_seconds{job="${name}",mirror="shown"}[1h]) > 3`;
+      await eventually(async () => assert.notDeepEqual(await prometheus.query(scraped), []), POLLING);
+      for (const { instance } of brokers) await checkExposition(instance);
+      return await checkDashboard(deployment, prometheus, startedAt);
+    });
   workload.stop();
 }
 

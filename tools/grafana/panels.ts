@@ -417,6 +417,45 @@ export const ROWS: readonly Row[] = [
     ],
   },
   {
+    title: 'Mirrors',
+    collapsed: true,
+    panels: [
+      {
+        title: 'Mirror lag in seconds',
+        description: 'How long ago the copy had every record of its source. A failover loses that time.',
+        unit: 's',
+        queries: {
+          '{{mirror}} {{topic}}': top(`max by (mirror, topic) (moldau_mirror_lag_seconds{${TOPICS}})`),
+        },
+        noValue: 'No mirrors',
+      },
+      {
+        title: 'Mirror lag in records',
+        description: 'Offsets that the source is known to have beyond the copy.',
+        unit: 'short',
+        queries: { '{{mirror}} {{topic}}': top(sum('moldau_mirror_lag_records', 'mirror, topic', TOPICS)) },
+        noValue: 'No mirrors',
+      },
+      {
+        title: 'Mirrored bytes',
+        description: 'Bytes fetched from the source.',
+        unit: 'Bps',
+        queries: { '{{mirror}}': rate('moldau_mirror_fetched_bytes_total', 'mirror') },
+        noValue: 'No mirrors',
+      },
+      {
+        title: 'Mirror problems',
+        description: 'Stopped partitions, and other failures. "moldau mirror status" explains them.',
+        unit: 'none',
+        queries: {
+          '{{mirror}} stopped partitions': sum('moldau_mirror_stopped_partitions', 'mirror', CLUSTER),
+          '{{mirror}} problems': sum('moldau_mirror_problems', 'mirror', CLUSTER),
+        },
+        noValue: 'No mirrors',
+      },
+    ],
+  },
+  {
     title: 'Connect workers',
     collapsed: true,
     panels: [
