@@ -299,13 +299,6 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ['nightly', 900, '--on local --on cluster --on kafka'],
     ],
   },
-  migration: {
-    program: 'migration/main.ts',
-    description: 'The migration guide: MirrorMaker 2 moves a live Kafka to Moldau without losing records',
-    needs: JAVA,
-    short: '',
-    runs: [['nightly', 80, '']],
-  },
   release: {
     program: 'release/main.ts',
     description: 'The release archive, the npm packages (also on Node.js 22), the checksums and the SBOM',

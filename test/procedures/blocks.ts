@@ -1,4 +1,5 @@
-// Extracts the code blocks of docs/operations/, so that tests run what a reader would copy.
+// Extracts the code blocks of docs/operations/ and of the migration guide, so that tests run what a reader
+// would copy.
 //
 //   page#heading        the only command block under that heading
 //   page#heading TEXT   the block under that heading that equals or contains TEXT, or else such inline code
@@ -12,6 +13,8 @@ import { headingAnchor } from '../../tools/doc-checks.ts';
 import { root } from '../harness/install-cache.ts';
 
 const DIRECTORY = join(root, 'docs', 'operations');
+/** Like every page, it is named relative to docs/operations/. */
+export const MIGRATION_GUIDE = '../guides/migrating-from-kafka.md';
 const SHELL_LANGUAGES = new Set(['', 'sh', 'bash', 'shell', 'console']);
 const NOT_RUN = /^<!-- not run: (.+) -->$/;
 
@@ -34,7 +37,7 @@ export interface Block extends Command {
 }
 
 /** The blocks of all pages, in the order of the pages' names. */
-export const BLOCKS: readonly Block[] = globSync('**/*.md', { cwd: DIRECTORY })
+export const BLOCKS: readonly Block[] = [...globSync('**/*.md', { cwd: DIRECTORY }), MIGRATION_GUIDE]
   .filter((page) => !page.endsWith('.ko.md'))
   .toSorted()
   .flatMap((page) => parseBlocks(page, readFileSync(join(DIRECTORY, page), 'utf8')));

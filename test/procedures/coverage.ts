@@ -1,5 +1,6 @@
 // Relates the command blocks and the alerts to the tests that run them. `npm run gen` writes the tables to
 // coverage.md.
+import { posix } from 'node:path';
 import { markdownTable } from '../../tools/replace-section.ts';
 import { FAULTS } from '../monitoring/faults.ts';
 import { type Block, BLOCKS } from './blocks.ts';
@@ -16,7 +17,7 @@ export const COVERAGE_SECTIONS: Readonly<Record<string, () => string>> = {
       BLOCKS.filter((block) => !block.section.startsWith(RUNBOOK))
         .filter((block) => block.kind === 'commands' || testsOf(block).length > 0)
         .map((block) => [
-          link(block.section, block.section),
+          link(posix.basename(block.section), block.section),
           abbreviate(block.text),
           block.notRun === undefined ? names(testsOf(block)) : `**Not run.** ${block.notRun}`,
         ]),
@@ -49,7 +50,7 @@ export function findCoverageProblems(blocks: readonly Block[]): string[] {
     const problem = isRun
       ? 'a test runs this block, so remove its "not run" mark'
       : 'no test runs this block. See test/procedures/README.md';
-    return [`docs/operations/${block.location}: ${problem}`];
+    return [`${posix.join('docs/operations', block.location)}: ${problem}`];
   });
 }
 
@@ -62,7 +63,7 @@ function names(tests: readonly { readonly name: string }[]): string {
 }
 
 function link(title: string, section: string): string {
-  return `[${title}](../../docs/operations/${section})`;
+  return `[${title}](${posix.join('../../docs/operations', section)})`;
 }
 
 function abbreviate(text: string): string {

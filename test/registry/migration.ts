@@ -1,6 +1,6 @@
-// Moves schemas from Apache Kafka to Moldau with MirrorMaker 2, with the migration guide's import script and
-// with `moldau adopt`. Every schema must keep its id, and a new schema must get an unused one. The short run
-// skips this part.
+// Moves schemas from Apache Kafka to Moldau with a mirror, with MirrorMaker 2, with the migration guide's
+// import script and with `moldau adopt`. Every schema must keep its id, and a new schema must get an unused
+// one. The short run skips this part.
 //
 // Before the last registration, Kafka has expired the registry's producer state, and may compact the topic.
 import assert from 'node:assert/strict';
@@ -17,7 +17,6 @@ import { KafkaProcess } from '../harness/kafka-process.ts';
 import { debianCommand } from '../harness/missing-tool.ts';
 import { runCommand } from '../harness/run-command.ts';
 import { DEFAULT_TIMEOUT_MS } from '../harness/wait.ts';
-import { Guide } from '../migration/guide.ts';
 import { MOLDAU, RegistryProcess } from './registry-process.ts';
 import { restJson, schemaWithField } from './rest-call.ts';
 
@@ -27,6 +26,18 @@ const MIRROR_MAKER = 'org.apache.kafka.connect.mirror.MirrorMaker';
 const WAIT = { timeoutMs: 5 * DEFAULT_TIMEOUT_MS, intervalMs: 500 };
 const FOREIGN_ID = 4711;
 const KAFKA_CONFIGS = ['producer.id.expiration.ms=2000', 'producer.id.expiration.check.interval.ms=500'];
+const MIRROR_MAKER_CONFIGS = [
+  'clusters = kafka, moldau',
+  'kafka->moldau.enabled = true',
+  'replication.policy.class = org.apache.kafka.connect.mirror.IdentityReplicationPolicy',
+  'kafka.consumer.isolation.level = read_committed',
+  'offset-syncs.topic.location = target',
+  'emit.heartbeats.enabled = false',
+  'sync.topic.acls.enabled = false',
+  'replication.factor = -1',
+  ...['checkpoints', 'heartbeats', 'offset-syncs'].map((name) => `${name}.topic.replication.factor = -1`),
+  ...['config', 'offset', 'status'].map((name) => `${name}.storage.replication.factor = -1`),
+];
 
 const register = async (url: string, subject: string, field: string): Promise<number> =>
   (await restJson<{ id: number }>(`${url}/subjects/${subject}/versions`, { body: schemaWithField(field) }))
@@ -61,9 +72,21 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
   const maxId = await fill(source.url, cleanup.use(connect({ brokers: [kafka.bootstrap] })));
   const expected = await snapshot(source.url);
 
+  const [node, main] = MOLDAU;
+  const promoted = await startMoldau('promoted');
+  const mirror = (...args: string[]) => runCommand(node, [main, 'mirror', ...args, '-b', promoted.bootstrap]);
+  await mirror('create', 'old', '--from', kafka.bootstrap, '--schemas');
+  await eventually(async () => assert.deepEqual(await snapshot(promoted.url), expected), WAIT);
+  await assert.rejects(register(promoted.url, 'new', 'n'), /read-only/);
+  await mirror('promote', 'old');
+  assert.equal(await register(promoted.url, 'new', 'n'), maxId + 1);
+
   const mirrored = await startMoldau('mirrored');
   const properties = join(directory, 'mm2.properties');
-  writeFileSync(properties, new Guide(kafka.bootstrap, mirrored.bootstrap).properties);
+  const addresses = Object.entries({ kafka, moldau: mirrored }).map(
+    ([name, { bootstrap }]) => `${name}.bootstrap.servers = ${bootstrap}`,
+  );
+  writeFileSync(properties, [...MIRROR_MAKER_CONFIGS, ...addresses].join('\n'));
   const command = programs.command(MIRROR_MAKER, [properties], 'warn');
   const mirrorMaker = new ProgramProcess({ name: 'MirrorMaker', command });
   cleanup.defer(() => mirrorMaker.kill());
@@ -82,7 +105,6 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
 
   await source.stop();
   await kafka.stop('SIGTERM');
-  const [node, main] = MOLDAU;
   await runCommand(node, [
     main,
     'adopt',
@@ -132,5 +154,7 @@ async function fill(url: string, kafka: Kafka): Promise<number> {
       "the registry's producer has not expired",
     );
   }, WAIT);
+  // A mirror stops if it lags by more than this time, because it could miss tombstones.
+  await kafka.admin.configs.alter({ type: 'topic', name: TOPIC, remove: ['delete.retention.ms'] });
   return await register(url, 'payments-value', 'p');
 }
