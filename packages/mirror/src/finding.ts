@@ -8,13 +8,14 @@ import { MirrorError } from '@moldau/protocol/mirror';
 const MAX_FINDINGS = 1000;
 const MAX_MESSAGE_LENGTH = 1000;
 
-/** Whether a finding of each kind prevents `promote`, or `create` for divergent records. */
+/** Whether a finding of each kind prevents `promote`, or `create` for what is divergent. */
 const IS_BLOCKING = {
   'source-error': true,
   'topic-skipped': true,
   'offsets-failed': true,
   'entry-failed': true,
   'divergent-records': true,
+  'divergent-entry': true,
   'still-writing': true,
   'still-committing': true,
   'open-transaction': true,
@@ -24,6 +25,7 @@ const IS_BLOCKING = {
   'offsets-kept': false,
   'offsets-clamped': false,
   'discarded-records': false,
+  'discarded-entry': false,
   'missing-records': false,
   'aborted-transaction': false,
   'not-carried-over': false,

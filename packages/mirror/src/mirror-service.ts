@@ -175,23 +175,24 @@ export class MirrorService implements HostedMirrors {
       mirror,
       topics,
       existing,
+      claims,
       findings: found,
     } = await defineMirror(this.#environment, request, before);
     const findings = found.map((each): Finding =>
       each.isBlocking && request.discardDivergent
-        ? { ...each, kind: 'discarded-records', isBlocking: false }
+        ? { ...each, kind: each.kind.replace('divergent', 'discarded'), isBlocking: false }
         : each,
     );
     if (request.dryRun || findings.some(({ isBlocking }) => isBlocking))
       return { isApplied: false, topics, findings };
     const { target, logger } = this.#environment;
-    const discarded = findings.filter(({ kind }) => kind === 'discarded-records');
+    const discarded = findings.filter(({ kind }) => kind.startsWith('discarded'));
     if (discarded.length > 0)
       logger.warn(
         { event: 'mirror.records_discarded', mirror: mirror.name, findings: limitFindings(discarded) },
-        'mirror replaces topics with divergent records',
+        'mirror discards what its source lacks',
       );
-    await target.apply(mirror.name, { kind: before === undefined ? 'create' : 'update', mirror });
+    await target.apply(mirror.name, { kind: before === undefined ? 'create' : 'update', mirror, claims });
     const running = this.#require(mirror.name);
     // The mirror exists now, and its periodic work retries what fails here.
     const followed = await running

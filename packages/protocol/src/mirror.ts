@@ -88,8 +88,11 @@ export interface SourceTopic {
 }
 
 export type MirrorCommand =
-  /** Stores a new mirror, or replaces the definition and the source of one that is following. */
-  | { readonly kind: 'create' | 'update'; readonly mirror: Mirror }
+  /**
+   * Stores a new mirror, or replaces the definition and the source of one that is following. It adds `claims`
+   * to `mirroredEntries`.
+   */
+  | { readonly kind: 'create' | 'update'; readonly mirror: Mirror; readonly claims?: readonly string[] }
   | { readonly kind: 'delete' }
   /** Creates the topics, and adds their partitions and configs. */
   | { readonly kind: 'follow'; readonly topics: readonly SourceTopic[] }
@@ -136,6 +139,8 @@ export interface TargetTopic {
 export interface MirrorTarget {
   readonly image: MirrorImage & {
     readonly clusterId: string;
+    /** The users that the brokers create at startup, such as `admin`. */
+    readonly startupUsers: ReadonlySet<string>;
     readonly topics: ReadonlyMap<string, TargetTopic>;
     /** Producer ids below this one were allocated before the first mirror, and can equal a source's. */
     readonly sharedProducerIdsBelow: number;

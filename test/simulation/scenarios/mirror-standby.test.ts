@@ -82,6 +82,34 @@ test('copies and revokes users, ACLs, quotas and group configs, but not the fenc
     await assert.rejects(send(connect('first'), ['b']), { code: 'SASL_AUTHENTICATION_FAILED' });
   }));
 
+test('reports the revocations of the former standby, and a failback keeps them', () =>
+  simulateSecureStandby(async ({ source, target, expectSoon }) => {
+    const readEntries = async ({ kafka: { admin } }: Side) => [
+      await admin.users.list(),
+      await admin.acls.list({}),
+    ];
+    const [acl, eve] = [allow('eve', 'read', 'topic'), { user: 'eve', mechanism: SCRAM } as const];
+    await source.kafka.admin.users.set({ ...eve, password: 'secret' });
+    await source.kafka.admin.acls.create(acl);
+    assert.equal((await target.alter('promote')).isApplied, true);
+    await target.kafka.admin.users.delete(eve);
+    await target.kafka.admin.acls.delete(acl);
+    const sasl = { mechanism: SCRAM, user: 'mirror', password: MIRROR_PASSWORD, tokenUrl: null, scope: null };
+    const reverse = (discardDivergent: boolean) =>
+      source.follow(
+        target,
+        { standby: true },
+        { source: { brokers: [], tls: null, sasl }, discardDivergent },
+      );
+    const { isApplied, findings } = await reverse(false);
+    assert.deepEqual(
+      [isApplied, ...findings.map(({ kind }) => kind)],
+      [false, 'divergent-entry', 'divergent-entry'],
+    );
+    assert.equal((await reverse(true)).isApplied, true);
+    await expectSoon(() => readEntries(source), await readEntries(target));
+  }));
+
 test('requires permissions on the cluster, and audits the operations', () =>
   simulateSecureStandby(async ({ target, world }) => {
     const guest = new Side(world, 'guest', target.brokers, logIn('guest'));

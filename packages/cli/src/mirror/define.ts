@@ -90,7 +90,7 @@ function addDefinitionOptions(command: Command): Command {
       )
       .option(
         '--discard-divergent',
-        'delete the topics of this cluster that have records which the source lacks',
+        'delete the topics, users and ACLs of this cluster that differ from a former copy in the source',
       )
       .option('--dry-run', 'check the source and compare existing topics, without changing anything'),
   );
@@ -139,8 +139,8 @@ async function define(
   if (!hasProblems) return EXIT.ok;
   throw new CommandFailure(
     EXIT.failed,
-    'This cluster has records that the source lacks.',
-    'Save them with "moldau consume" if you need them. Then pass --discard-divergent, which deletes those ' +
-      'topics and copies them again, or skip the topics with --exclude.',
+    'This cluster has records, users or ACLs that the source lacks.',
+    'Save what you need. Then pass --discard-divergent, which deletes those topics and entries, and copies ' +
+      'them from the source. To keep a topic, skip it with --exclude.',
   );
 }

@@ -9,10 +9,11 @@
 //   lacks it    any            yes       remove it, and drop the claim
 //
 // Invariant: an entry is claimed before it is written, so a crash cannot leave a copy that is never revoked.
+import { KafkaError } from '@moldau/client';
 import type { Acl, CallOptions, QuotaEntity } from '@moldau/client/admin';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import type { ExportedCredential } from '@moldau/protocol/messages/describe-mirrors';
-import { MirrorError } from '@moldau/protocol/mirror';
+import { type Mirror, MirrorError } from '@moldau/protocol/mirror';
 import { describeError, finding, type Finding } from '../finding.ts';
 import type { Site } from '../site/site.ts';
 import type { FollowContext } from './follow-context.ts';
@@ -141,21 +142,68 @@ const GROUP_CONFIGS: EntryKind<{ readonly name: string; readonly values: Readonl
 
 /** Copies the kinds of entry that the mirror's definition asks for. */
 export async function copyEntries(context: FollowContext): Promise<Finding[]> {
-  const { acls, standby } = context.mirror.definition;
-  const kinds = standby ? [ACLS, USERS, QUOTAS, GROUP_CONFIGS] : acls ? [ACLS] : [];
   const findings: Finding[] = [];
-  for (const kind of kinds as readonly EntryKind<unknown>[]) {
+  for (const kind of listKinds(context.mirror)) {
     try {
       await copyKind(context, kind, findings);
     } catch (error) {
-      // A standby of a cluster without an authorizer has no ACLs to copy.
-      const hasNoAcls = kind === ACLS && !acls && (error as { code?: string }).code === 'SECURITY_DISABLED';
-      if (!hasNoAcls)
+      if (!hasNoAcls(context.mirror, kind, error))
         findings.push(finding('entry-failed', `The ${kind.name}s cannot be copied: ${describeError(error)}`));
     }
   }
   return findings;
 }
+
+/**
+ * Lists the entries of this cluster that a former standby has removed or changed, with one finding for each.
+ * A mirror in the reverse direction must claim them, or a failback would undo revocations.
+ */
+export async function findDivergentEntries(
+  context: Pick<FollowContext, 'source' | 'local' | 'target' | 'mirror' | 'call'>,
+): Promise<Map<string, Finding>> {
+  const { source, local, target, mirror, call } = context;
+  const divergent = new Map<string, Finding>();
+  for (const kind of listKinds(mirror)) {
+    const read = (site: Site): Promise<readonly unknown[]> =>
+      kind.read(site, call).catch((error: unknown) => {
+        if (hasNoAcls(mirror, kind, error)) return [];
+        throw new MirrorError(
+          ErrorCode.INVALID_REQUEST,
+          `The ${kind.name}s cannot be compared: ${describeError(error)}`,
+        );
+      });
+    const wanted = indexEntries(kind, await read(source));
+    for (const [key, entry] of indexEntries(kind, await read(local))) {
+      const isKept =
+        target.image.mirroredEntries.has(key) ||
+        kind.exclude?.(entry) !== undefined ||
+        (kind === USERS && target.image.startupUsers.has((entry as ExportedCredential).user));
+      if (isKept || JSON.stringify(entry) === JSON.stringify(wanted.get(key))) continue;
+      const difference = wanted.has(key) ? 'differs from the one in' : 'is not in';
+      divergent.set(
+        key,
+        finding(
+          'divergent-entry',
+          `The ${describeEntry(kind, entry)} of this cluster ${difference} the source.`,
+        ),
+      );
+    }
+  }
+  return divergent;
+}
+
+const listKinds = ({ definition: { acls, standby } }: Mirror): readonly EntryKind<unknown>[] =>
+  standby ? [ACLS, USERS, QUOTAS, GROUP_CONFIGS] : acls ? [ACLS] : [];
+
+/** A standby of a cluster without an authorizer has no ACLs to copy. */
+const hasNoAcls = ({ definition }: Mirror, kind: EntryKind<unknown>, error: unknown): boolean =>
+  kind === ACLS && !definition.acls && error instanceof KafkaError && error.code === 'SECURITY_DISABLED';
+
+const indexEntries = <Entry>(kind: EntryKind<Entry>, entries: readonly Entry[]): Map<string, Entry> =>
+  new Map(entries.map((entry) => [`${kind.name} ${kind.key(entry)}`, entry]));
+
+const describeEntry = <Entry>(kind: EntryKind<Entry>, entry: Entry): string =>
+  `${kind.name} ${kind.describe?.(entry) ?? kind.key(entry)}`;
 
 async function copyKind<Entry>(
   context: FollowContext,
@@ -164,10 +212,10 @@ async function copyKind<Entry>(
 ): Promise<void> {
   const { source, local, target, mirror, call } = context;
   const prefix = `${kind.name} `;
-  const index = (entries: readonly Entry[]) =>
-    new Map(entries.map((entry) => [prefix + kind.key(entry), entry]));
-  const wanted = index(await kind.read(source, call));
-  const current = index(
+
+  const wanted = indexEntries(kind, await kind.read(source, call));
+  const current = indexEntries(
+    kind,
     await kind.read(local, call).catch((error: unknown) => {
       throw new MirrorError(
         ErrorCode.INVALID_CONFIG,
@@ -187,10 +235,9 @@ async function copyKind<Entry>(
     const isOwn = owner === mirror.name || (owner === undefined && (before === undefined || isEqual));
     const reason =
       kind.exclude?.(after) ?? (isOwn || isEqual ? undefined : 'This cluster has its own, which differs.');
-    if (reason !== undefined) {
-      const subject = prefix + (kind.describe?.(after) ?? kind.key(after));
-      findings.push(finding('entry-skipped', `The ${subject} is not copied. ${reason}`));
-    } else if (isOwn && (!isEqual || owner === undefined))
+    if (reason !== undefined)
+      findings.push(finding('entry-skipped', `The ${describeEntry(kind, after)} is not copied. ${reason}`));
+    else if (isOwn && (!isEqual || owner === undefined))
       work.push({ key, change: isEqual ? undefined : { before, after }, isKept: true });
   }
   for (const [key, owner] of owners) {

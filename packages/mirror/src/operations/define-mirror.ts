@@ -6,6 +6,7 @@ import { ErrorCode } from '@moldau/protocol';
 import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
 import { type Mirror, MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
 import { describeError, finding, type Finding } from '../finding.ts';
+import { findDivergentEntries } from '../follow/entries.ts';
 import { identifySource } from '../follow/follow-context.ts';
 import { Selection } from '../follow/selection.ts';
 import { selectTopics } from '../follow/topic-follower.ts';
@@ -22,6 +23,8 @@ export interface MirrorPlan {
   /** The topics that the mirror would copy now. */
   readonly topics: readonly string[];
   readonly existing: ReadonlyMap<string, SourceTopic['existing']>;
+  /** The keys of the divergent ACLs, users, quotas and group configs. */
+  readonly claims: readonly string[];
   readonly findings: readonly Finding[];
 }
 
@@ -92,10 +95,20 @@ export async function defineMirror(
         `The source's topic ${circular.name} is itself a read-only copy, so no cluster could write to it. Run ` +
           '"moldau mirror failover" or "moldau mirror promote" on the source first.',
       );
-    const { existing, findings } = await findDivergence(context, writable);
+    const { existing, isRelated, findings } = await findDivergence(context, writable);
+    const entries = isRelated
+      ? await findDivergentEntries({ ...context, target, mirror })
+      : new Map<string, Finding>();
+    for (const each of entries.values()) findings.push(each);
     if (selected.length === 0)
       findings.push(finding('note', "No topic that the mirror's user may describe matches yet."));
-    return { mirror, topics: selected.map((topic) => topic.name).sort(), existing, findings };
+    return {
+      mirror,
+      topics: selected.map((topic) => topic.name).sort(),
+      existing,
+      claims: [...entries.keys()],
+      findings,
+    };
   } finally {
     await source.close();
   }

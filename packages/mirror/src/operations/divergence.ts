@@ -41,7 +41,12 @@ interface Log {
 export async function findDivergence(
   context: CompareContext,
   topics: readonly TopicMetadata[],
-): Promise<{ readonly existing: Map<string, SourceTopic['existing']>; readonly findings: Finding[] }> {
+): Promise<{
+  readonly existing: Map<string, SourceTopic['existing']>;
+  readonly findings: Finding[];
+  /** True if one cluster has had a copy of a topic of the other. */
+  readonly isRelated: boolean;
+}> {
   const { source, local, call } = context;
   const own = [
     ...(
@@ -58,10 +63,12 @@ export async function findDivergence(
   const sourceIds = new Map(topics.map(({ name, id }) => [name, id]));
   const ownIds = new Map(own.map(({ name, id }) => [name, id]));
   const findings: Finding[] = [];
+  let isRelated = false;
   await forEachConcurrent(ownLogs, CONCURRENT_PARTITIONS, async ([key, log]) => {
     const other = sourceLogs.get(key);
     const isSameTopic = sourceIds.get(log.at.topic) === ownIds.get(log.at.topic);
     const common = other === undefined ? 0 : await findCommonEnd(context, log, other, isSameTopic);
+    isRelated ||= isSameTopic || common > log.start;
     if (other !== undefined && common >= log.end) return;
     const from = Math.max(common, log.start);
     const message =
@@ -76,6 +83,7 @@ export async function findDivergence(
   );
   return {
     existing,
+    isRelated,
     findings: findings.sort((a, b) => a.topic!.localeCompare(b.topic!) || a.partition - b.partition),
   };
 }

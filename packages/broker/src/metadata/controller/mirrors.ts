@@ -53,10 +53,10 @@ function planChanges(
           ErrorCode.POLICY_VIOLATION,
           `A cluster can have at most ${MAX_MIRRORS} mirrors.`,
         );
-      return [setMirror(command.mirror), ...separateProducerIds(image, 0, random)];
+      return [setMirror(command.mirror, command.claims), ...separateProducerIds(image, 0, random)];
     case 'update': {
       const { completeAsOfMs, releasedTopics } = requireFollowing(image, name);
-      return [setMirror({ ...command.mirror, completeAsOfMs, releasedTopics })];
+      return [setMirror({ ...command.mirror, completeAsOfMs, releasedTopics }, command.claims)];
     }
     case 'delete':
       return [deleteMirror(image, requireMirror(image, name))];
@@ -98,9 +98,10 @@ function requireFollowing(image: MetadataImage, name: string): Mirror {
   throw new MirrorError(ErrorCode.INVALID_REQUEST, `The mirror ${name} is already ${mirror.state}.`);
 }
 
-const setMirror = (mirror: Mirror): MetadataChange => ({
+const setMirror = (mirror: Mirror, claims: readonly string[] = []): MetadataChange => ({
   kind: 'mirrors-changed',
   mirrors: [[mirror.name, mirror]],
+  entries: claims.map((key) => [key, mirror.name]),
 });
 
 const listTopics = (image: MetadataImage, name: string): [string, MirroredTopic][] =>
