@@ -299,6 +299,16 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ['nightly', 900, '--on local --on cluster --on kafka'],
     ],
   },
+  mirror: {
+    program: 'mirror/main.ts',
+    description: 'Mirrors Apache Kafka under faults, and moves running clients to the promoted copy',
+    needs: `${JAVA}, Go, Python 3; for --on cluster: ${SERVICES}`,
+    short: '--only cut-over --rounds 1',
+    runs: [
+      ['nightly', 900, ''],
+      ['nightly', 300, '--on cluster --only cut-over,truncation'],
+    ],
+  },
   release: {
     program: 'release/main.ts',
     description: 'The release archive, the npm packages (also on Node.js 22), the checksums and the SBOM',

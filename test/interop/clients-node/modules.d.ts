@@ -90,10 +90,10 @@ declare module 'kafkajs' {
     }): Producer;
     consumer(options: {
       groupId: string;
-      sessionTimeout: number;
-      heartbeatInterval: number;
-      metadataMaxAge: number;
-      maxWaitTimeInMs: number;
+      sessionTimeout?: number;
+      heartbeatInterval?: number;
+      metadataMaxAge?: number;
+      maxWaitTimeInMs?: number;
     }): Consumer;
   }
   export interface KafkaCodec {
