@@ -30,7 +30,7 @@ import type {
   DescribeShareGroupOffsetsRequest,
   DescribeShareGroupOffsetsResponse,
 } from '@moldau/protocol/messages/describe-share-group-offsets';
-import type { ErrorCode } from '@moldau/protocol';
+import { ErrorCode } from '@moldau/protocol';
 import type { HeartbeatRequest, HeartbeatResponse } from '@moldau/protocol/messages/heartbeat';
 import type { JoinGroupRequest, JoinGroupResponse } from '@moldau/protocol/messages/join-group';
 import type { LeaveGroupRequest, LeaveGroupResponse } from '@moldau/protocol/messages/leave-group';
@@ -249,11 +249,12 @@ export class GroupCoordinator {
     return handleDeleteGroups(this.#shards, this.#persister, request);
   }
 
-  consumerGroupHeartbeat(
+  async consumerGroupHeartbeat(
     request: ConsumerGroupHeartbeatRequest,
     client: ConsumerClient,
   ): Promise<ConsumerGroupHeartbeatResponse> {
-    return handleConsumerGroupHeartbeat(this.#shards, this.#regexResolver, request, client);
+    const response = await handleConsumerGroupHeartbeat(this.#shards, this.#regexResolver, request, client);
+    return this.#askToRejoin(request, response);
   }
 
   /** Describes consumer groups. Leaves `authorizedOperations` for the API handler to fill in. */
@@ -264,11 +265,12 @@ export class GroupCoordinator {
     return handleConsumerGroupDescribe(this.#shards, request);
   }
 
-  shareGroupHeartbeat(
+  async shareGroupHeartbeat(
     request: ShareGroupHeartbeatRequest,
     client: ClientContext,
   ): Promise<ShareGroupHeartbeatResponse> {
-    return handleShareGroupHeartbeat(this.#shards, this.#persister, request, client);
+    const response = await handleShareGroupHeartbeat(this.#shards, this.#persister, request, client);
+    return this.#askToRejoin(request, response);
   }
 
   shareGroupDescribe(request: ShareGroupDescribeRequest): Promise<ShareGroupDescribeResponse> {
@@ -279,11 +281,12 @@ export class GroupCoordinator {
    * Handles a streams group heartbeat. The result's `missing` field lists the internal topics that do not
    * exist yet, which the API handler then creates.
    */
-  streamsGroupHeartbeat(
+  async streamsGroupHeartbeat(
     request: StreamsGroupHeartbeatRequest,
     client: ClientContext,
   ): Promise<StreamsHeartbeatOutcome> {
-    return handleStreamsGroupHeartbeat(this.#shards, request, client);
+    const { response, missing } = await handleStreamsGroupHeartbeat(this.#shards, request, client);
+    return { response: this.#askToRejoin(request, response), missing };
   }
 
   /** Describes streams groups. Leaves `authorizedOperations` for the API handler to fill in. */
@@ -314,5 +317,19 @@ export class GroupCoordinator {
   /** Unloads all shards. Pending requests fail with NOT_COORDINATOR. */
   close(): void {
     this.#shards.close();
+  }
+
+  /**
+   * A mirror copies the offsets of a group, but not its members. GROUP_ID_NOT_FOUND would stop a Java client
+   * that was a member in the source. After UNKNOWN_MEMBER_ID, it joins again.
+   */
+  #askToRejoin<Response extends { errorCode: number }>(
+    { memberEpoch }: { readonly memberEpoch: number },
+    response: Response,
+  ): Response {
+    const hasLostGroup = response.errorCode === ErrorCode.GROUP_ID_NOT_FOUND && memberEpoch > 0;
+    return hasLostGroup && this.#topics.hasMirrors === true
+      ? { ...response, errorCode: ErrorCode.UNKNOWN_MEMBER_ID }
+      : response;
   }
 }

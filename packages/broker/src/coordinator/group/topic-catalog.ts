@@ -9,6 +9,8 @@ export interface TopicCatalog {
   topic(name: string): { readonly id: string; readonly partitions: number } | undefined;
   /** Returns when a mirror began to copy the topic, or undefined if the topic is not mirrored. */
   mirroredSinceMs?(name: string): number | undefined;
+  /** True while the cluster has a mirror, even an ended one. The source's running clients can then arrive. */
+  readonly hasMirrors?: boolean;
   /** Returns the name for a topic ID (base64url), or undefined if the topic does not exist. */
   topicName(id: string): string | undefined;
   /** Returns the names of all topics. */
@@ -125,6 +127,10 @@ export class ImageTopicCatalog implements TopicCatalog {
 
   mirroredSinceMs(name: string): number | undefined {
     return this.#image().mirroredTopics.get(name)?.sinceMs;
+  }
+
+  get hasMirrors(): boolean {
+    return this.#image().mirrors.size > 0;
   }
 
   topicName(id: string): string | undefined {

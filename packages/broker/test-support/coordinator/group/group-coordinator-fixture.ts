@@ -49,6 +49,7 @@ export class GroupCoordinatorFixture {
   config: GroupCoordinatorConfig;
   /** If true, appends made through a scenario environment are flushed automatically. */
   autoFlush = true;
+  hasMirrors = false;
   /** Keyed by topic name. */
   readonly topics = new Map<string, { id: string; partitions: number }>([
     ['orders', { id: 'AAAAAAAAAAAAAAAAAAAAAQ', partitions: 3 }],
@@ -217,7 +218,7 @@ export class GroupCoordinatorFixture {
       random: new SeededRandom(7),
       config: this.config,
       partitions: () => 1,
-      topics: createCatalog(this.topics),
+      topics: createCatalog(this.topics, () => this.hasMirrors),
       verifier: this.transactions,
       onError: (error) => this.errors.push(error),
     });
@@ -306,7 +307,11 @@ export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text
 /** Uses the topic count as the metadata version, so tests must not return to an earlier count. */
 const createCatalog = (
   topics: ReadonlyMap<string, { readonly id: string; readonly partitions: number }>,
+  hasMirrors: () => boolean,
 ): TopicCatalog => ({
+  get hasMirrors() {
+    return hasMirrors();
+  },
   topic: (name) => topics.get(name),
   topicName: (id) => [...topics].find(([, topic]) => topic.id === id)?.[0],
   names: () => topics.keys(),

@@ -208,14 +208,7 @@ export function commitTransactionalOffsets(
   context: DecisionContext,
   request: TxnCommitRequest,
 ): GroupDecision {
-  const modernGroup = state.offsetGroup(request.groupId);
-  const group = state.classicGroup(request.groupId);
-  const error =
-    modernGroup !== undefined
-      ? validateOffsetCommit(modernGroup, request, undefined)
-      : group === undefined
-        ? validateTxnCommitWithoutGroup(state, request)
-        : validateClassicTxnCommit(group, request);
+  const error = validateTxnCommit(state, request);
   if (error !== 'NONE')
     return respondWith(context, request.partitions.map((): ErrorName => error) satisfies CommitResult);
   const { records, errors } = buildOffsetRecords(state, context, request, -1);
@@ -225,6 +218,16 @@ export function commitTransactionalOffsets(
     replies: [{ to: context.reply, response: errors }],
     producer: request.producer,
   };
+}
+
+/** Checks that the member of a TxnOffsetCommit may commit for its group. */
+export function validateTxnCommit(state: GroupMetadataManager, request: TxnCommitRequest): ErrorName {
+  const modernGroup = state.offsetGroup(request.groupId);
+  if (modernGroup !== undefined) return validateOffsetCommit(modernGroup, request, undefined);
+  const group = state.classicGroup(request.groupId);
+  return group === undefined
+    ? validateTxnCommitWithoutGroup(state, request)
+    : validateClassicTxnCommit(group, request);
 }
 
 function validateTxnCommitWithoutGroup(state: GroupMetadataManager, request: TxnCommitRequest): ErrorName {

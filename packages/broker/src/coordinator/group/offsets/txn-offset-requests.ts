@@ -21,7 +21,12 @@ import type { ClientContext } from '../classic/classic-requests.ts';
 import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import type { GroupShards } from '../group-shards.ts';
 import { CommitPartitions, type TopicCatalog } from '../topic-catalog.ts';
-import { type CommitResult, commitTransactionalOffsets, type TxnCommitRequest } from './offset-decisions.ts';
+import {
+  type CommitResult,
+  commitTransactionalOffsets,
+  type TxnCommitRequest,
+  validateTxnCommit,
+} from './offset-decisions.ts';
 
 /**
  * From this TxnOffsetCommit version on, the broker adds the group's `__consumer_offsets` partition to the
@@ -65,7 +70,7 @@ export async function handleTxnOffsetCommit(
       partitions: partitions.known,
     };
     const mode = client.apiVersion >= ADDS_PARTITION_VERSION ? 'add' : 'verify';
-    const result = await commit(shards, verifier, message.transactionalId, mode, request);
+    const result = await commit(shards, catalog, verifier, message.transactionalId, mode, request);
     const errors = typeof result === 'string' ? partitions.known.map(() => result) : result;
     partitions.complete(errors.map((error) => errorForVersion(client.apiVersion, error)));
   }
@@ -90,6 +95,7 @@ function errorForVersion(apiVersion: number, error: ErrorName): ErrorName {
  */
 async function commit(
   shards: GroupShards,
+  catalog: TopicCatalog,
   verifier: PartitionVerifier,
   transactionalId: string,
   mode: 'verify' | 'add',
@@ -109,6 +115,12 @@ async function commit(
         const partition = shards.partitionFor(groupId);
         const target = { transactionalId, ...producer, topic: GROUP_METADATA_TOPIC, partition };
         const error = await verifier.verifyOrAdd(target, mode);
+        if (error === ErrorCode.INVALID_PRODUCER_ID_MAPPING && catalog.hasMirrors === true) {
+          // A mirror copies neither transactional ids nor members. Kafka Streams stops after this error, but
+          // it replaces its producer after the group's error.
+          const memberError = validateTxnCommit(state, request);
+          if (memberError !== 'NONE') return memberError;
+        }
         if (error !== ErrorCode.NONE) return toVerificationError(error);
         const result = await commitIf(shards, request, (latest) =>
           latest.verifications.isValid(verification),
