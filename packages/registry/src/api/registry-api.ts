@@ -10,7 +10,7 @@
 import type { Clock } from '@moldau/runtime';
 import { AnalyzerBusyError } from '@moldau/schemas/analyzer/analyzer';
 import { InvalidSchemaError } from '@moldau/schemas/language';
-import { LogUnavailableError, UpdateTooLargeError } from '../log/schema-log.ts';
+import { LogUnavailableError, UpdateRejectedError, UpdateTooLargeError } from '../log/schema-log.ts';
 import { RegistryError } from '../state/registry-error.ts';
 import type { Registry } from '../state/registry.ts';
 import { isContextScope, qualify, toContext } from '../state/subject-name.ts';
@@ -172,6 +172,7 @@ export class RegistryApi {
       return new RegistryError('INVALID_SCHEMA', `Invalid schema: ${err.message}`);
     if (err instanceof AnalyzerBusyError) return new RegistryError('TOO_MANY_REQUESTS', err.message);
     if (err instanceof UpdateTooLargeError) return new RegistryError('SCHEMA_TOO_LARGE', err.message);
+    if (err instanceof UpdateRejectedError) return new RegistryError('OPERATION_NOT_PERMITTED', err.message);
     if (err instanceof LogUnavailableError) return new RegistryError('STORE_ERROR', err.message);
     this.#options.logger.error({ event: 'registry.request_failed', action, err }, 'registry request failed');
     return new RegistryError('INTERNAL_ERROR', 'The request failed. See the log of the server.');

@@ -27,7 +27,7 @@ import {
   LogUnavailableError,
   type SchemaLog,
   type Update,
-  UpdateTooLargeError,
+  UpdateRejectedError,
 } from './schema-log.ts';
 import { DEFAULT_SCHEMAS_TOPIC, ensureSchemasTopic } from './schemas-topic.ts';
 
@@ -176,7 +176,7 @@ export class KafkaSchemaLog implements SchemaLog {
             ? encodeBatch(records, token, clock.now())
             : encodeBatch([NOOP], { epoch, sequence: 0 }, clock.now());
         await this.#partition.produce(batch, deadline).catch((error: unknown) => {
-          throw error instanceof UpdateTooLargeError ? error : this.#onFailure(error);
+          throw error instanceof UpdateRejectedError ? error : this.#onFailure(error);
         });
         await this.sync();
       }

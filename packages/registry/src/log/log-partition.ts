@@ -21,7 +21,7 @@ import {
   newListOffsetsRequest,
 } from '@moldau/protocol/messages/list-offsets';
 import { newProduceRequest, produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
-import { LogUnavailableError, UpdateTooLargeError } from './schema-log.ts';
+import { LogUnavailableError, UpdateRejectedError, UpdateTooLargeError } from './schema-log.ts';
 
 const FETCH = { request: fetchRequest, response: fetchResponse };
 const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
@@ -114,7 +114,7 @@ export class LogPartition {
    * Resolves when the leader has accepted the batch or rejected its token. Only reading the log shows whether
    * the batch is stored, because the leader acknowledges any batch with the same sequence numbers.
    *
-   * @throws UpdateTooLargeError
+   * @throws UpdateRejectedError
    */
   produce(records: Uint8Array, deadline: number): Promise<void> {
     return this.#toLeader(deadline, async ({ id, options }) => {
@@ -132,6 +132,10 @@ export class LogPartition {
       if (result?.errorCode === ErrorCode.MESSAGE_TOO_LARGE)
         throw new UpdateTooLargeError(
           `The change needs ${records.length} bytes, which exceeds max.message.bytes of the topic ${this.#topic}.`,
+        );
+      if (result?.errorCode === ErrorCode.POLICY_VIOLATION)
+        throw new UpdateRejectedError(
+          `The registry is read-only. ${result.errorMessage ?? errorMessage(result.errorCode)}`,
         );
       if (result === undefined || !TOKEN_ERRORS.has(result.errorCode)) this.#expectSuccess(result);
     });

@@ -25,8 +25,13 @@ export class LogUnavailableError extends Error {
   override readonly name = 'LogUnavailableError';
 }
 
-/** The records of an update exceed the topic's `max.message.bytes`. Nothing was appended. */
-export class UpdateTooLargeError extends Error {
+/** The topic is available, but rejects the update, as a mirrored topic does. Nothing was appended. */
+export class UpdateRejectedError extends Error {
+  override readonly name: string = 'UpdateRejectedError';
+}
+
+/** The records of an update exceed the topic's `max.message.bytes`. */
+export class UpdateTooLargeError extends UpdateRejectedError {
   override readonly name = 'UpdateTooLargeError';
 }
 
@@ -41,7 +46,7 @@ export interface SchemaLog {
    * Calls `decide` on the current state, appends its records, and resolves once they are durable and applied.
    * Updates run one at a time. If another process writes first, `decide` is called again.
    *
-   * @throws LogUnavailableError, UpdateTooLargeError, or the error of `decide`
+   * @throws LogUnavailableError, UpdateRejectedError, or the error of `decide`
    */
   update<T>(decide: () => Update<T> | Promise<Update<T>>): Promise<T>;
   close(): Promise<void>;
