@@ -227,9 +227,12 @@ async function listLeftBehind(
   notes.push('Broker configs, delegation tokens and transactional ids are not copied.');
   const groups = await source.admin.groups.list(call).catch((error: unknown) => {
     notes.push(`The source's groups cannot be listed: ${describeError(error)}`);
-    return [];
+    return undefined;
   });
-  const active = groups.filter(({ group, state }) => {
+  // The source omits the groups that the user may not describe, and reports no error.
+  if (groups?.length === 0)
+    notes.push("The source lists no groups. If it has some, the mirror's user needs DESCRIBE on them.");
+  const active = (groups ?? []).filter(({ group, state }) => {
     const copied = offsets.get(group);
     return (
       state !== undefined &&
