@@ -328,7 +328,7 @@ export class GroupCoordinator {
     response: Response,
   ): Response {
     const hasLostGroup = response.errorCode === ErrorCode.GROUP_ID_NOT_FOUND && memberEpoch > 0;
-    return hasLostGroup && this.#topics.hasMirrors === true
+    return hasLostGroup && this.#topics.hasHadMirror === true
       ? { ...response, errorCode: ErrorCode.UNKNOWN_MEMBER_ID }
       : response;
   }

@@ -30,7 +30,7 @@ void test('a heartbeat for an unknown group gets UNKNOWN_MEMBER_ID only with a m
     ];
   };
   assert.deepEqual(await sendHeartbeats(), ['GROUP_ID_NOT_FOUND']);
-  fixture.hasMirrors = true;
+  fixture.hasHadMirror = true;
   assert.deepEqual(await sendHeartbeats(), ['UNKNOWN_MEMBER_ID']);
 });
 
@@ -51,7 +51,7 @@ void test("an unknown transactional id and member get the group's error only wit
     return errorName(topics[0]!.partitions[0]!.errorCode);
   };
   assert.equal(await commit(3), 'INVALID_PRODUCER_ID_MAPPING');
-  fixture.hasMirrors = true;
+  fixture.hasHadMirror = true;
   assert.equal(await commit(3), 'ILLEGAL_GENERATION');
   assert.equal(await commit(-1), 'INVALID_PRODUCER_ID_MAPPING');
 });

@@ -1,4 +1,5 @@
 // The group coordinator's view of topic metadata, and validation of the partitions in an offset commit.
+import { PRODUCER_ID_RANGE } from '../../metadata/controller/producer-ids.ts';
 import { ErrorCode, type ErrorName } from '@moldau/protocol';
 import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
 import { topicHash } from './topic-hash.ts';
@@ -9,8 +10,8 @@ export interface TopicCatalog {
   topic(name: string): { readonly id: string; readonly partitions: number } | undefined;
   /** Returns when a mirror began to copy the topic, or undefined if the topic is not mirrored. */
   mirroredSinceMs?(name: string): number | undefined;
-  /** True while the cluster has a mirror, even an ended one. The source's running clients can then arrive. */
-  readonly hasMirrors?: boolean;
+  /** True since the cluster's first mirror. The running clients of a source can arrive at any later time. */
+  readonly hasHadMirror?: boolean;
   /** Returns the name for a topic ID (base64url), or undefined if the topic does not exist. */
   topicName(id: string): string | undefined;
   /** Returns the names of all topics. */
@@ -129,8 +130,9 @@ export class ImageTopicCatalog implements TopicCatalog {
     return this.#image().mirroredTopics.get(name)?.sinceMs;
   }
 
-  get hasMirrors(): boolean {
-    return this.#image().mirrors.size > 0;
+  get hasHadMirror(): boolean {
+    // Only a mirror moves the producer ids out of the first range.
+    return this.#image().nextProducerId >= PRODUCER_ID_RANGE;
   }
 
   topicName(id: string): string | undefined {

@@ -4,6 +4,7 @@ import { newMirrorDefinition } from '@moldau/protocol/messages/alter-mirror';
 import type { Mirror, MirrorCommand, SourceTopic } from '@moldau/protocol/mirror';
 import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
+import { ImageTopicCatalog } from '../../coordinator/group/topic-catalog.ts';
 import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../metadata-image/snapshot.ts';
 import { applyMirrorCommand } from './mirrors.ts';
@@ -151,4 +152,11 @@ test("moves the producer ids out of the first range, and again if they are in th
   assert.equal(target.image.nextProducerId, first);
   target.apply({ kind: 'separate-producer-ids', sourceNextId: first });
   assert(target.image.nextProducerId >= first + PRODUCER_ID_RANGE);
+});
+
+test('shows the group coordinator that the cluster has had a mirror, also after its deletion', () => {
+  const target = new Target();
+  target.apply({ kind: 'delete' });
+  assert.equal(new ImageTopicCatalog(() => target.image).hasHadMirror, true);
+  assert.equal(new ImageTopicCatalog(emptyImage).hasHadMirror, false);
 });

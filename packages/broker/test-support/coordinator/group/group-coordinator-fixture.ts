@@ -49,7 +49,7 @@ export class GroupCoordinatorFixture {
   config: GroupCoordinatorConfig;
   /** If true, appends made through a scenario environment are flushed automatically. */
   autoFlush = true;
-  hasMirrors = false;
+  hasHadMirror = false;
   /** Keyed by topic name. */
   readonly topics = new Map<string, { id: string; partitions: number }>([
     ['orders', { id: 'AAAAAAAAAAAAAAAAAAAAAQ', partitions: 3 }],
@@ -218,7 +218,7 @@ export class GroupCoordinatorFixture {
       random: new SeededRandom(7),
       config: this.config,
       partitions: () => 1,
-      topics: createCatalog(this.topics, () => this.hasMirrors),
+      topics: createCatalog(this.topics, () => this.hasHadMirror),
       verifier: this.transactions,
       onError: (error) => this.errors.push(error),
     });
@@ -307,10 +307,10 @@ export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text
 /** Uses the topic count as the metadata version, so tests must not return to an earlier count. */
 const createCatalog = (
   topics: ReadonlyMap<string, { readonly id: string; readonly partitions: number }>,
-  hasMirrors: () => boolean,
+  hasHadMirror: () => boolean,
 ): TopicCatalog => ({
-  get hasMirrors() {
-    return hasMirrors();
+  get hasHadMirror() {
+    return hasHadMirror();
   },
   topic: (name) => topics.get(name),
   topicName: (id) => [...topics].find(([, topic]) => topic.id === id)?.[0],

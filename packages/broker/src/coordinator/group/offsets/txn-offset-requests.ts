@@ -115,7 +115,7 @@ async function commit(
         const partition = shards.partitionFor(groupId);
         const target = { transactionalId, ...producer, topic: GROUP_METADATA_TOPIC, partition };
         const error = await verifier.verifyOrAdd(target, mode);
-        if (error === ErrorCode.INVALID_PRODUCER_ID_MAPPING && catalog.hasMirrors === true) {
+        if (error === ErrorCode.INVALID_PRODUCER_ID_MAPPING && catalog.hasHadMirror === true) {
           // A mirror copies neither transactional ids nor members. Kafka Streams stops after this error, but
           // it replaces its producer after the group's error.
           const memberError = validateTxnCommit(state, request);
