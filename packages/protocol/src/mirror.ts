@@ -21,7 +21,7 @@ export class MirrorError extends Error {
  *   following --> promoting ----> promoted
  *       +-------> failing-over -> failed-over
  */
-export type MirrorState = 'following' | 'promoting' | 'failing-over' | 'promoted' | 'failed-over';
+type MirrorState = 'following' | 'promoting' | 'failing-over' | 'promoted' | 'failed-over';
 
 export interface Mirror {
   readonly name: string;
@@ -130,7 +130,7 @@ export interface TopicNotice {
   readonly message: string;
 }
 
-export interface TargetTopic {
+interface TargetTopic {
   readonly id: string;
   readonly partitions: readonly { readonly leader: number; readonly leaderEpoch: number }[];
 }

@@ -358,6 +358,8 @@ const GRANTS = [
 
 /** The errors that these requests are expected to get, by API. */
 const EXPECTED_ERRORS: Readonly<Record<string, readonly string[]>> = {
+  // The CLI injects the mirrors. The simulation's scenarios test them.
+  AlterMirror: ['BROKER_NOT_AVAILABLE'],
   AlterReplicaLogDirs: ['LOG_DIR_NOT_FOUND'],
   AlterShareGroupOffsets: ['GROUP_ID_NOT_FOUND'],
   AlterUserScramCredentials: ['RESOURCE_NOT_FOUND'],

@@ -60,7 +60,7 @@ import { warnIfOverridden } from './first-user.ts';
 import type { openListenersTls } from './listener-tls.ts';
 import { localStorageEngine } from './local-storage.ts';
 import { collectMemoryMetrics, type MemoryUsers } from './memory-metrics.ts';
-import { type LoadedMirrors, MirrorHost } from './mirror-host.ts';
+import { type LoadedMirrors, MirrorHost } from './mirrors/mirror-host.ts';
 import { collectPartitionMetrics } from './partition-metrics.ts';
 import { ProcessHealth } from './process-health.ts';
 import { type HostedScheduler, SchedulerHost } from './scheduler-host.ts';

@@ -4,6 +4,7 @@
 // - A mirrored topic belongs to a stored mirror, which cannot be deleted before it has released the topic.
 // - Closing a topic raises its leader epochs in the same change. That fences the appends of the mirror.
 // - All topics of a `release` command become writable in one change.
+import assert from 'node:assert';
 import { ErrorCode } from '@moldau/protocol';
 import {
   type Mirror,
@@ -82,6 +83,8 @@ function planChanges(
       return closeTopics(image, requireFollowing(image, name), command);
     case 'release':
       return [releaseTopics(image, requireMirror(image, name), new Set(command.topics))];
+    default:
+      return assert.fail(`unknown command ${String(command satisfies never)}`);
   }
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
-import { emptyImage } from '../metadata-image/apply-change.ts';
+import { emptyImage } from '../../metadata-image/apply-change.ts';
 import { MirrorHost, type MirrorHostOptions } from './mirror-host.ts';
 
 test('loads no code and sets no timer while the cluster has no mirror', async (t) => {

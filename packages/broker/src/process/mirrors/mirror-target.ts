@@ -14,14 +14,14 @@ import {
   type TopicNotice,
 } from '@moldau/protocol/mirror';
 import { type Disk, DiskError, readFileIfExists } from '@moldau/runtime';
-import type { ProcessContext } from '../api/context.ts';
-import { aesGcmCipher, type ValueCipher } from '../metadata/value-cipher.ts';
-import type { MetadataImage } from '../metadata-image/image.ts';
-import { applyMirrorCommand } from '../metadata/controller/mirrors.ts';
-import { MetadataError } from '../metadata/metadata-store.ts';
-import { MirroredPartition } from '../partition/mirrored-partition.ts';
-import { type BoundedPattern, compileBoundedPattern } from '../resources/bounded-pattern.ts';
-import type { BufferPool } from '../storage/buffer-pool.ts';
+import type { ProcessContext } from '../../api/context.ts';
+import { aesGcmCipher, type ValueCipher } from '../../metadata/value-cipher.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
+import { applyMirrorCommand } from '../../metadata/controller/mirrors.ts';
+import { MetadataError } from '../../metadata/metadata-store.ts';
+import { MirroredPartition } from '../../partition/mirrored-partition.ts';
+import { type BoundedPattern, compileBoundedPattern } from '../../resources/bounded-pattern.ts';
+import type { BufferPool } from '../../storage/buffer-pool.ts';
 
 const KEY_FILE = 'mirror.key';
 const KEY_BYTES = 32;

@@ -5,8 +5,8 @@
 import type { MetricFamily } from '@moldau/metrics';
 import type { HostedMirrors, MirrorTarget } from '@moldau/protocol/mirror';
 import type { Timer } from '@moldau/runtime';
-import type { MirrorAccess } from '../api/context.ts';
-import { newUuid } from '../metadata/ids.ts';
+import type { MirrorAccess } from '../../api/context.ts';
+import { newUuid } from '../../metadata/ids.ts';
 import { BrokerMirrorTarget, type MirrorTargetOptions } from './mirror-target.ts';
 
 const LOAD_RETRY_MS = 10_000;
