@@ -41,6 +41,14 @@ test('masks secrets', () => {
   assert.deepEqual(toJson(message), { authBytes: '***', mechanism: 'PLAIN' });
 });
 
+test("masks the credentials of a mirror's source, and the users that a standby reads", () => {
+  const message = (secret: string) => ({
+    source: { sasl: { user: 'mirror', password: secret } },
+    users: [{ user: 'ada', storedKey: secret, serverKey: secret }],
+  });
+  assert.deepEqual(toJson(message('pencil')), message('***'));
+});
+
 test('masks the values of secret configs', () => {
   const names = [
     'listener.name.a.ssl.keystore.password',

@@ -4,7 +4,15 @@
 import { APIS, ApiKey, ErrorCode, errorName, uuidToString } from '@moldau/protocol';
 
 /** Fields that contain secrets. */
-const SECRET_FIELDS: ReadonlySet<string> = new Set(['authBytes', 'hmac', 'saltedPassword', 'salt']);
+const SECRET_FIELDS: ReadonlySet<string> = new Set([
+  'authBytes',
+  'hmac',
+  'password',
+  'saltedPassword',
+  'salt',
+  'serverKey',
+  'storedKey',
+]);
 /** The names of configs whose values can be secrets. The broker need not be Moldau, so this matches words. */
 const SECRET_CONFIG = /password|passphrase|secret|credential|jaas|user\.info|headers|\.key$|token$/i;
 /** The value of an authorized-operations field that was not requested. */
