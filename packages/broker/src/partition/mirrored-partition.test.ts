@@ -95,6 +95,14 @@ test('rejects a batch with a later epoch, and any batch after the topic has clos
   assert.equal(log.endOffset, 0);
 });
 
+test('limits the offsets that the copy spans, because each 2^31 of them need a segment', async () => {
+  const { log, batch } = await openCopy();
+  log.extendTo(2 ** 43);
+  assert.throws(() => log.extendTo(2 ** 43 + 1), /cannot span more than/);
+  assert.throws(() => log.append(batch({ baseOffset: 2 ** 43 })), /cannot span more than/);
+  assert.equal(log.endOffset, 2 ** 43);
+});
+
 test('aborts an open transaction when it is sealed, and fences its producer', async () => {
   const { fixture, partition, log, batch, produce } = await openCopy();
   log.append(batch({ ...TRANSACTIONAL, baseOffset: 4 }));

@@ -31,8 +31,8 @@ import type { AppendResult } from './append-result.ts';
 import type { Partition } from './partition.ts';
 import { MAX_PRODUCER_EPOCH } from './producer-validation.ts';
 
-/** A gap needs one filler, and with it one segment, for each 2^31 offsets. */
-const MAX_GAP = 2 ** 43;
+/** Each 2^31 offsets need a segment, and the source can cover them with a few bytes or with a gap. */
+const MAX_SPAN = 2 ** 43;
 
 export class MirroredPartition implements MirroredLog {
   readonly leaderEpoch: number;
@@ -107,8 +107,9 @@ export class MirroredPartition implements MirroredLog {
       );
     const baseOffset = batchBaseOffset(bytes, 0);
     assert(baseOffset >= this.endOffset, 'a mirror must not append a batch twice');
-    if (baseOffset > this.endOffset) this.extendTo(baseOffset);
     const [lastOffset, maxTimestamp] = [batchLastOffset(bytes, 0), batchMaxTimestamp(bytes, 0)];
+    this.#checkSpan(lastOffset + 1);
+    if (baseOffset > this.endOffset) this.extendTo(baseOffset);
     // The log holds the batch in memory. A view would keep the whole response there, without accounting.
     const { length } = bytes;
     const memory = this.#bufferPool.allocate(length);
@@ -124,11 +125,7 @@ export class MirroredPartition implements MirroredLog {
   }
 
   extendTo(offset: number): void {
-    if (offset - this.endOffset > MAX_GAP)
-      throw new MirrorError(
-        ErrorCode.OFFSET_OUT_OF_RANGE,
-        `The source continues at offset ${offset}. A mirror cannot skip more than ${MAX_GAP} offsets.`,
-      );
+    this.#checkSpan(offset);
     for (const filler of emptyBatches(this.endOffset, offset, this.#latestEpoch)) this.#append(filler);
   }
 
@@ -203,6 +200,14 @@ export class MirroredPartition implements MirroredLog {
     } catch (error) {
       throw toMirrorError(error);
     }
+  }
+
+  #checkSpan(endOffset: number): void {
+    if (endOffset - this.startOffset > MAX_SPAN)
+      throw new MirrorError(
+        ErrorCode.OFFSET_OUT_OF_RANGE,
+        `The source continues up to offset ${endOffset}. A copy cannot span more than ${MAX_SPAN} offsets.`,
+      );
   }
 
   #checkOpen(): void {
