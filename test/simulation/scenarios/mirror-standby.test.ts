@@ -12,7 +12,7 @@ import {
   send,
   simulatePair,
 } from '../mirror/pair.ts';
-import { Side } from '../mirror/side.ts';
+import { MIRROR, Side } from '../mirror/side.ts';
 import { useSynchronousCrypto } from '../synchronous-crypto.ts';
 import { MINUTE, SECOND } from '../world.ts';
 
@@ -132,6 +132,16 @@ test('requires permissions on the cluster, and audits the operations', () =>
         'guest mirror.failover',
       ],
     );
+  }));
+
+test('audits the addresses of a source, even if the operation fails', () =>
+  simulateSecureStandby(async ({ target }) => {
+    const sasl = { mechanism: 'PLAIN', user: 'u', password: 'p', tokenUrl: 'http://idp/?key=k', scope: null };
+    const { definition } = await target.status();
+    const source = { brokers: ['probed:22'], tls: null, sasl };
+    await assert.rejects(target.alter('update', { definition, source }));
+    const { action, resource } = localCluster(target).running.brokers[0]!.context.audit.recent.at(-1)!;
+    assert.deepEqual([action, resource], ['mirror.error', `update ${MIRROR} from probed:22,idp`]);
   }));
 
 test("stores the source's password encrypted, and uses it after a power failure", () =>

@@ -32,6 +32,13 @@ const UNAVAILABLE = {
   errorMessage: 'This broker does not run mirrors. It is starting, read-only or a test broker.',
 };
 
+/** Names the mirror and the addresses of its source. The rest of a token URL can contain a secret. */
+function describeResource({ name, source }: AlterMirrorRequest): string {
+  if (source === null) return name;
+  const tokenHost = URL.parse(source.sasl?.tokenUrl ?? '')?.host ?? [];
+  return `${name} from ${source.brokers.concat(tokenHost).join(',')}`;
+}
+
 export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
   request: alterMirrorRequest,
   response: alterMirrorResponse,
@@ -39,11 +46,17 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
     acl.allowsCluster(AclOperation.ALTER)
       ? { allowed: request }
       : { denied: newAlterMirrorResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }) },
-  // A dry run is audited too, because it makes the broker connect to an address of the client's choice.
-  audit: ({ name, operation, dryRun }, { errorCode, isApplied }) =>
-    errorCode === ErrorCode.NONE
-      ? [{ action: isApplied && !dryRun ? `mirror.${operation}` : 'mirror.check', resources: [name] }]
-      : [],
+  // Dry runs and errors are audited too. Both can make the broker connect to an address of the client's
+  // choice, and the cluster completes a cut-over that has timed out.
+  audit(request, { errorCode, isApplied }) {
+    const { operation, dryRun } = request;
+    if (errorCode === ErrorCode.CLUSTER_AUTHORIZATION_FAILED || errorCode === ErrorCode.NOT_CONTROLLER)
+      return [];
+    const resource = describeResource(request);
+    if (errorCode !== ErrorCode.NONE)
+      return [{ action: 'mirror.error', resources: [`${operation} ${resource}`] }];
+    return [{ action: isApplied && !dryRun ? `mirror.${operation}` : 'mirror.check', resources: [resource] }];
+  },
   onArrayTooLong: (error) => newAlterMirrorResponse(error),
   async handle({ mirrors }, _context, request) {
     const hosted = await mirrors.host?.load();
