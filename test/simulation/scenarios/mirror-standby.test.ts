@@ -82,6 +82,16 @@ test('copies and revokes users, ACLs, quotas and group configs, but not the fenc
     await assert.rejects(send(connect('first'), ['b']), { code: 'SASL_AUTHENTICATION_FAILED' });
   }));
 
+test("does not write the dead letters of a copied group config with the brokers' permissions", () =>
+  simulateSecureStandby(async ({ source, target }) => {
+    const set = { 'errors.deadletterqueue.topic.name': 'dlq.orders' };
+    await source.kafka.admin.configs.alter({ type: 'group', name: 'workers', set });
+    assert.equal((await target.alter('promote')).isApplied, true);
+    // Without a grantor, everyone who may change the config needs the permissions.
+    const { groupConfigs } = localCluster(target).running.brokers[0]!.context.metadata.image;
+    assert.deepEqual(Object.fromEntries(groupConfigs.get('workers')!), set);
+  }));
+
 test('reports the revocations of the former standby, and a failback keeps them', () =>
   simulateSecureStandby(async ({ source, target, expectSoon }) => {
     const readEntries = async ({ kafka: { admin } }: Side) => [

@@ -50,6 +50,7 @@ import {
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
 import { listEndpoints, type MetadataImage } from '../../metadata-image/image.ts';
 import { enumName } from '../../instrumentation/audit-log.ts';
+import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { encodeGrantor, findMissingDeadLetterPermission } from '../../security/acls/dead-letter-access.ts';
 import { type AuditExtractor, checkArrayLengths, defineApi, listNames, succeeded } from '../define-api.ts';
 import {
@@ -402,13 +403,14 @@ function toResourceDenial({ resourceType, resourceName }: ConfigResourceRef) {
 /**
  * Creates the ACL check for the dead-letter topic that a share group will have after the config change. The
  * API's `guard` cannot do this check, because a guard sees only the request and not the resulting config.
- * Returns undefined if no authorizer is configured.
+ * Returns undefined if no authorizer is configured. It also does for a mirror, which copies the configs of
+ * other users and must not become their grantor.
  */
 function createDeadLetterAuthorizer(
   { access, audit, config }: BrokerContext,
   context: RequestContext,
 ): AlterContext['authorizeDeadLetters'] {
-  if (!access.enabled) return undefined;
+  if (!access.enabled || context.principal === BROKER_PRINCIPAL) return undefined;
   return (image, topic) => {
     const createsTopic = config.share.createsDeadLetterTopics && !image.topics.has(topic);
     const missing = findMissingDeadLetterPermission(access, context, { topic, createsTopic });
