@@ -306,14 +306,14 @@ export async function saltedPassword(
 }
 
 /**
- * Returns the change that stores credentials from a mirror's source, or the reason why they are invalid.
+ * Returns the changes that store credentials from a mirror's source, or the reason why they are invalid.
  * They are checked, because the source is not trusted.
  */
 export function importCredentials(
   image: MetadataImage,
   added: readonly ScramCredential[],
   removed: readonly ScramCredential[],
-): MetadataChange | string {
+): MetadataChange[] | string {
   const keyOf = ({ user, mechanism }: ScramCredential): string => scramKey(user, mechanism);
   const credentials: ScramCredential[] = [];
   for (const { user, mechanism, iterations, salt, storedKey, serverKey } of added) {
@@ -331,5 +331,14 @@ export function importCredentials(
   const newCount = credentials.filter((each) => !image.scramCredentials.has(keyOf(each))).length;
   if (image.scramCredentials.size + newCount - removed.length > MAX_CREDENTIALS)
     return `The cluster can have at most ${MAX_CREDENTIALS} SCRAM credentials.`;
-  return { kind: 'scram-credentials-changed', added: credentials, removed: removed.map(keyOf) };
+  const removedKeys = new Set(removed.map(keyOf));
+  const deletedUsers = new Set(
+    removed
+      .map(({ user }) => user)
+      .filter((user) => findCredentials(image, user).every((each) => removedKeys.has(keyOf(each)))),
+  ).difference(new Set(added.map(({ user }) => user)));
+  return [
+    { kind: 'scram-credentials-changed', added: credentials, removed: [...removedKeys] },
+    ...removeTokensOfUsers(image, deletedUsers),
+  ];
 }

@@ -160,3 +160,29 @@ test('shows the group coordinator that the cluster has had a mirror, also after 
   assert.equal(new ImageTopicCatalog(() => target.image).hasHadMirror, true);
   assert.equal(new ImageTopicCatalog(emptyImage).hasHadMirror, false);
 });
+
+test("removes a user's delegation tokens together with its last credential", () => {
+  const target = new Target();
+  const added = [32, 64].map((size, index) => {
+    const key = Buffer.alloc(size).toString('base64');
+    return { user: 'eve', mechanism: index + 1, iterations: 4096, salt: key, storedKey: key, serverKey: key };
+  });
+  target.apply({ kind: 'set-users', added, removed: [] });
+  const token = {
+    id: 't',
+    owner: 'eve',
+    requester: 'eve',
+    renewers: [],
+    issuedMs: 0,
+    expiresMs: 9,
+    maxMs: 9,
+  };
+  target.image = applyChanges(target.image, [
+    { kind: 'delegation-tokens-changed', added: [token], removed: [] },
+  ]);
+  target.apply({ kind: 'set-users', added: [], removed: [added[0]!] });
+  target.apply({ kind: 'set-users', added: [added[0]!], removed: [added[1]!] });
+  assert.equal(target.image.delegationTokens.size, 1);
+  target.apply({ kind: 'set-users', added: [], removed: [added[0]!] });
+  assert.equal(target.image.delegationTokens.size, 0);
+});

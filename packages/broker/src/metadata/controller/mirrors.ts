@@ -77,7 +77,7 @@ function planChanges(
       requireFollowing(image, name);
       const result = importCredentials(image, command.added, command.removed);
       if (typeof result === 'string') throw new MirrorError(ErrorCode.UNACCEPTABLE_CREDENTIAL, result);
-      return [result];
+      return result;
     }
     case 'close':
       return closeTopics(image, requireFollowing(image, name), command);
