@@ -26,6 +26,8 @@ export class Selection {
   hasTopic(name: string): boolean {
     if (name === this.#schemasTopic) return this.#definition.schemas || this.#definition.standby;
     const topic = scheduleTargetOf(name) ?? name;
+    // The scheduler would write these to the registry's log, with the brokers' permissions.
+    if (topic === this.#schemasTopic) return false;
     return this.#isIncluded(topic) && !this.#isExcluded(topic) && !this.#isExcluded(name);
   }
 }
