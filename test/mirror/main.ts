@@ -6,6 +6,7 @@ import { addressMove, LAYOUTS } from './address-move.ts';
 import { cutOver } from './cut-over.ts';
 import { Fixture } from './fixture.ts';
 import { oldKafka } from './old-kafka.ts';
+import { schedules } from './schedules.ts';
 import { schemas } from './schemas.ts';
 import { secured } from './secured.ts';
 import { truncation } from './truncation.ts';
@@ -22,6 +23,7 @@ const CASES: Readonly<Record<string, Case>> = {
   ),
   'old-kafka': oldKafka,
   secured,
+  schedules,
   schemas,
   truncation,
 };

@@ -4,7 +4,7 @@
 //
 // Invariant: only `MirrorTarget.apply` changes the state, and the change is durable when it resolves.
 import type { AlterMirrorRequest, AlterMirrorResponse, MirrorDefinition } from './generated/alter-mirror.ts';
-import type { DescribedMirror, ExportedCredential } from './generated/describe-mirrors.ts';
+import type { DescribedMirror, ExportedCredential, OverriddenUser } from './generated/describe-mirrors.ts';
 
 /** An operation on a mirror has failed. The message is for the operator. */
 export class MirrorError extends Error {
@@ -113,6 +113,8 @@ export type MirrorCommand =
       readonly added: readonly ExportedCredential[];
       readonly removed: readonly ExportedCredential[];
     }
+  /** Disables the passwords in `sasl.jaas.config` of users that the source has changed or removed. */
+  | { readonly kind: 'override-passwords'; readonly users: readonly OverriddenUser[] }
   /** Ends the copying of some topics, or of the whole mirror. It fences appends by raising the epochs. */
   | {
       readonly kind: 'close';
@@ -141,6 +143,8 @@ export interface MirrorTarget {
     readonly clusterId: string;
     /** The users that the brokers create at startup, such as `admin`. */
     readonly startupUsers: ReadonlySet<string>;
+    /** The users whose password in `sasl.jaas.config` no longer applies. */
+    readonly staticOverrides: ReadonlyMap<string, 'changed' | 'removed'>;
     readonly topics: ReadonlyMap<string, TargetTopic>;
     /** Producer ids below this one were allocated before the first mirror, and can equal a source's. */
     readonly sharedProducerIdsBelow: number;

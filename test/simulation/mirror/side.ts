@@ -20,7 +20,7 @@ import type { Brokers } from '../brokers.ts';
 import { MINUTE, SECOND, type World } from '../world.ts';
 import { type Log, type Logs, parseBatches, selectCommitted } from './logs.ts';
 
-const MIRROR = 'copy';
+export const MIRROR = 'copy';
 const FETCH = { request: fetchRequest, response: fetchResponse };
 const PRODUCE = { request: produceRequest, response: produceResponse };
 /** The last version of Fetch and Produce that identifies a topic by its name. */

@@ -82,6 +82,15 @@ test('copies and revokes users, ACLs, quotas and group configs, but not the fenc
     await assert.rejects(send(connect('first'), ['b']), { code: 'SASL_AUTHENTICATION_FAILED' });
   }));
 
+test('copies the revocation of a password in sasl.jaas.config', () =>
+  simulateSecureStandby(async ({ source, target, world }) => {
+    const connect = () => new Side(world, 'guest', target.brokers, logIn('guest')).kafka.admin.topics.list();
+    await connect();
+    await source.kafka.admin.users.delete({ user: 'guest' });
+    assert.equal((await target.alter('promote')).isApplied, true);
+    await assert.rejects(connect(), { code: 'SASL_AUTHENTICATION_FAILED' });
+  }));
+
 test("does not write the dead letters of a copied group config with the brokers' permissions", () =>
   simulateSecureStandby(async ({ source, target }) => {
     const set = { 'errors.deadletterqueue.topic.name': 'dlq.orders' };

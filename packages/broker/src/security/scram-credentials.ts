@@ -342,3 +342,23 @@ export function importCredentials(
     ...removeTokensOfUsers(image, deletedUsers),
   ];
 }
+
+/** Like `importCredentials`, for the users whose password in `sasl.jaas.config` the source has overridden. */
+export function importOverrides(
+  image: MetadataImage,
+  users: readonly { readonly user: string; readonly isRemoved: boolean }[],
+): MetadataChange[] | string {
+  const newCount = users.filter(({ user }) => !image.staticOverrides.has(user)).length;
+  if (image.staticOverrides.size + newCount > MAX_STATIC_OVERRIDES)
+    return `The cluster can have at most ${MAX_STATIC_OVERRIDES} names with an overridden password.`;
+  if (users.some(({ user }) => user.length > MAX_NAME_LENGTH))
+    return `The source has a user name with more than ${MAX_NAME_LENGTH} characters.`;
+  const overrides = users.map(({ user, isRemoved }) => [user, isRemoved ? 'removed' : 'changed'] as const);
+  const deletedUsers = users.flatMap(({ user, isRemoved }) =>
+    isRemoved && findCredentials(image, user).length === 0 ? user : [],
+  );
+  return [
+    { kind: 'static-passwords-overridden', overrides },
+    ...removeTokensOfUsers(image, new Set(deletedUsers)),
+  ];
+}

@@ -12,7 +12,7 @@
 import { KafkaError } from '@moldau/client';
 import type { Acl, CallOptions, QuotaEntity } from '@moldau/client/admin';
 import { ErrorCode, errorName } from '@moldau/protocol';
-import type { ExportedCredential } from '@moldau/protocol/messages/describe-mirrors';
+import type { DescribeMirrorsResponse, ExportedCredential } from '@moldau/protocol/messages/describe-mirrors';
 import { type Mirror, MirrorError } from '@moldau/protocol/mirror';
 import { describeError, finding, type Finding } from '../finding.ts';
 import type { Site } from '../site/site.ts';
@@ -78,13 +78,7 @@ const ACLS: EntryKind<Required<Acl>> = {
 const USERS: EntryKind<ExportedCredential> = {
   name: 'user',
   key: ({ user, mechanism }) => `${user} (SCRAM-SHA-${mechanism * 256})`,
-  async read(site, call) {
-    const response = await site.describeMoldau(true, call);
-    if (response?.errorCode === ErrorCode.NONE) return response.users;
-    const errorCode = response?.errorCode ?? ErrorCode.UNSUPPORTED_VERSION;
-    const message = `${errorName(errorCode)}. The mirror's user needs CLUSTER_ACTION on a Moldau source.`;
-    throw new MirrorError(errorCode, response?.errorMessage ?? message);
-  },
+  read: async (site, call) => (await exportUsers(site, call)).users,
   async write({ target, mirror }, changes) {
     await target.apply(mirror.name, {
       kind: 'set-users',
@@ -146,6 +140,7 @@ export async function copyEntries(context: FollowContext): Promise<Finding[]> {
   for (const kind of listKinds(context.mirror)) {
     try {
       await copyKind(context, kind, findings);
+      if (kind === USERS) await copyOverrides(context);
     } catch (error) {
       if (!hasNoAcls(context.mirror, kind, error))
         findings.push(finding('entry-failed', `The ${kind.name}s cannot be copied: ${describeError(error)}`));
@@ -261,4 +256,31 @@ async function copyKind<Entry>(
       .map(({ key }) => key);
     if (removed.length > 0) await target.apply(mirror.name, { kind: 'claim', added: [], removed });
   }
+}
+
+async function exportUsers(site: Site, call: CallOptions): Promise<DescribeMirrorsResponse> {
+  const response = await site.describeMoldau(true, call);
+  if (response?.errorCode === ErrorCode.NONE) return response;
+  const errorCode = response?.errorCode ?? ErrorCode.UNSUPPORTED_VERSION;
+  const message = `${errorName(errorCode)}. The mirror's user needs CLUSTER_ACTION on a Moldau source.`;
+  throw new MirrorError(errorCode, response?.errorMessage ?? message);
+}
+
+/**
+ * Copies the revocations of passwords in `sasl.jaas.config`. They are never undone, so they need no claims.
+ * The users that this cluster creates at startup keep their own passwords.
+ */
+async function copyOverrides({ source, target, mirror, call }: FollowContext): Promise<void> {
+  const { overriddenUsers } = await exportUsers(source, call);
+  const { staticOverrides, startupUsers } = target.image;
+  const missing = overriddenUsers.filter(
+    ({ user, isRemoved }) =>
+      !startupUsers.has(user) &&
+      (isRemoved ? staticOverrides.get(user) !== 'removed' : !staticOverrides.has(user)),
+  );
+  for (let from = 0; from < missing.length; from += ENTRIES_PER_CHANGE)
+    await target.apply(mirror.name, {
+      kind: 'override-passwords',
+      users: missing.slice(from, from + ENTRIES_PER_CHANGE),
+    });
 }

@@ -39,9 +39,10 @@ export class Follower {
         ErrorCode.INCONSISTENT_CLUSTER_ID,
         otherClusterMessage(metadata.clusterId, mirror.sourceClusterId),
       );
-    if (moldau !== undefined)
+    const isMoldau = moldau !== undefined;
+    if (isMoldau)
       await target.apply(mirror.name, { kind: 'separate-producer-ids', sourceNextId: moldau.nextProducerId });
-    const findings = await this.#topics.follow(context, metadata, options);
+    const findings = await this.#topics.follow(context, metadata, { ...options, isMoldau });
     const mirrored = listMirroredTopics(context);
     const topics = new Set(
       mirrored.filter(
@@ -49,7 +50,7 @@ export class Follower {
       ),
     );
     const isReplaced = mirrored.length > 0 && topics.size === 0;
-    return { metadata, isMoldau: moldau !== undefined, topics, isReplaced, findings };
+    return { metadata, isMoldau, topics, isReplaced, findings };
   }
 
   /**

@@ -8,6 +8,8 @@ const MAX_PATTERNS = 50;
 
 export class Selection {
   readonly hasGroup: (name: string) => boolean;
+  /** True if a pattern that begins with `_schedules` matches the name. */
+  readonly namesSchedules: (name: string) => boolean;
   readonly #definition: MirrorDefinition;
   readonly #schemasTopic: string;
   readonly #isIncluded: (name: string) => boolean;
@@ -19,6 +21,8 @@ export class Selection {
     this.#schemasTopic = target.schemasTopic;
     this.#isIncluded = compilePatterns(definition.topics, target);
     this.#isExcluded = compilePatterns(definition.excludedTopics, target);
+    const explicit = definition.topics.filter((expression) => expression.startsWith('_schedules'));
+    this.namesSchedules = compilePatterns(explicit, target);
     this.hasGroup = compilePatterns(definition.groups, target);
   }
 

@@ -5,6 +5,7 @@ import type { ConfigEntry } from '@moldau/client/admin';
 import { partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import type { SourceTopic } from '@moldau/protocol/mirror';
+import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import { describeError, finding, type Finding } from '../finding.ts';
 import type { SiteMetadata, TopicMetadata } from '../site/site.ts';
 import type { FollowContext } from './follow-context.ts';
@@ -31,12 +32,14 @@ export interface FollowOptions {
   readonly existing?: ReadonlyMap<string, SourceTopic['existing']>;
 }
 
+type Options = FollowOptions & { readonly isMoldau: boolean };
+
 export class TopicFollower {
   #followed = new Map<string, FollowedTopic>();
   #configsReadMs = -Infinity;
 
   /** Returns the findings about all selected topics. */
-  async follow(context: FollowContext, metadata: SiteMetadata, options: FollowOptions): Promise<Finding[]> {
+  async follow(context: FollowContext, metadata: SiteMetadata, options: Options): Promise<Finding[]> {
     const selected = selectTopics(context, metadata);
     const nowMs = context.clock.monotonic();
     const readsConfigs = options.readsConfigs === true || nowMs - this.#configsReadMs >= CONFIGS_INTERVAL_MS;
@@ -53,7 +56,7 @@ export class TopicFollower {
   async #followSome(
     context: FollowContext,
     topics: readonly TopicMetadata[],
-    { existing }: FollowOptions,
+    { existing, isMoldau }: Options,
   ): Promise<void> {
     const { source, target, mirror, call } = context;
     const resources = topics.map(({ name }) => ({ type: 'topic' as const, name }));
@@ -78,6 +81,7 @@ export class TopicFollower {
           ? undefined
           : `The source reports ${errorName(errorCode)} for the topic.`) ??
         (error && `The topic's configs cannot be read: ${describeError(error)}`) ??
+        (isMoldau ? undefined : checkSchedules(context, name)) ??
         endOffsets.find((end) => typeof end === 'string');
       if (problem !== undefined) {
         this.#followed.set(name, {
@@ -129,6 +133,19 @@ export function selectTopics(
     if (mirrored?.mirror === mirror.name) return !mirrored.isClosing;
     return !isInternal && !released.has(name) && selection.hasTopic(name);
   });
+}
+
+/**
+ * In Kafka, a user without access to `T` can fill `_schedules.T`. This cluster would deliver those records.
+ */
+function checkSchedules({ selection, target }: FollowContext, name: string): string | undefined {
+  const topic = scheduleTargetOf(name);
+  if (topic === undefined || selection.namesSchedules(name) || target.image.mirroredTopics.has(name))
+    return undefined;
+  return (
+    `This cluster would deliver the topic's records to ${topic}. If you trust everyone who can write to it, ` +
+    `add '_schedules\\..*' to --topics. Otherwise add that pattern to --exclude.`
+  );
 }
 
 const describeShape = ({ target }: FollowContext, { name, id, partitions }: TopicMetadata): string =>

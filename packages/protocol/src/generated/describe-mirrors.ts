@@ -65,6 +65,7 @@ export interface DescribeMirrorsResponse {
   nextProducerId: number;
   mirrors: DescribedMirror[];
   users: ExportedCredential[];
+  overriddenUsers: OverriddenUser[];
   /** Tagged fields that are not in this schema. Absent if there are none. */
   unknownTaggedFields?: UnknownTaggedField[];
 }
@@ -145,6 +146,13 @@ export interface ExportedCredential {
   unknownTaggedFields?: UnknownTaggedField[];
 }
 
+export interface OverriddenUser {
+  user: string;
+  isRemoved: boolean;
+  /** Tagged fields that are not in this schema. Absent if there are none. */
+  unknownTaggedFields?: UnknownTaggedField[];
+}
+
 /** Creates a DescribeMirrorsResponse from `init`, with schema defaults for omitted fields. */
 export function newDescribeMirrorsResponse(
   init: Partial<DescribeMirrorsResponse> = {},
@@ -157,6 +165,7 @@ export function newDescribeMirrorsResponse(
     nextProducerId: init.nextProducerId ?? 0,
     mirrors: init.mirrors ?? [],
     users: init.users ?? [],
+    overriddenUsers: init.overriddenUsers ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -259,6 +268,16 @@ export function newExportedCredential(init: Partial<ExportedCredential> = {}): E
   return m;
 }
 
+/** Creates a OverriddenUser from `init`, with schema defaults for omitted fields. */
+export function newOverriddenUser(init: Partial<OverriddenUser> = {}): OverriddenUser {
+  const m: OverriddenUser = {
+    user: init.user ?? '',
+    isRemoved: init.isRemoved ?? false,
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
 export const describeMirrorsResponse: Codec<DescribeMirrorsResponse> = defineCodec(
   'DescribeMirrorsResponse',
   21002,
@@ -278,6 +297,12 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
     nextProducerId: r.int64('nextProducerId'),
     mirrors: readDescribedMirrorArray(r, v, r.compactArrayLength('mirrors', 23), 'mirrors'),
     users: readExportedCredentialArray(r, v, r.compactArrayLength('users', 10), 'users'),
+    overriddenUsers: readOverriddenUserArray(
+      r,
+      v,
+      r.compactArrayLength('overriddenUsers', 3),
+      'overriddenUsers',
+    ),
   };
   const unknown = r.unknownTags();
   if (unknown !== undefined) m.unknownTaggedFields = unknown;
@@ -294,6 +319,8 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
   writeDescribedMirrorArray(w, m.mirrors, v, 'mirrors');
   w.compactArrayLength(m.users, 'users');
   writeExportedCredentialArray(w, m.users, v, 'users');
+  w.compactArrayLength(m.overriddenUsers, 'overriddenUsers');
+  writeOverriddenUserArray(w, m.overriddenUsers, v, 'overriddenUsers');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -636,6 +663,46 @@ function writeExportedCredentialArray(
   let i = 0;
   try {
     for (; i < array.length; i++) writeExportedCredential(w, array[i]!, v);
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
+function readOverriddenUser(r: Reader, _v: number): OverriddenUser {
+  const m: OverriddenUser = {
+    user: r.compactString('user'),
+    isRemoved: r.bool('isRemoved'),
+  };
+  const unknown = r.unknownTags();
+  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  return m;
+}
+
+function readOverriddenUserArray(r: Reader, v: number, n: number, field: string): OverriddenUser[] {
+  const array: OverriddenUser[] = [];
+  try {
+    for (let i = 0; i < n; i++) array.push(readOverriddenUser(r, v));
+  } catch (error) {
+    throw within(error, field, array.length);
+  }
+  return array;
+}
+
+function writeOverriddenUser(w: Writer, m: OverriddenUser, _v: number): void {
+  w.compactString(m.user, 'user');
+  w.bool(m.isRemoved, 'isRemoved');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function writeOverriddenUserArray(
+  w: Writer,
+  array: readonly OverriddenUser[],
+  v: number,
+  field: string,
+): void {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) writeOverriddenUser(w, array[i]!, v);
   } catch (error) {
     throw within(error, field, i);
   }

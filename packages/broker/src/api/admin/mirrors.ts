@@ -80,13 +80,18 @@ export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrors
     }
     if (request.includeUsers) {
       const users = [...metadata.image.scramCredentials.values()];
-      if (context.principal === BROKER_PRINCIPAL || users.length === 0) return { ...response, users };
+      const overriddenUsers = Array.from(metadata.image.staticOverrides, ([user, override]) => ({
+        user,
+        isRemoved: override === 'removed',
+      }));
+      const exported = { ...response, users, overriddenUsers };
+      if (context.principal === BROKER_PRINCIPAL || users.length === 0) return exported;
       if (!access.enabled) {
         const errorMessage = 'A cluster exports its users only if it enforces ACLs. Start it with --secure.';
         return { ...response, errorCode: ErrorCode.SECURITY_DISABLED, errorMessage };
       }
       audit.recordRateLimited(context, 'user.export', ['all users']);
-      return { ...response, users };
+      return exported;
     }
     if (metadata.image.mirrors.size === 0) return response;
     const hosted = await host?.load();

@@ -15,7 +15,7 @@ import {
 } from '@moldau/protocol/mirror';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
-import { importCredentials } from '../../security/scram-credentials.ts';
+import { importCredentials, importOverrides } from '../../security/scram-credentials.ts';
 import { EPOCH_MARGIN, followTopics, type MirrorContext, raiseEpochs } from './mirrored-topics.ts';
 import { separateProducerIds } from './producer-ids.ts';
 
@@ -73,9 +73,13 @@ function planChanges(
       const removed = command.removed.map((key) => [key, null] as const);
       return [{ kind: 'mirrors-changed', entries: [...added, ...removed] }];
     }
-    case 'set-users': {
+    case 'set-users':
+    case 'override-passwords': {
       requireFollowing(image, name);
-      const result = importCredentials(image, command.added, command.removed);
+      const result =
+        command.kind === 'set-users'
+          ? importCredentials(image, command.added, command.removed)
+          : importOverrides(image, command.users);
       if (typeof result === 'string') throw new MirrorError(ErrorCode.UNACCEPTABLE_CREDENTIAL, result);
       return result;
     }

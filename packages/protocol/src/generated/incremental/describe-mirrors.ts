@@ -13,6 +13,7 @@ import {
   type DescribedTopic,
   type DescribedMirror,
   type ExportedCredential,
+  type OverriddenUser,
 } from '../describe-mirrors.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
@@ -38,6 +39,8 @@ function* writeDescribeMirrorsResponse(
   yield* writeDescribedMirrorArray(w, m.mirrors, v, 'mirrors');
   w.compactArrayLength(m.users, 'users');
   yield* writeExportedCredentialArray(w, m.users, v, 'users');
+  w.compactArrayLength(m.overriddenUsers, 'overriddenUsers');
+  yield* writeOverriddenUserArray(w, m.overriddenUsers, v, 'overriddenUsers');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -230,6 +233,29 @@ function* writeExportedCredentialArray(
   try {
     for (; i < array.length; i++) {
       writeExportedCredential(w, array[i]!, v);
+      if (w.shouldYield()) yield;
+    }
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
+function writeOverriddenUser(w: Writer, m: OverriddenUser, _v: number): void {
+  w.compactString(m.user, 'user');
+  w.bool(m.isRemoved, 'isRemoved');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function* writeOverriddenUserArray(
+  w: Writer,
+  array: readonly OverriddenUser[],
+  v: number,
+  field: string,
+): Generator<undefined, void> {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) {
+      writeOverriddenUser(w, array[i]!, v);
       if (w.shouldYield()) yield;
     }
   } catch (error) {
