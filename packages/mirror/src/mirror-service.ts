@@ -17,14 +17,14 @@ import type { DescribedMirror } from '@moldau/protocol/messages/describe-mirrors
 import { type HostedMirrors, type Mirror, MirrorError } from '@moldau/protocol/mirror';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import { describeError, finding, type Finding, limitFindings } from './finding.ts';
-import { listMirroredTopics } from './follow/follow-context.ts';
+import { listMirroredTopics, type LocalContext } from './follow/follow-context.ts';
 import { compilePatterns } from './follow/selection.ts';
 import { mirrorMetrics } from './mirror-metrics.ts';
 import type { CutOverResult } from './operations/cut-over.ts';
 import { defineMirror } from './operations/define-mirror.ts';
 import { failover } from './operations/failover.ts';
 import { promote } from './operations/promote.ts';
-import { type MirrorEnvironment, RunningMirror } from './running-mirror.ts';
+import { canceledError, type MirrorEnvironment, RunningMirror } from './running-mirror.ts';
 import { Site } from './site/site.ts';
 
 const MAX_TIMEOUT_MS = 3_600_000;
@@ -41,6 +41,8 @@ export class MirrorService implements HostedMirrors {
   readonly #running = new Map<string, RunningMirror>();
   readonly #stopping = new Set<Promise<void>>();
   readonly #operations = new KeyedMutex<string>();
+  /** The names of the mirrors, by the controller of each promotion that is running or waiting. */
+  readonly #promotions = new Map<AbortController, string>();
   #isClosed = false;
 
   constructor({ connection, ...environment }: MirrorServiceOptions) {
@@ -61,13 +63,13 @@ export class MirrorService implements HostedMirrors {
         this.#running.set(name, new RunningMirror(name, this.#environment));
   }
 
-  async alter(request: AlterMirrorRequest): Promise<AlterMirrorResponse> {
+  async alter(request: AlterMirrorRequest, signal: AbortSignal): Promise<AlterMirrorResponse> {
     const { target, logger } = this.#environment;
     const { name: mirror, operation } = request;
     if (!target.isCoordinator || this.#isClosed)
       return newAlterMirrorResponse({ errorCode: ErrorCode.NOT_CONTROLLER });
     try {
-      const { isApplied, topics, findings } = await this.#operations.run(mirror, () => this.#alter(request));
+      const { isApplied, topics, findings } = await this.#runInTurn(request, signal);
       if (isApplied) logger.info({ event: 'mirror.altered', mirror, operation }, 'mirror operation applied');
       return newAlterMirrorResponse({ isApplied, topics: [...topics], findings: limitFindings(findings) });
     } catch (err) {
@@ -129,7 +131,26 @@ export class MirrorService implements HostedMirrors {
     });
   }
 
-  async #alter(request: AlterMirrorRequest): Promise<CutOverResult> {
+  /** A failover does not wait for a promotion, which can hang on a lost source until its timeout. */
+  async #runInTurn(request: AlterMirrorRequest, disconnected: AbortSignal): Promise<CutOverResult> {
+    const { name, operation, dryRun } = request;
+    const replaced = new AbortController();
+    const run = (): Promise<CutOverResult> =>
+      this.#alter(request, AbortSignal.any([disconnected, replaced.signal]));
+    if (operation === 'failover') {
+      if (dryRun) return await run();
+      for (const [promotion, mirror] of this.#promotions) if (mirror === name) promotion.abort();
+    }
+    if (operation === 'promote') this.#promotions.set(replaced, name);
+    try {
+      return await this.#operations.run(name, run);
+    } finally {
+      this.#promotions.delete(replaced);
+    }
+  }
+
+  async #alter(request: AlterMirrorRequest, signal: AbortSignal): Promise<CutOverResult> {
+    if (signal.aborted) throw canceledError();
     const { target, logger } = this.#environment;
     const { name, operation, dryRun, timeoutMs, quietMs, selectedTopics } = request;
     const invalid = (message: string): MirrorError => new MirrorError(ErrorCode.INVALID_REQUEST, message);
@@ -165,9 +186,10 @@ export class MirrorService implements HostedMirrors {
     if (selectedTopics !== null && !listMirroredTopics({ target, mirror }).some(isSelected))
       throw invalid(`No read-only topic of the mirror ${name} matches.`);
     const running = this.#require(name);
-    return await running.exclusively(timeoutMs, (context) =>
-      (operation === 'promote' ? promote : failover)({ request, running, context, logger, isSelected }),
-    );
+    const cutOver = (context: () => LocalContext): Promise<CutOverResult> =>
+      (operation === 'promote' ? promote : failover)({ request, running, context, logger, isSelected });
+    if (operation === 'failover' && dryRun) return await cutOver(() => running.context(signal));
+    return await running.exclusively(timeoutMs, cutOver, signal);
   }
 
   async #define(request: AlterMirrorRequest, before: Mirror | undefined): Promise<CutOverResult> {

@@ -3,7 +3,8 @@
 // and completing a cut-over that was interrupted.
 //
 // Invariants:
-// - The periodic work and the operations of one mirror never run at the same time.
+// - The periodic work and the operations of one mirror never run at the same time. The dry run of a failover
+//   is an exception, because it only reads.
 // - An operation never waits for a round of periodic work, which can hang on an unreachable source.
 import type { ConnectOptions } from '@moldau/client';
 import { Mutex, sleep } from '@moldau/primitives';
@@ -82,15 +83,18 @@ export class RunningMirror {
   async exclusively<Result>(
     timeoutMs: number,
     work: (context: () => LocalContext) => Promise<Result>,
+    canceled: AbortSignal = this.#closed.signal,
   ): Promise<Result> {
     const deadline = new AbortController();
     const timer = this.#environment.clock.setTimer(timeoutMs, () => deadline.abort());
-    const signal = AbortSignal.any([deadline.signal, this.#closed.signal]);
+    const signal = AbortSignal.any([deadline.signal, this.#closed.signal, canceled]);
     this.#round.abort();
     try {
-      return await this.#mutex.run(() => work(() => this.#context(signal)));
+      return await this.#mutex.run(() => work(() => this.context(signal)));
     } catch (cause) {
-      if (!deadline.signal.aborted || cause instanceof MirrorError) throw cause;
+      if (cause instanceof MirrorError) throw cause;
+      if (!deadline.signal.aborted)
+        throw canceled.aborted && !this.#closed.signal.aborted ? canceledError() : cause;
       const reason = (await this.#source?.site.catch(() => undefined))?.cluster.unreachable;
       const hint =
         reason === undefined ? 'Raise --timeout.' : `The source is unreachable: ${describeError(reason)}`;
@@ -102,6 +106,15 @@ export class RunningMirror {
     } finally {
       timer.cancel();
     }
+  }
+
+  context(signal: AbortSignal): LocalContext {
+    const { target, local, clock } = this.#environment;
+    const mirror = this.#mirror;
+    const { definition } = mirror;
+    if (this.#selection?.definition !== definition)
+      this.#selection = { definition, value: new Selection(definition, target) };
+    return { mirror, selection: this.#selection.value, target, local, clock, call: { signal } };
   }
 
   async close(): Promise<void> {
@@ -117,15 +130,6 @@ export class RunningMirror {
     if (mirror === undefined)
       throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${this.name}.`);
     return mirror;
-  }
-
-  #context(signal: AbortSignal): LocalContext {
-    const { target, local, clock } = this.#environment;
-    const mirror = this.#mirror;
-    const { definition } = mirror;
-    if (this.#selection?.definition !== definition)
-      this.#selection = { definition, value: new Selection(definition, target) };
-    return { mirror, selection: this.#selection.value, target, local, clock, call: { signal } };
   }
 
   async #closeSource(): Promise<void> {
@@ -167,11 +171,11 @@ export class RunningMirror {
 
   async #runRound(signal: AbortSignal): Promise<Finding[]> {
     const { clock, logger } = this.#environment;
-    await releaseClosingTopics(this.#context(signal), logger);
+    await releaseClosingTopics(this.context(signal), logger);
     if (this.#mirror.state !== 'following') return [];
     if (clock.monotonic() - this.#maintainedAtMs >= MAINTENANCE_INTERVAL_MS)
-      await this.#maintain(this.#context(signal));
-    const context = { ...this.#context(signal), source: await this.openSource() };
+      await this.#maintain(this.context(signal));
+    const context = { ...this.context(signal), source: await this.openSource() };
     const atMs = clock.now();
     const view = await this.follower.followTopics(context);
     const { findings } = await this.follower.followState(context, view, false);
@@ -200,6 +204,12 @@ export class RunningMirror {
     if (!findings.some(({ isBlocking }) => isBlocking)) this.#maintainedAtMs = clock.monotonic();
   }
 }
+
+export const canceledError = (): MirrorError =>
+  new MirrorError(
+    ErrorCode.INVALID_REQUEST,
+    'The operation was canceled by a failover, or because its client disconnected.',
+  );
 
 /** @throws KafkaError INVALID_ARGUMENT if an address or a certificate is invalid */
 export function connectSource(

@@ -202,8 +202,11 @@ export interface MirroredLog {
 export interface HostedMirrors {
   /** Called after the metadata has changed. */
   update(): void;
-  /** Handles a request that the broker has authorized. Never rejects for an invalid request. */
-  alter(request: AlterMirrorRequest): Promise<AlterMirrorResponse>;
+  /**
+   * Handles a request that the broker has authorized. Never rejects for an invalid request.
+   * @param signal aborted when the client has disconnected
+   */
+  alter(request: AlterMirrorRequest, signal: AbortSignal): Promise<AlterMirrorResponse>;
   /** Describes all mirrors, with the partitions that this broker leads if `brokerId` is set. */
   describe(brokerId: number | undefined): DescribedMirror[];
   close(): Promise<void>;

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { listBlocking, ORDERS, readState, readValues, send, simulatePair } from '../mirror/pair.ts';
-import type { Side } from '../mirror/side.ts';
+import { Side } from '../mirror/side.ts';
 import { DAY, SECOND } from '../world.ts';
 
 const commit = async ({ kafka }: Side, group: string, offset: number): Promise<void> =>
@@ -52,6 +52,32 @@ test('promotes the selected topics, and keeps copying the others', () =>
     await assert.rejects(send(target, ['z'], 'other'), { code: 'POLICY_VIOLATION' });
     assert.deepEqual(await readValues(target), ['a', 'b']);
     assert.deepEqual((await target.status()).notices, []);
+  }));
+
+test('cancels a promotion whose client has disconnected', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await target.follow(source);
+    const operator = new Side(world, 'operator', target.brokers);
+    const promotion = assert.rejects(operator.alter('promote', { quietMs: 5 * SECOND }));
+    await world.sleep(SECOND);
+    await operator.cluster.close();
+    await promotion;
+    await world.sleep(10 * SECOND);
+    assert.equal(target.mirrorState, 'following');
+  }));
+
+test('fails over at once while a promotion waits for a lost source', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await target.follow(source);
+    source.brokers.crash(0);
+    const operator = new Side(world, 'operator', target.brokers);
+    const promotion = assert.rejects(operator.alter('promote'), /canceled by a failover/);
+    await world.sleep(SECOND);
+    const startMs = world.clock.monotonic();
+    await target.alter('failover', { dryRun: true });
+    assert.equal((await target.alter('failover')).isApplied, true);
+    assert(world.clock.monotonic() - startMs < 2 * SECOND);
+    await promotion;
   }));
 
 test('reports the topics that a failover finds missing or not followed', () =>

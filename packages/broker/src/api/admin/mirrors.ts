@@ -58,9 +58,15 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
     return [{ action: isApplied && !dryRun ? `mirror.${operation}` : 'mirror.check', resources: [resource] }];
   },
   onArrayTooLong: (error) => newAlterMirrorResponse(error),
-  async handle({ mirrors }, _context, request) {
-    const hosted = await mirrors.host?.load();
-    return hosted === undefined ? newAlterMirrorResponse(UNAVAILABLE) : await hosted.alter(request);
+  async handle({ mirrors }, context, request) {
+    const disconnected = new AbortController();
+    const unsubscribe = context.onClosed(() => disconnected.abort());
+    try {
+      const hosted = await mirrors.host?.load();
+      return (await hosted?.alter(request, disconnected.signal)) ?? newAlterMirrorResponse(UNAVAILABLE);
+    } finally {
+      unsubscribe();
+    }
   },
 });
 
