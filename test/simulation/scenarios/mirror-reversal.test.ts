@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readValues, simulatePair } from '../mirror/pair.ts';
+import { readValues, send, simulatePair } from '../mirror/pair.ts';
 import { SECOND } from '../world.ts';
 
 test('attaches a topic with another id although compaction has removed the last common batch', () =>
@@ -29,4 +29,17 @@ test('attaches a topic with another id although compaction has removed the last 
     const { isApplied, findings } = await source.follow(target);
     assert.deepEqual({ isApplied, findings }, { isApplied: true, findings: [] });
     await expectSoon(() => readValues(source, 'state'), expected);
+  }));
+
+test('does not copy a deleted topic back when two clusters mirror each other', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    await source.follow(target);
+    await send(source, ['a']);
+    await target.follow(source);
+    await expectSoon(() => readValues(target), ['a']);
+    await source.kafka.admin.topics.delete('orders');
+    await world.sleep(20 * SECOND);
+    const { topics, notices } = await source.status();
+    assert.deepEqual(topics, []);
+    assert.match(notices[0]!.message, /is a copy of this cluster's/);
   }));

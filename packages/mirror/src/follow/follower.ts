@@ -6,6 +6,7 @@
 // - Nothing is copied from another cluster than the one that the mirror was created for.
 // - A source that has lost all mirrored topics causes no deletion of offsets, users or ACLs.
 import { ErrorCode } from '@moldau/protocol';
+import type { DescribeMirrorsResponse } from '@moldau/protocol/messages/describe-mirrors';
 import { MirrorError } from '@moldau/protocol/mirror';
 import { otherClusterMessage } from '../copy/copier.ts';
 import { finding, type Finding } from '../finding.ts';
@@ -14,7 +15,10 @@ import { copyEntries } from './entries.ts';
 import { type FollowContext, identifySource, listMirroredTopics } from './follow-context.ts';
 import { copyGroupOffsets, type GroupOffsets } from './group-offsets.ts';
 import { ShareFollower } from './share-follower.ts';
-import { type FollowOptions, TopicFollower } from './topic-follower.ts';
+import { type FollowOptions, selectTopics, TopicFollower } from './topic-follower.ts';
+
+const CIRCULAR =
+  'The source\'s topic is a copy of this cluster\'s. Exclude it with "moldau mirror update --exclude".';
 
 export interface SourceView {
   readonly metadata: SiteMetadata;
@@ -42,7 +46,10 @@ export class Follower {
     const isMoldau = moldau !== undefined;
     if (isMoldau)
       await target.apply(mirror.name, { kind: 'separate-producer-ids', sourceNextId: moldau.nextProducerId });
-    const findings = await this.#topics.follow(context, metadata, { ...options, isMoldau });
+    const circular = findCircularTopics(context, metadata, moldau);
+    const others = new Map([...metadata.topics].filter(([name]) => !circular.has(name)));
+    const findings = await this.#topics.follow(context, { ...metadata, topics: others }, { ...options, isMoldau });
+    for (const topic of circular) findings.push(finding('topic-skipped', CIRCULAR, { topic }));
     const mirrored = listMirroredTopics(context);
     const topics = new Set(
       mirrored.filter(
@@ -72,4 +79,28 @@ export class Follower {
     const { findings, offsets } = await copyGroupOffsets(context, topics, isStable);
     return { findings: [...entries, ...findings, ...(await this.#shares.follow(context, topics))], offsets };
   }
+}
+
+/**
+ * Lists the selected topics that the source mirrors from this cluster. After a deletion here, such a topic
+ * would return as a read-only copy of its own copy.
+ */
+function findCircularTopics(
+  context: FollowContext,
+  metadata: SiteMetadata,
+  moldau: DescribeMirrorsResponse | undefined,
+): Set<string> {
+  const { clusterId, mirroredTopics } = context.target.image;
+  // All clusters in a chain of standbys have the same id.
+  if (moldau === undefined || metadata.clusterId === clusterId) return new Set();
+  const copies = new Set(
+    moldau.mirrors
+      .filter(({ sourceClusterId }) => sourceClusterId === clusterId)
+      .flatMap(({ topics }) => topics.map(({ name }) => name)),
+  );
+  return new Set(
+    selectTopics(context, metadata)
+      .map(({ name }) => name)
+      .filter((name) => copies.has(name) && !mirroredTopics.has(name)),
+  );
 }
