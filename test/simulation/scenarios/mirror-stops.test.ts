@@ -62,6 +62,43 @@ for (const [condition, movesLeader, rewritten, problem] of [
       assert(listBlocking(await target.alter('promote')).includes('not-copied'));
     }));
 
+test('stops a partition whose restored source has compacted the last copied offsets away', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0' };
+    await source.kafka.admin.topics.create({ topic: 'state', partitions: 1, configs });
+    const write = async (keys: string): Promise<void> => {
+      await using producer = source.kafka.producer({ idempotent: false });
+      for (const key of keys) {
+        await producer.send('state', { key, value: key });
+        await world.sleep(2 * SECOND);
+      }
+    };
+    await write('abc');
+    const restore = await backUp(source);
+    await target.follow(source);
+    await write('defg');
+    await target.brokers.stop(0);
+    await restore();
+    await write('xyyyyz');
+    await expectSoon(async () => (await readValues(source, 'state')).join(''), 'abcxyz');
+    await target.brokers.start(0);
+    await expectSoon(() => readState(target, 'state'), 'diverged');
+    assert.equal((await readValues(target, 'state')).join(''), 'abcdefg');
+  }));
+
+test('does not keep raising the leader epochs after a restore has made a cycle of mirrors', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await target.follow(source);
+    const restore = await backUp(target);
+    await target.alter('promote');
+    await source.follow(target);
+    await restore();
+    await world.sleep(20 * SECOND);
+    const { leaderEpoch } = await source.readLog(ORDERS);
+    await world.sleep(MINUTE);
+    assert.equal((await source.readLog(ORDERS)).leaderEpoch, leaderEpoch);
+  }));
+
 test('keeps the copy of a topic that the source deletes and recreates, until the operator deletes it', () =>
   simulatePair({}, async ({ source, target, expectSoon }) => {
     await send(source, ['a']);

@@ -76,8 +76,8 @@ export class Copier {
         if (isClosing) void task.seal();
         else if (copy.stop !== undefined) {
           if (stopped[partition] === undefined) void this.#storeStop(task, copy.stop);
-        } else if (copy.step === 'unloaded' && !task.isLoading && task.isDue(clock.monotonic())) {
-          task.isLoading = true;
+        } else if (copy.step === 'unloaded' && !task.isReading && task.isDue(clock.monotonic())) {
+          task.isReading = true;
           unloaded.push(task);
         }
       }
@@ -177,6 +177,9 @@ export class Copier {
       for (const task of ofTopic) task.setRoute(findRoute(task.copy.partition));
     }
     this.#assignFetchers();
+    const comparing = tasks.filter((task) => task.copy.step === 'comparing' && !task.isReading);
+    for (const task of comparing) task.isReading = true;
+    void forEachConcurrent(comparing, CONCURRENT_LOADS, (task) => task.compare(source, call));
     const locating = tasks.filter((task) => task.copy.step === 'locating' && task.source !== undefined);
     const partitions = locating.map((task) => task.source!);
     const [starts, ends] = await Promise.all([

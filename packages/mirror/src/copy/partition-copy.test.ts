@@ -97,12 +97,19 @@ test('fetches the last batch again after a restart, and continues if it is the s
   assert.equal(copy.nextFetch()?.offset, 4);
 });
 
-test('accepts a last batch that the source has compacted or removed', () => {
-  for (const first of [[batch(0, 2, { kept: 1 })], []]) {
-    const { written, respond } = createCopy({ stored: [batch(0, 2)], compacts: true });
-    respond(5, [...first, batch(3, 4)]);
-    assert.deepEqual(written, ['3..4']);
-  }
+test('accepts a last batch that the source has compacted', () => {
+  const { written, respond } = createCopy({ stored: [batch(0, 2)], compacts: true });
+  respond(5, [batch(0, 2, { kept: 1 }), batch(3, 4)]);
+  assert.deepEqual(written, ['3..4']);
+});
+
+test('waits for the comparison of an earlier batch if the source has removed the last one', () => {
+  const { copy, written, respond } = createCopy({ stored: [batch(0, 2)], compacts: true });
+  respond(7, [batch(3, 4), batch(5, 6)]);
+  assert.deepEqual([copy.step, written], ['comparing', []]);
+  copy.onCompared(undefined);
+  respond(7, [batch(3, 4), batch(5, 6)]);
+  assert.deepEqual(written, ['3..4', '5..6']);
 });
 
 for (const [difference, other] of Object.entries({

@@ -10,7 +10,8 @@
 //      +----------------------- a failed write to the copy --------------+
 //
 // Any step can stop the partition. `verifying` fetches the last copied batch again. While `copying`, the
-// source checks the leader epoch of that batch in each fetch (KIP-595).
+// source checks the leader epoch of that batch in each fetch (KIP-595). If compaction has removed that batch,
+// `verifying` is interrupted by the step `comparing`, which checks an earlier one.
 //
 // Invariants:
 // - The copy is a prefix of the source's log, apart from what either has compacted or deleted.
@@ -51,7 +52,7 @@ export class PartitionCopy {
   readonly partition: number;
   readonly log: MirroredLog;
   readonly lag: LagTracker;
-  step: 'unloaded' | 'verifying' | 'copying' | 'locating' = 'unloaded';
+  step: 'unloaded' | 'verifying' | 'comparing' | 'copying' | 'locating' = 'unloaded';
   stop: PartitionStop | undefined;
   /** The source's high watermark, or -1 if it is unknown. */
   sourceEnd = -1;
@@ -67,6 +68,8 @@ export class PartitionCopy {
   #lastBatch: BatchIdentity | undefined;
   /** False if the source has rejected the epoch of `#lastBatch`, although it has the offset. */
   #sendsEpoch = true;
+  /** True if an earlier batch has been compared since the last `restart`. */
+  #isCompared = false;
   /** The source's log start offset, if records before it are to be skipped. */
   #skipTo: number | undefined;
   /** When the oldest record of the copy was fetched, if this object has fetched it. */
@@ -96,6 +99,7 @@ export class PartitionCopy {
   /** Verifies the copy again. Call it after an error or a leader change, which can both hide a truncation. */
   restart(): void {
     this.hasResponse = false;
+    this.#isCompared = false;
     this.#empty.count = 0;
     if (this.step === 'unloaded') return;
     this.step = this.#lastBatch === undefined ? 'copying' : 'verifying';
@@ -104,7 +108,7 @@ export class PartitionCopy {
   /** Returns the position for the next fetch, or undefined if the partition must not be fetched now. */
   nextFetch(): { readonly offset: number; readonly lastFetchedEpoch: number } | undefined {
     if (this.log.endOffset !== this.#end) this.step = 'unloaded';
-    if (this.stop !== undefined || this.step === 'unloaded' || this.step === 'locating') return undefined;
+    if (this.stop !== undefined || (this.step !== 'verifying' && this.step !== 'copying')) return undefined;
     const lastFetchedEpoch = this.#sendsEpoch ? (this.#lastBatch?.leaderEpoch ?? -1) : -1;
     return { offset: this.#skipTo ?? this.#end - Number(this.step === 'verifying'), lastFetchedEpoch };
   }
@@ -148,6 +152,23 @@ export class PartitionCopy {
     this.restart();
   }
 
+  /** Ends the step `comparing`. `offset` is that of a batch that differs. */
+  onCompared(offset: number | undefined): void {
+    if (offset !== undefined)
+      return this.#diverge(`The source's batch at offset ${offset} differs from the copy.`);
+    this.#isCompared = true;
+    this.step = 'verifying';
+  }
+
+  /**
+   * Called if the source lacks the last copied batch. Returns true if the step has changed to `comparing`.
+   */
+  #beginsComparing(): boolean {
+    if (this.step !== 'verifying' || this.#isCompared) return false;
+    this.step = 'comparing';
+    return true;
+  }
+
   /** Returns false if the response has no usable records. */
   #acceptHeader({ errorCode, divergingEpoch, highWatermark }: PartitionData): boolean {
     if (errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.OFFSET_OUT_OF_RANGE)
@@ -175,7 +196,7 @@ export class PartitionCopy {
       this.#firstFetchMs = sentMs;
     let last: Uint8Array | undefined;
     try {
-      for (let at = 0; this.stop === undefined;) {
+      for (let at = 0; this.stop === undefined && this.step !== 'comparing';) {
         const end = batchEnd(bytes, at);
         // A response can end with a part of a batch.
         if (end < 0) break;
@@ -212,10 +233,11 @@ export class PartitionCopy {
   /** Returns true if the end of the copy has moved. */
   #copyBatch(batch: Uint8Array, nowMs: number): boolean {
     const [baseOffset, nextOffset] = [batchBaseOffset(batch, 0), batchLastOffset(batch, 0) + 1];
-    const wasVerifying = this.step === 'verifying';
-    this.step = 'copying';
     if (this.#skipTo !== undefined) this.#skip(Math.min(baseOffset, this.#skipTo));
     const overlapping = baseOffset < this.#end ? batchIdentity(batch) : undefined;
+    if (overlapping === undefined && this.#beginsComparing()) return false;
+    const wasVerifying = this.step === 'verifying';
+    this.step = 'copying';
     if (overlapping !== undefined) {
       if (!wasVerifying || !isSameBatch(overlapping, this.#lastBatch!))
         this.#diverge(`The source's batch at offset ${baseOffset} differs from the copy.`);
@@ -239,6 +261,7 @@ export class PartitionCopy {
     if (this.#empty.count++ === 0) this.#empty.sourceEnd = this.sourceEnd;
     if (this.#empty.count < MAX_EMPTY_RESPONSES) return;
     this.#empty.count = 0;
+    if (this.#beginsComparing()) return;
     if (this.#skipTo !== undefined) this.#skip(this.#skipTo);
     if (this.#empty.sourceEnd > this.#end && !this.#acceptCompaction(nowMs)) return;
     this.log.extendTo(this.#empty.sourceEnd);

@@ -2,13 +2,15 @@
 // backing off after errors, and sealing the log at the end.
 //
 // Invariant: a response is applied only if `version` is the same as when its request was built.
+import type { CallOptions } from '@moldau/client/admin';
 import { backoff, partitionKey } from '@moldau/primitives';
 import { newDescribedPartition } from '@moldau/protocol/messages/describe-mirrors';
 import type { OpenTransaction } from '@moldau/protocol/mirror';
 import type { Clock, Random } from '@moldau/runtime';
 import type { PartitionState, PartitionStatus } from '../admin.ts';
 import { describeError } from '../finding.ts';
-import type { PartitionLeader } from '../site/site.ts';
+import type { PartitionLeader, Site } from '../site/site.ts';
+import { findDifferentBatch } from './earlier-batch.ts';
 import type { PartitionCopy } from './partition-copy.ts';
 
 const RETRY_BACKOFF = { initial: 50, max: 2000 };
@@ -29,8 +31,8 @@ export class PartitionTask {
   version = 0;
   /** The error of the latest attempt. */
   problem: string | undefined;
-  /** True while the log is being loaded. */
-  isLoading = false;
+  /** True while the log is being loaded or compared. */
+  isReading = false;
   readonly #clock: Clock;
   readonly #random: Random;
   #route: Route | undefined;
@@ -91,12 +93,25 @@ export class PartitionTask {
     const { copy } = this;
     try {
       await copy.log.flush();
-      copy.load(await copy.log.readLastBatch());
+      copy.load(await copy.log.readBatch(copy.log.durableEndOffset - 1));
       this.version += 1;
     } catch (error) {
       this.fail(describeError(error));
     } finally {
-      this.isLoading = false;
+      this.isReading = false;
+    }
+  }
+
+  async compare(site: Site, call: CallOptions): Promise<void> {
+    const { copy, source, version } = this;
+    try {
+      if (source === undefined || copy.step !== 'comparing') return;
+      const offset = await findDifferentBatch(copy.log, site, source, call);
+      if (this.version === version) copy.onCompared(offset);
+    } catch (error) {
+      if (this.version === version) this.fail(describeError(error));
+    } finally {
+      this.isReading = false;
     }
   }
 

@@ -10,7 +10,7 @@ import type { DescribeMirrorsResponse } from '@moldau/protocol/messages/describe
 import { MirrorError } from '@moldau/protocol/mirror';
 import { otherClusterMessage } from '../copy/copier.ts';
 import { finding, type Finding } from '../finding.ts';
-import type { SiteMetadata } from '../site/site.ts';
+import type { SiteMetadata, TopicMetadata } from '../site/site.ts';
 import { copyEntries } from './entries.ts';
 import { type FollowContext, identifySource, listMirroredTopics } from './follow-context.ts';
 import { copyGroupOffsets, type GroupOffsets } from './group-offsets.ts';
@@ -19,6 +19,8 @@ import { type FollowOptions, selectTopics, TopicFollower } from './topic-followe
 
 const CIRCULAR =
   'The source\'s topic is a copy of this cluster\'s. Exclude it with "moldau mirror update --exclude".';
+
+const COPY_EPOCHS_INTERVAL_MS = 3_600_000;
 
 export interface SourceView {
   readonly metadata: SiteMetadata;
@@ -33,6 +35,7 @@ export interface SourceView {
 export class Follower {
   readonly #topics = new TopicFollower();
   readonly #shares = new ShareFollower();
+  #copyEpochsReadMs = -Infinity;
 
   /** @throws KafkaError or MirrorError if the source cannot be used */
   async followTopics(context: FollowContext, options: FollowOptions = {}): Promise<SourceView> {
@@ -48,7 +51,15 @@ export class Follower {
       await target.apply(mirror.name, { kind: 'separate-producer-ids', sourceNextId: moldau.nextProducerId });
     const circular = findCircularTopics(context, metadata, moldau);
     const others = new Map([...metadata.topics].filter(([name]) => !circular.has(name)));
-    const findings = await this.#topics.follow(context, { ...metadata, topics: others }, { ...options, isMoldau });
+    const nowMs = context.clock.monotonic();
+    if (options.readsConfigs === true || nowMs - this.#copyEpochsReadMs >= COPY_EPOCHS_INTERVAL_MS)
+      this.#copyEpochsReadMs = nowMs;
+    else hideEpochsOfCopies(context, others, moldau);
+    const findings = await this.#topics.follow(
+      context,
+      { ...metadata, topics: others },
+      { ...options, isMoldau },
+    );
     for (const topic of circular) findings.push(finding('topic-skipped', CIRCULAR, { topic }));
     const mirrored = listMirroredTopics(context);
     const topics = new Set(
@@ -103,4 +114,21 @@ function findCircularTopics(
       .map(({ name }) => name)
       .filter((name) => copies.has(name) && !mirroredTopics.has(name)),
   );
+}
+
+/**
+ * Keeps this cluster from following the leader epochs of topics that are copies in the source too. No batch
+ * has those epochs. In a cycle of mirrors, the clusters would outbid each other until the epochs run out.
+ */
+function hideEpochsOfCopies(
+  { target: { image } }: FollowContext,
+  topics: Map<string, TopicMetadata>,
+  moldau: DescribeMirrorsResponse | undefined,
+): void {
+  for (const { name } of moldau?.mirrors.flatMap((mirror) => mirror.topics) ?? []) {
+    const topic = topics.get(name);
+    if (topic === undefined || !image.mirroredTopics.has(name)) continue;
+    if (topic.partitions.length !== image.topics.get(name)!.partitions.length) continue;
+    topics.set(name, { ...topic, partitions: topic.partitions.map((each) => ({ ...each, leaderEpoch: 0 })) });
+  }
 }
