@@ -78,7 +78,17 @@ export interface TopicStatus {
   readonly partitions: readonly PartitionStatus[];
 }
 
-export type MirrorStatus = Omit<DescribedMirror, 'topics'> & { readonly topics: readonly TopicStatus[] };
+export type MirrorStatus = Omit<DescribedMirror, 'topics'> & {
+  readonly topics: readonly TopicStatus[];
+  readonly progress: Progress;
+};
+
+/** As in the metrics, the lag omits stopped partitions. It is null if no other partition is left. */
+interface Progress {
+  readonly lagRecords: number | null;
+  readonly lagMs: number | null;
+  readonly stoppedPartitions: number;
+}
 
 /**
  * Describes all mirrors of a cluster. Resolves to no mirrors for a cluster that is not Moldau. If only some
@@ -92,11 +102,25 @@ export async function describeMirrors(cluster: OpenCluster, call: CallOptions = 
     responses.flatMap(({ mirrors }) => mirrors),
     ({ name }) => name,
   );
-  return Array.from(byName.values(), (reports) => ({
-    ...reports[0]!,
-    notices: reports.find(({ notices }) => notices.length > 0)?.notices ?? [],
-    topics: mergeTopics(reports.flatMap(({ topics }) => topics)),
-  })).sort(byNames);
+  return Array.from(byName.values(), (reports) => {
+    const topics = mergeTopics(reports.flatMap((report) => report.topics));
+    return {
+      ...reports[0]!,
+      notices: reports.find(({ notices }) => notices.length > 0)?.notices ?? [],
+      topics,
+      progress: measureProgress(topics.flatMap(({ partitions }) => partitions)),
+    };
+  }).sort(byNames);
+}
+
+export function measureProgress(partitions: readonly PartitionStatus[]): Progress {
+  const active = partitions.filter(({ state }) => !STOPPED_STATES.has(state));
+  if (active.length === 0) return { lagRecords: null, lagMs: null, stoppedPartitions: partitions.length };
+  return {
+    lagRecords: active.reduce((sum, partition) => sum + lagRecords(partition), 0),
+    lagMs: active.reduce((max, { lagMs }) => Math.max(max, lagMs), 0),
+    stoppedPartitions: partitions.length - active.length,
+  };
 }
 
 /** Returns the responses of the brokers that support the request and do not fail. */

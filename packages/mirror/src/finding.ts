@@ -28,6 +28,7 @@ const IS_BLOCKING = {
   'discarded-entry': false,
   'missing-records': false,
   'aborted-transaction': false,
+  'only-here': false,
   'not-carried-over': false,
   note: false,
 } as const;

@@ -43,3 +43,16 @@ test('does not copy a deleted topic back when two clusters mirror each other', (
     assert.deepEqual(topics, []);
     assert.match(notices[0]!.message, /is a copy of this cluster's/);
   }));
+
+test('reports a topic that the former source created after the last copy', () =>
+  simulatePair({}, async ({ source, target }) => {
+    await send(source, ['a']);
+    await target.follow(source);
+    await target.alter('promote');
+    await source.kafka.admin.topics.create('late');
+    const { findings } = await source.follow(target, {}, { dryRun: true });
+    assert.deepEqual(
+      findings.map(({ kind, topic }) => [kind, topic]),
+      [['only-here', 'late']],
+    );
+  }));

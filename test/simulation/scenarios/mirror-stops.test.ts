@@ -106,6 +106,11 @@ test('keeps the copy of a topic that the source deletes and recreates, until the
     await expectSoon(() => readValues(target), ['a']);
     await source.kafka.admin.topics.delete('orders');
     await expectSoon(() => readState(target), 'deleted');
+    assert.deepEqual((await target.status()).progress, {
+      lagRecords: null,
+      lagMs: null,
+      stoppedPartitions: 1,
+    });
     await source.kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
     await send(source, ['x', 'y']);
     await expectSoon(() => readState(target), 'recreated');

@@ -88,8 +88,8 @@ async function listMirrors(context: CommandContext): Promise<void> {
           state,
           brokers.join(','),
           topics.length,
-          formatCount(lagRecords),
-          formatDuration(lagMs),
+          lagRecords === null ? null : formatCount(lagRecords),
+          lagMs === null ? null : formatDuration(lagMs),
           problems,
         ]),
         empty: 'There are no mirrors. "moldau mirror create" adds one.',
@@ -98,12 +98,11 @@ async function listMirrors(context: CommandContext): Promise<void> {
   });
 }
 
-function toData({ notices, ...mirror }: MirrorStatus) {
+function toData({ notices, progress, ...mirror }: MirrorStatus) {
   const { topics } = mirror;
   return {
     ...mirror,
-    lagRecords: topics.reduce((sum, { lagRecords }) => sum + lagRecords, 0),
-    lagMs: topics.reduce((max, { lagMs }) => Math.max(max, lagMs), 0),
+    ...progress,
     problems: topics.flatMap(listProblems).length + notices.filter(({ isBlocking }) => isBlocking).length,
     notices: notices.map(toFindingData),
   };

@@ -14,6 +14,9 @@ import { connectSource, type MirrorEnvironment } from '../running-mirror.ts';
 import { describeSecurity, type SourceConfig, toSourceConfig } from '../site/source-options.ts';
 import { findDivergence } from './divergence.ts';
 
+const ONLY_HERE =
+  'The source lacks the topic, so it stays writable on this cluster and has no copy. Move its records, or delete it.';
+
 const NAME = /^[A-Za-z0-9][\w.-]{0,63}$/;
 /** An unreachable source is reported after this time, even if the operation may take longer. */
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -100,6 +103,11 @@ export async function defineMirror(
       ? await findDivergentEntries({ ...context, target, mirror })
       : new Map<string, Finding>();
     for (const each of entries.values()) findings.push(each);
+    if (isRelated)
+      for (const topic of localTopics.keys()) {
+        const isOwn = !metadata.topics.has(topic) && !mirroredTopics.has(topic) && !topic.startsWith('__');
+        if (isOwn && selection.hasTopic(topic)) findings.push(finding('only-here', ONLY_HERE, { topic }));
+      }
     if (selected.length === 0)
       findings.push(finding('note', "No topic that the mirror's user may describe matches yet."));
     return {

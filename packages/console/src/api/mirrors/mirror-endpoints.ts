@@ -1,13 +1,10 @@
 // Shows the mirrors and their lag. A cluster that is not Moldau has none.
-//
-// Invariant: as in the metrics, stopped partitions are counted apart from the lag, which they would dominate.
 import { createRoute, z } from '@hono/zod-openapi';
 import {
   askBrokers,
   describeMirrors,
-  lagRecords,
+  measureProgress,
   type MirrorStatus,
-  type PartitionStatus,
   STOPPED_STATES,
   type TopicStatus,
 } from '@moldau/mirror/admin';
@@ -74,14 +71,14 @@ export function mirrorEndpoints(): Endpoints {
   return endpoints;
 }
 
-function toMirror({ name, state, brokers, security, topics, notices }: MirrorStatus): Mirror {
+function toMirror({ name, state, brokers, security, topics, progress, notices }: MirrorStatus): Mirror {
   return {
     name,
     state,
     source: brokers,
     security,
     topics: topics.length,
-    ...measureProgress(topics.flatMap(({ partitions }) => partitions)),
+    ...progress,
     notices: notices.map(({ kind, isBlocking, topic, group, message }) => ({
       kind,
       isBlocking,
@@ -103,14 +100,4 @@ function toTopic({ name, partitions }: TopicStatus): MirroredTopic {
     }),
   );
   return { name, ...measureProgress(partitions), states };
-}
-
-function measureProgress(partitions: readonly PartitionStatus[]) {
-  const active = partitions.filter(({ state }) => !STOPPED_STATES.has(state));
-  if (active.length === 0) return { lagRecords: null, lagMs: null, stoppedPartitions: partitions.length };
-  return {
-    lagRecords: active.reduce((sum, partition) => sum + lagRecords(partition), 0),
-    lagMs: active.reduce((max, { lagMs }) => Math.max(max, lagMs), 0),
-    stoppedPartitions: partitions.length - active.length,
-  };
 }
