@@ -20,6 +20,7 @@ import {
   checkBatch,
   type NewRecord,
   readRecords,
+  RecordError,
 } from '@moldau/protocol/records';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import {
@@ -251,4 +252,11 @@ test('yields to the event loop while it decompresses a small batch with large co
   assert.equal(done, false, 'it should need an event loop iteration');
   const { at, end } = await records;
   assert.ok(end - at > 1_000_000);
+});
+
+test('allocates no memory for records that only the header claims', async () => {
+  const bytes = batch([record('k', 'v')]);
+  new DataView(bytes.buffer, bytes.byteOffset).setInt32(57, 2 ** 31 - 1);
+  await assert.rejects(filter(bytes, rules({})), RecordError);
+  assert(process.memoryUsage().arrayBuffers < 2 ** 30);
 });

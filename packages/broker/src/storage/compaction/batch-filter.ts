@@ -149,7 +149,8 @@ export async function filterBatch(
   const count = batchRecordCount(bytes, at);
   if (dropAll || count === 0) return dropOrKeepHeader(bytes, at, count, rules);
   const records = await loadRecords(bytes, at, throttler);
-  const keepFlags = new Uint8Array(count);
+  // A mirror does not check a batch's record count against its records.
+  const keepFlags = new Uint8Array(Math.min(count, records.end - records.at));
   let kept = 0;
   let hasTombstones = false;
   let index = 0;
