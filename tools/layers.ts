@@ -111,6 +111,7 @@ const modules: Record<string, readonly string[]> = {
     'running-mirror.ts',
     'follow',
     'copy',
+    'compare',
     'site',
     'admin.ts',
     'finding.ts',

@@ -113,7 +113,16 @@ export async function describeMirrors(cluster: OpenCluster, call: CallOptions = 
   }).sort(byNames);
 }
 
-export function measureProgress(partitions: readonly PartitionStatus[]): Progress {
+/** Describes the topics of one mirror. Resolves to none if the mirror does not exist. */
+export async function describeMirroredTopics(
+  cluster: OpenCluster,
+  mirror: string,
+  call: CallOptions,
+): Promise<readonly TopicStatus[]> {
+  return (await describeMirrors(cluster, call)).find(({ name }) => name === mirror)?.topics ?? [];
+}
+
+export function measureProgress(partitions: readonly DescribedPartition[]): Progress {
   const active = partitions.filter(({ state }) => !STOPPED_STATES.has(state));
   if (active.length === 0) return { lagRecords: null, lagMs: null, stoppedPartitions: partitions.length };
   return {

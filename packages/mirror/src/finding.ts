@@ -2,6 +2,7 @@
 //
 // Invariant: a report has a bounded size, although its messages can quote the source.
 import { KafkaError } from '@moldau/client';
+import { ErrorCode } from '@moldau/protocol';
 import type { MirrorFinding } from '@moldau/protocol/messages/alter-mirror';
 import { MirrorError } from '@moldau/protocol/mirror';
 
@@ -30,6 +31,7 @@ const IS_BLOCKING = {
   'aborted-transaction': false,
   'only-here': false,
   'not-carried-over': false,
+  unencrypted: false,
   note: false,
 } as const;
 
@@ -63,6 +65,9 @@ export function describeError(error: unknown): string {
   const isExpected = error instanceof KafkaError || error instanceof MirrorError;
   return shorten(isExpected ? error.message : `Unexpected error: ${String(error)}`);
 }
+
+export const invalidRequest = (message: string): MirrorError =>
+  new MirrorError(ErrorCode.INVALID_REQUEST, message);
 
 /** Joins the first few names, and counts the others. */
 export const listSome = (names: readonly string[]): string =>

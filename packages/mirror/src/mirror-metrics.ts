@@ -2,7 +2,7 @@
 // of their process is fixed.
 import { counter, defineMetrics, gauge, type MetricFamily } from '@moldau/metrics';
 import type { DescribedPartition } from '@moldau/protocol/messages/describe-mirrors';
-import { lagRecords, STOPPED_STATES } from './admin.ts';
+import { measureProgress } from './admin.ts';
 
 export const MIRROR_METRICS = defineMetrics('Mirrors', {
   moldau_mirror_lag_records: gauge(
@@ -44,8 +44,7 @@ export function mirrorMetrics(mirrors: readonly MirrorSample[]): MetricFamily[] 
   const topics = mirrors.flatMap(({ name: mirror, topics: all }) =>
     all.map(({ name, partitions }) => ({
       labels: [mirror, name],
-      count: partitions.length,
-      active: partitions.filter(({ state }) => !STOPPED_STATES.has(state)),
+      ...measureProgress(partitions),
     })),
   );
   const byTopic = (name: Name, read: (topic: (typeof topics)[number]) => number): MetricFamily => ({
@@ -61,13 +60,9 @@ export function mirrorMetrics(mirrors: readonly MirrorSample[]): MetricFamily[] 
     labelValues: mirrors.map((mirror) => mirror.name),
   });
   return [
-    byTopic('moldau_mirror_lag_records', ({ active }) =>
-      active.reduce((sum, each) => sum + lagRecords(each), 0),
-    ),
-    byTopic('moldau_mirror_lag_seconds', ({ active }) =>
-      active.reduce((max, { lagMs }) => Math.max(max, lagMs / 1000), 0),
-    ),
-    byTopic('moldau_mirror_stopped_partitions', ({ count, active }) => count - active.length),
+    byTopic('moldau_mirror_lag_records', ({ lagRecords }) => lagRecords ?? 0),
+    byTopic('moldau_mirror_lag_seconds', ({ lagMs }) => (lagMs ?? 0) / 1000),
+    byTopic('moldau_mirror_stopped_partitions', ({ stoppedPartitions }) => stoppedPartitions),
     byMirror('moldau_mirror_fetched_bytes_total', ({ fetchedBytes }) => fetchedBytes),
     byMirror('moldau_mirror_problems', ({ problems }) => problems),
   ].filter(({ values }) => values.length > 0);

@@ -16,7 +16,7 @@ import {
 import type { DescribedMirror } from '@moldau/protocol/messages/describe-mirrors';
 import { type HostedMirrors, type Mirror, MirrorError } from '@moldau/protocol/mirror';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
-import { describeError, finding, type Finding, limitFindings } from './finding.ts';
+import { describeError, finding, type Finding, invalidRequest, limitFindings } from './finding.ts';
 import { listMirroredTopics, type LocalContext } from './follow/follow-context.ts';
 import { compilePatterns } from './follow/selection.ts';
 import { mirrorMetrics } from './mirror-metrics.ts';
@@ -153,9 +153,8 @@ export class MirrorService implements HostedMirrors {
     if (signal.aborted) throw canceledError();
     const { target, logger } = this.#environment;
     const { name, operation, dryRun, timeoutMs, quietMs, selectedTopics } = request;
-    const invalid = (message: string): MirrorError => new MirrorError(ErrorCode.INVALID_REQUEST, message);
     if (timeoutMs <= 0 || timeoutMs > MAX_TIMEOUT_MS)
-      throw invalid(`The timeout must be between 1 and ${MAX_TIMEOUT_MS} ms.`);
+      throw invalidRequest(`The timeout must be between 1 and ${MAX_TIMEOUT_MS} ms.`);
     const mirror = target.image.mirrors.get(name);
     if (operation === 'create') {
       if (mirror === undefined) return await this.#define(request, undefined);
@@ -174,17 +173,18 @@ export class MirrorService implements HostedMirrors {
       if (!dryRun) await target.apply(name, { kind: 'delete' });
       return { isApplied: !dryRun, topics: [], findings: [] };
     }
-    if (mirror.state !== 'following') throw invalid(`The mirror ${name} is already ${mirror.state}.`);
+    if (mirror.state !== 'following') throw invalidRequest(`The mirror ${name} is already ${mirror.state}.`);
     if (operation === 'update') return await this.#define(request, mirror);
-    if (operation !== 'promote' && operation !== 'failover') throw invalid('The operation is unknown.');
+    if (operation !== 'promote' && operation !== 'failover')
+      throw invalidRequest('The operation is unknown.');
     if (operation === 'promote' && (quietMs < MIN_QUIET_MS || quietMs >= timeoutMs))
-      throw invalid(
+      throw invalidRequest(
         `The quiet period must be at least ${MIN_QUIET_MS} ms, and shorter than the timeout of ${timeoutMs} ms.`,
       );
     const matches = selectedTopics === null ? () => true : compilePatterns(selectedTopics, target);
     const isSelected = (topic: string): boolean => matches(scheduleTargetOf(topic) ?? topic);
     if (selectedTopics !== null && !listMirroredTopics({ target, mirror }).some(isSelected))
-      throw invalid(`No read-only topic of the mirror ${name} matches.`);
+      throw invalidRequest(`No read-only topic of the mirror ${name} matches.`);
     const running = this.#require(name);
     const cutOver = (context: () => LocalContext): Promise<CutOverResult> =>
       (operation === 'promote' ? promote : failover)({ request, running, context, logger, isSelected });

@@ -11,7 +11,7 @@ import { Mutex, sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
 import type { Clock, Random } from '@moldau/runtime';
-import { describeMirrors, STOPPED_STATES } from './admin.ts';
+import { describeMirroredTopics, STOPPED_STATES } from './admin.ts';
 import { Copier } from './copy/copier.ts';
 import { describeError, finding, type Finding, type MirrorLogger } from './finding.ts';
 import { type LocalContext, listMirroredTopics } from './follow/follow-context.ts';
@@ -191,10 +191,10 @@ export class RunningMirror {
     const { target, local, clock, mirror, call } = context;
     const nowMs = clock.now();
     const topics = listMirroredTopics(context);
-    const status = (await describeMirrors(local.cluster, call)).find(({ name }) => name === this.name);
-    const partitions =
-      status?.topics.flatMap((topic) => topic.partitions).filter(({ state }) => !STOPPED_STATES.has(state)) ??
-      [];
+    const status = await describeMirroredTopics(local.cluster, this.name, call);
+    const partitions = status
+      .flatMap((topic) => topic.partitions)
+      .filter(({ state }) => !STOPPED_STATES.has(state));
     const lagMs = partitions.reduce((max, each) => Math.max(max, each.lagMs, each.contactAgeMs), 0);
     const completeAsOfMs = Math.floor(nowMs - lagMs);
     const isKnown = partitions.length > 0 && partitions.every(({ contactAgeMs }) => contactAgeMs >= 0);

@@ -54,6 +54,8 @@ export interface MirroredTopic {
   readonly sinceMs: number;
   /** The source's end offset of each partition at `sinceMs`. */
   readonly initialEnds: readonly number[];
+  /** For a topic that was writable, the timestamp of each partition's last batch at `sinceMs`, by index. */
+  readonly attachedTimestamps?: Readonly<Record<number, number>>;
   /** The stopped partitions, by index. */
   readonly stopped: Readonly<Record<number, PartitionStop>>;
   /** True from the end of the copying until the topic is writable. */
@@ -84,7 +86,14 @@ export interface SourceTopic {
     readonly isOverride: boolean;
   }[];
   /** What to do with a writable topic that has this name, and its id. By default, it is left alone. */
-  readonly existing?: { readonly action: 'attach' | 'replace'; readonly id: string } | undefined;
+  readonly existing?:
+    | { readonly action: 'replace'; readonly id: string }
+    | {
+        readonly action: 'attach';
+        readonly id: string;
+        readonly timestamps: Readonly<Record<number, number>>;
+      }
+    | undefined;
 }
 
 export type MirrorCommand =

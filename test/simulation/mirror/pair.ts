@@ -84,3 +84,46 @@ export async function readTree(
   }
   return tree;
 }
+
+/** Copies the data directory, and returns a function that restores it. */
+export async function backUp(side: Side): Promise<() => Promise<void>> {
+  const cluster = localCluster(side);
+  await cluster.stop();
+  const tree = await readTree(cluster.disk);
+  await cluster.start();
+  return async () => {
+    await cluster.stop();
+    await cluster.disk.removeTree('/data');
+    for (const [path, bytes] of tree) {
+      if (bytes === undefined) await cluster.disk.makeDirectory(path);
+      else {
+        const file = await cluster.disk.open(path, { mode: 'create' });
+        await file.write([bytes], 0);
+        await file.close();
+      }
+    }
+    await cluster.start();
+  };
+}
+
+/** Creates the compacted topic `state`, whose segments are compacted soon after the next write. */
+export async function createState({ kafka }: Side): Promise<void> {
+  const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0' };
+  await kafka.admin.topics.create({ topic: 'state', partitions: 1, configs });
+}
+
+/** Writes one segment to `state` for each letter, which is the key and the value. */
+export async function writeKeys(
+  world: World,
+  { kafka }: Side,
+  keys: string,
+  idempotent = false,
+): Promise<void> {
+  await using producer = kafka.producer({ idempotent });
+  for (const key of keys) {
+    await producer.send('state', { key, value: key });
+    await world.sleep(2 * SECOND);
+  }
+}
+
+export const readKeys = async (side: Side): Promise<string> => (await readValues(side, 'state')).join('');

@@ -2,13 +2,21 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { readValues, send, simulatePair } from '../mirror/pair.ts';
-import { SECOND } from '../world.ts';
+import {
+  backUp,
+  createState,
+  readKeys,
+  readState,
+  readValues,
+  send,
+  simulatePair,
+  writeKeys,
+} from '../mirror/pair.ts';
+import { DAY, MINUTE, SECOND } from '../world.ts';
 
 test('attaches a topic with another id although compaction has removed the last common batch', () =>
   simulatePair({}, async ({ source, target, world, expectSoon }) => {
-    const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0' };
-    await source.kafka.admin.topics.create({ topic: 'state', partitions: 1, configs });
+    await createState(source);
     const before = source.kafka.producer({ idempotent: false });
     for (const key of ['a', 'b']) await before.send('state', { key, value: `old ${key}` });
     await target.follow(source);
@@ -29,6 +37,42 @@ test('attaches a topic with another id although compaction has removed the last 
     const { isApplied, findings } = await source.follow(target);
     assert.deepEqual({ isApplied, findings }, { isApplied: true, findings: [] });
     await expectSoon(() => readValues(source, 'state'), expected);
+  }));
+
+test('reports the records that a restored source has lost, although it has compacted their offsets', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    await createState(source);
+    await writeKeys(world, source, 'ab');
+    const restore = await backUp(source);
+    await target.follow(source);
+    await writeKeys(world, source, 'c');
+    await target.alter('promote');
+    await target.alter('delete');
+    await restore();
+    await writeKeys(world, source, 'xxyz');
+    await expectSoon(() => readKeys(source), 'abxyz');
+    const { isApplied, findings } = await target.follow(source);
+    assert.deepEqual(
+      [isApplied, ...findings.map(({ message }) => message)],
+      [false, 'The offsets 2 to 2 of this cluster are not in the source.'],
+    );
+  }));
+
+test('stops an attached partition that has missed a tombstone', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    await createState(source);
+    await writeKeys(world, source, 'ab');
+    await target.follow(source);
+    await target.alter('promote');
+    await target.kafka.producer({ idempotent: false }).send('state', { key: 'a', value: null });
+    for (const key of 'cde') {
+      await world.sleep(2 * SECOND);
+      await writeKeys(world, target, key);
+      await world.skip(DAY + MINUTE, DAY / 2);
+    }
+    assert.deepEqual(await readValues(target, 'state'), ['b', 'c', 'd', 'e']);
+    await source.follow(target);
+    await expectSoon(() => readState(source, 'state'), 'expired');
   }));
 
 test('does not copy a deleted topic back when two clusters mirror each other', () =>

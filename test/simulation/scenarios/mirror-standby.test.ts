@@ -43,7 +43,11 @@ async function simulateSecureStandby(body: (pair: Pair) => Promise<void>): Promi
     const credentials = { mechanism: SCRAM, user: 'mirror', password: MIRROR_PASSWORD } as const;
     await pair.source.kafka.admin.users.set(credentials);
     const source = { brokers: [], tls: null, sasl: { ...credentials, tokenUrl: null, scope: null } };
-    assert.deepEqual((await pair.target.follow(pair.source, { standby: true }, { source })).findings, []);
+    const { findings } = await pair.target.follow(pair.source, { standby: true }, { source });
+    assert.deepEqual(
+      findings.map(({ kind }) => kind),
+      ['unencrypted'],
+    );
     await body(pair);
   });
 }
@@ -80,6 +84,22 @@ test('copies and revokes users, ACLs, quotas and group configs, but not the fenc
       new Side(world, 'ada', target.brokers, { sasl: { mechanism: SCRAM, username: 'ada', password } });
     await send(connect('second'), ['a']);
     await assert.rejects(send(connect('first'), ['b']), { code: 'SASL_AUTHENTICATION_FAILED' });
+  }));
+
+test("adds no password to a user of this cluster, and follows each mechanism of the source's users", () =>
+  simulateSecureStandby(async ({ source, target, expectSoon }) => {
+    const { users } = source.kafka.admin;
+    const readUser = async ({ kafka }: Side, name: string) =>
+      (await kafka.admin.users.list()).find(({ user }) => user === name);
+    await target.kafka.admin.users.set({ user: 'root', password: 'own', mechanism: 'SCRAM-SHA-512' });
+    const own = await readUser(target, 'root');
+    await users.set({ user: 'root', password: 'planted', mechanism: SCRAM });
+    for (const mechanism of [SCRAM, 'SCRAM-SHA-512'] as const)
+      await users.set({ user: 'ada', password: 'p', mechanism });
+    await expectSoon(() => readUser(target, 'ada'), await readUser(source, 'ada'));
+    await users.delete({ user: 'ada', mechanism: SCRAM });
+    await expectSoon(() => readUser(target, 'ada'), await readUser(source, 'ada'));
+    assert.deepEqual(await readUser(target, 'root'), own);
   }));
 
 test('copies the revocation of a password in sasl.jaas.config', () =>
@@ -123,7 +143,7 @@ test('reports the revocations of the former standby, and a failback keeps them',
     const { isApplied, findings } = await reverse(false);
     assert.deepEqual(
       [isApplied, ...findings.map(({ kind }) => kind)],
-      [false, 'divergent-entry', 'divergent-entry'],
+      [false, 'divergent-entry', 'divergent-entry', 'unencrypted'],
     );
     assert.equal((await reverse(true)).isApplied, true);
     await expectSoon(() => readEntries(source), await readEntries(target));

@@ -3,38 +3,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
+  backUp,
+  createState,
   listBlocking,
-  localCluster,
   ORDERS,
+  readKeys,
   readState,
-  readTree,
   readValues,
   send,
   simulatePair,
+  writeKeys,
 } from '../mirror/pair.ts';
-import type { Side } from '../mirror/side.ts';
 import { DAY, MINUTE, SECOND } from '../world.ts';
-
-/** Copies the data directory, and returns a function that restores it. */
-async function backUp(side: Side): Promise<() => Promise<void>> {
-  const cluster = localCluster(side);
-  await cluster.stop();
-  const tree = await readTree(cluster.disk);
-  await cluster.start();
-  return async () => {
-    await cluster.stop();
-    await cluster.disk.removeTree('/data');
-    for (const [path, bytes] of tree) {
-      if (bytes === undefined) await cluster.disk.makeDirectory(path);
-      else {
-        const file = await cluster.disk.open(path, { mode: 'create' });
-        await file.write([bytes], 0);
-        await file.close();
-      }
-    }
-    await cluster.start();
-  };
-}
 
 for (const [condition, movesLeader, rewritten, problem] of [
   ['is shorter than the copy', false, [], /ends at offset 1/],
@@ -62,29 +42,29 @@ for (const [condition, movesLeader, rewritten, problem] of [
       assert(listBlocking(await target.alter('promote')).includes('not-copied'));
     }));
 
-test('stops a partition whose restored source has compacted the last copied offsets away', () =>
-  simulatePair({}, async ({ source, target, world, expectSoon }) => {
-    const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0' };
-    await source.kafka.admin.topics.create({ topic: 'state', partitions: 1, configs });
-    const write = async (keys: string): Promise<void> => {
-      await using producer = source.kafka.producer({ idempotent: false });
-      for (const key of keys) {
-        await producer.send('state', { key, value: key });
-        await world.sleep(2 * SECOND);
-      }
-    };
-    await write('abc');
-    const restore = await backUp(source);
-    await target.follow(source);
-    await write('defg');
-    await target.brokers.stop(0);
-    await restore();
-    await write('xyyyyz');
-    await expectSoon(async () => (await readValues(source, 'state')).join(''), 'abcxyz');
-    await target.brokers.start(0);
-    await expectSoon(() => readState(target, 'state'), 'diverged');
-    assert.equal((await readValues(target, 'state')).join(''), 'abcdefg');
-  }));
+for (const [change, lost, rewritten, compacted, state] of [
+  ['some of the last copied offsets', 'defg', 'xyyyyz', 'abcxyz', 'diverged'],
+  ['all lost offsets', 'd', 'xxyz', 'abcxyz', 'diverged'],
+  ['all lost offsets, and replaced their keys', 'd', 'xxdz', 'abcxdz', 'copying'],
+] as const)
+  for (const idempotent of [false, true])
+    test(`is ${state} after a restored source has compacted ${change} (idempotent: ${idempotent})`, () =>
+      simulatePair({}, async ({ source, target, world, expectSoon }) => {
+        await createState(source);
+        await writeKeys(world, source, 'abc');
+        const restore = await backUp(source);
+        await target.follow(source);
+        await writeKeys(world, source, lost, idempotent);
+        await target.brokers.stop(0);
+        await restore();
+        // The last batch of an idempotent producer keeps its header, which equals that of the lost batch.
+        await writeKeys(world, source, rewritten.slice(0, 1), idempotent);
+        await writeKeys(world, source, rewritten.slice(1));
+        await expectSoon(() => readKeys(source), compacted);
+        await target.brokers.start(0);
+        await expectSoon(() => readState(target, 'state'), state);
+        await expectSoon(() => readKeys(target), state === 'copying' ? compacted : `abc${lost}`);
+      }));
 
 test('does not keep raising the leader epochs after a restore has made a cycle of mirrors', () =>
   simulatePair({}, async ({ source, target, world }) => {
@@ -145,8 +125,7 @@ test('stops a partition whose records expire before they are copied, and stays s
 
 test('stops a compacted partition that has missed a tombstone', () =>
   simulatePair({}, async ({ source, target, world, expectSoon }) => {
-    const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0' };
-    await source.kafka.admin.topics.create({ topic: 'state', partitions: 1, configs });
+    await createState(source);
     const producer = source.kafka.producer();
     await producer.send('state', { key: 'deleted', value: 'a' });
     await target.follow(source);

@@ -9,11 +9,17 @@
 // - A stop is stored in the metadata, so that a restart or another leader does not resume the partition.
 import { CooperativeScheduler, forEachConcurrent, partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode, errorName, uuidFromString } from '@moldau/protocol';
-import type { MirrorTarget, PartitionStop } from '@moldau/protocol/mirror';
+import {
+  type MirroredLog,
+  MirrorError,
+  type MirrorTarget,
+  type PartitionStop,
+} from '@moldau/protocol/mirror';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import type { PartitionStatus } from '../admin.ts';
+import { type Comparison, LogComparer } from '../compare/log-comparer.ts';
 import { describeError, type MirrorLogger } from '../finding.ts';
-import type { Site, SiteMetadata } from '../site/site.ts';
+import type { PartitionLeader, ReadLog, Site, SiteMetadata } from '../site/site.ts';
 import { BrokerFetcher } from './broker-fetcher.ts';
 import { PartitionCopy } from './partition-copy.ts';
 import { PartitionTask, type Route } from './partition-task.ts';
@@ -26,6 +32,8 @@ const CONCURRENT_LOADS = 16;
 export interface CopierContext {
   readonly name: string;
   readonly target: MirrorTarget;
+  /** A client of this cluster. */
+  readonly local: Site;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: MirrorLogger;
@@ -41,6 +49,7 @@ export class Copier {
   readonly #fetchers = new Map<number, BrokerFetcher>();
   readonly #limiter = new RateLimiter();
   readonly #scheduler: CooperativeScheduler;
+  readonly #comparer: LogComparer;
   readonly #closed = new AbortController();
   readonly #storingStops = new Set<PartitionTask>();
   /** Aborted to start the next round of the routing loop early. */
@@ -51,6 +60,7 @@ export class Copier {
   constructor(context: CopierContext) {
     this.#context = context;
     this.#scheduler = new CooperativeScheduler(context.clock);
+    this.#comparer = new LogComparer(context.clock);
     this.reconcile();
     void this.#runRouting();
   }
@@ -107,7 +117,7 @@ export class Copier {
     const log = target.openLog(topic, partition);
     if (log === undefined) return undefined;
     const { mirrors, mirroredTopics, topics } = target.image;
-    const { initialEnds, sinceMs } = mirroredTopics.get(topic)!;
+    const { initialEnds, sinceMs, attachedTimestamps } = mirroredTopics.get(topic)!;
     const completeAsOfMs = Math.max(sinceMs, mirrors.get(name)!.completeAsOfMs);
     const copy = new PartitionCopy({
       topic,
@@ -115,6 +125,7 @@ export class Copier {
       log,
       initialEnd: initialEnds[partition] ?? 0,
       completeAsOfMs,
+      attachedTimestamp: attachedTimestamps?.[partition],
     });
     const task = new PartitionTask(copy, topics.get(topic)!.id, clock, random);
     this.#tasks.set(partitionKey({ topic, partition }), task);
@@ -179,7 +190,9 @@ export class Copier {
     this.#assignFetchers();
     const comparing = tasks.filter((task) => task.copy.step === 'comparing' && !task.isReading);
     for (const task of comparing) task.isReading = true;
-    void forEachConcurrent(comparing, CONCURRENT_LOADS, (task) => task.compare(source, call));
+    void forEachConcurrent(comparing, CONCURRENT_LOADS, (task) =>
+      task.compare((at) => this.#compare(task.copy.log, source, at)),
+    );
     const locating = tasks.filter((task) => task.copy.step === 'locating' && task.source !== undefined);
     const partitions = locating.map((task) => task.source!);
     const [starts, ends] = await Promise.all([
@@ -195,6 +208,28 @@ export class Copier {
       else task.copy.onLocated(start, end);
     }
     if (locating.length > 0) this.reconcile();
+  }
+
+  async #compare(log: MirroredLog, source: Site, at: PartitionLeader): Promise<Comparison> {
+    const { local, target, clock } = this.#context;
+    const call = { signal: this.#closed.signal };
+    const start = (await source.offsets([at], 'start', call)).get(partitionKey(at))!;
+    if (typeof start === 'string') throw new MirrorError(ErrorCode.OFFSET_NOT_AVAILABLE, start);
+    const readSource: ReadLog = async (offset, maxBytes) => {
+      for (let delayMs; !call.signal.aborted && (delayMs = this.#limiter.delayMs(clock.monotonic())) >= 1;)
+        await sleep(clock, Math.min(delayMs, RECONCILE_MS), call.signal);
+      const sentMs = clock.monotonic();
+      const response = await source.reader(at, call)(offset, maxBytes);
+      for (const { length } of response.batches) this.#limiter.record(length, sentMs);
+      return response;
+    };
+    const leader = target.image.topics.get(at.topic)?.partitions[at.partition]?.leader ?? -1;
+    return await this.#comparer.compare({
+      own: local.reader({ ...at, leader }, call),
+      source: readSource,
+      start: Math.max(start, log.startOffset),
+      end: log.durableEndOffset,
+    });
   }
 
   #routesOf(name: string, { clusterId, topics }: SiteMetadata): (partition: number) => Route {

@@ -97,19 +97,30 @@ test('fetches the last batch again after a restart, and continues if it is the s
   assert.equal(copy.nextFetch()?.offset, 4);
 });
 
-test('accepts a last batch that the source has compacted', () => {
-  const { written, respond } = createCopy({ stored: [batch(0, 2)], compacts: true });
-  respond(5, [batch(0, 2, { kept: 1 }), batch(3, 4)]);
-  assert.deepEqual(written, ['3..4']);
-});
+for (const [change, stored, fetched] of [
+  ['the source has removed the last batch', batch(0, 2), []],
+  ['the source has compacted the last batch', batch(0, 2), [batch(0, 2, { kept: 1 })]],
+  ['the copy ends with a filler', batch(0, 2, { kept: 0 }), [batch(0, 2)]],
+] as const)
+  test(`waits for a comparison of the logs if ${change}`, () => {
+    const { copy, written, respond } = createCopy({ stored: [stored], compacts: true });
+    respond(5, [...fetched, batch(3, 4)]);
+    assert.deepEqual([copy.step, written], ['comparing', []]);
+    copy.onCompared({ commonEnd: undefined, isEndRemoved: true }, 1000);
+    respond(5, [batch(3, 4)]);
+    assert.deepEqual(written, ['3..4']);
+  });
 
-test('waits for the comparison of an earlier batch if the source has removed the last one', () => {
-  const { copy, written, respond } = createCopy({ stored: [batch(0, 2)], compacts: true });
-  respond(7, [batch(3, 4), batch(5, 6)]);
-  assert.deepEqual([copy.step, written], ['comparing', []]);
-  copy.onCompared(undefined);
-  respond(7, [batch(3, 4), batch(5, 6)]);
-  assert.deepEqual(written, ['3..4', '5..6']);
+test('stops if the logs differ, have too many keys, or may lack a tombstone', () => {
+  for (const [kind, nowMs, reason] of [
+    ['own', 0, 'diverged'],
+    ['limit', 0, 'expired'],
+    [undefined, DAY + 1, 'expired'],
+  ] as const) {
+    const { copy } = createCopy({ stored: [batch(0, 2)], compacts: true });
+    copy.onCompared({ commonEnd: 0, isEndRemoved: true, difference: kind && { kind, offset: 1 } }, nowMs);
+    assert.equal(copy.stop?.reason, reason);
+  }
 });
 
 for (const [difference, other] of Object.entries({

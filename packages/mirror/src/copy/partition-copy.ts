@@ -10,8 +10,8 @@
 //      +----------------------- a failed write to the copy --------------+
 //
 // Any step can stop the partition. `verifying` fetches the last copied batch again. While `copying`, the
-// source checks the leader epoch of that batch in each fetch (KIP-595). If compaction has removed that batch,
-// `verifying` is interrupted by the step `comparing`, which checks an earlier one.
+// source checks the leader epoch of that batch in each fetch (KIP-595). If compaction has changed that batch,
+// the step `comparing` follows `verifying`, and a LogComparer decides.
 //
 // Invariants:
 // - The copy is a prefix of the source's log, apart from what either has compacted or deleted.
@@ -29,7 +29,8 @@ import {
   checkBatch,
   concatRecords,
 } from '@moldau/protocol/records';
-import { batchIdentity, type BatchIdentity, isSameBatch } from './batch-identity.ts';
+import { batchIdentity, type BatchIdentity, compareBatches } from '../compare/batch-identity.ts';
+import type { Comparison } from '../compare/log-comparer.ts';
 import { LagTracker } from './lag-tracker.ts';
 
 /** Stream processors delete the records of these topics as soon as they have processed them. */
@@ -45,6 +46,8 @@ export interface PartitionCopyOptions {
   /** The source's end offset when the mirror began. Earlier records may expire before they are copied. */
   readonly initialEnd: number;
   readonly completeAsOfMs: number;
+  /** The timestamp of the last batch that the log had when the mirror began, if it had any. */
+  readonly attachedTimestamp?: number | undefined;
 }
 
 export class PartitionCopy {
@@ -63,24 +66,33 @@ export class PartitionCopy {
   /** False until the source has responded since the last `restart`. */
   hasResponse = false;
   readonly #initialEnd: number;
+  readonly #attachedTimestamp: number | undefined;
   /** The end offset that the log has, unless a write has failed. */
   #end = 0;
   #lastBatch: BatchIdentity | undefined;
   /** False if the source has rejected the epoch of `#lastBatch`, although it has the offset. */
   #sendsEpoch = true;
-  /** True if an earlier batch has been compared since the last `restart`. */
-  #isCompared = false;
+  /** The source's log start offset, as of the latest step `locating`. */
+  #locatedStart = 0;
   /** The source's log start offset, if records before it are to be skipped. */
   #skipTo: number | undefined;
   /** When the oldest record of the copy was fetched, if this object has fetched it. */
   #firstFetchMs = 0;
   #empty = { count: 0, sourceEnd: 0 };
 
-  constructor({ topic, partition, log, initialEnd, completeAsOfMs }: PartitionCopyOptions) {
+  constructor({
+    topic,
+    partition,
+    log,
+    initialEnd,
+    completeAsOfMs,
+    attachedTimestamp,
+  }: PartitionCopyOptions) {
     this.topic = topic;
     this.partition = partition;
     this.log = log;
     this.#initialEnd = initialEnd;
+    this.#attachedTimestamp = attachedTimestamp;
     // A failover must report these records even if the source never responds to this process.
     if (log.endOffset < initialEnd) this.sourceEnd = initialEnd;
     this.lag = new LagTracker(completeAsOfMs);
@@ -99,10 +111,9 @@ export class PartitionCopy {
   /** Verifies the copy again. Call it after an error or a leader change, which can both hide a truncation. */
   restart(): void {
     this.hasResponse = false;
-    this.#isCompared = false;
     this.#empty.count = 0;
     if (this.step === 'unloaded') return;
-    this.step = this.#lastBatch === undefined ? 'copying' : 'verifying';
+    this.step = this.#end > Math.max(this.log.startOffset, this.#locatedStart) ? 'verifying' : 'copying';
   }
 
   /** Returns the position for the next fetch, or undefined if the partition must not be fetched now. */
@@ -124,7 +135,8 @@ export class PartitionCopy {
     if (this.nextFetch() === undefined || (data === undefined && !this.hasResponse)) return;
     if (data !== undefined && !this.#acceptHeader(data)) return;
     const bytes = data && concatRecords(data.records);
-    if (bytes !== undefined && bytes.length > 0) this.#copyBatches(bytes, sentMs, nowMs);
+    if (this.step === 'verifying' && this.#lastBatch === undefined) this.step = 'comparing';
+    else if (bytes !== undefined && bytes.length > 0) this.#copyBatches(bytes, sentMs, nowMs);
     else this.#onNoRecords(isIdle, nowMs);
     if (this.stop !== undefined || this.step !== 'copying' || this.#skipTo !== undefined) return;
     if (data !== undefined) this.sourceStart = data.logStartOffset;
@@ -137,6 +149,7 @@ export class PartitionCopy {
    */
   onLocated(start: number, end: number): void {
     this.sourceEnd = end;
+    this.#locatedStart = start;
     if (end < this.#end)
       return this.#diverge(`The source ends at offset ${end}, but the copy ends at offset ${this.#end}.`);
     if (start > this.#end) {
@@ -152,21 +165,12 @@ export class PartitionCopy {
     this.restart();
   }
 
-  /** Ends the step `comparing`. `offset` is that of a batch that differs. */
-  onCompared(offset: number | undefined): void {
-    if (offset !== undefined)
-      return this.#diverge(`The source's batch at offset ${offset} differs from the copy.`);
-    this.#isCompared = true;
-    this.step = 'verifying';
-  }
-
-  /**
-   * Called if the source lacks the last copied batch. Returns true if the step has changed to `comparing`.
-   */
-  #beginsComparing(): boolean {
-    if (this.step !== 'verifying' || this.#isCompared) return false;
-    this.step = 'comparing';
-    return true;
+  /** Ends the step `comparing`. */
+  onCompared({ isEndRemoved, difference }: Comparison, nowMs: number): void {
+    if (isEndRemoved && !this.#acceptCompaction(nowMs)) return;
+    if (difference === undefined) this.step = 'copying';
+    else if (difference.kind !== 'limit') this.#diverge(describeDifference(difference));
+    else this.stop = { reason: 'expired', message: `${describeDifference(difference)} ${RECOPY}` };
   }
 
   /** Returns false if the response has no usable records. */
@@ -235,12 +239,13 @@ export class PartitionCopy {
     const [baseOffset, nextOffset] = [batchBaseOffset(batch, 0), batchLastOffset(batch, 0) + 1];
     if (this.#skipTo !== undefined) this.#skip(Math.min(baseOffset, this.#skipTo));
     const overlapping = baseOffset < this.#end ? batchIdentity(batch) : undefined;
-    if (overlapping === undefined && this.#beginsComparing()) return false;
-    const wasVerifying = this.step === 'verifying';
-    this.step = 'copying';
-    if (overlapping !== undefined) {
-      if (!wasVerifying || !isSameBatch(overlapping, this.#lastBatch!))
-        this.#diverge(`The source's batch at offset ${baseOffset} differs from the copy.`);
+    if (this.step === 'verifying' || overlapping !== undefined) {
+      const outcome =
+        this.step !== 'verifying'
+          ? 'different'
+          : overlapping && compareBatches(overlapping, this.#lastBatch!);
+      if (outcome === 'different') this.#diverge(describeDifference({ kind: 'batch', offset: baseOffset }));
+      else this.step = outcome === 'same' ? 'copying' : 'comparing';
       return false;
     }
     if (nextOffset <= this.#end) return false;
@@ -261,13 +266,15 @@ export class PartitionCopy {
     if (this.#empty.count++ === 0) this.#empty.sourceEnd = this.sourceEnd;
     if (this.#empty.count < MAX_EMPTY_RESPONSES) return;
     this.#empty.count = 0;
-    if (this.#beginsComparing()) return;
+    if (this.step === 'verifying') {
+      this.step = 'comparing';
+      return;
+    }
     if (this.#skipTo !== undefined) this.#skip(this.#skipTo);
     if (this.#empty.sourceEnd > this.#end && !this.#acceptCompaction(nowMs)) return;
     this.log.extendTo(this.#empty.sourceEnd);
     this.#end = this.log.endOffset;
     this.#lastBatch = undefined;
-    this.step = 'copying';
   }
 
   #skip(offset: number): void {
@@ -283,10 +290,14 @@ export class PartitionCopy {
   #acceptCompaction(nowMs: number): boolean {
     const retentionMs = this.log.tombstoneRetentionMs ?? Infinity;
     const isEmpty = this.log.endOffset === this.log.startOffset;
-    if (isEmpty || nowMs - Math.max(this.lag.completeAsOfMs, this.#firstFetchMs) <= retentionMs) return true;
+    // The records of a topic that was writable can be much older than the mirror.
+    const sinceMs =
+      (this.#end < this.#initialEnd ? this.#attachedTimestamp : undefined) ??
+      Math.max(this.lag.completeAsOfMs, this.#firstFetchMs);
+    if (isEmpty || nowMs - sinceMs <= retentionMs) return true;
     const message =
       `The copy has lagged by more than the topic's delete.retention.ms of ${retentionMs}, and the source has ` +
-      `compacted records after offset ${this.#end - 1}. Tombstones or transaction markers may be missing.`;
+      `compacted records since. Tombstones or transaction markers may be missing.`;
     this.stop = { reason: 'expired', message: `${message} ${RECOPY}` };
     return false;
   }
@@ -295,3 +306,11 @@ export class PartitionCopy {
     this.stop = { reason: 'diverged', message: `${reason} The source was truncated or replaced. ${RECOPY}` };
   }
 }
+
+const describeDifference = ({ kind, offset }: NonNullable<Comparison['difference']>): string =>
+  ({
+    batch: `The source's batch at offset ${offset} differs from the copy.`,
+    own: `The source lacks the copy's record at offset ${offset}, and no later record replaces it.`,
+    source: `The copy lacks the source's record at offset ${offset}, and no later record replaces it.`,
+    limit: `The source has compacted the offsets from ${offset} on, which have too many keys to verify the copy.`,
+  })[kind];

@@ -2,15 +2,14 @@
 // backing off after errors, and sealing the log at the end.
 //
 // Invariant: a response is applied only if `version` is the same as when its request was built.
-import type { CallOptions } from '@moldau/client/admin';
 import { backoff, partitionKey } from '@moldau/primitives';
 import { newDescribedPartition } from '@moldau/protocol/messages/describe-mirrors';
 import type { OpenTransaction } from '@moldau/protocol/mirror';
 import type { Clock, Random } from '@moldau/runtime';
 import type { PartitionState, PartitionStatus } from '../admin.ts';
+import type { Comparison } from '../compare/log-comparer.ts';
 import { describeError } from '../finding.ts';
-import type { PartitionLeader, Site } from '../site/site.ts';
-import { findDifferentBatch } from './earlier-batch.ts';
+import type { PartitionLeader } from '../site/site.ts';
 import type { PartitionCopy } from './partition-copy.ts';
 
 const RETRY_BACKOFF = { initial: 50, max: 2000 };
@@ -102,12 +101,13 @@ export class PartitionTask {
     }
   }
 
-  async compare(site: Site, call: CallOptions): Promise<void> {
+  async compare(compareLogs: (source: PartitionLeader) => Promise<Comparison>): Promise<void> {
     const { copy, source, version } = this;
     try {
       if (source === undefined || copy.step !== 'comparing') return;
-      const offset = await findDifferentBatch(copy.log, site, source, call);
-      if (this.version === version) copy.onCompared(offset);
+      await copy.log.flush();
+      const comparison = await compareLogs(source);
+      if (this.version === version) copy.onCompared(comparison, this.#clock.now());
     } catch (error) {
       if (this.version === version) this.fail(describeError(error));
     } finally {

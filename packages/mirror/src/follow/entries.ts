@@ -12,7 +12,11 @@
 import { KafkaError } from '@moldau/client';
 import type { Acl, CallOptions, QuotaEntity } from '@moldau/client/admin';
 import { ErrorCode, errorName } from '@moldau/protocol';
-import type { DescribeMirrorsResponse, ExportedCredential } from '@moldau/protocol/messages/describe-mirrors';
+import type {
+  DescribeMirrorsResponse,
+  ExportedCredential,
+  OverriddenUser,
+} from '@moldau/protocol/messages/describe-mirrors';
 import { type Mirror, MirrorError } from '@moldau/protocol/mirror';
 import { describeError, finding, type Finding } from '../finding.ts';
 import type { Site } from '../site/site.ts';
@@ -28,11 +32,22 @@ interface EntryKind<Entry> {
   key(entry: Entry): string;
   /** Names an entry in messages. Default: its key. */
   describe?(entry: Entry): string;
-  read(site: Site, call: CallOptions): Promise<readonly Entry[]>;
+  read(site: Site, call: CallOptions): Promise<Listing<Entry>>;
   /** Returns why an entry of the source must not be copied. */
   exclude?(entry: Entry): string | undefined;
   /** Replaces `before` with `after`. Either can be undefined. Resolves to the errors. */
   write(context: FollowContext, changes: readonly Change<Entry>[]): Promise<readonly unknown[]>;
+}
+
+interface Listing<Entry> {
+  readonly entries: readonly Entry[];
+  /** Copies the rest of the source's response, after the entries. */
+  readonly finish?: (context: FollowContext) => Promise<void>;
+}
+
+interface User {
+  readonly name: string;
+  readonly credentials: readonly ExportedCredential[];
 }
 
 interface Change<Entry> {
@@ -63,7 +78,7 @@ const ACLS: EntryKind<Required<Acl>> = {
     ]),
   describe: ({ principal, permission, operation, resourceType, resourceName, pattern, host }) =>
     `"${principal} ${permission} ${operation} ${resourceType} ${resourceName}${pattern === 'prefixed' ? '*' : ''} from ${host}"`,
-  read: (site, call) => site.admin.acls.list({}, call),
+  read: async (site, call) => ({ entries: await site.admin.acls.list({}, call) }),
   exclude: ({ permission, principal, operation, resourceType }) =>
     permission === 'deny' && principal === 'User:*' && operation === 'write' && resourceType === 'topic'
       ? 'Such an ACL fences the source for a promotion, and would deny all writes here.'
@@ -75,15 +90,28 @@ const ACLS: EntryKind<Required<Acl>> = {
   },
 };
 
-const USERS: EntryKind<ExportedCredential> = {
+/** All credentials of a user are one entry. The source could otherwise add a password to a local user. */
+const USERS: EntryKind<User> = {
   name: 'user',
-  key: ({ user, mechanism }) => `${user} (SCRAM-SHA-${mechanism * 256})`,
-  read: async (site, call) => (await exportUsers(site, call)).users,
+  key: ({ name }) => name,
+  async read(site, call) {
+    const { users, overriddenUsers } = await exportUsers(site, call);
+    const sorted = users.toSorted((a, b) => a.mechanism - b.mechanism);
+    const entries = Array.from(
+      Map.groupBy(sorted, ({ user }) => user),
+      ([name, credentials]) => ({ name, credentials }),
+    );
+    return { entries, finish: (context) => copyOverrides(context, overriddenUsers) };
+  },
   async write({ target, mirror }, changes) {
     await target.apply(mirror.name, {
       kind: 'set-users',
-      added: listAdded(changes),
-      removed: listRemoved(changes),
+      added: listAdded(changes).flatMap(({ credentials }) => credentials),
+      removed: changes.flatMap(({ before, after }) =>
+        (before?.credentials ?? []).filter(
+          ({ mechanism }) => after?.credentials.some((each) => each.mechanism === mechanism) !== true,
+        ),
+      ),
     });
     return [];
   },
@@ -93,11 +121,12 @@ const QUOTAS: EntryKind<{ readonly entity: QuotaEntity; readonly values: Readonl
   {
     name: 'quota',
     key: ({ entity }) => JSON.stringify(entity),
-    read: async (site, call) =>
-      (await site.admin.quotas.describe({}, call)).map(({ entity, values }) => ({
+    read: async (site, call) => ({
+      entries: (await site.admin.quotas.describe({}, call)).map(({ entity, values }) => ({
         entity: sortKeys(Object.entries(entity)),
         values: sortKeys(Object.entries(values)),
       })),
+    }),
     async write({ local, call }, changes) {
       const requests = changes.map(({ before, after }) => ({
         entity: (after ?? before)!.entity,
@@ -115,13 +144,14 @@ const GROUP_CONFIGS: EntryKind<{ readonly name: string; readonly values: Readonl
     async read({ admin }, call) {
       const resources = await admin.configs.listResources({ ...call, types: ['group'] });
       const described = (await admin.configs.describe(resources, call)).orThrow();
-      return described.flatMap((configs, index) => {
+      const entries = described.flatMap((configs, index) => {
         const own = [...configs.values()].filter(
           ({ source, value, readOnly }) => source === 'group' && value !== null && !readOnly,
         );
         const values = sortKeys(own.map(({ name, value }) => [name, value!]));
         return own.length === 0 ? [] : [{ name: resources[index]!.name, values }];
       });
+      return { entries };
     },
     async write({ local, call }, changes) {
       const requests = changes.map(({ before, after }) => ({
@@ -140,7 +170,6 @@ export async function copyEntries(context: FollowContext): Promise<Finding[]> {
   for (const kind of listKinds(context.mirror)) {
     try {
       await copyKind(context, kind, findings);
-      if (kind === USERS) await copyOverrides(context);
     } catch (error) {
       if (!hasNoAcls(context.mirror, kind, error))
         findings.push(finding('entry-failed', `The ${kind.name}s cannot be copied: ${describeError(error)}`));
@@ -159,9 +188,9 @@ export async function findDivergentEntries(
   const { source, local, target, mirror, call } = context;
   const divergent = new Map<string, Finding>();
   for (const kind of listKinds(mirror)) {
-    const read = (site: Site): Promise<readonly unknown[]> =>
+    const read = (site: Site): Promise<Listing<unknown>> =>
       kind.read(site, call).catch((error: unknown) => {
-        if (hasNoAcls(mirror, kind, error)) return [];
+        if (hasNoAcls(mirror, kind, error)) return { entries: [] };
         throw new MirrorError(
           ErrorCode.INVALID_REQUEST,
           `The ${kind.name}s cannot be compared: ${describeError(error)}`,
@@ -172,7 +201,7 @@ export async function findDivergentEntries(
       const isKept =
         target.image.mirroredEntries.has(key) ||
         kind.exclude?.(entry) !== undefined ||
-        (kind === USERS && target.image.startupUsers.has((entry as ExportedCredential).user));
+        (kind === USERS && target.image.startupUsers.has((entry as User).name));
       if (isKept || JSON.stringify(entry) === JSON.stringify(wanted.get(key))) continue;
       const difference = wanted.has(key) ? 'differs from the one in' : 'is not in';
       divergent.set(
@@ -194,7 +223,7 @@ const listKinds = ({ definition: { acls, standby } }: Mirror): readonly EntryKin
 const hasNoAcls = ({ definition }: Mirror, kind: EntryKind<unknown>, error: unknown): boolean =>
   kind === ACLS && !definition.acls && error instanceof KafkaError && error.code === 'SECURITY_DISABLED';
 
-const indexEntries = <Entry>(kind: EntryKind<Entry>, entries: readonly Entry[]): Map<string, Entry> =>
+const indexEntries = <Entry>(kind: EntryKind<Entry>, { entries }: Listing<Entry>): Map<string, Entry> =>
   new Map(entries.map((entry) => [`${kind.name} ${kind.key(entry)}`, entry]));
 
 const describeEntry = <Entry>(kind: EntryKind<Entry>, entry: Entry): string =>
@@ -208,7 +237,8 @@ async function copyKind<Entry>(
   const { source, local, target, mirror, call } = context;
   const prefix = `${kind.name} `;
 
-  const wanted = indexEntries(kind, await kind.read(source, call));
+  const listing = await kind.read(source, call);
+  const wanted = indexEntries(kind, listing);
   const current = indexEntries(
     kind,
     await kind.read(local, call).catch((error: unknown) => {
@@ -256,6 +286,7 @@ async function copyKind<Entry>(
       .map(({ key }) => key);
     if (removed.length > 0) await target.apply(mirror.name, { kind: 'claim', added: [], removed });
   }
+  await listing.finish?.(context);
 }
 
 async function exportUsers(site: Site, call: CallOptions): Promise<DescribeMirrorsResponse> {
@@ -270,8 +301,10 @@ async function exportUsers(site: Site, call: CallOptions): Promise<DescribeMirro
  * Copies the revocations of passwords in `sasl.jaas.config`. They are never undone, so they need no claims.
  * The users that this cluster creates at startup keep their own passwords.
  */
-async function copyOverrides({ source, target, mirror, call }: FollowContext): Promise<void> {
-  const { overriddenUsers } = await exportUsers(source, call);
+async function copyOverrides(
+  { target, mirror }: FollowContext,
+  overriddenUsers: readonly OverriddenUser[],
+): Promise<void> {
   const { staticOverrides, startupUsers } = target.image;
   const missing = overriddenUsers.filter(
     ({ user, isRemoved }) =>

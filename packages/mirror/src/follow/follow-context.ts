@@ -51,3 +51,11 @@ export async function identifySource({
     "The source's address leads to this cluster itself. Give the mirror an address that always leads to the source.",
   );
 }
+
+/** Maps each topic that is a read-only copy in the source to the cluster id of that copy's source. */
+export const listSourceCopies = (moldau: DescribeMirrorsResponse | undefined): ReadonlyMap<string, string> =>
+  new Map(
+    moldau?.mirrors.flatMap(({ topics, sourceClusterId }) =>
+      topics.map(({ name }) => [name, sourceClusterId] as const),
+    ),
+  );

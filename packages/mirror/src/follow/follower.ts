@@ -6,21 +6,20 @@
 // - Nothing is copied from another cluster than the one that the mirror was created for.
 // - A source that has lost all mirrored topics causes no deletion of offsets, users or ACLs.
 import { ErrorCode } from '@moldau/protocol';
-import type { DescribeMirrorsResponse } from '@moldau/protocol/messages/describe-mirrors';
 import { MirrorError } from '@moldau/protocol/mirror';
 import { otherClusterMessage } from '../copy/copier.ts';
 import { finding, type Finding } from '../finding.ts';
-import type { SiteMetadata, TopicMetadata } from '../site/site.ts';
+import type { SiteMetadata } from '../site/site.ts';
 import { copyEntries } from './entries.ts';
-import { type FollowContext, identifySource, listMirroredTopics } from './follow-context.ts';
+import {
+  type FollowContext,
+  identifySource,
+  listMirroredTopics,
+  listSourceCopies,
+} from './follow-context.ts';
 import { copyGroupOffsets, type GroupOffsets } from './group-offsets.ts';
 import { ShareFollower } from './share-follower.ts';
-import { type FollowOptions, selectTopics, TopicFollower } from './topic-follower.ts';
-
-const CIRCULAR =
-  'The source\'s topic is a copy of this cluster\'s. Exclude it with "moldau mirror update --exclude".';
-
-const COPY_EPOCHS_INTERVAL_MS = 3_600_000;
+import { type FollowOptions, TopicFollower } from './topic-follower.ts';
 
 export interface SourceView {
   readonly metadata: SiteMetadata;
@@ -35,7 +34,6 @@ export interface SourceView {
 export class Follower {
   readonly #topics = new TopicFollower();
   readonly #shares = new ShareFollower();
-  #copyEpochsReadMs = -Infinity;
 
   /** @throws KafkaError or MirrorError if the source cannot be used */
   async followTopics(context: FollowContext, options: FollowOptions = {}): Promise<SourceView> {
@@ -49,18 +47,8 @@ export class Follower {
     const isMoldau = moldau !== undefined;
     if (isMoldau)
       await target.apply(mirror.name, { kind: 'separate-producer-ids', sourceNextId: moldau.nextProducerId });
-    const circular = findCircularTopics(context, metadata, moldau);
-    const others = new Map([...metadata.topics].filter(([name]) => !circular.has(name)));
-    const nowMs = context.clock.monotonic();
-    if (options.readsConfigs === true || nowMs - this.#copyEpochsReadMs >= COPY_EPOCHS_INTERVAL_MS)
-      this.#copyEpochsReadMs = nowMs;
-    else hideEpochsOfCopies(context, others, moldau);
-    const findings = await this.#topics.follow(
-      context,
-      { ...metadata, topics: others },
-      { ...options, isMoldau },
-    );
-    for (const topic of circular) findings.push(finding('topic-skipped', CIRCULAR, { topic }));
+    const copies = listSourceCopies(moldau);
+    const findings = await this.#topics.follow(context, metadata, { ...options, isMoldau, copies });
     const mirrored = listMirroredTopics(context);
     const topics = new Set(
       mirrored.filter(
@@ -89,46 +77,5 @@ export class Follower {
     const entries = await copyEntries(context);
     const { findings, offsets } = await copyGroupOffsets(context, topics, isStable);
     return { findings: [...entries, ...findings, ...(await this.#shares.follow(context, topics))], offsets };
-  }
-}
-
-/**
- * Lists the selected topics that the source mirrors from this cluster. After a deletion here, such a topic
- * would return as a read-only copy of its own copy.
- */
-function findCircularTopics(
-  context: FollowContext,
-  metadata: SiteMetadata,
-  moldau: DescribeMirrorsResponse | undefined,
-): Set<string> {
-  const { clusterId, mirroredTopics } = context.target.image;
-  // All clusters in a chain of standbys have the same id.
-  if (moldau === undefined || metadata.clusterId === clusterId) return new Set();
-  const copies = new Set(
-    moldau.mirrors
-      .filter(({ sourceClusterId }) => sourceClusterId === clusterId)
-      .flatMap(({ topics }) => topics.map(({ name }) => name)),
-  );
-  return new Set(
-    selectTopics(context, metadata)
-      .map(({ name }) => name)
-      .filter((name) => copies.has(name) && !mirroredTopics.has(name)),
-  );
-}
-
-/**
- * Keeps this cluster from following the leader epochs of topics that are copies in the source too. No batch
- * has those epochs. In a cycle of mirrors, the clusters would outbid each other until the epochs run out.
- */
-function hideEpochsOfCopies(
-  { target: { image } }: FollowContext,
-  topics: Map<string, TopicMetadata>,
-  moldau: DescribeMirrorsResponse | undefined,
-): void {
-  for (const { name } of moldau?.mirrors.flatMap((mirror) => mirror.topics) ?? []) {
-    const topic = topics.get(name);
-    if (topic === undefined || !image.mirroredTopics.has(name)) continue;
-    if (topic.partitions.length !== image.topics.get(name)!.partitions.length) continue;
-    topics.set(name, { ...topic, partitions: topic.partitions.map((each) => ({ ...each, leaderEpoch: 0 })) });
   }
 }

@@ -6,7 +6,7 @@
 import { sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { MirrorError } from '@moldau/protocol/mirror';
-import { describeMirrors, type TopicStatus } from '../admin.ts';
+import { describeMirroredTopics, type TopicStatus } from '../admin.ts';
 import { describeError, finding, type Finding, type MirrorLogger } from '../finding.ts';
 import { listMirroredTopics, type LocalContext } from './follow-context.ts';
 import { renewGroupOffsets } from './group-offsets.ts';
@@ -66,10 +66,8 @@ async function readSealedTopics(
   { target, local, mirror, call }: LocalContext,
   closing: ReadonlySet<string>,
 ): Promise<TopicStatus[]> {
-  const status = (await describeMirrors(local.cluster, { ...call, timeout: 2000 })).find(
-    ({ name }) => name === mirror.name,
-  );
-  const reported = new Map(status?.topics.map((topic) => [topic.name, topic]));
+  const topics = await describeMirroredTopics(local.cluster, mirror.name, { ...call, timeout: 2000 });
+  const reported = new Map(topics.map((topic) => [topic.name, topic]));
   // A topic can be deleted while it is closing.
   return [...closing]
     .filter((name) => target.image.mirroredTopics.has(name))

@@ -17,6 +17,7 @@ const TOPICS_PER_CHANGE = 50;
 const TOPICS_PER_REQUEST = 500;
 /** A change of a leader epoch matters only when it approaches the copy's. */
 const EPOCH_STEP = 1000;
+const COPY_EPOCHS_INTERVAL_MS = 3_600_000;
 
 interface FollowedTopic {
   /** The topic's state on both clusters after the last change. */
@@ -32,7 +33,11 @@ export interface FollowOptions {
   readonly existing?: ReadonlyMap<string, SourceTopic['existing']>;
 }
 
-type Options = FollowOptions & { readonly isMoldau: boolean };
+interface Options extends FollowOptions {
+  readonly isMoldau: boolean;
+  /** The result of `listSourceCopies`. */
+  readonly copies: ReadonlyMap<string, string>;
+}
 
 export class TopicFollower {
   #followed = new Map<string, FollowedTopic>();
@@ -44,7 +49,8 @@ export class TopicFollower {
     const nowMs = context.clock.monotonic();
     const readsConfigs = options.readsConfigs === true || nowMs - this.#configsReadMs >= CONFIGS_INTERVAL_MS;
     const due = selected.filter(
-      (topic) => readsConfigs || this.#followed.get(topic.name)?.shape !== describeShape(context, topic),
+      (topic) =>
+        readsConfigs || this.#followed.get(topic.name)?.shape !== describeShape(context, topic, options),
     );
     for (let from = 0; from < due.length; from += TOPICS_PER_REQUEST)
       await this.#followSome(context, due.slice(from, from + TOPICS_PER_REQUEST), options);
@@ -56,8 +62,9 @@ export class TopicFollower {
   async #followSome(
     context: FollowContext,
     topics: readonly TopicMetadata[],
-    { existing, isMoldau }: Options,
+    options: Options,
   ): Promise<void> {
+    const { existing, isMoldau } = options;
     const { source, target, mirror, call } = context;
     const resources = topics.map(({ name }) => ({ type: 'topic' as const, name }));
     const added = topics.filter(({ name }) => !target.image.mirroredTopics.has(name));
@@ -81,7 +88,7 @@ export class TopicFollower {
           ? undefined
           : `The source reports ${errorName(errorCode)} for the topic.`) ??
         (error && `The topic's configs cannot be read: ${describeError(error)}`) ??
-        (isMoldau ? undefined : checkSchedules(context, name)) ??
+        (isMoldau ? checkCircular(context, name, options) : checkSchedules(context, name)) ??
         endOffsets.find((end) => typeof end === 'string');
       if (problem !== undefined) {
         this.#followed.set(name, {
@@ -94,7 +101,8 @@ export class TopicFollower {
       const configs = toConfigs(value!);
       const before = this.#followed.get(name);
       const isUnchanged =
-        before?.shape === describeShape(context, topic) && before.configs === JSON.stringify(configs);
+        before?.shape === describeShape(context, topic, options) &&
+        before.configs === JSON.stringify(configs);
       // A topic that was skipped is retried, because a limit of this cluster may have changed.
       if (isUnchanged && !before.findings.some(({ isBlocking }) => isBlocking)) continue;
       const leaderEpochs = partitions.map(({ leaderEpoch }) => leaderEpoch);
@@ -112,7 +120,7 @@ export class TopicFollower {
       });
       for (const [topic, { name, configs }] of part)
         this.#followed.set(name, {
-          shape: describeShape(context, topic),
+          shape: describeShape(context, topic, options),
           configs: JSON.stringify(configs),
           findings: notices.flatMap((each) =>
             each.topic === name ? [finding(each.kind, each.message, each)] : [],
@@ -148,12 +156,30 @@ function checkSchedules({ selection, target }: FollowContext, name: string): str
   );
 }
 
-const describeShape = ({ target }: FollowContext, { name, id, partitions }: TopicMetadata): string =>
-  [
-    id,
-    target.image.topics.get(name)?.id,
-    ...partitions.map(({ leaderEpoch }) => Math.floor(leaderEpoch / EPOCH_STEP)),
-  ].join();
+/** After a deletion here, a topic that the source mirrors from this cluster would return as a copy. */
+function checkCircular(
+  { target, mirror }: FollowContext,
+  name: string,
+  { copies }: Options,
+): string | undefined {
+  const { clusterId, mirroredTopics } = target.image;
+  // All clusters in a chain of standbys have the same id.
+  if (copies.get(name) !== clusterId || mirror.sourceClusterId === clusterId || mirroredTopics.has(name))
+    return undefined;
+  return 'The source\'s topic is a copy of this cluster\'s. Exclude it with "moldau mirror update --exclude".';
+}
+
+function describeShape(
+  { target, clock }: FollowContext,
+  { name, id, partitions }: TopicMetadata,
+  { copies }: Options,
+): string {
+  // No batch has the leader epoch of a copy. In a cycle of mirrors, the clusters would outbid each other.
+  const epochs = copies.has(name)
+    ? [partitions.length, `hour ${Math.floor(clock.monotonic() / COPY_EPOCHS_INTERVAL_MS)}`]
+    : partitions.map(({ leaderEpoch }) => Math.floor(leaderEpoch / EPOCH_STEP));
+  return [id, target.image.topics.get(name)?.id, ...epochs].join();
+}
 
 const toConfigs = (entries: ReadonlyMap<string, ConfigEntry>): SourceTopic['configs'] =>
   [...entries.values()].flatMap(({ name, value, source }) =>

@@ -5,13 +5,18 @@
 import { ErrorCode } from '@moldau/protocol';
 import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
 import { type Mirror, MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
-import { describeError, finding, type Finding } from '../finding.ts';
+import { describeError, finding, type Finding, invalidRequest } from '../finding.ts';
 import { findDivergentEntries } from '../follow/entries.ts';
-import { identifySource } from '../follow/follow-context.ts';
+import { identifySource, listSourceCopies } from '../follow/follow-context.ts';
 import { Selection } from '../follow/selection.ts';
 import { selectTopics } from '../follow/topic-follower.ts';
 import { connectSource, type MirrorEnvironment } from '../running-mirror.ts';
-import { describeSecurity, type SourceConfig, toSourceConfig } from '../site/source-options.ts';
+import {
+  describeSecurity,
+  listSecurityNotes,
+  type SourceConfig,
+  toSourceConfig,
+} from '../site/source-options.ts';
 import { findDivergence } from './divergence.ts';
 
 const ONLY_HERE =
@@ -40,14 +45,13 @@ export async function defineMirror(
   request: AlterMirrorRequest,
   before: Mirror | undefined,
 ): Promise<MirrorPlan> {
-  const { target, local } = environment;
+  const { target, local, clock } = environment;
   const { name, definition, timeoutMs } = request;
-  const invalid = (message: string): MirrorError => new MirrorError(ErrorCode.INVALID_REQUEST, message);
   if (!NAME.test(name))
-    throw invalid('The name of a mirror has 1 to 64 letters, digits, dots, dashes or underscores.');
+    throw invalidRequest('The name of a mirror has 1 to 64 letters, digits, dots, dashes or underscores.');
   if (definition === null || (request.source === null && before === undefined))
-    throw invalid('The request needs a definition and a source.');
-  if (definition.maxBytesPerSecond < 0) throw invalid('The rate limit must not be negative.');
+    throw invalidRequest('The request needs a definition and a source.');
+  if (definition.maxBytesPerSecond < 0) throw invalidRequest('The rate limit must not be negative.');
   const selection = new Selection(definition, target);
   // A request replaces the whole source, so that stored credentials are never sent to another address.
   const config =
@@ -56,7 +60,7 @@ export async function defineMirror(
       : toSourceConfig(request.source);
   const source = connectSource(name, config, environment);
   try {
-    const context = { source, local, call: { timeout: timeoutMs } };
+    const context = { source, local, clock, call: { timeout: timeoutMs } };
     const metadata = await source
       .metadata('all', { timeout: Math.min(timeoutMs, CONNECT_TIMEOUT_MS) })
       .catch((cause: unknown) => {
@@ -65,11 +69,11 @@ export async function defineMirror(
       });
     const moldau = await identifySource(context);
     if (definition.standby && moldau === undefined)
-      throw invalid(
+      throw invalidRequest(
         '--standby needs a Moldau source, because Kafka does not reveal the secrets of its users.',
       );
     if (before !== undefined && metadata.clusterId !== before.sourceClusterId)
-      throw invalid(
+      throw invalidRequest(
         `The address leads to the cluster ${metadata.clusterId}, but the mirror copies ${before.sourceClusterId}.`,
       );
     const mirror: Mirror = {
@@ -91,10 +95,10 @@ export async function defineMirror(
     const writable = selected.filter(
       (topic) => localTopics.has(topic.name) && !mirroredTopics.has(topic.name),
     );
-    const readOnly = new Set(moldau?.mirrors.flatMap(({ topics }) => topics.map((topic) => topic.name)));
+    const readOnly = listSourceCopies(moldau);
     const circular = writable.find((topic) => readOnly.has(topic.name));
     if (circular !== undefined)
-      throw invalid(
+      throw invalidRequest(
         `The source's topic ${circular.name} is itself a read-only copy, so no cluster could write to it. Run ` +
           '"moldau mirror failover" or "moldau mirror promote" on the source first.',
       );
@@ -104,10 +108,11 @@ export async function defineMirror(
       : new Map<string, Finding>();
     for (const each of entries.values()) findings.push(each);
     if (isRelated)
-      for (const topic of localTopics.keys()) {
-        const isOwn = !metadata.topics.has(topic) && !mirroredTopics.has(topic) && !topic.startsWith('__');
+      for (const { name: topic, isInternal } of (await local.metadata('all', context.call)).topics.values()) {
+        const isOwn = !metadata.topics.has(topic) && !mirroredTopics.has(topic) && !isInternal;
         if (isOwn && selection.hasTopic(topic)) findings.push(finding('only-here', ONLY_HERE, { topic }));
       }
+    findings.push(...listSecurityNotes(config, definition.standby));
     if (selected.length === 0)
       findings.push(finding('note', "No topic that the mirror's user may describe matches yet."));
     return {

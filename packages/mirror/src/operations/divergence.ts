@@ -4,16 +4,16 @@
 //   this cluster   [ epoch 0: 0..99 ][ epoch 0: 100..104 ]        100..104 are divergent
 //   source         [ epoch 0: 0..99 ][ epoch 20000: 100..180 ]
 //
-// The leader epochs give the end of the common prefix (KIP-279). The batch before it is then compared,
-// because unrelated topics have equal epochs too. If compaction has removed it, an equal topic id or an
-// earlier batch shows that the topics are related.
+// The leader epochs give the end of the common prefix (KIP-279). A LogComparer then checks that prefix,
+// because unrelated and restored topics have equal epochs too. If compaction has left no batch in both logs,
+// only an equal topic id shows that the topics are related.
 //
 // Invariant: records count as common only with evidence. Without it, they are reported as divergent.
 import { forEachConcurrent, partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import { MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
-import { batchLeaderEpoch, batchNextOffset } from '@moldau/protocol/records';
-import { batchIdentity, isSameBatch } from '../copy/batch-identity.ts';
+import { batchLeaderEpoch, batchMaxTimestamp } from '@moldau/protocol/records';
+import { LogComparer } from '../compare/log-comparer.ts';
 import { finding, type Finding } from '../finding.ts';
 import type { FollowContext } from '../follow/follow-context.ts';
 import type { PartitionLeader, Site, TopicMetadata } from '../site/site.ts';
@@ -21,10 +21,8 @@ import type { PartitionLeader, Site, TopicMetadata } from '../site/site.ts';
 const CONCURRENT_PARTITIONS = 32;
 /** Each round of the epoch search lowers the epoch, and a real log needs few. */
 const MAX_EPOCH_ROUNDS = 100;
-/** Each round of the search for a batch that both logs have skips a gap in one of them. */
-const MAX_BATCH_ROUNDS = 100;
 
-type CompareContext = Pick<FollowContext, 'source' | 'local' | 'call'>;
+type CompareContext = Pick<FollowContext, 'source' | 'local' | 'clock' | 'call'>;
 
 /** A partition on one cluster. */
 interface Log {
@@ -63,11 +61,17 @@ export async function findDivergence(
   const sourceIds = new Map(topics.map(({ name, id }) => [name, id]));
   const ownIds = new Map(own.map(({ name, id }) => [name, id]));
   const findings: Finding[] = [];
+  const comparer = new LogComparer(context.clock);
+  const timestamps = new Map<string, Record<number, number>>(own.map(({ name }) => [name, {}]));
   let isRelated = false;
   await forEachConcurrent(ownLogs, CONCURRENT_PARTITIONS, async ([key, log]) => {
     const other = sourceLogs.get(key);
     const isSameTopic = sourceIds.get(log.at.topic) === ownIds.get(log.at.topic);
-    const common = other === undefined ? 0 : await findCommonEnd(context, log, other, isSameTopic);
+    const [last] = log.start < log.end ? (await local.reader(log.at, call)(log.end - 1, 1)).batches : [];
+    if (last !== undefined) timestamps.get(log.at.topic)![log.at.partition] = batchMaxTimestamp(last, 0);
+    const lastEpoch = last === undefined ? log.at.leaderEpoch : batchLeaderEpoch(last, 0);
+    const common =
+      other === undefined ? 0 : await findCommonEnd(log, other, { lastEpoch, isSameTopic, comparer, call });
     isRelated ||= isSameTopic || common > log.start;
     if (other !== undefined && common >= log.end) return;
     const from = Math.max(common, log.start);
@@ -79,7 +83,12 @@ export async function findDivergence(
   });
   const divergent = new Set(findings.map(({ topic }) => topic));
   const existing = new Map<string, SourceTopic['existing']>(
-    own.map(({ name, id }) => [name, { action: divergent.has(name) ? 'replace' : 'attach', id }]),
+    own.map(({ name, id }) => [
+      name,
+      divergent.has(name)
+        ? { action: 'replace', id }
+        : { action: 'attach', id, timestamps: timestamps.get(name)! },
+    ]),
   );
   return {
     existing,
@@ -118,16 +127,22 @@ async function readLogs(
 
 /** Returns the offset before which both logs are the same. */
 async function findCommonEnd(
-  { call }: CompareContext,
   own: Log,
   other: Log,
-  isSameTopic: boolean,
+  {
+    lastEpoch,
+    isSameTopic,
+    comparer,
+    call,
+  }: Pick<CompareContext, 'call'> & {
+    readonly lastEpoch: number;
+    readonly isSameTopic: boolean;
+    readonly comparer: LogComparer;
+  },
 ): Promise<number> {
   let common = Math.min(own.end, other.end);
   if (own.start === own.end) return common;
-  const last = await own.site.readBatch(own.at, own.end - 1, call);
-  let epoch = last === undefined ? own.at.leaderEpoch : batchLeaderEpoch(last, 0);
-  for (let round = 0; ; round++) {
+  for (let epoch = lastEpoch, round = 0; ; round++) {
     const theirs = await other.site.epochEnd(other.at, epoch, call);
     if (theirs.endOffset < 0 || round === MAX_EPOCH_ROUNDS) return 0;
     const ours = await own.site.epochEnd(own.at, theirs.leaderEpoch, call);
@@ -139,31 +154,15 @@ async function findCommonEnd(
   // A source that has deleted the epoch reports its log start offset instead, which proves nothing.
   if (common <= other.start)
     return isSameTopic && other.start === own.end && other.start === other.end ? common : 0;
-  const isEqual =
-    (await compareBatches([own, other], common - 1, common, call)) ??
-    (isSameTopic || (await compareBatches([own, other], Math.max(own.start, other.start), common, call)));
-  return isEqual === true ? common : 0;
-}
-
-/**
- * Compares the first batch from `from` up to `to` that compaction has left in both logs. Resolves to
- * undefined if it finds none.
- */
-async function compareBatches(
-  logs: readonly [Log, Log],
-  from: number,
-  to: number,
-  call: CompareContext['call'],
-): Promise<boolean | undefined> {
-  for (let offset = from, round = 0; offset < to && round < MAX_BATCH_ROUNDS; round++) {
-    const batches = await Promise.all(logs.map(({ site, at }) => site.readBatch(at, offset, call)));
-    const starts = batches.map((batch) => {
-      if (batch === undefined) return to;
-      return batchIdentity(batch)?.baseOffset ?? batchNextOffset(batch, 0);
-    });
-    if (Math.max(...starts) <= offset)
-      return isSameBatch(batchIdentity(batches[0]!)!, batchIdentity(batches[1]!)!);
-    offset = Math.max(...starts);
-  }
-  return undefined;
+  const start = Math.max(own.start, other.start);
+  const { commonEnd, difference } = await comparer.compare({
+    own: own.site.reader(own.at, call),
+    source: other.site.reader(other.at, call),
+    start,
+    end: common,
+  });
+  if (difference?.kind === 'batch' || (commonEnd === undefined && !isSameTopic)) return 0;
+  // A divergent record after `common` can have replaced one that the source still has.
+  const isExplained = difference === undefined || (difference.kind === 'source' && common < own.end);
+  return isExplained ? common : (commonEnd ?? 0);
 }

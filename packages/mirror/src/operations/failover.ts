@@ -1,7 +1,7 @@
 // The unplanned cut-over, for a source that is gone. It reports what the copy is known or likely to lack.
 //
 // Invariant: no step sends a request to the source, and no finding prevents the failover.
-import { describeMirrors, lagRecords, STOPPED_STATES, type TopicStatus } from '../admin.ts';
+import { describeMirroredTopics, lagRecords, STOPPED_STATES, type TopicStatus } from '../admin.ts';
 import { finding, type Finding } from '../finding.ts';
 import { listMirroredTopics } from '../follow/follow-context.ts';
 import { releaseClosingTopics } from '../follow/release.ts';
@@ -18,9 +18,11 @@ export async function failover(cutOver: CutOver): Promise<CutOverResult> {
   const { local, mirror, clock, call } = context;
   const topics = listMirroredTopics(context).filter(isSelected);
   const nowMs = clock.now();
-  const mirrors = await describeMirrors(local.cluster, { ...call, timeout: STATUS_TIMEOUT_MS });
-  const before =
-    mirrors.find(({ name }) => name === mirror.name)?.topics.filter(({ name }) => isSelected(name)) ?? [];
+  const all = await describeMirroredTopics(local.cluster, mirror.name, {
+    ...call,
+    timeout: STATUS_TIMEOUT_MS,
+  });
+  const before = all.filter(({ name }) => isSelected(name));
   const { lastCopy } = running;
   const findings = [
     ...listMissing(before, nowMs),

@@ -9,7 +9,7 @@
 // - Until the topics close, the mirror keeps following, so a rejected promotion can be repeated.
 import { partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
-import { describeMirrors, STOPPED_STATES } from '../admin.ts';
+import { describeMirroredTopics, STOPPED_STATES } from '../admin.ts';
 import { describeError, finding, type Finding, listSome } from '../finding.ts';
 import { type FollowContext, listMirroredTopics } from '../follow/follow-context.ts';
 import type { SourceView } from '../follow/follower.ts';
@@ -153,8 +153,8 @@ async function awaitCopy(
   const sourcePartitions = Map.groupBy(ends.partitions, ({ topic }) => topic);
   for (;;) {
     const maxAgeMs = clock.monotonic() - sinceMs;
-    const status = (await describeMirrors(local.cluster, call)).find(({ name }) => name === mirror.name);
-    const reported = new Map(status?.topics.map(({ name, partitions }) => [name, partitions]));
+    const status = await describeMirroredTopics(local.cluster, mirror.name, call);
+    const reported = new Map(status.map(({ name, partitions }) => [name, partitions]));
     let isHopeless = false;
     const findings = topics.flatMap((topic): Finding[] => {
       const partitions = reported.get(topic) ?? [];

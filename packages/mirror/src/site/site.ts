@@ -76,6 +76,15 @@ export interface SiteMetadata {
 /** An offset, or the reason why it is unknown, for each `partitionKey`. */
 export type Offsets = ReadonlyMap<string, number | string>;
 
+/**
+ * Reads from the batch that contains `offset`, or else from the next one. The offset must be in the log. The
+ * first batch can exceed `maxBytes`. `endOffset` is the high watermark.
+ */
+export type ReadLog = (
+  offset: number,
+  maxBytes: number,
+) => Promise<{ readonly batches: readonly Uint8Array[]; readonly endOffset: number }>;
+
 export class Site {
   readonly cluster: OpenCluster;
   readonly admin: Admin;
@@ -228,28 +237,42 @@ export class Site {
     return offsets;
   }
 
-  /** Returns the batch that contains `offset`, or else the next one. The offset must be in the log. */
-  async readBatch(at: PartitionLeader, offset: number, call: CallOptions): Promise<Uint8Array | undefined> {
-    const { topic, partition, leader } = at;
-    const partitions = [newFetchPartition({ partition, fetchOffset: offset, partitionMaxBytes: 1 })];
-    const request = newFetchRequest({
-      minBytes: 1,
-      maxWaitMs: 2000,
-      topics: [{ topic, topicId: ZERO_UUID, partitions }],
-    });
-    const { responses } = await this.request(
-      leader,
-      FETCH,
-      request,
-      (response) => response.errorCode || response.responses[0]?.partitions[0]?.errorCode,
-      { ...call, maxVersion: FETCH_BY_NAME_VERSION },
-    );
-    const bytes = concatRecords(responses[0]?.partitions[0]?.records ?? null);
-    if (bytes.length === 0) return undefined;
-    const failure = checkBatch(bytes, 0, bytes.length, 'log');
-    if (failure === undefined) return bytes.subarray(0, batchEnd(bytes, 0));
-    const message = `The batch at offset ${offset} of ${topic}-${partition} is invalid (${failure}).`;
-    throw new MirrorError(ErrorCode.CORRUPT_MESSAGE, message);
+  /** Returns a function that reads the partition with `read_uncommitted`. */
+  reader({ topic, partition, leader }: Omit<PartitionLeader, 'leaderEpoch'>, call: CallOptions): ReadLog {
+    return async (offset, maxBytes) => {
+      const partitions = [newFetchPartition({ partition, fetchOffset: offset, partitionMaxBytes: maxBytes })];
+      const request = newFetchRequest({
+        minBytes: 1,
+        maxWaitMs: 2000,
+        topics: [{ topic, topicId: ZERO_UUID, partitions }],
+      });
+      const { responses } = await this.request(
+        leader,
+        FETCH,
+        request,
+        // A broker that enforces a quota omits the partition.
+        (response) =>
+          response.errorCode ||
+          (response.responses[0]?.partitions[0]?.errorCode ?? ErrorCode.THROTTLING_QUOTA_EXCEEDED),
+        { ...call, maxVersion: FETCH_BY_NAME_VERSION },
+      );
+      const { records, highWatermark } = responses[0]!.partitions[0]!;
+      const [bytes, batches] = [concatRecords(records), [] as Uint8Array[]];
+      // A response can end with a part of a batch.
+      for (
+        let at = 0;
+        at < bytes.length && (at === 0 || batchEnd(bytes, at) >= 0);
+        at = batchEnd(bytes, at)
+      ) {
+        const failure = checkBatch(bytes, at, bytes.length, 'log');
+        if (failure !== undefined) {
+          const message = `A batch from offset ${offset} on in ${topic}-${partition} is invalid (${failure}).`;
+          throw new MirrorError(ErrorCode.CORRUPT_MESSAGE, message);
+        }
+        batches.push(bytes.subarray(at, batchEnd(bytes, at)));
+      }
+      return { batches, endOffset: highWatermark };
+    };
   }
 
   /** Returns the largest epoch up to `leaderEpoch` and its end offset, or -1 for both (KIP-101). */

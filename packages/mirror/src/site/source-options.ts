@@ -2,10 +2,9 @@
 //
 // Invariant: no message or description contains a password, a token or a private key.
 import type { ConnectOptions } from '@moldau/client';
-import { ErrorCode } from '@moldau/protocol';
 import type { MirrorSasl, MirrorSource } from '@moldau/protocol/messages/alter-mirror';
-import { MirrorError } from '@moldau/protocol/mirror';
 import type { Clock } from '@moldau/runtime';
+import { finding, type Finding, invalidRequest } from '../finding.ts';
 
 const PASSWORD_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] as const;
 const MAX_STORED_LENGTH = 512 * 1024;
@@ -38,20 +37,20 @@ export function sourceOptions({ brokers, tls, sasl }: SourceConfig, clock: Clock
 
 /** @throws MirrorError if the source is invalid. The client checks the addresses and the certificates. */
 export function toSourceConfig({ brokers, tls, sasl }: MirrorSource): SourceConfig {
-  const invalid = (message: string): MirrorError => new MirrorError(ErrorCode.INVALID_REQUEST, message);
-  if (brokers.length > MAX_BROKERS) throw invalid(`A source can have at most ${MAX_BROKERS} addresses.`);
+  if (brokers.length > MAX_BROKERS)
+    throw invalidRequest(`A source can have at most ${MAX_BROKERS} addresses.`);
   if (sasl !== null) {
     const mechanisms: readonly string[] = [...PASSWORD_MECHANISMS, 'OAUTHBEARER'];
     if (!mechanisms.includes(sasl.mechanism))
-      throw invalid(`The SASL mechanism must be one of ${mechanisms.join(', ')}.`);
+      throw invalidRequest(`The SASL mechanism must be one of ${mechanisms.join(', ')}.`);
     if (sasl.tokenUrl !== null && sasl.mechanism !== 'OAUTHBEARER')
-      throw invalid('A token URL needs the SASL mechanism OAUTHBEARER.');
+      throw invalidRequest('A token URL needs the SASL mechanism OAUTHBEARER.');
     const url = sasl.tokenUrl === null ? undefined : URL.parse(sasl.tokenUrl);
     if (
       url === null ||
       (url !== undefined && (!/^https?:$/.test(url.protocol) || url.username + url.password !== ''))
     )
-      throw invalid('The token URL must be an HTTP or HTTPS URL without a user name or a password.');
+      throw invalidRequest('The token URL must be an HTTP or HTTPS URL without a user name or a password.');
   }
   const pem = (name: 'ca' | 'cert' | 'key') => tls?.[name] && { [name]: new TextDecoder().decode(tls[name]) };
   const config: SourceConfig = {
@@ -68,7 +67,7 @@ export function toSourceConfig({ brokers, tls, sasl }: MirrorSource): SourceConf
     ...(sasl && { sasl }),
   };
   if (JSON.stringify(config).length > MAX_STORED_LENGTH)
-    throw invalid(`The connection config of the source exceeds ${MAX_STORED_LENGTH} characters.`);
+    throw invalidRequest(`The connection config of the source exceeds ${MAX_STORED_LENGTH} characters.`);
   return config;
 }
 
@@ -76,6 +75,22 @@ export function describeSecurity({ tls, sasl }: SourceConfig): string {
   const transport =
     tls === undefined ? 'plaintext' : tls.rejectUnauthorized ? 'TLS' : 'TLS without verification';
   return sasl === undefined ? transport : `${transport}, ${sasl.mechanism}`;
+}
+
+/** Warns about secrets that would cross the network unprotected. */
+export function listSecurityNotes({ tls, sasl }: SourceConfig, copiesUsers: boolean): Finding[] {
+  const exposed = [
+    sasl?.mechanism === 'PLAIN' && "the mirror's password",
+    sasl?.mechanism === 'OAUTHBEARER' && "the mirror's token",
+    sasl !== undefined && copiesUsers && 'the SCRAM credentials of all users',
+  ].filter((secret) => secret !== false);
+  return [
+    tls?.rejectUnauthorized !== true &&
+      exposed.length > 0 &&
+      `Without verified TLS, anyone on the network can read ${exposed.join(' and ')}. Pass --from-tls.`,
+    URL.parse(sasl?.tokenUrl ?? '')?.protocol === 'http:' &&
+      'The token URL uses HTTP, so anyone on the network can read the client secret. Use HTTPS.',
+  ].flatMap((message) => (message === false ? [] : finding('unencrypted', message)));
 }
 
 /**

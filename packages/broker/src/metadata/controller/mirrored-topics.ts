@@ -145,6 +145,7 @@ class FollowPlan {
       sourceId: id,
       sinceMs: this.#context.nowMs,
       initialEnds: endOffsets,
+      ...(existing?.action === 'attach' && isAttached && { attachedTimestamps: existing.timestamps }),
       stopped: {},
       isClosing: false,
     };

@@ -124,7 +124,7 @@ test('changes a writable topic only if the command names its id', () => {
   // A topic that cannot be created again is not deleted.
   const configs = [{ name: 'retention.ms', value: 'long', isOverride: true }];
   assert.equal(target.follow({ existing: { action: 'replace', id }, configs }).length, 1);
-  target.follow({ existing: { action: 'attach', id } });
+  target.follow({ existing: { action: 'attach', id, timestamps: {} } });
   assert.deepEqual([target.id, target.epochs], [id, [10_000, 10_007]]);
   assert.match(target.follow({ id: 'b3RoZXItdG9waWMtaWQtMg' })[0]!, /recreated/);
 });

@@ -40,13 +40,15 @@ export function batchIdentity(bytes: Uint8Array): BatchIdentity | undefined {
   };
 }
 
-export function isSameBatch(a: BatchIdentity, b: BatchIdentity): boolean {
-  const isComparable = a.crc !== undefined && b.crc !== undefined && a.attributes === b.attributes;
-  return (
-    a.baseOffset === b.baseOffset &&
-    a.lastOffset === b.lastOffset &&
-    a.leaderEpoch === b.leaderEpoch &&
-    a.producerId === b.producerId &&
-    (!isComparable || a.crc === b.crc)
-  );
+/** Returns `unknown` if only the records can decide. A restored source can repeat all header fields. */
+export function compareBatches(a: BatchIdentity, b: BatchIdentity): 'same' | 'different' | 'unknown' {
+  if (
+    a.baseOffset !== b.baseOffset ||
+    a.lastOffset !== b.lastOffset ||
+    a.leaderEpoch !== b.leaderEpoch ||
+    a.producerId !== b.producerId
+  )
+    return 'different';
+  if (a.crc === undefined || b.crc === undefined || a.attributes !== b.attributes) return 'unknown';
+  return a.crc === b.crc ? 'same' : 'different';
 }

@@ -1,0 +1,117 @@
+// Decides whether two logs that were compacted independently give the same value for each key.
+//
+// Each side keeps the versions of a key that a `read_committed` consumer can end up with: the latest
+// committed one, and the later ones in open transactions.
+//
+// Invariant: compaction does not change the result for whole logs, unless it removes a tombstone that the
+// other log lacks.
+
+export type Side = 'own' | 'source';
+
+interface Transaction {
+  state: 'open' | 'commit' | 'abort';
+}
+
+export interface KeyedRecord {
+  readonly key: string;
+  readonly offset: number;
+  readonly timestamp: number;
+  readonly isTombstone: boolean;
+  /** Undefined if the record is not transactional. */
+  readonly producerId: number | undefined;
+}
+
+type Version = Pick<KeyedRecord, 'offset' | 'timestamp' | 'isTombstone'> & {
+  readonly transaction: Transaction;
+};
+
+const COMMITTED: Transaction = { state: 'commit' };
+
+export class KeyComparison {
+  /** True if one log alone has a marker. Its transaction can have begun before the compared offsets. */
+  hasSingleMarker = false;
+  readonly #isWhole: boolean;
+  #versionCount = 0;
+  readonly #keys = new Map<string, Record<Side, readonly Version[]>>();
+  readonly #open = { own: new Map<number, Transaction>(), source: new Map<number, Transaction>() };
+
+  /**
+   * @param isWhole true if the logs are read from their start. Only then is a tombstone the same as no
+   *   record, because the other log can otherwise have an earlier value.
+   */
+  constructor(isWhole: boolean) {
+    this.#isWhole = isWhole;
+  }
+
+  /** The number of versions and transactions in memory. */
+  get size(): number {
+    return this.#versionCount + this.#open.own.size + this.#open.source.size;
+  }
+
+  get isEmpty(): boolean {
+    return this.#keys.size === 0;
+  }
+
+  /** The keys that may differ. */
+  keys(): Iterable<string> {
+    return this.#keys.keys();
+  }
+
+  has(key: string): boolean {
+    return this.#keys.has(key);
+  }
+
+  /** Adds the next record of a log. */
+  addRecord(side: Side, { key, offset, timestamp, isTombstone, producerId }: KeyedRecord): void {
+    const sides = this.#keys.get(key) ?? { own: [], source: [] };
+    this.#keys.set(key, sides);
+    let transaction = COMMITTED;
+    if (producerId !== undefined) {
+      transaction = this.#open[side].get(producerId) ?? { state: 'open' };
+      this.#open[side].set(producerId, transaction);
+    }
+    const earlier = sides[side].filter((version) => version.transaction !== transaction);
+    const versions = dropObsolete([...earlier, { offset, timestamp, isTombstone, transaction }]);
+    this.#versionCount += versions.length - sides[side].length;
+    sides[side] = versions;
+  }
+
+  addMarker(sides: readonly Side[], producerId: number, type: 'commit' | 'abort'): void {
+    this.hasSingleMarker ||= sides.length === 1;
+    for (const side of sides) {
+      const transaction = this.#open[side].get(producerId);
+      if (transaction !== undefined) transaction.state = type;
+      this.#open[side].delete(producerId);
+    }
+  }
+
+  /** Forgets the key if both logs agree on it. Any further record must then be one that both logs get. */
+  settle(key: string): void {
+    const { own, source } = this.#keys.get(key)!;
+    if (JSON.stringify(this.#listVisible(own)) !== JSON.stringify(this.#listVisible(source))) return;
+    this.#versionCount -= own.length + source.length;
+    this.#keys.delete(key);
+  }
+
+  /** Returns the offset of a version of a key that has not settled, or undefined if `side` has none. */
+  findOffset(side: Side): number | undefined {
+    for (const sides of this.#keys.values()) {
+      const last = this.#listVisible(sides[side]).at(-1);
+      if (last !== undefined) return last.offset;
+    }
+    return undefined;
+  }
+
+  #listVisible(versions: readonly Version[]): Version[] {
+    const isIgnored = (version: Version): boolean =>
+      this.#isWhole && version.isTombstone && isCommitted(version);
+    return dropObsolete(versions).filter((version) => !isIgnored(version));
+  }
+}
+
+const isCommitted = ({ transaction }: Version): boolean => transaction.state === 'commit';
+
+function dropObsolete(versions: readonly Version[]): Version[] {
+  const kept = versions.filter(({ transaction }) => transaction.state !== 'abort');
+  return kept.slice(Math.max(0, kept.findLastIndex(isCommitted)));
+}

@@ -1,0 +1,179 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { buildBatch, buildEndTransactionBatch, setBatchBaseOffset } from '@moldau/protocol/records';
+import { SimulatedClock } from '@moldau/runtime/simulated';
+import fc from 'fast-check';
+import type { ReadLog } from '../site/site.ts';
+import { LogComparer } from './log-comparer.ts';
+
+/** A record, or with `marker` the end of a transaction. Producer 0 is not transactional. */
+interface Entry {
+  readonly offset: number;
+  readonly producer: number;
+  readonly key: string;
+  readonly isTombstone: boolean;
+  readonly marker: 'commit' | 'abort' | undefined;
+  readonly timestamp: number;
+}
+
+const entries = fc.array(
+  fc.record({
+    producer: fc.nat(2),
+    key: fc.constantFrom('a', 'b', 'c'),
+    isTombstone: fc.constantFrom(false, false, true),
+    marker: fc.constantFrom(undefined, undefined, undefined, 'commit' as const, 'abort' as const),
+  }),
+  { maxLength: 8 },
+);
+
+function extend(
+  log: readonly Entry[],
+  added: readonly Omit<Entry, 'offset' | 'timestamp'>[],
+  timestamp: number,
+): Entry[] {
+  const next = added.map((entry, index) => ({
+    ...entry,
+    offset: log.length + index,
+    timestamp,
+    marker: entry.producer === 0 ? undefined : entry.marker,
+  }));
+  return [...log, ...next];
+}
+
+function findOutcome(log: readonly Entry[], { offset, producer }: Entry): Entry['marker'] {
+  if (producer === 0) return 'commit';
+  return log.find((each) => each.offset > offset && each.producer === producer && each.marker)?.marker;
+}
+
+/** Compacts the offsets before `upTo` and the last stable offset. Tombstones and markers stay. */
+function compact(log: readonly Entry[], upTo: number): Entry[] {
+  const records = log.filter(({ marker }) => marker === undefined);
+  const end = Math.min(upTo, records.find((each) => findOutcome(log, each) === undefined)?.offset ?? upTo);
+  const committed = records.filter((each) => each.offset < end && findOutcome(log, each) === 'commit');
+  const latest = new Set(new Map(committed.map((each) => [each.key, each])).values());
+  return log.filter((each) => each.offset >= end || each.marker !== undefined || latest.has(each));
+}
+
+/** The table that a `read_committed` consumer builds. */
+function readTable(log: readonly Entry[]): Map<string, string> {
+  const table = new Map<string, string>();
+  for (const each of log) {
+    if (each.marker !== undefined || findOutcome(log, each) !== 'commit') continue;
+    if (each.isTombstone) table.delete(each.key);
+    else table.set(each.key, `${each.offset} ${each.timestamp}`);
+  }
+  return table;
+}
+
+function toBatch({ offset, producer: producerId, key, isTombstone, marker, timestamp }: Entry): Uint8Array {
+  const producer = { producerId, producerEpoch: 0 };
+  const bytes =
+    marker === undefined
+      ? buildBatch({
+          ...(producerId > 0 && { ...producer, baseSequence: 0, transactional: true }),
+          records: [{ key: Buffer.from(key), value: isTombstone ? null : Buffer.from('v'), timestamp }],
+        })
+      : buildEndTransactionBatch({ ...producer, coordinatorEpoch: 0, type: marker, timestamp });
+  setBatchBaseOffset(bytes, 0, offset);
+  return bytes;
+}
+
+const toReader =
+  (log: readonly Entry[], endOffset: number): ReadLog =>
+  async (from, maxBytes) => ({
+    batches: log
+      .filter(({ offset }) => offset >= from)
+      .slice(0, maxBytes === 1 ? 1 : 3)
+      .map(toBatch),
+    endOffset,
+  });
+
+const compare = (own: ReadLog, source: ReadLog, end: number) =>
+  new LogComparer(new SimulatedClock(), 100).compare({ own, source, start: 0, end });
+
+test('finds no difference between a log and its prefix, whatever each has compacted', () =>
+  fc.assert(
+    fc.asyncProperty(entries, entries, fc.nat(8), fc.nat(16), async (first, later, ownTo, sourceTo) => {
+      const own = extend([], first, 1);
+      const source = extend(own, later, 2);
+      const { difference } = await compare(
+        toReader(compact(own, ownTo), own.length),
+        toReader(compact(source, sourceTo), source.length),
+        own.length,
+      );
+      assert.equal(difference, undefined);
+    }),
+    { numRuns: 500 },
+  ));
+
+test('accepts a restored source only if the copy ends up with the same table', () =>
+  fc.assert(
+    fc.asyncProperty(
+      entries,
+      entries,
+      entries,
+      fc.nat(16),
+      fc.nat(24),
+      async (backup, lost, rewritten, ownTo, sourceTo) => {
+        const own = extend(extend([], backup, 1), lost.slice(0, 3), 2);
+        const source = extend(extend([], backup, 1), rewritten, 3);
+        fc.pre(source.length >= own.length);
+        const { difference } = await compare(
+          toReader(compact(own, ownTo), own.length),
+          toReader(compact(source, sourceTo), source.length),
+          own.length,
+        );
+        if (difference === undefined)
+          assert.deepEqual(readTable([...own, ...source.slice(own.length)]), readTable(source));
+      },
+    ),
+    { numRuns: 1000 },
+  ));
+
+test('tells a tombstone that the source has lost from one that it has removed', async () => {
+  const write = (key: string, isTombstone = false) => ({ producer: 0, key, isTombstone, marker: undefined });
+  const own = extend([], [write('a'), write('b'), write('a', true)], 1);
+  const findKind = async (source: readonly Entry[]) =>
+    (await compare(toReader(own, 3), toReader(source, 3), 3)).difference?.kind;
+  assert.deepEqual([await findKind(own.slice(0, 2)), await findKind(own.slice(1, 2))], ['source', undefined]);
+});
+
+test('finds a transaction that ended differently after the restore', async () => {
+  const write = (producer: number, marker?: Entry['marker']) => ({
+    producer,
+    key: 'a',
+    isTombstone: false,
+    marker,
+  });
+  const backup = extend([], [write(1)], 1);
+  const own = extend(backup, [write(1, 'abort')], 2);
+  const source = compact(extend(backup, [write(2), write(1, 'commit'), write(2, 'abort')], 3), 4);
+  assert.deepEqual((await compare(toReader(own, 2), toReader(source, 4), 2)).difference, {
+    kind: 'source',
+    offset: 0,
+  });
+});
+
+const readOne = (offsets: readonly number[], lastOffset: number, timestamp: number): ReadLog => {
+  const records = offsets.map((offset) => ({
+    offset,
+    timestamp,
+    key: Buffer.from(`${offset}`),
+    value: Buffer.from('v'),
+  }));
+  const batches = [buildBatch({ baseOffset: 0, lastOffset, records })];
+  return async (offset) => ({ batches: offset > lastOffset ? [] : batches, endOffset: lastOffset + 1 });
+};
+
+test('compares the records of a batch that compaction has rewritten', async () => {
+  const own = readOne([0, 1, 2], 2, 1);
+  assert.equal((await compare(own, readOne([1], 2, 1), 3)).commonEnd, 3);
+  assert.deepEqual((await compare(own, readOne([1], 2, 2), 3)).difference, { kind: 'batch', offset: 0 });
+});
+
+test('gives up instead of holding any number of keys in memory', async () => {
+  const offsets = Array.from({ length: 101 }, (_, index) => index);
+  const end = offsets.length;
+  const { difference } = await compare(readOne(offsets, end - 1, 1), toReader([], end), end);
+  assert.deepEqual(difference, { kind: 'limit', offset: 0 });
+});

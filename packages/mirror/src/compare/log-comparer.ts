@@ -1,0 +1,242 @@
+// Checks that a log of this cluster is a prefix of the source's, although each was compacted on its own.
+// Leader epochs cannot show that, because a source that was restored from a backup uses them again.
+//
+//   own      [ a ][ b ][ c ]|
+//   source   [ a ]          |[ y ][ z ]
+//                 ^         ^
+//             commonEnd    end
+//
+// 1. Find the latest batch before `end` that both logs have, and compare it.
+// 2. The later records, such as b and c, are in only one log. Compaction explains that only if the logs still
+//    agree on each key, here because y and z have the keys of b and c.
+// 3. If keys remain, compare their whole history, because one log may just have removed their tombstones.
+//    After a transaction marker that one log lacks, do that for all keys.
+//
+// Invariants:
+// - The first step needs a number of requests that is logarithmic in the distance to that batch.
+// - Only one comparison at a time has more than `SMALL_SIZE` versions of keys in memory.
+import { hash } from 'node:crypto';
+import { CooperativeScheduler, Mutex } from '@moldau/primitives';
+import { ErrorCode } from '@moldau/protocol';
+import { MirrorError } from '@moldau/protocol/mirror';
+import {
+  batchBaseOffset,
+  batchIsControl,
+  batchIsTransactional,
+  batchNextOffset,
+  batchProducerId,
+  batchRecordCount,
+  openBatchAsync,
+  readEndTransactionMarker,
+  type RecordCursor,
+} from '@moldau/protocol/records';
+import type { Clock } from '@moldau/runtime';
+import type { ReadLog } from '../site/site.ts';
+import { batchIdentity, compareBatches } from './batch-identity.ts';
+import { KeyComparison, type Side } from './key-comparison.ts';
+
+/** After this many batches that only the source has, the keys of the whole logs are compared. */
+const MAX_CANDIDATES = 10;
+const SCAN_BYTES = 1024 * 1024;
+const SMALL_SIZE = 5000;
+/** A version of a key needs about 300 bytes. */
+const MAX_SIZE = 500_000;
+const SIDES = ['own', 'source'] as const;
+
+export interface LogPair {
+  readonly own: ReadLog;
+  readonly source: ReadLog;
+  /** The later of the two log start offsets. */
+  readonly start: number;
+  /** An offset that both logs have reached. */
+  readonly end: number;
+}
+
+export interface Comparison {
+  /** The end of the latest batch that is the same in both logs, or undefined if none was found. */
+  readonly commonEnd: number | undefined;
+  /** True if the last offsets have no record that both logs have. */
+  readonly isEndRemoved: boolean;
+  /**
+   * - `batch`: the logs have different batches at `offset`.
+   * - `own`, `source`: only that log has the record at `offset`, and nothing replaces it.
+   * - `limit`: the logs have too many keys from `offset` on to compare them.
+   */
+  readonly difference?: { readonly kind: 'batch' | Side | 'limit'; readonly offset: number } | undefined;
+}
+
+export class LogComparer {
+  readonly #scheduler: CooperativeScheduler;
+  readonly #large = new Mutex();
+  readonly #maxSize: number;
+
+  constructor(clock: Clock, maxSize = MAX_SIZE) {
+    this.#maxSize = maxSize;
+    this.#scheduler = new CooperativeScheduler(clock);
+  }
+
+  /** @throws KafkaError or MirrorError if a log cannot be read */
+  async compare(logs: LogPair): Promise<Comparison> {
+    const { own, source, start } = logs;
+    for (let end = logs.end, round = 0; round < MAX_CANDIDATES; round++) {
+      const theirs = await findLastBatch(source, start, end);
+      if (theirs === undefined) break;
+      end = batchBaseOffset(theirs, 0);
+      const [ours] = (await own(Math.max(start, end), 1)).batches;
+      const outcome = ours === undefined ? 'unknown' : await this.#compareBatches(ours, theirs);
+      if (outcome === 'same') return await this.#compareKeys(logs, batchNextOffset(theirs, 0));
+      if (outcome === 'different')
+        return { commonEnd: undefined, isEndRemoved: false, difference: { kind: 'batch', offset: end } };
+    }
+    return await this.#compareKeys(logs, undefined);
+  }
+
+  async #compareBatches(ours: Uint8Array, theirs: Uint8Array): Promise<'same' | 'different' | 'unknown'> {
+    const identity = batchIdentity(ours);
+    if (identity === undefined || identity.baseOffset >= batchNextOffset(theirs, 0)) return 'unknown';
+    let outcome = compareBatches(identity, batchIdentity(theirs)!);
+    if (outcome !== 'unknown') return outcome;
+    const digests = new Map<number, string>();
+    const digest = ({ timestamp, key, value }: RecordCursor): string =>
+      [timestamp, key && toDigest(key), value && toDigest(value)].join();
+    await this.#forEachRecord(ours, (record) => {
+      if (digests.size < SMALL_SIZE) digests.set(record.offset, digest(record));
+    });
+    await this.#forEachRecord(theirs, (record) => {
+      if (outcome === 'unknown' && digests.has(record.offset))
+        outcome = digests.get(record.offset) === digest(record) ? 'same' : 'different';
+    });
+    return outcome;
+  }
+
+  async #compareKeys(logs: LogPair, commonEnd: number | undefined): Promise<Comparison> {
+    const from = commonEnd ?? logs.start;
+    const result = { commonEnd, isEndRemoved: from < logs.end };
+    let unlock: (() => void) | undefined;
+    const reserve = ({ size }: KeyComparison): Promise<unknown> | undefined =>
+      size <= SMALL_SIZE || unlock !== undefined
+        ? undefined
+        : this.#large.acquire().then((release) => (unlock = release));
+    try {
+      let keys = await this.#findUnsettled(logs, from, undefined, reserve);
+      if (keys !== undefined && from > logs.start && (keys.hasSingleMarker || !keys.isEmpty))
+        keys = await this.#findUnsettled(logs, logs.start, keys.hasSingleMarker ? undefined : keys, reserve);
+      if (keys === undefined) return { ...result, difference: { kind: 'limit', offset: from } };
+      for (const kind of SIDES) {
+        const offset = keys.findOffset(kind);
+        if (offset !== undefined) return { ...result, difference: { kind, offset } };
+      }
+      return result;
+    } finally {
+      unlock?.();
+    }
+  }
+
+  /**
+   * Resolves to the keys on which the logs disagree from `from` on, or to undefined if there are too many
+   * keys. The source's records from `logs.end` on extend both logs.
+   */
+  async #findUnsettled(
+    logs: LogPair,
+    from: number,
+    only: KeyComparison | undefined,
+    reserve: (keys: KeyComparison) => Promise<unknown> | undefined,
+  ): Promise<KeyComparison | undefined> {
+    const { start, end } = logs;
+    const keys = new KeyComparison(from === start);
+    const addAll = async (batches: readonly Uint8Array[], to: Side | 'both'): Promise<void> => {
+      const [low, high, sides, filter] =
+        to === 'both' ? [end, Infinity, SIDES, keys] : [from, end, [to], only];
+      for (const batch of batches)
+        await this.#forEachRecord(batch, (record) => {
+          if (record.offset >= low && record.offset < high && keys.size <= this.#maxSize)
+            addRecord(keys, sides, batch, record, filter);
+          return reserve(keys);
+        });
+    };
+    const settle = () => this.#scheduler.forEach(this, keys.keys(), (key) => keys.settle(key));
+    for (const side of SIDES)
+      for await (const batches of scan(logs[side], from, end)) {
+        await addAll(batches, side);
+        if (keys.size > this.#maxSize) return undefined;
+      }
+    await settle();
+    for await (const batches of scan(logs.source, end, keys.isEmpty ? end : Infinity)) {
+      await addAll(batches, 'both');
+      if (keys.size > this.#maxSize) return undefined;
+      await settle();
+      if (keys.isEmpty) break;
+    }
+    return keys;
+  }
+
+  /** Waits for each promise that `visit` returns. */
+  async #forEachRecord(
+    batch: Uint8Array,
+    visit: (record: RecordCursor) => Promise<unknown> | void,
+  ): Promise<void> {
+    try {
+      for (const cursor = await openBatchAsync(batch); cursor.next();) {
+        const pause = visit(cursor) ?? this.#scheduler.yieldIfNeeded(this);
+        if (pause !== undefined) await pause;
+      }
+    } catch (cause) {
+      const message = `The records at offset ${batchBaseOffset(batch, 0)} cannot be compared: ${String(cause)}`;
+      throw new MirrorError(ErrorCode.CORRUPT_MESSAGE, message, { cause });
+    }
+  }
+}
+
+const toDigest = (bytes: Uint8Array): string => hash('sha256', bytes, 'binary');
+
+function addRecord(
+  keys: KeyComparison,
+  sides: readonly Side[],
+  batch: Uint8Array,
+  record: RecordCursor,
+  only: KeyComparison | undefined,
+): void {
+  const producerId = batchIsTransactional(batch, 0) ? batchProducerId(batch, 0) : undefined;
+  if (batchIsControl(batch, 0)) {
+    const marker = readEndTransactionMarker(record.key, record.value);
+    if (marker !== undefined) keys.addMarker(sides, producerId ?? -1, marker.type);
+    return;
+  }
+  // Compaction removes every record without a key.
+  if (!record.hasKey) return;
+  const [key, { offset, timestamp }] = [toDigest(record.key!), record];
+  if (only?.has(key) === false) return;
+  for (const side of sides)
+    keys.addRecord(side, { key, offset, timestamp, isTombstone: !record.hasValue, producerId });
+}
+
+/** Yields the batches of each response, up to `to` or the end of the log. */
+async function* scan(
+  read: ReadLog,
+  from: number,
+  to: number,
+  maxBytes = SCAN_BYTES,
+): AsyncGenerator<readonly Uint8Array[]> {
+  for (let offset = from, end = to; offset < end;) {
+    const { batches, endOffset } = await read(offset, maxBytes);
+    if (batches.length === 0) return;
+    yield batches.filter((batch) => batchBaseOffset(batch, 0) < to);
+    offset = Math.max(batchNextOffset(batches.at(-1)!, 0), offset + 1);
+    end = Math.min(to, endOffset);
+  }
+}
+
+/** Finds the last batch with records. It searches backwards in growing steps, and then by bisection. */
+async function findLastBatch(read: ReadLog, start: number, end: number): Promise<Uint8Array | undefined> {
+  let last: Uint8Array | undefined;
+  // Any later batch than `last` has an offset in `low..high`.
+  for (let [low, high, step] = [start, end, 1]; low < high; step *= 2) {
+    const offset = Math.max(high - step, Math.floor((low + high) / 2));
+    let found: Uint8Array | undefined;
+    for await (const batches of scan(read, offset, high, 1))
+      if ((found = batches.find((batch) => batchRecordCount(batch, 0) > 0)) !== undefined) break;
+    if (found === undefined) high = offset;
+    else [last, low] = [found, Math.max(batchNextOffset(found, 0), offset + 1)];
+  }
+  return last;
+}
