@@ -273,7 +273,20 @@ describe('the handshake', () => {
     assert.equal(await sendHeartbeat(simulation, await open(), 4), 4);
     assert.deepEqual(
       broker.received.map(({ version }) => version),
-      [5, 3, 0, 4],
+      [5, 3, 0, 5, 3, 0, 4],
+    );
+  });
+
+  scenario('does not keep the fallback for a broker that was restarting', async ({ broker, open }) => {
+    broker.on(VERSIONS, (_, __, ___, connection) => {
+      if (broker.accepted > 2) return broker.apiVersions();
+      connection.end();
+      return undefined;
+    });
+    await open();
+    assert.deepEqual(
+      broker.received.map(({ version }) => version),
+      [5, 3, 0, 5],
     );
   });
 

@@ -146,6 +146,22 @@ class ConnectionAttempt {
   }
 
   async #establish(): Promise<KafkaConnection> {
+    let { connection, isDowngraded } = await this.#handshake();
+    // A restarting broker closes connections too. An older response lacks the features and Moldau's own APIs,
+    // so the client accepts it only if the broker, now that it responds, closes the connection again.
+    if (isDowngraded) {
+      connection.close(
+        clientError('CONNECTION_FAILED', 'the client repeats the handshake', { retriable: true }),
+      );
+      ({ connection } = await this.#handshake());
+    }
+    this.#options.onNegotiated?.();
+    await this.#authenticate(connection);
+    return connection;
+  }
+
+  /** `isDowngraded` is true if the broker lists a version of ApiVersions on which it closed a connection. */
+  async #handshake(): Promise<{ readonly connection: KafkaConnection; readonly isDowngraded: boolean }> {
     for (const [index, version] of HANDSHAKE_VERSIONS.entries()) {
       const connection = await this.#dial();
       try {
@@ -159,9 +175,9 @@ class ConnectionAttempt {
           continue;
         throw error;
       }
-      this.#options.onNegotiated?.();
-      await this.#authenticate(connection);
-      return connection;
+      const closedOn = HANDSHAKE_VERSIONS[index - 1] ?? Infinity;
+      const isDowngraded = connection.versions.highest(ApiKey.ApiVersions, closedOn, Infinity) !== undefined;
+      return { connection, isDowngraded };
     }
     throw new Error('unreachable: the last version throws or returns');
   }
