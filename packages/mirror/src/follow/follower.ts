@@ -1,6 +1,6 @@
 // One round of a mirror's coordinator: it reads the source's metadata, and copies everything except records.
 //
-//   identify the source -> topics and configs -> ACLs, users, quotas -> group offsets -> share groups
+//   identify the source -> topics and configs -> ACLs, users, quotas -> group offsets and share groups
 //
 // Invariants:
 // - Nothing is copied from another cluster than the one that the mirror was created for.
@@ -75,7 +75,13 @@ export class Follower {
       return { findings: [finding('source-error', message)], offsets: new Map() };
     }
     const entries = await copyEntries(context);
-    const { findings, offsets } = await copyGroupOffsets(context, topics, isStable);
-    return { findings: [...entries, ...findings, ...(await this.#shares.follow(context, topics))], offsets };
+    const copying = [
+      copyGroupOffsets(context, topics, isStable),
+      this.#shares.follow(context, topics),
+    ] as const;
+    // No work of a failed round may overlap the next one.
+    await Promise.allSettled(copying);
+    const [{ findings, offsets }, shares] = await Promise.all(copying);
+    return { findings: [...entries, ...findings, ...shares], offsets };
   }
 }

@@ -1,6 +1,6 @@
 // The planned cut-over. The operator has stopped or fenced the source's producers.
 //
-//   follow the topics -> read ends and offsets -> copy the configs during the quiet period
+//   follow the topics -> read ends and offsets -> quiet period (copy configs, renew offsets)
 //     -> wait for the copy -> copy the offsets -> read the ends again -> close -> release
 //
 // Invariants:
@@ -13,7 +13,12 @@ import { describeMirroredTopics, STOPPED_STATES } from '../admin.ts';
 import { describeError, finding, type Finding, listSome } from '../finding.ts';
 import { type FollowContext, listMirroredTopics } from '../follow/follow-context.ts';
 import type { SourceView } from '../follow/follower.ts';
-import { type GroupOffsets, isUnknown, readGroupOffsets } from '../follow/group-offsets.ts';
+import {
+  type GroupOffsets,
+  isUnknown,
+  readGroupOffsets,
+  renewGroupOffsets,
+} from '../follow/group-offsets.ts';
 import { releaseClosingTopics } from '../follow/release.ts';
 import { selectTopics } from '../follow/topic-follower.ts';
 import type { Offsets, PartitionLeader } from '../site/site.ts';
@@ -41,12 +46,14 @@ export async function promote(cutOver: CutOver): Promise<CutOverResult> {
     readGroupOffsets(context, source, live),
   ]);
   const quietSinceMs = clock.monotonic();
-  const [view] = await Promise.all([
+  const [view, renewed] = await Promise.all([
     running.follower.followTopics(context, { readsConfigs: true }),
+    renewGroupOffsets(context, new Set(topics)),
     sleep(clock, request.quietMs, call.signal),
   ]);
   const findings = [
     ...view.findings.filter(({ topic }) => topic === null || isSelected(topic)),
+    ...renewed.filter(({ isBlocking }) => isBlocking),
     ...(await findWrites(context, live, before)),
   ];
   const waitsUntilMs = request.dryRun || isBlocked(findings) ? 0 : deadlineMs;
@@ -76,7 +83,7 @@ export async function promote(cutOver: CutOver): Promise<CutOverResult> {
         { topic: topic! },
       ),
     );
-  const released = await releaseClosingTopics(cutOver.context(), cutOver.logger);
+  const released = await releaseClosingTopics(cutOver.context(), cutOver.logger, true);
   return { isApplied: true, topics, findings: [...missed, ...released.findings, ...findings] };
 }
 
