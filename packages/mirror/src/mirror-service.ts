@@ -41,8 +41,8 @@ export class MirrorService implements HostedMirrors {
   readonly #running = new Map<string, RunningMirror>();
   readonly #stopping = new Set<Promise<void>>();
   readonly #operations = new KeyedMutex<string>();
-  /** The names of the mirrors, by the controller of each promotion that is running or waiting. */
-  readonly #promotions = new Map<AbortController, string>();
+  /** The names of the mirrors, by the controller of each promotion or update that is running or waiting. */
+  readonly #cancelable = new Map<AbortController, string>();
   #isClosed = false;
 
   constructor({ connection, ...environment }: MirrorServiceOptions) {
@@ -131,7 +131,7 @@ export class MirrorService implements HostedMirrors {
     });
   }
 
-  /** A failover does not wait for a promotion, which can hang on a lost source until its timeout. */
+  /** A failover does not wait for a promotion or an update, which can hang on a lost source. */
   async #runInTurn(request: AlterMirrorRequest, disconnected: AbortSignal): Promise<CutOverResult> {
     const { name, operation, dryRun } = request;
     const replaced = new AbortController();
@@ -139,13 +139,13 @@ export class MirrorService implements HostedMirrors {
       this.#alter(request, AbortSignal.any([disconnected, replaced.signal]));
     if (operation === 'failover') {
       if (dryRun) return await run();
-      for (const [promotion, mirror] of this.#promotions) if (mirror === name) promotion.abort();
+      for (const [other, mirror] of this.#cancelable) if (mirror === name) other.abort();
     }
-    if (operation === 'promote') this.#promotions.set(replaced, name);
+    if (operation === 'promote' || operation === 'update') this.#cancelable.set(replaced, name);
     try {
       return await this.#operations.run(name, run);
     } finally {
-      this.#promotions.delete(replaced);
+      this.#cancelable.delete(replaced);
     }
   }
 
@@ -157,7 +157,7 @@ export class MirrorService implements HostedMirrors {
       throw invalidRequest(`The timeout must be between 1 and ${MAX_TIMEOUT_MS} ms.`);
     const mirror = target.image.mirrors.get(name);
     if (operation === 'create') {
-      if (mirror === undefined) return await this.#define(request, undefined);
+      if (mirror === undefined) return await this.#define(request, undefined, signal);
       const advice =
         mirror.state === 'following'
           ? 'Change it with "moldau mirror update"'
@@ -174,7 +174,7 @@ export class MirrorService implements HostedMirrors {
       return { isApplied: !dryRun, topics: [], findings: [] };
     }
     if (mirror.state !== 'following') throw invalidRequest(`The mirror ${name} is already ${mirror.state}.`);
-    if (operation === 'update') return await this.#define(request, mirror);
+    if (operation === 'update') return await this.#define(request, mirror, signal);
     if (operation !== 'promote' && operation !== 'failover')
       throw invalidRequest('The operation is unknown.');
     if (operation === 'promote' && (quietMs < MIN_QUIET_MS || quietMs >= timeoutMs))
@@ -192,14 +192,18 @@ export class MirrorService implements HostedMirrors {
     return await running.exclusively(timeoutMs, cutOver, signal);
   }
 
-  async #define(request: AlterMirrorRequest, before: Mirror | undefined): Promise<CutOverResult> {
+  async #define(
+    request: AlterMirrorRequest,
+    before: Mirror | undefined,
+    signal: AbortSignal,
+  ): Promise<CutOverResult> {
     const {
       mirror,
       topics,
       existing,
       claims,
       findings: found,
-    } = await defineMirror(this.#environment, request, before);
+    } = await defineMirror(this.#environment, request, before, signal);
     const findings = found.map((each): Finding =>
       each.isBlocking && request.discardDivergent
         ? { ...each, kind: each.kind.replace('divergent', 'discarded'), isBlocking: false }

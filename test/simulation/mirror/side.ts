@@ -60,7 +60,7 @@ export class Side {
 
   alter(operation: AlterRequest['operation'], request: Partial<AlterRequest> = {}) {
     const message = { name: MIRROR, operation, quietMs: SECOND, ...request };
-    return alterMirror(this.cluster, message, { timeout: 30 * SECOND });
+    return alterMirror(this.cluster, message, { timeout: request.timeoutMs ?? 30 * SECOND });
   }
 
   /** Creates a mirror of all topics and groups of `source`. */

@@ -100,3 +100,15 @@ test('reports a topic that the former source created after the last copy', () =>
       [['only-here', 'late']],
     );
   }));
+
+test('does not create a mirror whose comparison has exceeded the timeout', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await send(source, ['a']);
+    await target.follow(source);
+    await target.alter('promote');
+    // Each request is faster than the timeout, but the comparison needs many.
+    world.network.setLatency({ minMs: 300, maxMs: 300 });
+    await assert.rejects(source.follow(target, {}, { timeoutMs: 8 * SECOND }), /took more than 8000 ms/);
+    await world.sleep(MINUTE);
+    assert.equal(source.mirrorState, undefined);
+  }));

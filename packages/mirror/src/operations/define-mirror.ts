@@ -10,7 +10,7 @@ import { findDivergentEntries } from '../follow/entries.ts';
 import { identifySource, listSourceCopies } from '../follow/follow-context.ts';
 import { Selection } from '../follow/selection.ts';
 import { selectTopics } from '../follow/topic-follower.ts';
-import { connectSource, type MirrorEnvironment } from '../running-mirror.ts';
+import { canceledError, connectSource, type MirrorEnvironment } from '../running-mirror.ts';
 import {
   describeSecurity,
   listSecurityNotes,
@@ -38,12 +38,38 @@ export interface MirrorPlan {
 
 /**
  * @param before the stored mirror, for an update
- * @throws MirrorError or KafkaError
+ * @throws MirrorError or KafkaError, also once `canceled` is aborted or the request's timeout has expired
  */
 export async function defineMirror(
   environment: MirrorEnvironment,
   request: AlterMirrorRequest,
   before: Mirror | undefined,
+  canceled: AbortSignal,
+): Promise<MirrorPlan> {
+  // The source decides how many requests a comparison needs, so their own timeouts do not bound it.
+  const deadline = new AbortController();
+  const timer = environment.clock.setTimer(request.timeoutMs, () => deadline.abort());
+  const signal = AbortSignal.any([deadline.signal, canceled]);
+  try {
+    const plan = await planMirror(environment, request, before, signal);
+    signal.throwIfAborted();
+    return plan;
+  } catch (cause) {
+    const isUnreachable = cause instanceof MirrorError && cause.errorCode === ErrorCode.NETWORK_EXCEPTION;
+    if (!signal.aborted || isUnreachable) throw cause;
+    if (canceled.aborted) throw canceledError();
+    const message = `The comparison with the source took more than ${request.timeoutMs} ms. Raise --timeout.`;
+    throw new MirrorError(ErrorCode.REQUEST_TIMED_OUT, message, { cause });
+  } finally {
+    timer.cancel();
+  }
+}
+
+async function planMirror(
+  environment: MirrorEnvironment,
+  request: AlterMirrorRequest,
+  before: Mirror | undefined,
+  signal: AbortSignal,
 ): Promise<MirrorPlan> {
   const { target, local, clock } = environment;
   const { name, definition, timeoutMs } = request;
@@ -60,7 +86,7 @@ export async function defineMirror(
       : toSourceConfig(request.source);
   const source = connectSource(name, config, environment);
   try {
-    const context = { source, local, clock, call: { timeout: timeoutMs } };
+    const context = { source, local, clock, call: { timeout: timeoutMs, signal } };
     const metadata = await source
       .metadata('all', { timeout: Math.min(timeoutMs, CONNECT_TIMEOUT_MS) })
       .catch((cause: unknown) => {
