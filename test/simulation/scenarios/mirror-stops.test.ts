@@ -142,3 +142,18 @@ test('stops a compacted partition that has missed a tombstone', () =>
     await expectSoon(() => readState(target, 'state'), 'expired');
     assert.deepEqual(await readValues(target, 'state'), ['a']);
   }));
+
+test('continues after a long outage in which the source has only replaced the last copied record', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    await createState(source);
+    await writeKeys(world, source, 'ab');
+    await target.follow(source);
+    await expectSoon(() => readKeys(target), 'ab');
+    await target.brokers.stop(0);
+    await writeKeys(world, source, 'bc');
+    await expectSoon(() => readKeys(source), 'abc');
+    await world.skip(DAY + MINUTE, DAY / 2);
+    await target.brokers.start(0);
+    await expectSoon(() => readState(target, 'state'), 'copying');
+    await expectSoon(() => readKeys(target), 'abc');
+  }));

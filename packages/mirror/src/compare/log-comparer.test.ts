@@ -177,3 +177,18 @@ test('gives up instead of holding any number of keys in memory', async () => {
   const { difference } = await compare(readOne(offsets, end - 1, 1), toReader([], end), end);
   assert.deepEqual(difference, { kind: 'limit', offset: 0 });
 });
+
+test('compares all keys if a restored source can have written and removed a tombstone', async () => {
+  const write = (key: string) => ({ producer: 0, key, isTombstone: false, marker: undefined });
+  const log = extend([], ['a', 'b', 'c', 'c'].map(write), 1);
+  const compareWith = (source: readonly Entry[]) =>
+    new LogComparer(new SimulatedClock()).compare({
+      own: toReader(log.slice(0, 3), 3),
+      source: toReader(source, 4),
+      start: 0,
+      end: 3,
+      mayLackTombstones: true,
+    });
+  assert.equal((await compareWith(compact(log, 4))).hasAllTombstones, true);
+  assert.deepEqual((await compareWith(compact(log, 4).slice(1))).difference, { kind: 'own', offset: 0 });
+});

@@ -10,7 +10,7 @@
 // 2. The later records, such as b and c, are in only one log. Compaction explains that only if the logs still
 //    agree on each key, here because y and z have the keys of b and c.
 // 3. If keys remain, compare their whole history, because one log may just have removed their tombstones.
-//    After a transaction marker that one log lacks, do that for all keys.
+//    After a transaction marker that one log lacks, or with `mayLackTombstones`, do that for all keys.
 //
 // Invariants:
 // - The first step needs a number of requests that is logarithmic in the distance to that batch.
@@ -50,6 +50,8 @@ export interface LogPair {
   readonly start: number;
   /** An offset that both logs have reached. */
   readonly end: number;
+  /** True if the source can have written and removed a tombstone since the logs were last the same. */
+  readonly mayLackTombstones?: boolean;
 }
 
 export interface Comparison {
@@ -57,6 +59,8 @@ export interface Comparison {
   readonly commonEnd: number | undefined;
   /** True if the last offsets have no record that both logs have. */
   readonly isEndRemoved: boolean;
+  /** True if the logs agree on all keys from their start, so that the own log lacks no tombstone. */
+  readonly hasAllTombstones?: boolean;
   /**
    * - `batch`: the logs have different batches at `offset`.
    * - `own`, `source`: only that log has the record at `offset`, and nothing replaces it.
@@ -110,8 +114,9 @@ export class LogComparer {
   }
 
   async #compareKeys(logs: LogPair, commonEnd: number | undefined): Promise<Comparison> {
-    const from = commonEnd ?? logs.start;
-    const result = { commonEnd, isEndRemoved: from < logs.end };
+    const isEndRemoved = (commonEnd ?? logs.start) < logs.end;
+    const from = isEndRemoved && logs.mayLackTombstones === true ? logs.start : (commonEnd ?? logs.start);
+    const result = { commonEnd, isEndRemoved };
     let unlock: (() => void) | undefined;
     const reserve = ({ size }: KeyComparison): Promise<unknown> | undefined =>
       size <= SMALL_SIZE || unlock !== undefined
@@ -126,7 +131,7 @@ export class LogComparer {
         const offset = keys.findOffset(kind);
         if (offset !== undefined) return { ...result, difference: { kind, offset } };
       }
-      return result;
+      return { ...result, hasAllTombstones: from === logs.start };
     } finally {
       unlock?.();
     }

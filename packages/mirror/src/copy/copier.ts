@@ -9,12 +9,7 @@
 // - A stop is stored in the metadata, so that a restart or another leader does not resume the partition.
 import { CooperativeScheduler, forEachConcurrent, partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode, errorName, uuidFromString } from '@moldau/protocol';
-import {
-  type MirroredLog,
-  MirrorError,
-  type MirrorTarget,
-  type PartitionStop,
-} from '@moldau/protocol/mirror';
+import { MirrorError, type MirrorTarget, type PartitionStop } from '@moldau/protocol/mirror';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import type { PartitionStatus } from '../admin.ts';
 import { type Comparison, LogComparer } from '../compare/log-comparer.ts';
@@ -191,7 +186,7 @@ export class Copier {
     const comparing = tasks.filter((task) => task.copy.step === 'comparing' && !task.isReading);
     for (const task of comparing) task.isReading = true;
     void forEachConcurrent(comparing, CONCURRENT_LOADS, (task) =>
-      task.compare((at) => this.#compare(task.copy.log, source, at)),
+      task.compare((at) => this.#compare(task.copy, source, at)),
     );
     const locating = tasks.filter((task) => task.copy.step === 'locating' && task.source !== undefined);
     const partitions = locating.map((task) => task.source!);
@@ -210,7 +205,7 @@ export class Copier {
     if (locating.length > 0) this.reconcile();
   }
 
-  async #compare(log: MirroredLog, source: Site, at: PartitionLeader): Promise<Comparison> {
+  async #compare(copy: PartitionCopy, source: Site, at: PartitionLeader): Promise<Comparison> {
     const { local, target, clock } = this.#context;
     const call = { signal: this.#closed.signal };
     const start = (await source.offsets([at], 'start', call)).get(partitionKey(at))!;
@@ -227,8 +222,9 @@ export class Copier {
     return await this.#comparer.compare({
       own: local.reader({ ...at, leader }, call),
       source: readSource,
-      start: Math.max(start, log.startOffset),
-      end: log.durableEndOffset,
+      start: Math.max(start, copy.log.startOffset),
+      end: copy.log.durableEndOffset,
+      mayLackTombstones: copy.mayLackTombstones(clock.now()),
     });
   }
 

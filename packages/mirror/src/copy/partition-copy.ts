@@ -166,11 +166,24 @@ export class PartitionCopy {
   }
 
   /** Ends the step `comparing`. */
-  onCompared({ isEndRemoved, difference }: Comparison, nowMs: number): void {
-    if (isEndRemoved && !this.#acceptCompaction(nowMs)) return;
+  onCompared({ isEndRemoved, hasAllTombstones, difference }: Comparison, nowMs: number): void {
+    if (isEndRemoved && hasAllTombstones !== true && !this.#acceptCompaction(nowMs)) return;
     if (difference === undefined) this.step = 'copying';
     else if (difference.kind !== 'limit') this.#diverge(describeDifference(difference));
     else this.stop = { reason: 'expired', message: `${describeDifference(difference)} ${RECOPY}` };
+  }
+
+  /**
+   * Returns true if the source can have removed a tombstone or a transaction marker that the copy lacks. It
+   * removes them `delete.retention.ms` after their append at the earliest.
+   */
+  mayLackTombstones(nowMs: number): boolean {
+    // The records of a topic that was writable can be much older than the mirror.
+    const sinceMs =
+      (this.#end < this.#initialEnd ? this.#attachedTimestamp : undefined) ??
+      Math.max(this.lag.completeAsOfMs, this.#firstFetchMs);
+    const isEmpty = this.log.endOffset === this.log.startOffset;
+    return !isEmpty && nowMs - sinceMs > (this.log.tombstoneRetentionMs ?? Infinity);
   }
 
   /** Returns false if the response has no usable records. */
@@ -283,18 +296,10 @@ export class PartitionCopy {
     this.#skipTo = undefined;
   }
 
-  /**
-   * Stops the partition unless compaction can only have removed records that later ones replace. It removes a
-   * tombstone or a transaction marker `delete.retention.ms` after its append at the earliest.
-   */
+  /** Stops the partition unless compaction can only have removed records that later ones replace. */
   #acceptCompaction(nowMs: number): boolean {
-    const retentionMs = this.log.tombstoneRetentionMs ?? Infinity;
-    const isEmpty = this.log.endOffset === this.log.startOffset;
-    // The records of a topic that was writable can be much older than the mirror.
-    const sinceMs =
-      (this.#end < this.#initialEnd ? this.#attachedTimestamp : undefined) ??
-      Math.max(this.lag.completeAsOfMs, this.#firstFetchMs);
-    if (isEmpty || nowMs - sinceMs <= retentionMs) return true;
+    if (!this.mayLackTombstones(nowMs)) return true;
+    const retentionMs = this.log.tombstoneRetentionMs;
     const message =
       `The copy has lagged by more than the topic's delete.retention.ms of ${retentionMs}, and the source has ` +
       `compacted records since. Tombstones or transaction markers may be missing.`;
