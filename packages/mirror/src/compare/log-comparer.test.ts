@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
 import { buildBatch, buildEndTransactionBatch, setBatchBaseOffset } from '@moldau/protocol/records';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import fc from 'fast-check';
@@ -191,4 +192,22 @@ test('compares all keys if a restored source can have written and removed a tomb
     });
   assert.equal((await compareWith(compact(log, 4))).hasAllTombstones, true);
   assert.deepEqual((await compareWith(compact(log, 4).slice(1))).difference, { kind: 'own', offset: 0 });
+});
+
+test('lets only one comparison at a time hold a batch that decompresses to many bytes', async () => {
+  const records = [{ timestamp: 1, key: Buffer.from('k'), value: Buffer.alloc(5 * 1024 * 1024) }];
+  const batches = [buildBatch({ baseOffset: 0, lastOffset: 1, codec: 'gzip', records })];
+  const comparer = new LogComparer(new SimulatedClock());
+  let [active, mostActive] = [0, 0];
+  // Each comparison reads from offset 2 once, after it has decompressed the batch.
+  const own: ReadLog = async (offset) => {
+    if (offset < 2) return { batches, endOffset: 3 };
+    mostActive = Math.max(mostActive, ++active);
+    await setTimeout(100);
+    active -= 1;
+    return { batches: [], endOffset: 3 };
+  };
+  const source: ReadLog = async (offset) => ({ batches: offset < 2 ? batches : [], endOffset: 3 });
+  await Promise.all([0, 1, 2].map(() => comparer.compare({ own, source, start: 0, end: 3 })));
+  assert.equal(mostActive, 1);
 });

@@ -14,10 +14,12 @@
 //
 // Invariants:
 // - The first step needs a number of requests that is logarithmic in the distance to that batch.
-// - Only one comparison at a time has more than `SMALL_SIZE` versions of keys in memory.
+// - Only one comparison at a time has more than `SMALL_SIZE` versions of keys in memory, or a batch that
+//   decompresses to more than `SMALL_BATCH_BYTES`.
 import { hash } from 'node:crypto';
 import { CooperativeScheduler, Mutex } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
+import { CompressionError } from '@moldau/protocol/compression';
 import { MirrorError } from '@moldau/protocol/mirror';
 import {
   batchBaseOffset,
@@ -39,6 +41,7 @@ import { KeyComparison, type Side } from './key-comparison.ts';
 const MAX_CANDIDATES = 10;
 const SCAN_BYTES = 1024 * 1024;
 const SMALL_SIZE = 5000;
+const SMALL_BATCH_BYTES = 4 * 1024 * 1024;
 /** A version of a key needs about 300 bytes. */
 const MAX_SIZE = 500_000;
 const SIDES = ['own', 'source'] as const;
@@ -69,6 +72,9 @@ export interface Comparison {
   readonly difference?: { readonly kind: 'batch' | Side | 'limit'; readonly offset: number } | undefined;
 }
 
+/** Waits until the comparison may use much memory. Returns undefined if it already may. */
+type Reserve = () => Promise<unknown> | undefined;
+
 export class LogComparer {
   readonly #scheduler: CooperativeScheduler;
   readonly #large = new Mutex();
@@ -81,21 +87,36 @@ export class LogComparer {
 
   /** @throws KafkaError or MirrorError if a log cannot be read */
   async compare(logs: LogPair): Promise<Comparison> {
+    let unlock: (() => void) | undefined;
+    const reserve: Reserve = () =>
+      unlock === undefined ? this.#large.acquire().then((release) => (unlock = release)) : undefined;
+    try {
+      return await this.#compare(logs, reserve);
+    } finally {
+      unlock?.();
+    }
+  }
+
+  async #compare(logs: LogPair, reserve: Reserve): Promise<Comparison> {
     const { own, source, start } = logs;
     for (let end = logs.end, round = 0; round < MAX_CANDIDATES; round++) {
       const theirs = await findLastBatch(source, start, end);
       if (theirs === undefined) break;
       end = batchBaseOffset(theirs, 0);
       const [ours] = (await own(Math.max(start, end), 1)).batches;
-      const outcome = ours === undefined ? 'unknown' : await this.#compareBatches(ours, theirs);
-      if (outcome === 'same') return await this.#compareKeys(logs, batchNextOffset(theirs, 0));
+      const outcome = ours === undefined ? 'unknown' : await this.#compareBatches(ours, theirs, reserve);
+      if (outcome === 'same') return await this.#compareKeys(logs, batchNextOffset(theirs, 0), reserve);
       if (outcome === 'different')
         return { commonEnd: undefined, isEndRemoved: false, difference: { kind: 'batch', offset: end } };
     }
-    return await this.#compareKeys(logs, undefined);
+    return await this.#compareKeys(logs, undefined, reserve);
   }
 
-  async #compareBatches(ours: Uint8Array, theirs: Uint8Array): Promise<'same' | 'different' | 'unknown'> {
+  async #compareBatches(
+    ours: Uint8Array,
+    theirs: Uint8Array,
+    reserve: Reserve,
+  ): Promise<'same' | 'different' | 'unknown'> {
     const identity = batchIdentity(ours);
     if (identity === undefined || identity.baseOffset >= batchNextOffset(theirs, 0)) return 'unknown';
     let outcome = compareBatches(identity, batchIdentity(theirs)!);
@@ -103,38 +124,29 @@ export class LogComparer {
     const digests = new Map<number, string>();
     const digest = ({ timestamp, key, value }: RecordCursor): string =>
       [timestamp, key && toDigest(key), value && toDigest(value)].join();
-    await this.#forEachRecord(ours, (record) => {
+    await this.#forEachRecord(ours, reserve, (record) => {
       if (digests.size < SMALL_SIZE) digests.set(record.offset, digest(record));
     });
-    await this.#forEachRecord(theirs, (record) => {
+    await this.#forEachRecord(theirs, reserve, (record) => {
       if (outcome === 'unknown' && digests.has(record.offset))
         outcome = digests.get(record.offset) === digest(record) ? 'same' : 'different';
     });
     return outcome;
   }
 
-  async #compareKeys(logs: LogPair, commonEnd: number | undefined): Promise<Comparison> {
+  async #compareKeys(logs: LogPair, commonEnd: number | undefined, reserve: Reserve): Promise<Comparison> {
     const isEndRemoved = (commonEnd ?? logs.start) < logs.end;
     const from = isEndRemoved && logs.mayLackTombstones === true ? logs.start : (commonEnd ?? logs.start);
     const result = { commonEnd, isEndRemoved };
-    let unlock: (() => void) | undefined;
-    const reserve = ({ size }: KeyComparison): Promise<unknown> | undefined =>
-      size <= SMALL_SIZE || unlock !== undefined
-        ? undefined
-        : this.#large.acquire().then((release) => (unlock = release));
-    try {
-      let keys = await this.#findUnsettled(logs, from, undefined, reserve);
-      if (keys !== undefined && from > logs.start && (keys.hasSingleMarker || !keys.isEmpty))
-        keys = await this.#findUnsettled(logs, logs.start, keys.hasSingleMarker ? undefined : keys, reserve);
-      if (keys === undefined) return { ...result, difference: { kind: 'limit', offset: from } };
-      for (const kind of SIDES) {
-        const offset = keys.findOffset(kind);
-        if (offset !== undefined) return { ...result, difference: { kind, offset } };
-      }
-      return { ...result, hasAllTombstones: from === logs.start };
-    } finally {
-      unlock?.();
+    let keys = await this.#findUnsettled(logs, from, undefined, reserve);
+    if (keys !== undefined && from > logs.start && (keys.hasSingleMarker || !keys.isEmpty))
+      keys = await this.#findUnsettled(logs, logs.start, keys.hasSingleMarker ? undefined : keys, reserve);
+    if (keys === undefined) return { ...result, difference: { kind: 'limit', offset: from } };
+    for (const kind of SIDES) {
+      const offset = keys.findOffset(kind);
+      if (offset !== undefined) return { ...result, difference: { kind, offset } };
     }
+    return { ...result, hasAllTombstones: from === logs.start };
   }
 
   /**
@@ -145,7 +157,7 @@ export class LogComparer {
     logs: LogPair,
     from: number,
     only: KeyComparison | undefined,
-    reserve: (keys: KeyComparison) => Promise<unknown> | undefined,
+    reserve: Reserve,
   ): Promise<KeyComparison | undefined> {
     const { start, end } = logs;
     const keys = new KeyComparison(from === start);
@@ -153,10 +165,10 @@ export class LogComparer {
       const [low, high, sides, filter] =
         to === 'both' ? [end, Infinity, SIDES, keys] : [from, end, [to], only];
       for (const batch of batches)
-        await this.#forEachRecord(batch, (record) => {
+        await this.#forEachRecord(batch, reserve, (record) => {
           if (record.offset >= low && record.offset < high && keys.size <= this.#maxSize)
             addRecord(keys, sides, batch, record, filter);
-          return reserve(keys);
+          return keys.size > SMALL_SIZE ? reserve() : undefined;
         });
     };
     const settle = () => this.#scheduler.forEach(this, keys.keys(), (key) => keys.settle(key));
@@ -178,10 +190,11 @@ export class LogComparer {
   /** Waits for each promise that `visit` returns. */
   async #forEachRecord(
     batch: Uint8Array,
+    reserve: Reserve,
     visit: (record: RecordCursor) => Promise<unknown> | void,
   ): Promise<void> {
     try {
-      for (const cursor = await openBatchAsync(batch); cursor.next();) {
+      for (const cursor = await openRecords(batch, reserve); cursor.next();) {
         const pause = visit(cursor) ?? this.#scheduler.yieldIfNeeded(this);
         if (pause !== undefined) await pause;
       }
@@ -189,6 +202,16 @@ export class LogComparer {
       const message = `The records at offset ${batchBaseOffset(batch, 0)} cannot be compared: ${String(cause)}`;
       throw new MirrorError(ErrorCode.CORRUPT_MESSAGE, message, { cause });
     }
+  }
+}
+
+async function openRecords(batch: Uint8Array, reserve: Reserve): Promise<RecordCursor> {
+  try {
+    return await openBatchAsync(batch, 0, { maxDecompressedSize: SMALL_BATCH_BYTES });
+  } catch (error) {
+    if (!(error instanceof CompressionError && error.code === 'TOO_LARGE')) throw error;
+    await reserve();
+    return await openBatchAsync(batch);
   }
 }
 
