@@ -5,6 +5,7 @@ import { buildBatch, buildEndTransactionBatch, setBatchBaseOffset } from '@molda
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import fc from 'fast-check';
 import type { ReadLog } from '../site/site.ts';
+import { KeyComparison } from './key-comparison.ts';
 import { LogComparer } from './log-comparer.ts';
 
 /** A record, or with `marker` the end of a transaction. Producer 0 is not transactional. */
@@ -210,4 +211,15 @@ test('lets only one comparison at a time hold a batch that decompresses to many 
   const source: ReadLog = async (offset) => ({ batches: offset < 2 ? batches : [], endOffset: 3 });
   await Promise.all([0, 1, 2].map(() => comparer.compare({ own, source, start: 0, end: 3 })));
   assert.equal(mostActive, 1);
+});
+
+test('does not check every key again for each small response of the source', async (context) => {
+  const settle = context.mock.method(KeyComparison.prototype, 'settle');
+  const offsets = Array.from({ length: 50 }, (_, index) => index);
+  const other = { producer: 0, key: 'x', isTombstone: false, marker: undefined };
+  const others = Array.from({ length: 350 }, () => other);
+  const later = extend([], others, 2).slice(50);
+  const { difference } = await compare(readOne(offsets, 49, 1), toReader(later, 350), 50);
+  assert.equal(difference?.kind, 'own');
+  assert(settle.mock.callCount() < 10 * offsets.length);
 });

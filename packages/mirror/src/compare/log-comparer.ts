@@ -44,6 +44,8 @@ const SMALL_SIZE = 5000;
 const SMALL_BATCH_BYTES = 4 * 1024 * 1024;
 /** A version of a key needs about 300 bytes. */
 const MAX_SIZE = 500_000;
+/** While it reads ahead, a comparison checks its keys again after this many bytes for each of them. */
+const BYTES_PER_CHECK = 100;
 const SIDES = ['own', 'source'] as const;
 
 export interface LogPair {
@@ -178,12 +180,17 @@ export class LogComparer {
         if (keys.size > this.#maxSize) return undefined;
       }
     await settle();
+    let uncheckedBytes = 0;
     for await (const batches of scan(logs.source, end, keys.isEmpty ? end : Infinity)) {
       await addAll(batches, 'both');
       if (keys.size > this.#maxSize) return undefined;
+      for (const { length } of batches) uncheckedBytes += length;
+      if (uncheckedBytes < keys.size * BYTES_PER_CHECK) continue;
+      uncheckedBytes = 0;
       await settle();
       if (keys.isEmpty) break;
     }
+    if (uncheckedBytes > 0) await settle();
     return keys;
   }
 
