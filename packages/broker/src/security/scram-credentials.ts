@@ -316,15 +316,24 @@ export function importCredentials(
 ): MetadataChange[] | string {
   const keyOf = ({ user, mechanism }: ScramCredential): string => scramKey(user, mechanism);
   const credentials: ScramCredential[] = [];
+  const seen = new Set<string>();
   for (const { user, mechanism, iterations, salt, storedKey, serverKey } of added) {
     const error = validateUpsertion({ name: user, mechanism, iterations, salt: Buffer.from(salt, 'base64') });
     const keyBytes = mechanism === ScramMechanism.SCRAM_SHA_256 ? 32 : 64;
     if (
       error !== undefined ||
-      [storedKey, serverKey].some((key) => Buffer.from(key, 'base64').length !== keyBytes)
+      [storedKey, serverKey].some((text) => Buffer.from(text, 'base64').length !== keyBytes)
     )
       return `The source's credential of the user ${user} is invalid: ${error?.errorMessage ?? 'wrong key size'}.`;
-    const existing = image.scramCredentials.get(scramKey(user, mechanism));
+    // The text is stored, and decoding it ignores any number of other characters.
+    const isBase64 = [salt, storedKey, serverKey].every(
+      (text) => Buffer.from(text, 'base64').toString('base64') === text,
+    );
+    const key = scramKey(user, mechanism);
+    if (!isBase64) return `The source's credential of the user ${user} is invalid: it is not base64.`;
+    if (seen.has(key)) return `The source's credential of the user ${user} is invalid: it is repeated.`;
+    seen.add(key);
+    const existing = image.scramCredentials.get(key);
     const createdVersion = existing === undefined ? image.version : existing.createdVersion;
     credentials.push({ user, mechanism, iterations, salt, storedKey, serverKey, createdVersion });
   }

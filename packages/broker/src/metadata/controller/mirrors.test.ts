@@ -186,3 +186,12 @@ test("removes a user's delegation tokens together with its last credential", () 
   target.apply({ kind: 'set-users', added: [], removed: [added[0]!] });
   assert.equal(target.image.delegationTokens.size, 0);
 });
+
+test('rejects credentials with which a source could inflate the metadata', () => {
+  const key = Buffer.alloc(32).toString('base64');
+  const valid = { user: 'eve', mechanism: 1, iterations: 4096, salt: key, storedKey: key, serverKey: key };
+  // Node ignores the characters that are not base64.
+  const padded = key + ' '.repeat(2000);
+  for (const added of [[valid, valid], [{ ...valid, salt: padded }], [{ ...valid, serverKey: padded }]])
+    assert.throws(() => new Target().apply({ kind: 'set-users', added, removed: [] }), /is invalid/);
+});
