@@ -30,6 +30,8 @@ const COMMITTED: Transaction = { state: 'commit' };
 export class KeyComparison {
   /** True if one log alone has a marker. Its transaction can have begun before the compared offsets. */
   hasSingleMarker = false;
+  /** The number of compared offsets at which the own log has a record or a marker. */
+  ownRecordCount = 0;
   readonly #isWhole: boolean;
   #versionCount = 0;
   readonly #keys = new Map<string, Record<Side, readonly Version[]>>();

@@ -223,3 +223,26 @@ test('does not check every key again for each small response of the source', asy
   assert.equal(difference?.kind, 'own');
   assert(settle.mock.callCount() < 10 * offsets.length);
 });
+
+test('finds a lost tombstone that the copy has already removed, unless there are too many keys', async () => {
+  const write = (key: string) => ({ producer: 0, key, isTombstone: false, marker: undefined });
+  for (const [others, kind] of [
+    [1, 'source'],
+    [60, undefined],
+  ] as const) {
+    const backup = extend(
+      [],
+      ['a', ...Array.from({ length: others }, (_, index) => `${index}`)].map(write),
+      1,
+    );
+    const lost = extend(backup, [{ ...write('a'), isTombstone: true }, write('x')], 2);
+    const source = compact(extend(backup, ['x', 'x', 'x'].map(write), 3), Infinity);
+    const own = lost.filter(({ key }) => key !== 'a');
+    const { difference } = await compare(
+      toReader(own, lost.length),
+      toReader(source, lost.length + 1),
+      lost.length,
+    );
+    assert.equal(difference?.kind, kind);
+  }
+});

@@ -11,6 +11,7 @@
 //    agree on each key, here because y and z have the keys of b and c.
 // 3. If keys remain, compare their whole history, because one log may just have removed their tombstones.
 //    After a transaction marker that one log lacks, or with `mayLackTombstones`, do that for all keys.
+//    Also try it if the own log has a gap after `commonEnd`, which can have been a tombstone.
 //
 // Invariants:
 // - The first step needs a number of requests that is logarithmic in the distance to that batch.
@@ -141,14 +142,28 @@ export class LogComparer {
     const from = isEndRemoved && logs.mayLackTombstones === true ? logs.start : (commonEnd ?? logs.start);
     const result = { commonEnd, isEndRemoved };
     let keys = await this.#findUnsettled(logs, from, undefined, reserve);
-    if (keys !== undefined && from > logs.start && (keys.hasSingleMarker || !keys.isEmpty))
-      keys = await this.#findUnsettled(logs, logs.start, keys.hasSingleMarker ? undefined : keys, reserve);
+    if (keys !== undefined && from > logs.start) keys = await this.#compareHistory(logs, from, keys, reserve);
     if (keys === undefined) return { ...result, difference: { kind: 'limit', offset: from } };
     for (const kind of SIDES) {
       const offset = keys.findOffset(kind);
       if (offset !== undefined) return { ...result, difference: { kind, offset } };
     }
     return { ...result, hasAllTombstones: from === logs.start };
+  }
+
+  /** The third step. `recent` is the result for the offsets from `from` on. */
+  async #compareHistory(
+    logs: LogPair,
+    from: number,
+    recent: KeyComparison,
+    reserve: Reserve,
+  ): Promise<KeyComparison | undefined> {
+    if (recent.hasSingleMarker || recent.ownRecordCount < logs.end - from) {
+      const all = await this.#findUnsettled(logs, logs.start, undefined, reserve);
+      // A gap alone is no reason to stop a log with too many keys.
+      if (all !== undefined || recent.hasSingleMarker) return all;
+    }
+    return recent.isEmpty ? recent : await this.#findUnsettled(logs, logs.start, recent, reserve);
   }
 
   /**
@@ -168,8 +183,10 @@ export class LogComparer {
         to === 'both' ? [end, Infinity, SIDES, keys] : [from, end, [to], only];
       for (const batch of batches)
         await this.#forEachRecord(batch, reserve, (record) => {
-          if (record.offset >= low && record.offset < high && keys.size <= this.#maxSize)
+          if (record.offset >= low && record.offset < high && keys.size <= this.#maxSize) {
+            if (to === 'own') keys.ownRecordCount += 1;
             addRecord(keys, sides, batch, record, filter);
+          }
           return keys.size > SMALL_SIZE ? reserve() : undefined;
         });
     };
