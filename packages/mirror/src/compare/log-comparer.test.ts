@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { setTimeout } from 'node:timers/promises';
+import { Mutex } from '@moldau/primitives';
 import { buildBatch, buildEndTransactionBatch, setBatchBaseOffset } from '@moldau/protocol/records';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import fc from 'fast-check';
@@ -90,8 +90,8 @@ const toReader =
     endOffset,
   });
 
-const compare = (own: ReadLog, source: ReadLog, end: number) =>
-  new LogComparer(new SimulatedClock(), 100).compare({ own, source, start: 0, end });
+const compare = (own: ReadLog, source: ReadLog, end: number, tombstonesSinceMs = 0) =>
+  new LogComparer(new SimulatedClock(), 100).compare({ own, source, start: 0, end, tombstonesSinceMs });
 
 test('finds no difference between a log and its prefix, whatever each has compacted', () =>
   fc.assert(
@@ -189,28 +189,25 @@ test('compares all keys if a restored source can have written and removed a tomb
       source: toReader(source, 4),
       start: 0,
       end: 3,
+      tombstonesSinceMs: 0,
       mayLackTombstones: true,
     });
   assert.equal((await compareWith(compact(log, 4))).hasAllTombstones, true);
   assert.deepEqual((await compareWith(compact(log, 4).slice(1))).difference, { kind: 'own', offset: 0 });
 });
 
-test('lets only one comparison at a time hold a batch that decompresses to many bytes', async () => {
-  const records = [{ timestamp: 1, key: Buffer.from('k'), value: Buffer.alloc(5 * 1024 * 1024) }];
-  const batches = [buildBatch({ baseOffset: 0, lastOffset: 1, codec: 'gzip', records })];
-  const comparer = new LogComparer(new SimulatedClock());
-  let [active, mostActive] = [0, 0];
-  // Each comparison reads from offset 2 once, after it has decompressed the batch.
-  const own: ReadLog = async (offset) => {
-    if (offset < 2) return { batches, endOffset: 3 };
-    mostActive = Math.max(mostActive, ++active);
-    await setTimeout(100);
-    active -= 1;
-    return { batches: [], endOffset: 3 };
-  };
-  const source: ReadLog = async (offset) => ({ batches: offset < 2 ? batches : [], endOffset: 3 });
-  await Promise.all([0, 1, 2].map(() => comparer.compare({ own, source, start: 0, end: 3 })));
-  assert.equal(mostActive, 1);
+test('takes the lock only for a batch that decompresses to many bytes', async (context) => {
+  const acquire = context.mock.method(Mutex.prototype, 'acquire');
+  for (const [bytes, locks] of [
+    [1024, 0],
+    [5 * 1024 * 1024, 1],
+  ] as const) {
+    const records = [{ timestamp: 1, key: Buffer.from('k'), value: Buffer.alloc(bytes) }];
+    const batches = [buildBatch({ baseOffset: 0, lastOffset: 1, codec: 'gzip', records })];
+    const read: ReadLog = async () => ({ batches, endOffset: 2 });
+    await compare(read, read, 2);
+    assert.equal(acquire.mock.callCount(), locks);
+  }
 });
 
 test('does not check every key again for each small response of the source', async (context) => {
@@ -224,11 +221,12 @@ test('does not check every key again for each small response of the source', asy
   assert(settle.mock.callCount() < 10 * offsets.length);
 });
 
-test('finds a lost tombstone that the copy has already removed, unless there are too many keys', async () => {
+test('finds a lost tombstone that the copy has already removed, if it can be old enough', async () => {
   const write = (key: string) => ({ producer: 0, key, isTombstone: false, marker: undefined });
-  for (const [others, kind] of [
-    [1, 'source'],
-    [60, undefined],
+  for (const [others, tombstonesSinceMs, kind] of [
+    [1, 3, 'source'],
+    [60, 3, 'limit'],
+    [60, 0, undefined],
   ] as const) {
     const backup = extend(
       [],
@@ -242,6 +240,7 @@ test('finds a lost tombstone that the copy has already removed, unless there are
       toReader(own, lost.length),
       toReader(source, lost.length + 1),
       lost.length,
+      tombstonesSinceMs,
     );
     assert.equal(difference?.kind, kind);
   }

@@ -10,8 +10,8 @@
 // 2. The later records, such as b and c, are in only one log. Compaction explains that only if the logs still
 //    agree on each key, here because y and z have the keys of b and c.
 // 3. If keys remain, compare their whole history, because one log may just have removed their tombstones.
-//    After a transaction marker that one log lacks, or with `mayLackTombstones`, do that for all keys.
-//    Also try it if the own log has a gap after `commonEnd`, which can have been a tombstone.
+//    Do that for all keys if one log lacks a transaction marker, or can have removed a tombstone that the
+//    other never had.
 //
 // Invariants:
 // - The first step needs a number of requests that is logarithmic in the distance to that batch.
@@ -26,6 +26,7 @@ import {
   batchBaseOffset,
   batchIsControl,
   batchIsTransactional,
+  batchMaxTimestamp,
   batchNextOffset,
   batchProducerId,
   batchRecordCount,
@@ -56,6 +57,8 @@ export interface LogPair {
   readonly start: number;
   /** An offset that both logs have reached. */
   readonly end: number;
+  /** The own log still has every tombstone that was written after this time, in ms since the Unix epoch. */
+  readonly tombstonesSinceMs: number;
   /** True if the source can have written and removed a tombstone since the logs were last the same. */
   readonly mayLackTombstones?: boolean;
 }
@@ -108,7 +111,7 @@ export class LogComparer {
       end = batchBaseOffset(theirs, 0);
       const [ours] = (await own(Math.max(start, end), 1)).batches;
       const outcome = ours === undefined ? 'unknown' : await this.#compareBatches(ours, theirs, reserve);
-      if (outcome === 'same') return await this.#compareKeys(logs, batchNextOffset(theirs, 0), reserve);
+      if (outcome === 'same') return await this.#compareKeys(logs, theirs, reserve);
       if (outcome === 'different')
         return { commonEnd: undefined, isEndRemoved: false, difference: { kind: 'batch', offset: end } };
     }
@@ -137,33 +140,26 @@ export class LogComparer {
     return outcome;
   }
 
-  async #compareKeys(logs: LogPair, commonEnd: number | undefined, reserve: Reserve): Promise<Comparison> {
-    const isEndRemoved = (commonEnd ?? logs.start) < logs.end;
-    const from = isEndRemoved && logs.mayLackTombstones === true ? logs.start : (commonEnd ?? logs.start);
-    const result = { commonEnd, isEndRemoved };
+  /** @param common the latest batch that both logs have */
+  async #compareKeys(logs: LogPair, common: Uint8Array | undefined, reserve: Reserve): Promise<Comparison> {
+    const { start, end } = logs;
+    const commonEnd = common && batchNextOffset(common, 0);
+    const result = { commonEnd, isEndRemoved: (commonEnd ?? start) < end };
+    const from = result.isEndRemoved && logs.mayLackTombstones === true ? start : (commonEnd ?? start);
     let keys = await this.#findUnsettled(logs, from, undefined, reserve);
-    if (keys !== undefined && from > logs.start) keys = await this.#compareHistory(logs, from, keys, reserve);
+    if (keys !== undefined && from > start) {
+      const hasOldGap =
+        keys.ownRecordCount < end - from && batchMaxTimestamp(common!, 0) < logs.tombstonesSinceMs;
+      if (keys.hasSingleMarker || hasOldGap)
+        keys = await this.#findUnsettled(logs, start, undefined, reserve);
+      else if (!keys.isEmpty) keys = await this.#findUnsettled(logs, start, keys, reserve);
+    }
     if (keys === undefined) return { ...result, difference: { kind: 'limit', offset: from } };
     for (const kind of SIDES) {
       const offset = keys.findOffset(kind);
       if (offset !== undefined) return { ...result, difference: { kind, offset } };
     }
     return { ...result, hasAllTombstones: from === logs.start };
-  }
-
-  /** The third step. `recent` is the result for the offsets from `from` on. */
-  async #compareHistory(
-    logs: LogPair,
-    from: number,
-    recent: KeyComparison,
-    reserve: Reserve,
-  ): Promise<KeyComparison | undefined> {
-    if (recent.hasSingleMarker || recent.ownRecordCount < logs.end - from) {
-      const all = await this.#findUnsettled(logs, logs.start, undefined, reserve);
-      // A gap alone is no reason to stop a log with too many keys.
-      if (all !== undefined || recent.hasSingleMarker) return all;
-    }
-    return recent.isEmpty ? recent : await this.#findUnsettled(logs, logs.start, recent, reserve);
   }
 
   /**

@@ -23,6 +23,7 @@ import { RateLimiter } from './rate-limiter.ts';
 const RECONCILE_MS = 1000;
 const ROUTING_MS = { min: 100, max: 5000 };
 const CONCURRENT_LOADS = 16;
+const CONCURRENT_COMPARISONS = 32;
 
 export interface CopierContext {
   readonly name: string;
@@ -49,6 +50,7 @@ export class Copier {
   readonly #storingStops = new Set<PartitionTask>();
   /** Aborted to start the next round of the routing loop early. */
   #attention = new AbortController();
+  #comparisonCount = 0;
   #source: Site | undefined;
   #timer: Timer | undefined;
 
@@ -183,11 +185,10 @@ export class Copier {
       for (const task of ofTopic) task.setRoute(findRoute(task.copy.partition));
     }
     this.#assignFetchers();
-    const comparing = tasks.filter((task) => task.copy.step === 'comparing' && !task.isReading);
-    for (const task of comparing) task.isReading = true;
-    void forEachConcurrent(comparing, CONCURRENT_LOADS, (task) =>
-      task.compare((at) => this.#compare(task.copy, source, at)),
-    );
+    for (const task of tasks) {
+      const isWaiting = task.copy.step === 'comparing' && !task.isReading && task.source !== undefined;
+      if (isWaiting && this.#comparisonCount < CONCURRENT_COMPARISONS) void this.#runComparison(task, source);
+    }
     const locating = tasks.filter((task) => task.copy.step === 'locating' && task.source !== undefined);
     const partitions = locating.map((task) => task.source!);
     const [starts, ends] = await Promise.all([
@@ -205,9 +206,21 @@ export class Copier {
     if (locating.length > 0) this.reconcile();
   }
 
-  async #compare(copy: PartitionCopy, source: Site, at: PartitionLeader): Promise<Comparison> {
+  async #runComparison(task: PartitionTask, source: Site): Promise<void> {
+    this.#comparisonCount += 1;
+    await task.compare((at, outdated) => this.#compare(task.copy, source, at, outdated));
+    this.#comparisonCount -= 1;
+    this.#requestRouting();
+  }
+
+  async #compare(
+    copy: PartitionCopy,
+    source: Site,
+    at: PartitionLeader,
+    outdated: AbortSignal,
+  ): Promise<Comparison> {
     const { local, target, clock } = this.#context;
-    const call = { signal: this.#closed.signal };
+    const call = { signal: AbortSignal.any([this.#closed.signal, outdated]) };
     const start = (await source.offsets([at], 'start', call)).get(partitionKey(at))!;
     if (typeof start === 'string') throw new MirrorError(ErrorCode.OFFSET_NOT_AVAILABLE, start);
     const readSource: ReadLog = async (offset, maxBytes) => {
@@ -224,6 +237,7 @@ export class Copier {
       source: readSource,
       start: Math.max(start, copy.log.startOffset),
       end: copy.log.durableEndOffset,
+      tombstonesSinceMs: clock.now() - (copy.log.tombstoneRetentionMs ?? Infinity),
       mayLackTombstones: copy.mayLackTombstones(clock.now()),
     });
   }

@@ -38,6 +38,7 @@ export class PartitionTask {
   #failures = 0;
   #retryAtMs = -Infinity;
   #isDeleting = false;
+  #comparison: AbortController | undefined;
   #sealing: 'running' | 'failed' | readonly OpenTransaction[] | undefined;
 
   constructor(copy: PartitionCopy, topicId: string, clock: Clock, random: Random) {
@@ -67,9 +68,10 @@ export class PartitionTask {
     this.#retryAtMs = -Infinity;
   }
 
-  /** Discards the response that is outstanding. */
+  /** Discards the response or the comparison that is outstanding. */
   restart(): void {
     this.version += 1;
+    this.#comparison?.abort();
     this.copy.restart();
   }
 
@@ -101,16 +103,21 @@ export class PartitionTask {
     }
   }
 
-  async compare(compareLogs: (source: PartitionLeader) => Promise<Comparison>): Promise<void> {
+  async compare(
+    compareLogs: (source: PartitionLeader, outdated: AbortSignal) => Promise<Comparison>,
+  ): Promise<void> {
     const { copy, source, version } = this;
+    if (source === undefined) return;
+    const { signal } = (this.#comparison = new AbortController());
+    this.isReading = true;
     try {
-      if (source === undefined || copy.step !== 'comparing') return;
       await copy.log.flush();
-      const comparison = await compareLogs(source);
+      const comparison = await compareLogs(source, signal);
       if (this.version === version) copy.onCompared(comparison, this.#clock.now());
     } catch (error) {
       if (this.version === version) this.fail(describeError(error));
     } finally {
+      this.#comparison = undefined;
       this.isReading = false;
     }
   }
@@ -146,16 +153,14 @@ export class PartitionTask {
   }
 
   #describeState(): { readonly state: PartitionState; readonly problem: string | null } {
-    const { stop, contactMs } = this.copy;
+    const { stop, step, contactMs } = this.copy;
     const problem = this.problem ?? null;
     if (this.#sealing !== undefined)
       return { state: typeof this.#sealing === 'object' ? 'closed' : 'closing', problem };
     if (stop !== undefined) return { state: stop.reason, problem: stop.message };
     if (this.#route !== undefined && 'problem' in this.#route) return this.#route;
-    return {
-      state: problem !== null ? 'retrying' : contactMs === undefined ? 'starting' : 'copying',
-      problem,
-    };
+    if (problem !== null) return { state: 'retrying', problem };
+    return { state: contactMs === undefined || step === 'comparing' ? 'starting' : 'copying', problem };
   }
 
   async #followStart(): Promise<void> {

@@ -19,13 +19,13 @@ const MAX_WAIT_MS = 30_000;
  * Makes the closing topics of the mirror writable. Resolves to their last status, and to the findings about
  * aborted transactions and clamped offsets.
  *
- * @param hasCurrentOffsets true if the caller has just renewed and clamped the group offsets
+ * @param renewed the topics whose group offsets the caller has just renewed and clamped
  * @throws MirrorError if the topics are still closing
  */
 export async function releaseClosingTopics(
   context: LocalContext,
   logger: MirrorLogger,
-  hasCurrentOffsets = false,
+  renewed: ReadonlySet<string> = new Set(),
 ): Promise<{ readonly topics: readonly TopicStatus[]; readonly findings: readonly Finding[] }> {
   const { target, mirror, clock, call } = context;
   const closing = new Set(
@@ -39,7 +39,7 @@ export async function releaseClosingTopics(
   while (!isAborted() && clock.monotonic() < deadlineMs) {
     try {
       const topics = await readSealedTopics(context, closing);
-      const offsets = hasCurrentOffsets ? [] : await renewGroupOffsets(context, closing);
+      const offsets = closing.isSubsetOf(renewed) ? [] : await renewGroupOffsets(context, closing);
       const failure = offsets.find(({ isBlocking }) => isBlocking);
       if (failure !== undefined) throw new MirrorError(ErrorCode.COORDINATOR_NOT_AVAILABLE, failure.message);
       const findings = [

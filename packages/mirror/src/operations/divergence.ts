@@ -13,7 +13,7 @@ import { forEachConcurrent, partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import { MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
 import { batchLeaderEpoch, batchMaxTimestamp } from '@moldau/protocol/records';
-import { LogComparer } from '../compare/log-comparer.ts';
+import { LogComparer, type LogPair } from '../compare/log-comparer.ts';
 import { finding, type Finding } from '../finding.ts';
 import type { FollowContext } from '../follow/follow-context.ts';
 import type { PartitionLeader, Site, TopicMetadata } from '../site/site.ts';
@@ -30,6 +30,13 @@ interface Log {
   readonly at: PartitionLeader;
   readonly start: number;
   readonly end: number;
+}
+
+interface Search extends Pick<CompareContext, 'call'>, Pick<LogPair, 'tombstonesSinceMs'> {
+  /** The leader epoch of the own log's last batch. */
+  readonly lastEpoch: number;
+  readonly isSameTopic: boolean;
+  readonly comparer: LogComparer;
 }
 
 /**
@@ -54,7 +61,8 @@ export async function findDivergence(
       )
     ).topics.values(),
   ];
-  const [ownLogs, sourceLogs] = await Promise.all([
+  const [tombstoneTimes, ownLogs, sourceLogs] = await Promise.all([
+    readTombstoneTimes(context, own),
     readLogs(local, own, context),
     readLogs(source, topics, context),
   ]);
@@ -68,10 +76,22 @@ export async function findDivergence(
     const other = sourceLogs.get(key);
     const isSameTopic = sourceIds.get(log.at.topic) === ownIds.get(log.at.topic);
     const [last] = log.start < log.end ? (await local.reader(log.at, call)(log.end - 1, 1)).batches : [];
-    if (last !== undefined) timestamps.get(log.at.topic)![log.at.partition] = batchMaxTimestamp(last, 0);
+    if (last !== undefined)
+      timestamps.get(log.at.topic)![log.at.partition] = Math.min(
+        batchMaxTimestamp(last, 0),
+        Math.floor(context.clock.now()),
+      );
     const lastEpoch = last === undefined ? log.at.leaderEpoch : batchLeaderEpoch(last, 0);
     const common =
-      other === undefined ? 0 : await findCommonEnd(log, other, { lastEpoch, isSameTopic, comparer, call });
+      other === undefined
+        ? 0
+        : await findCommonEnd(log, other, {
+            lastEpoch,
+            isSameTopic,
+            tombstonesSinceMs: tombstoneTimes.get(log.at.topic)!,
+            comparer,
+            call,
+          });
     isRelated ||= isSameTopic || common > log.start;
     if (other !== undefined && common >= log.end) return;
     const from = Math.max(common, log.start);
@@ -95,6 +115,21 @@ export async function findDivergence(
     isRelated,
     findings: findings.sort((a, b) => a.topic!.localeCompare(b.topic!) || a.partition - b.partition),
   };
+}
+
+/** Returns the time since which each topic of this cluster has kept its tombstones. */
+async function readTombstoneTimes(
+  { local, clock, call }: CompareContext,
+  topics: readonly TopicMetadata[],
+): Promise<Map<string, number>> {
+  const resources = topics.map(({ name }) => ({ type: 'topic' as const, name }));
+  const described = (await local.admin.configs.describe(resources, call)).orThrow();
+  return new Map(
+    described.map((configs, index) => [
+      topics[index]!.name,
+      clock.now() - Number(configs.get('delete.retention.ms')?.value),
+    ]),
+  );
 }
 
 async function readLogs(
@@ -129,16 +164,7 @@ async function readLogs(
 async function findCommonEnd(
   own: Log,
   other: Log,
-  {
-    lastEpoch,
-    isSameTopic,
-    comparer,
-    call,
-  }: Pick<CompareContext, 'call'> & {
-    readonly lastEpoch: number;
-    readonly isSameTopic: boolean;
-    readonly comparer: LogComparer;
-  },
+  { lastEpoch, isSameTopic, tombstonesSinceMs, comparer, call }: Search,
 ): Promise<number> {
   let common = Math.min(own.end, other.end);
   if (own.start === own.end) return common;
@@ -160,6 +186,7 @@ async function findCommonEnd(
     source: other.site.reader(other.at, call),
     start,
     end: common,
+    tombstonesSinceMs,
   });
   if (difference?.kind === 'batch' || (commonEnd === undefined && !isSameTopic)) return 0;
   // A divergent record after `common` can have replaced one that the source still has.

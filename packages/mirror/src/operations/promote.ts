@@ -83,7 +83,7 @@ export async function promote(cutOver: CutOver): Promise<CutOverResult> {
         { topic: topic! },
       ),
     );
-  const released = await releaseClosingTopics(cutOver.context(), cutOver.logger, true);
+  const released = await releaseClosingTopics(cutOver.context(), cutOver.logger, new Set(topics));
   return { isApplied: true, topics, findings: [...missed, ...released.findings, ...findings] };
 }
 
