@@ -31,6 +31,18 @@ const FILES: readonly (readonly [name: string, body: string, passed: number, fai
     1,
     /✖ two .*\n.*(did not finish|timed out)/,
   ],
+  [
+    'uncaught',
+    `test('one', () => new Promise((done) => setImmediate(() => { setImmediate(done); throw new Error('stray'); })));`,
+    1,
+    /stray/,
+  ],
+  [
+    'escaped',
+    `test('one', async () => { await null; void test('two', () => {}); await new Promise(setImmediate); });`,
+    1,
+    /two was defined after/,
+  ],
   ['ending', `test('one', () => process.exit(0));`, 0, /ending.* its process exited with status 0/],
   ['next', `test('one', () => {});`, 1],
   ['own.isolated', `const { seen } = globalThis; test('one', () => assert.equal(seen, undefined));`, 1],

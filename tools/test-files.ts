@@ -42,6 +42,7 @@ export async function runTestFiles(run: TestRun): Promise<void> {
 async function runQueue(queue: string[], { timeoutMs, graceMs, onReport }: TestRun): Promise<void> {
   const options = [
     '--import=./tools/own-imports.ts',
+    '--import=./tools/test-tracking.ts',
     '--test-reporter=./tools/test-reporter.ts',
     // Many tests truncate or recreate a topic under a consumer on purpose.
     '--disable-warning=MOLDAU_OFFSET_RESET',

@@ -3,11 +3,13 @@
 //
 // Invariant: each file passes or fails as if it ran alone. It is wrapped in a suite, so its hooks affect only
 // itself. An unhandled rejection or a leaked resource fails it.
+import { AsyncResource } from 'node:async_hooks';
 import { on } from 'node:events';
-import { after, describe, test } from 'node:test';
+import { after, before, describe, test } from 'node:test';
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { setTracking } from './test-tracking.ts';
 
 const timeout = Number(process.argv[2]);
 /** How long closed resources may take to be released. */
@@ -40,16 +42,21 @@ async function checkCleanExit(baseline: number): Promise<void> {
   // node:test sets the exit code when an error belongs to no running test.
   if (process.exitCode === undefined) return;
   process.exitCode = undefined;
-  throw new Error('something failed after its test had ended', { cause: unhandled });
+  throw new Error('an error was not handled, possibly after its test had ended', { cause: unhandled });
 }
 
 // An enclosing test keeps the run open between files.
 await test('files', async () => {
+  const scope = new AsyncResource('files');
   for await (const [file] of on(process, 'message', { close: ['disconnect'] })) {
     const baseline = activeResources().length;
-    await describe(file, { timeout }, async () => {
-      await import(pathToFileURL(resolve(file)).href);
-      after(() => checkCleanExit(baseline));
-    });
+    setTracking(true);
+    await scope.runInAsyncScope(() =>
+      describe(file, { timeout }, async () => {
+        await import(pathToFileURL(resolve(file)).href);
+        before(() => setTracking(false));
+        after(() => checkCleanExit(baseline));
+      }),
+    );
   }
 });

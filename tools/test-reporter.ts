@@ -21,6 +21,9 @@ let skipped = 0;
 let failures: string[] = [];
 
 function onEvent({ type, data }: TestEvent): void {
+  // Such a test would run after the last report. See test-tracking.ts.
+  if (type === 'test:enqueue' && data.nesting < FILE_NESTING && data.name !== 'files')
+    failures.push(`✖ ${data.name} was defined after the tests had begun. In a test, use t.test().\n`);
   if ((type !== 'test:pass' && type !== 'test:fail') || data.nesting < FILE_NESTING) return;
   if (type === 'test:fail') {
     if (!failedInSubtest(data)) failures.push(formatFailure(data));
