@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { flag } from '../harness/flags.ts';
 import { Suite } from '../harness/suite.ts';
 import { addressMove, LAYOUTS } from './address-move.ts';
+import { compaction } from './compaction.ts';
 import { cutOver } from './cut-over.ts';
 import { Fixture } from './fixture.ts';
 import { oldKafka } from './old-kafka.ts';
@@ -26,11 +27,12 @@ const CASES: Readonly<Record<string, Case>> = {
   schedules,
   schemas,
   truncation,
+  compaction,
 };
 
 const suite = new Suite('mirror', {
   only: flag.choices('the cases', Object.keys(CASES)),
-  on: flag.choice("the target's engine in cut-over, old-kafka, secured and truncation", [
+  on: flag.choice("the target's engine in cut-over, old-kafka, secured, truncation and compaction", [
     'embedded',
     'cluster',
   ]),
