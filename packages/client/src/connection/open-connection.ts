@@ -146,15 +146,14 @@ class ConnectionAttempt {
   }
 
   async #establish(): Promise<KafkaConnection> {
-    let { connection, isDowngraded } = await this.#handshake();
+    const first = await this.#handshake();
     // A restarting broker closes connections too. An older response lacks the features and Moldau's own APIs,
     // so the client accepts it only if the broker, now that it responds, closes the connection again.
-    if (isDowngraded) {
-      connection.close(
+    if (first.isDowngraded)
+      first.connection.close(
         clientError('CONNECTION_FAILED', 'the client repeats the handshake', { retriable: true }),
       );
-      ({ connection } = await this.#handshake());
-    }
+    const { connection } = first.isDowngraded ? await this.#handshake() : first;
     this.#options.onNegotiated?.();
     await this.#authenticate(connection);
     return connection;
