@@ -282,7 +282,8 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `micromamba; for the part debezium: ${JAVA}`,
     short: '--short --only stream,ddl,safety,security,outbox,commands',
     runs: [
-      ['ci', 70, '--short --only stream,ddl,safety,security,outbox,commands'],
+      ['ci', 50, '--short --only stream,safety'],
+      ['nightly', 60, '--short --only ddl,security,outbox,commands'],
       ['nightly', 90, '--only snapshots,docs,fidelity'],
       ['nightly', 400, '--only servers,debezium'],
       ['nightly', 700, '--only faults'],
@@ -306,7 +307,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     short: '--only cut-over --rounds 1',
     runs: [
       ['nightly', 900, ''],
-      ['nightly', 300, '--on cluster --only cut-over,truncation'],
+      ['nightly', 300, '--on cluster --only cut-over,truncation,compaction'],
     ],
   },
   release: {

@@ -108,21 +108,10 @@ export const SIMULATIONS = {
     description: 'Clients, the registry and connectors for months, with default configs',
     weight: 3,
     regressions: [
-      316_669_197,
-      493_399_171,
-      1_234_658_896,
-      1_278_957_537,
-      1_883_648_769,
-      2_216_776_211,
-      2_219_318_051,
-      2_443_810_750,
-      2_726_907_807,
-      3_095_591_021,
-      3_483_076_337,
-      3_894_538_306,
-      1_011_143_247,
-      // These seeds include every role, and are cheap.
-      ...Array.from({ length: 20 }, (_, i) => 1_067_275_491 + i),
+      316_669_197, 493_399_171, 1_234_658_896, 1_278_957_537, 1_883_648_769, 2_216_776_211, 2_219_318_051,
+      2_443_810_750, 2_726_907_807, 3_095_591_021, 3_483_076_337, 3_894_538_306, 1_011_143_247,
+      // These seeds have the roles and formats that the others lack.
+      1_067_275_498, 1_067_275_500, 1_067_275_506,
     ],
     // A snapshot of a used heap would be too large: Node.js keeps the abort listeners of killed applications,
     // and with them earlier simulations.

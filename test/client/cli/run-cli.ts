@@ -7,6 +7,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const MAIN = fileURLToPath(new URL('../../../packages/cli/bin/moldau.mjs', import.meta.url));
+/** Saves a third of each command's start. */
+const OWN_IMPORTS = `--import=${new URL('../../../tools/own-imports.ts', import.meta.url).href}`;
 /** A command that runs longer than this is considered hung. */
 const TIMEOUT_MS = 60_000;
 
@@ -39,7 +41,7 @@ export function createCli(
   };
   return (args, options = {}) =>
     new Promise((resolve, reject) => {
-      const child = spawn(process.execPath, [MAIN, ...args], {
+      const child = spawn(process.execPath, [OWN_IMPORTS, MAIN, ...args], {
         env,
         stdio: ['pipe', 'pipe', 'pipe'],
         timeout: TIMEOUT_MS,
