@@ -67,7 +67,8 @@ it('a worker retries through the scheduler, and its dead job is shown and redriv
   await kafka.admin.configs.alter({
     type: 'group',
     name: group,
-    set: { 'share.auto.offset.reset': 'earliest' },
+    // The two schedulers fence each other, which can abort a delivery.
+    set: { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' },
   });
   await kafka.admin.topics.create({ topic: name, partitions: 3 });
   await using _scheduler = startScheduler(`_retries.${group}`);
