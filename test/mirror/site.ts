@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { type Admin, connect, type Kafka, string, nullable, topic as defineTopic } from '@moldau/client';
 import { describeMirrors, type MirrorFinding, type MirrorStatus } from '@moldau/mirror/admin';
-import { batchEnd, batchNextOffset, concatRecords } from '@moldau/protocol/records';
+import { batchEnd, batchNextOffset, batchPositions, concatRecords } from '@moldau/protocol/records';
 import { eventually, waitUntil } from '@moldau/runtime/test-support';
 import { checkErrors, fetchPartition } from '../harness/requests.ts';
 import { DEFAULT_TIMEOUT_MS } from '../harness/wait.ts';
@@ -116,7 +116,7 @@ export class Site implements AsyncDisposable {
       checkErrors(`Fetch of ${topic}-${partition}`, [data]);
       const bytes = Buffer.from(concatRecords(data.records));
       if (bytes.length === 0) return batches;
-      for (let at = 0, end; (end = batchEnd(bytes, at)) >= 0; at = end) batches.push(bytes.subarray(at, end));
+      for (const at of batchPositions(bytes)) batches.push(bytes.subarray(at, batchEnd(bytes, at)));
     }
   }
 

@@ -29,7 +29,7 @@ test('an unknown API key uses non-flexible headers', () => {
   }
 });
 
-test('lists the 95 APIs of Kafka and the one extension by key', () => {
+test('lists the 95 APIs of Kafka and the extensions by key', () => {
   assert.deepEqual([...APIS.keys()], [...Array(95).keys(), 21_000, 21_001, 21_002]);
   for (const [key, api] of APIS.entries()) {
     assert.equal(api.key, key);

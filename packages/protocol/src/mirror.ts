@@ -192,8 +192,8 @@ export interface MirroredLog {
   readonly durableEndOffset: number;
   /** The topic's `delete.retention.ms`, or undefined if the topic is not compacted. */
   readonly tombstoneRetentionMs: number | undefined;
-  /** Resolves to the durable batch that contains `offset`, or else to the next one, if there is any. */
-  readBatch(offset: number): Promise<Uint8Array | undefined>;
+  /** Resolves to the batch that contains the last durable offset, or to undefined if it has been removed. */
+  readLastBatch(): Promise<Uint8Array | undefined>;
   /** Appends a copy of a valid batch that starts at or after `endOffset`. */
   append(batch: Uint8Array): void;
   /** Advances the end offset over records that compaction has removed. */

@@ -66,7 +66,7 @@ test('covers a gap with the epoch of the batch before it, and keeps the bytes of
   log.append(last);
   await fixture.run(log.flush());
   assert.deepEqual(partition.log.endOffsetForEpoch(2), { epoch: 2, endOffset: 2 ** 33 });
-  assert.deepEqual([...(await fixture.run(log.readBatch(log.endOffset - 1)))!], [...last]);
+  assert.deepEqual([...(await fixture.run(log.readLastBatch()))!], [...last]);
 });
 
 test('keeps a batch of any size after the caller has overwritten its bytes', async () => {

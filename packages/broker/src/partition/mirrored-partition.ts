@@ -84,12 +84,12 @@ export class MirroredPartition implements MirroredLog {
     return compacts ? deleteRetentionMs : undefined;
   }
 
-  async readBatch(offset: number): Promise<Uint8Array | undefined> {
+  async readLastBatch(): Promise<Uint8Array | undefined> {
     const upToOffset = this.durableEndOffset;
-    if (offset < this.startOffset || offset >= upToOffset) return undefined;
+    if (upToOffset <= this.startOffset) return undefined;
     try {
       const limits = { maxBytes: 1, atLeastOneBatch: true, upToOffset };
-      const { buffers, memory = [] } = await this.#partition.read(offset, limits);
+      const { buffers, memory = [] } = await this.#partition.read(upToOffset - 1, limits);
       const bytes = Buffer.concat(buffers);
       for (const buffer of memory) buffer.release();
       return bytes.length === 0 ? undefined : bytes.subarray(0, batchEnd(bytes, 0));

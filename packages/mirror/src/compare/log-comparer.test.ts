@@ -132,7 +132,7 @@ test('accepts a restored source only if the copy ends up with the same table', (
     { numRuns: 1000 },
   ));
 
-test('tells a tombstone that the source has lost from one that it has removed', async () => {
+test('distinguishes a tombstone that the source has lost from one that it has removed', async () => {
   const write = (key: string, isTombstone = false) => ({ producer: 0, key, isTombstone, marker: undefined });
   const own = extend([], [write('a'), write('b'), write('a', true)], 1);
   const findKind = async (source: readonly Entry[]) =>

@@ -252,13 +252,15 @@ export class PartitionCopy {
     const [baseOffset, nextOffset] = [batchBaseOffset(batch, 0), batchLastOffset(batch, 0) + 1];
     if (this.#skipTo !== undefined) this.#skip(Math.min(baseOffset, this.#skipTo));
     const overlapping = baseOffset < this.#end ? batchIdentity(batch) : undefined;
-    if (this.step === 'verifying' || overlapping !== undefined) {
-      const outcome =
-        this.step !== 'verifying'
-          ? 'different'
-          : overlapping && compareBatches(overlapping, this.#lastBatch!);
-      if (outcome === 'different') this.#diverge(describeDifference({ kind: 'batch', offset: baseOffset }));
-      else this.step = outcome === 'same' ? 'copying' : 'comparing';
+    if (this.step === 'verifying') {
+      const outcome = overlapping === undefined ? 'unknown' : compareBatches(overlapping, this.#lastBatch!);
+      if (outcome !== 'different') {
+        this.step = outcome === 'same' ? 'copying' : 'comparing';
+        return false;
+      }
+    }
+    if (overlapping !== undefined) {
+      this.#diverge(describeDifference({ kind: 'batch', offset: baseOffset }));
       return false;
     }
     if (nextOffset <= this.#end) return false;

@@ -94,7 +94,7 @@ export class PartitionTask {
     const { copy } = this;
     try {
       await copy.log.flush();
-      copy.load(await copy.log.readBatch(copy.log.durableEndOffset - 1));
+      copy.load(await copy.log.readLastBatch());
       this.version += 1;
     } catch (error) {
       this.fail(describeError(error));

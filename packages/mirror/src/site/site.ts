@@ -32,7 +32,7 @@ import {
   offsetForLeaderEpochResponse,
 } from '@moldau/protocol/messages/offset-for-leader-epoch';
 import { MirrorError } from '@moldau/protocol/mirror';
-import { batchEnd, checkBatch, concatRecords } from '@moldau/protocol/records';
+import { batchEnd, batchPositions, checkBatch, concatRecords } from '@moldau/protocol/records';
 import { DESCRIBE_MIRRORS } from '../admin.ts';
 import { describeError } from '../finding.ts';
 
@@ -257,20 +257,16 @@ export class Site {
         { ...call, maxVersion: FETCH_BY_NAME_VERSION },
       );
       const { records, highWatermark } = responses[0]!.partitions[0]!;
-      const [bytes, batches] = [concatRecords(records), [] as Uint8Array[]];
-      // A response can end with a part of a batch.
-      for (
-        let at = 0;
-        at < bytes.length && (at === 0 || batchEnd(bytes, at) >= 0);
-        at = batchEnd(bytes, at)
-      ) {
+      const bytes = concatRecords(records);
+      const positions = [...batchPositions(bytes)];
+      // A response can end with a part of a batch, but its first batch must be complete.
+      if (positions.length === 0 && bytes.length > 0) positions.push(0);
+      const batches = positions.map((at) => {
         const failure = checkBatch(bytes, at, bytes.length, 'log');
-        if (failure !== undefined) {
-          const message = `A batch from offset ${offset} on in ${topic}-${partition} is invalid (${failure}).`;
-          throw new MirrorError(ErrorCode.CORRUPT_MESSAGE, message);
-        }
-        batches.push(bytes.subarray(at, batchEnd(bytes, at)));
-      }
+        if (failure === undefined) return bytes.subarray(at, batchEnd(bytes, at));
+        const message = `A batch from offset ${offset} on in ${topic}-${partition} is invalid (${failure}).`;
+        throw new MirrorError(ErrorCode.CORRUPT_MESSAGE, message);
+      });
       return { batches, endOffset: highWatermark };
     };
   }
