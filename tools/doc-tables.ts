@@ -27,10 +27,10 @@ import {
   TRANSFORMS,
 } from '@moldau/connect/test-support/internals';
 import { ErrorCode } from '@moldau/protocol';
-import { DIFFERENCES } from '../test/conformance/differences.ts';
-import { shortName } from '../test/conformance/outcome.ts';
-import { readTests, SUITES } from '../test/conformance/suites.ts';
-import { INTENDED_DIFFERENCES } from '../test/connect/rest/intended-differences.ts';
+import { DIFFERENCES } from '../test/compatibility/conformance/differences.ts';
+import { shortName } from '../test/compatibility/conformance/outcome.ts';
+import { readTests, SUITES } from '../test/compatibility/conformance/suites.ts';
+import { INTENDED_DIFFERENCES } from '../test/features/connect/rest/intended-differences.ts';
 import { markdownTable } from './replace-section.ts';
 
 /** The supported APIs and versions, taken from the broker's ApiVersions response. */

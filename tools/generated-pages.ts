@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { COVERAGE_SECTIONS } from '../test/procedures/coverage.ts';
+import { COVERAGE_SECTIONS } from '../test/operations/procedures/coverage.ts';
 import {
   API_SECTIONS,
   CONFIG_SECTIONS,
@@ -26,7 +26,7 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = 
   'docs/operations/sizing.md': MEMORY_SECTIONS,
   'docs/reference/metrics.md': METRIC_SECTIONS,
   'docs/reference/limits.md': STORAGE_SECTIONS,
-  'test/procedures/coverage.md': COVERAGE_SECTIONS,
+  'test/operations/procedures/coverage.md': COVERAGE_SECTIONS,
 };
 
 const onlyCheck = process.argv.includes('--check');

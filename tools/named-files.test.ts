@@ -9,7 +9,10 @@ import { findMissingFiles } from './doc-checks.ts';
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 test('every source file mentioned in the documentation exists', () => {
-  const pages = globSync(['*.md', 'docs/**/*.md', 'bench/*.md', 'test/*/*.md'], { cwd: root });
+  const pages = globSync(
+    ['*.md', 'docs/**/*.md', 'bench/*.md', 'test/*.md', 'test/*/*.md', 'test/*/*/*.md'],
+    { cwd: root },
+  );
   assert.ok(pages.length > 20, 'the documents were found');
   assert.deepEqual(findMissingFiles(root, pages), []);
 });

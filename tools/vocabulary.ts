@@ -48,7 +48,7 @@ const ALLOWED: readonly { readonly paths: RegExp; readonly text: RegExp }[] = [
   { paths: /^packages\/broker\/src\/(?:metadata|storage)\/postgres\//, text: /\bfolder\b/g },
   // Names in the recorded responses of Apache Kafka.
   {
-    paths: /^test\/oracle\/(?:acls|authentication|tokens)\/.*\.ts$/,
+    paths: /^test\/compatibility\/oracle\/(?:acls|authentication|tokens)\/.*\.ts$/,
     text: /doomed|nobody|somebody|himself|log-in/g,
   },
   // The xxHash test vector.

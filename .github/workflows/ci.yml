@@ -46,7 +46,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version-file: test/interop/franz-go/go.mod
+          go-version-file: test/compatibility/interop/franz-go/go.mod
           cache: false
       - name: Install the toolchains
         timeout-minutes: 20

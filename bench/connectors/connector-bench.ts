@@ -7,8 +7,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Kafka } from '@moldau/client';
 import { freePort, waitUntil } from '@moldau/runtime/test-support';
-import { ConnectRestClient, writeWorkerProperties } from '../../test/connect/worker.ts';
-import { JavaPrograms } from '../../test/crash/java-programs.ts';
+import { ConnectRestClient, writeWorkerProperties } from '../../test/compatibility/kafka-connect/worker.ts';
+import { JavaPrograms } from '../../test/robustness/crash/java-programs.ts';
 import { flag } from '../../test/harness/flags.ts';
 import { root } from '../../test/harness/install-cache.ts';
 import { KillableService } from '../../test/harness/killable-service.ts';
@@ -162,7 +162,7 @@ function moldauWorker(kind: string, setup: WorkerSetup, config: object): Worker 
 
 /** Kafka Connect's worker with FileStreamSink. */
 async function kafkaConnect({ address, directory, round }: WorkerSetup): Promise<Worker> {
-  const programs = await JavaPrograms.install('java-connect', join(root, 'test', 'connect'));
+  const programs = await JavaPrograms.install('java-connect', join(root, 'test/compatibility/kafka-connect'));
   const port = await freePort();
   const rest = new ConnectRestClient(port);
   const workerDirectory = join(directory, `kafka-${round}`);

@@ -14,7 +14,7 @@ import { connect, type Kafka } from '@moldau/client';
 import { forEachConcurrent } from '@moldau/primitives';
 import { buildBatch } from '@moldau/protocol/records';
 import { eventually, waitUntil } from '@moldau/runtime/test-support';
-import { JavaPrograms } from '../../test/crash/java-programs.ts';
+import { JavaPrograms } from '../../test/robustness/crash/java-programs.ts';
 import { root } from '../../test/harness/install-cache.ts';
 import {
   compilerThreads,
@@ -77,7 +77,10 @@ interface Sample {
 
 /** Returns the blocks of the report. */
 export async function measureThroughput(directory: string, scale: number): Promise<string[]> {
-  const programs = await JavaPrograms.install('java-migration', join(root, 'test', 'migration'));
+  const programs = await JavaPrograms.install(
+    'java-migration',
+    join(root, 'test/features/mirror/mirror-maker'),
+  );
   const system = kafka(await findKafka(root, join(directory, 'install')));
   await using cleanup = new AsyncDisposableStack();
   const startKafka = async (name: string): Promise<Server> => {

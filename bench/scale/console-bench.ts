@@ -7,7 +7,7 @@
 // They are HTTP clients, because ten browsers would starve the load generator.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
-import { launchBrowser } from '../../test/console/browser.ts';
+import { launchBrowser } from '../../test/features/console/browser.ts';
 import { WireClient } from '../../test/harness/wire-client.ts';
 import type { Server } from '../systems/system.ts';
 import { percentiles, produceFor, residentMemory, runOnOneBroker, summarize } from './one-broker.ts';

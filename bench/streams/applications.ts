@@ -72,7 +72,7 @@ export class Applications {
   }
 
   async #startInJvm(job: Job, onLine: (line: string) => void): Promise<Application> {
-    const pom = join(root, 'test', 'stream-processing', 'pom.xml');
+    const pom = join(root, 'test/features/streams/pom.xml');
     const { java, classPath } = await installJava('bench-streams', pom, [file('KafkaApplication.java')]);
     const logLevel = '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn';
     const child = (this.#jvm ??= startChild(

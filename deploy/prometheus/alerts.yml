@@ -5,7 +5,8 @@
 # 30 s. The job can have any name. `and on (namespace, job) moldau_build_info` keeps a rule from matching
 # Apache Kafka or other programs that export the same metric.
 #
-# Write a threshold in minutes as `N * 60`, so that test/monitoring speeds it up with the other durations.
+# Write a threshold in minutes as `N * 60`, so that test/operations/monitoring speeds it up with the other
+# durations.
 groups:
   - name: moldau-availability
     rules:

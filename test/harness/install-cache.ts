@@ -9,7 +9,7 @@ import { MissingToolError, requireCommand } from './missing-tool.ts';
 import { runCommand } from './run-command.ts';
 
 export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
-export const interopDirectory: string = join(root, 'test', 'interop');
+export const interopDirectory: string = join(root, 'test/compatibility/interop');
 export const cacheDirectory: string = join(root, '.cache', 'interop');
 
 /**

@@ -1,4 +1,4 @@
-// Generates topologies and out-of-order inputs, and runs them with the test driver. test/stream-processing/
+// Generates topologies and out-of-order inputs, and runs them with the test driver. test/features/streams/
 // Oracle.java runs the same cases with Kafka Streams' TopologyTestDriver.
 //
 // A topology is a tree, so each record takes one path. The results then do not depend on the order in which

@@ -5,7 +5,7 @@
 //   org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret" user_bob='other';
 //
 // Kafka reads this text with java.io.StreamTokenizer, so quoting, escapes and comments follow that class.
-// test/oracle/security-configs compares both parsers.
+// test/compatibility/oracle/security-configs compares both parsers.
 //
 // Invariants:
 // - An error never quotes `sasl.jaas.config`, because it contains passwords.

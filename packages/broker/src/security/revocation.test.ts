@@ -1,5 +1,5 @@
-// Revocation through the wire, on three brokers. test/cluster/operations/security-cases.ts covers separate
-// processes.
+// Revocation through the wire, on three brokers. test/robustness/cluster/operations/security-cases.ts covers
+// separate processes.
 import assert from 'node:assert/strict';
 import { pbkdf2Sync } from 'node:crypto';
 import test from 'node:test';

@@ -1,5 +1,5 @@
-// Reads files of each format with an independent library. test/connect also reads them with pyarrow and
-// fastavro.
+// Reads files of each format with an independent library. test/features/connect also reads them with pyarrow
+// and fastavro.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';

@@ -1,5 +1,5 @@
 // Compares every transform and predicate with the output of Apache Kafka's implementation for the same
-// records. test/connect/KafkaTransforms.java generates kafka-transforms.golden.jsonl.
+// records. test/features/connect/KafkaTransforms.java generates kafka-transforms.golden.jsonl.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';

@@ -1,5 +1,5 @@
 // `replace.null.with.default` in transforms. The golden file cannot cover it, because JsonConverter replaces
-// the nulls before a transform sees them. The expected values are Kafka's (test/connect/parity).
+// the nulls before a transform sees them. The expected values are Kafka's (test/features/connect/parity).
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

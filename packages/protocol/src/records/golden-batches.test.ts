@@ -1,5 +1,6 @@
 // Reads and rebuilds batches that Kafka's Java classes wrote. fixtures/java-batches.txt has each batch and
-// the Java dump of it. It is the output of test/interop/java-records/RecordsTool.java (`write 1`).
+// the Java dump of it. It is the output of test/compatibility/interop/java-records/RecordsTool.java
+// (`write 1`).
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

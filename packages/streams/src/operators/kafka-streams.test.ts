@@ -1,4 +1,4 @@
-// Replays the recorded outputs of Kafka Streams 4.4. See test/stream-processing/README.md.
+// Replays the recorded outputs of Kafka Streams 4.4. See test/features/streams/README.md.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { it } from 'node:test';

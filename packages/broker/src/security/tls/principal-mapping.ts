@@ -4,7 +4,7 @@
 //   RULE:^CN=(.*?),OU=Shop.*$/$1/L,DEFAULT        CN=Al,OU=Shop,O=Example -> al; other subjects are unchanged
 //
 // Invariant: a rule gives the same name as in Kafka, or it is rejected at startup. The tests in
-// test/oracle/security-configs compare this implementation with Kafka's.
+// test/compatibility/oracle/security-configs compare this implementation with Kafka's.
 import { readSubject } from './distinguished-name.ts';
 import { type JavaPattern, translateJavaPattern } from './java-pattern.ts';
 

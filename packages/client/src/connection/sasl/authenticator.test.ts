@@ -1,4 +1,4 @@
-// Tests authentication against a scripted broker. test/client/connection covers real brokers.
+// Tests authentication against a scripted broker. test/features/client/connection covers real brokers.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -1,5 +1,6 @@
-// Compares the assignors with Java's, using golden cases from test/client/group/java/JavaAssignments.java.
-// With differing subscriptions, cooperative-sticky only has to be as balanced as Java's.
+// Compares the assignors with Java's, using golden cases from
+// test/features/client/group/java/JavaAssignments.java. With differing subscriptions, cooperative-sticky only
+// has to be as balanced as Java's.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

@@ -1,0 +1,101 @@
+// `npm run suite -- interop`: runs third-party clients against Moldau. Every scenario must also pass against
+// Apache Kafka (`--bootstrap`); otherwise the scenario is wrong. See README.md.
+import { forEachConcurrent } from '@moldau/primitives';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support';
+import { startMoldau } from '../../harness/broker-under-test.ts';
+import { flag, UsageError } from '../../harness/flags.ts';
+import { print, Suite } from '../../harness/suite.ts';
+import { runAdoptSuite } from './adopt/run-adopt.ts';
+import type { Scenario } from './client.ts';
+import { installNodeClients } from './clients-node/install.ts';
+import { allClients } from './clients/all-clients.ts';
+import { loadRows, type Row, writeRowsFile } from './dataset.ts';
+import { runJavaCodec } from './java-codec/java-codec.ts';
+import { runJavaRecords } from './java-records/run-java-records.ts';
+import { runClient } from './run-client.ts';
+
+const suite = new Suite('interop', {
+  bootstrap: flag.text('uses a running broker, such as Apache Kafka as an oracle', 'HOST:PORT'),
+  on: flag.choice('cluster starts three processes on PostgreSQL and S3', ['embedded', 'cluster']),
+  client: flag.texts('runs only this client', 'NAME'),
+  scenario: flag.texts('runs only the scenarios whose name contains this text'),
+  parallel: flag.integer('clients that run concurrently', 2),
+  secured: flag.boolean('tests every SASL mechanism and TLS version instead of the scenarios'),
+  codecs: flag.boolean("only compares the codecs and file formats with Kafka's Java classes"),
+  seed: flag.seed(),
+});
+const { flags } = suite;
+if (
+  (flags.secured || flags.codecs) &&
+  (flags.on === 'cluster' || flags.bootstrap !== undefined || flags.scenario.length > 0)
+)
+  suite.rejectFlags('--secured and --codecs cannot be combined with --on, --bootstrap or --scenario');
+
+function selectClients<Client extends { readonly name: string }>(all: readonly Client[]): readonly Client[] {
+  const names = all.map(({ name }) => name);
+  const unknown = flags.client.find((name) => !names.includes(name));
+  if (unknown !== undefined) throw new UsageError(`--client ${unknown}: expected one of ${names.join(', ')}`);
+  return all.filter(({ name }) => flags.client.length === 0 || flags.client.includes(name));
+}
+
+async function runClients(rows: readonly Row[]): Promise<void> {
+  const clients = selectClients(allClients);
+  const moldau =
+    flags.bootstrap === undefined
+      ? await startMoldau(['--set', 'group.initial.rebalance.delay.ms=0'], flags.on === 'cluster')
+      : undefined;
+  const bootstrap = moldau?.bootstrap ?? flags.bootstrap ?? '';
+  print(
+    `${moldau === undefined ? 'broker' : `moldau (ready in ${moldau.readyMs.toFixed(0)} ms)`} at ${bootstrap}`,
+  );
+  const unmatched = new Set(flags.scenario);
+  const isSelected = ({ name, moldauOnly }: Scenario): boolean => {
+    if (moldauOnly && moldau === undefined) return false;
+    const matches = flags.scenario.filter((part) => name.includes(part));
+    for (const part of matches) unmatched.delete(part);
+    return flags.scenario.length === 0 || matches.length > 0;
+  };
+  await forEachConcurrent(clients, flags.parallel, (factory) =>
+    runClient(suite, { factory, bootstrap, rows, isSelected }),
+  );
+  if (unmatched.size > 0) throw new Error(`No client has run a scenario named ${[...unmatched].join(', ')}.`);
+  if (moldau === undefined) return;
+  await suite.test('moldau: stays up, then stops on SIGTERM', async () => {
+    const earlyExit = moldau.exited();
+    const exit = earlyExit ?? (await moldau.stop());
+    if (earlyExit !== undefined || exit !== CLEAN_EXIT) throw new Error(`moldau ${exit}: ${moldau.log()}`);
+  });
+}
+
+/** Compares with Kafka's Java codecs and file formats. */
+async function compareCodecs(): Promise<void> {
+  const compare = (name: string, run: Parameters<Suite['test']>[1]): Promise<boolean> =>
+    suite.test(`Kafka's Java classes: ${name}`, run, { codecs: true, on: undefined, bootstrap: undefined });
+  await compare('messages', async () => {
+    const { pairs, layouts, messages, failures } = await runJavaCodec(flags.seed);
+    const summary = `${pairs} (API, version) pairs and ${layouts} layouts, ${messages} messages`;
+    return { summary, violations: failures };
+  });
+  await compare('record batches', async () => {
+    const { checks, failures } = await runJavaRecords(flags.seed);
+    return { summary: `${checks} batches and records`, violations: failures };
+  });
+  await compare('log directories, both directions', async () => {
+    const { lines, files, failures } = await runAdoptSuite();
+    const summary = `${lines} lines from adopted directories, ${files} files read by Kafka's DumpLogSegments`;
+    return { summary, violations: failures };
+  });
+}
+
+await suite.run(async () => {
+  if (flags.codecs) return await compareCodecs();
+  await installNodeClients();
+  const rows = loadRows(Date.now());
+  writeRowsFile(rows);
+  if (flags.secured) {
+    const { runSecured } = await import('./secured/run-secured.ts');
+    return await runSecured(suite, selectClients, flags.parallel);
+  }
+  await runClients(rows);
+  if (flags.client.length === 0 && flags.scenario.length === 0) await compareCodecs();
+});

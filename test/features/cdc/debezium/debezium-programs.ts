@@ -1,0 +1,71 @@
+// Starts Debezium, in its embedded engine or on a Kafka Connect worker.
+import { join } from 'node:path';
+import { freePort, ProgramProcess } from '@moldau/runtime/test-support';
+import { ConnectRestClient, writeWorkerProperties } from '../../../compatibility/kafka-connect/worker.ts';
+import { installJava, root } from '../../../harness/install-cache.ts';
+import type { PostgresServer } from '../../../harness/postgres-server.ts';
+
+export interface DebeziumWorker {
+  readonly process: ProgramProcess;
+  readonly rest: ConnectRestClient;
+}
+
+/** Returns a config that Debezium and our source both accept. */
+export function debeziumConfig(server: PostgresServer, name: string): Record<string, string> {
+  return {
+    'connector.class': 'io.debezium.connector.postgresql.PostgresConnector',
+    'plugin.name': 'pgoutput',
+    'database.hostname': '127.0.0.1',
+    'database.port': String(server.port),
+    'database.user': 'postgres',
+    'database.password': 'unused',
+    'database.dbname': name,
+    'topic.prefix': name,
+    'slot.name': name,
+  };
+}
+
+export async function startEmbeddedDebezium(
+  config: object,
+  onLine: (line: string) => void,
+): Promise<ProgramProcess> {
+  const pairs = Object.entries({ name: 'oracle', ...config }).map(([name, value]) => `${name}=${value}`);
+  const command = [...(await javaCommand(['-XX:TieredStopAtLevel=1'])), 'EmbeddedDebezium', ...pairs];
+  return new ProgramProcess({ name: 'Debezium', command, onLine, readyPattern: /Processing messages/ });
+}
+
+/** @param options.javaFlags default: a JVM that starts quickly */
+export async function startDebeziumWorker(options: {
+  readonly bootstrap: string;
+  readonly group: string;
+  readonly directory: string;
+  readonly javaFlags?: readonly string[];
+}): Promise<DebeziumWorker> {
+  const port = await freePort();
+  const file = writeWorkerProperties({ ...options, port, exactlyOnce: false });
+  const command = [
+    ...(await javaCommand(options.javaFlags ?? ['-XX:TieredStopAtLevel=1'])),
+    'ConnectWorker',
+    file,
+  ];
+  const rest = new ConnectRestClient(port);
+  const logFile = join(options.directory, 'worker.log');
+  return {
+    rest,
+    process: new ProgramProcess({
+      name: 'Kafka Connect',
+      command,
+      logFile,
+      onFailure: (error) => rest.fail(error),
+    }),
+  };
+}
+
+async function javaCommand(flags: readonly string[]): Promise<string[]> {
+  const sources = [
+    join(import.meta.dirname, 'EmbeddedDebezium.java'),
+    join(root, 'test/compatibility/kafka-connect/ConnectWorker.java'),
+  ];
+  const { java, classPath } = await installJava('debezium', join(import.meta.dirname, 'pom.xml'), sources);
+  return [java, ...flags, '-Duser.timezone=UTC', '-Dfile.encoding=UTF-8', '-cp', classPath];
+}

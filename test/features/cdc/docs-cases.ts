@@ -1,0 +1,101 @@
+// Runs the examples of the guides as they are written, and the orders of the shop example.
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { connect } from '@moldau/client';
+import { ProgramProcess } from '@moldau/runtime/test-support';
+import { startBroker } from '@moldau/testing';
+import { root } from '../../harness/install-cache.ts';
+import { runCommand } from '../../harness/run-command.ts';
+import { CLI } from './command-cases.ts';
+import { brief, type CaseTable, type Fixture, toEvent } from './fixture.ts';
+
+export const CASES: CaseTable = {
+  async "the source guide's grants and connector capture its tables"(f) {
+    const guide = readGuide(f, 'postgres-source.md');
+    await f.sql(`create table orders (id int primary key); create table customers (id int primary key);
+      insert into orders values (1)`);
+    for (const statements of guide('sql')) await f.sql(statements);
+    await startConnector(f, guide('yaml')[0]!);
+    await f.sql('insert into orders values (2)');
+    assert.deepEqual((await f.events('orders', 2)).map(brief), ['r1', 'c2']);
+  },
+
+  async "the outbox guide's programs and router publish their events"(f) {
+    const guide = readGuide(f, 'outbox.md');
+    await f.sql(`${guide('sql')[0]}
+      create table outbox_events (id text primary key, aggregatetype text, aggregateid text, payload text)`);
+    await f.start({ 'outbox.topics': 'orders', 'table.exclude.list': '.*' });
+    for (const program of guide('ts skip'))
+      await runCommand(process.execPath, ['--input-type=module-typescript', '-e', program], { cwd: root });
+    await startConnector(f, guide('yaml')[0]!);
+    await f.sql("insert into outbox_events values ('e', 'guide', '1', '{}')");
+    const [orders, routed] = [f.follow('orders'), f.follow('outbox.event.guide')];
+    await f.until(() => orders.length === 2 && routed.length === 1);
+    assert.deepEqual(
+      orders.map(toEvent).map(({ value }) => value),
+      [
+        { id: 1, total: '12.50' },
+        { id: 2, total: '7.00' },
+      ],
+    );
+  },
+
+  async 'the shop publishes each of its orders'(f) {
+    await using broker = await startBroker();
+    const shop = new ProgramProcess({
+      name: 'the shop',
+      command: [
+        process.execPath,
+        join(root, 'examples/shop/main.ts'),
+        '--port',
+        '0',
+        '--data',
+        f.options.scratch(),
+        '--brokers',
+        broker.brokers.join(),
+        '--postgres',
+        f.postgres.url(f.name),
+      ],
+    });
+    f.cleanup.defer(() => shop.kill());
+    await using kafka = connect({ brokers: broker.brokers });
+    void shop.exited.then(() => kafka.close());
+    let count = 0;
+    for await (const record of kafka.consumer({
+      assign: [{ topic: 'orders', partition: 0 }],
+      from: 'earliest',
+    })) {
+      const order = JSON.parse(Buffer.from(record.value!).toString());
+      assert.deepEqual(await f.sql(`select id, product, amount::int from orders where id = '${order.id}'`), [
+        order,
+      ]);
+      if (++count === 5) break;
+    }
+    assert.equal(count, 5, shop.log);
+    await shop.kill();
+  },
+};
+
+/** Returns a function that lists the page's code blocks of one language, with the fixture's database. */
+function readGuide(f: Fixture, page: string): (language: string) => string[] {
+  const text = readFileSync(join(root, 'docs/guides/connect', page), 'utf8')
+    .replaceAll('//localhost/shop', '//postgres@localhost/shop')
+    .replaceAll('localhost/shop', `127.0.0.1:${f.postgres.port}/${f.name}`)
+    .replaceAll(/(?<=topic\.prefix: |moldau_)shop/g, f.name);
+  return (language) =>
+    Array.from(text.matchAll(new RegExp(`^\`\`\`${language}\\n([^]*?)^\`\`\``, 'gm')), ([, block]) => block!);
+}
+
+async function startConnector(f: Fixture, yaml: string): Promise<void> {
+  const file = join(f.options.scratch(), 'connectors.yaml');
+  writeFileSync(file, yaml);
+  const command = [process.execPath, CLI, 'connect', 'run', file, '--brokers', f.broker.brokers.join()];
+  const connector = new ProgramProcess({
+    name: 'the connector',
+    command,
+    readyPattern: /following the changes/,
+  });
+  f.cleanup.defer(() => connector.kill());
+  await connector.ready();
+}

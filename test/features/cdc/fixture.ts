@@ -1,0 +1,286 @@
+// A database of its own, a topic prefix and a source in this process, for one case of the cdc suite.
+import assert from 'node:assert/strict';
+import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
+import {
+  type ConnectorLogEvent,
+  type ConnectorStatus,
+  type RawConfig,
+  runConnectors,
+  type RunningConnectors,
+  verifySources,
+} from '@moldau/connect';
+import { eventually, waitUntil } from '@moldau/runtime/test-support';
+import { startBroker, type TestBroker } from '@moldau/testing';
+import { PostgresServer } from '../../harness/postgres-server.ts';
+
+const TIMEOUT = { timeoutMs: 90_000, intervalMs: 50 };
+
+export type CaseTable = Readonly<Record<string, (fixture: Fixture) => Promise<string | void>>>;
+
+export interface RunOptions {
+  readonly short: boolean;
+  readonly seed: number;
+  readonly scratch: () => string;
+}
+
+export interface Services extends AsyncDisposable {
+  readonly broker: TestBroker;
+  readonly postgres: PostgresServer;
+}
+
+export type RawRecord = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
+
+// oxlint-disable-next-line typescript/no-explicit-any -- a test's assertions check the shape.
+export type Json = any;
+
+/** A record whose key and value are JSON. */
+export interface ChangeEvent {
+  readonly key: Json;
+  readonly value: Json;
+  readonly record: RawRecord;
+}
+
+let fixtures = 0;
+
+export class Fixture implements AsyncDisposable {
+  /** The name of the database, and the topic prefix. */
+  readonly name = `db${++fixtures}`;
+  readonly slot = `moldau_${this.name}`;
+  readonly cleanup = new AsyncDisposableStack();
+  readonly logged: ConnectorLogEvent[] = [];
+  readonly broker: TestBroker;
+  readonly kafka: Kafka;
+  readonly options: RunOptions;
+  postgres: PostgresServer;
+  #source: RunningConnectors | undefined;
+
+  private constructor({ broker, postgres }: Services, options: RunOptions) {
+    this.broker = broker;
+    this.postgres = postgres;
+    this.options = options;
+    this.kafka = connect({ brokers: broker.brokers });
+  }
+
+  static async open(services: Services, options: RunOptions): Promise<Fixture> {
+    const fixture = new Fixture(services, options);
+    await services.postgres.sql(`create database ${fixture.name}`);
+    return fixture;
+  }
+
+  /** Moves the fixture to a server of its own, for a case that would disturb the others. */
+  async useOwnServer(version = 18, config: readonly string[] = []): Promise<PostgresServer> {
+    this.postgres = this.cleanup.use(await PostgresServer.start(version, config));
+    await this.postgres.sql(`create database ${this.name}`);
+    return this.postgres;
+  }
+
+  sql(text: string): Promise<Record<string, Json>[]> {
+    return this.postgres.sql(text, this.name);
+  }
+
+  async connect(): ReturnType<PostgresServer['connect']> {
+    return this.cleanup.use(await this.postgres.connect(this.name));
+  }
+
+  config(overrides: RawConfig = {}): RawConfig {
+    return {
+      'connector.class': 'postgres-source',
+      'connection.url': this.postgres.url(this.name),
+      'topic.prefix': this.name,
+      ...overrides,
+    };
+  }
+
+  verify(overrides?: RawConfig): Promise<readonly string[]> {
+    return verifySources({ connectors: { [this.name]: this.config(overrides) } });
+  }
+
+  /** Stops the running source, if any, and starts another. */
+  async launch(overrides?: RawConfig): Promise<void> {
+    await this.stop();
+    this.logged.length = 0;
+    this.#source = await runConnectors({
+      kafka: this.kafka,
+      connectors: { [this.name]: this.config(overrides) },
+      log: (event) => this.logged.push(event),
+    });
+  }
+
+  /** Like `launch`, but also waits until the source is streaming. */
+  async start(overrides?: RawConfig): Promise<void> {
+    await this.launch(overrides);
+    await this.waitForLog('postgres.streaming');
+  }
+
+  async stop(): Promise<void> {
+    await this.#source?.close();
+    this.#source = undefined;
+  }
+
+  get status(): ConnectorStatus {
+    return this.#source!.status[0]!;
+  }
+
+  /** Waits for a condition. Fails early if the source does. */
+  async until(condition: () => boolean | Promise<boolean>): Promise<void> {
+    const message = (): string => `${String(condition)}: ${JSON.stringify(this.#source?.status)}`;
+    await waitUntil(
+      () => {
+        assert.notEqual(this.#source?.status[0]!.state, 'failed', this.#source?.status[0]!.lastError ?? '');
+        return condition();
+      },
+      { ...TIMEOUT, message },
+    );
+  }
+
+  async waitForLog(name: string, count = 1): Promise<void> {
+    await this.until(() => this.logged.filter(({ event }) => event === name).length >= count);
+  }
+
+  async waitForFailure(pattern: RegExp): Promise<void> {
+    await waitUntil(() => this.status.state === 'failed', {
+      ...TIMEOUT,
+      message: () => JSON.stringify(this.status),
+    });
+    assert.match(this.status.lastError!, pattern);
+  }
+
+  /** Follows a topic as a `read_committed` consumer. The result grows as records arrive. */
+  follow(topic: string): RawRecord[] {
+    const records: RawRecord[] = [];
+    const consumer = this.cleanup.use(
+      this.kafka.consumer({ assign: [{ topic, partition: 0 }], from: 'earliest' }),
+    );
+    void (async () => {
+      for await (const record of consumer) records.push(record);
+    })().catch(() => {});
+    return records;
+  }
+
+  /** Returns the first events of a table, after there are at least `count`. */
+  async events(table: string, count: number): Promise<ChangeEvent[]> {
+    const records = this.follow(
+      `${this.name}.${table.includes('.') || table === 'message' ? '' : 'public.'}${table}`,
+    );
+    await this.until(() => records.length >= count);
+    return records.map(toEvent);
+  }
+
+  /** Starts our sink, which copies the topics of these tables into a new database. Returns its name. */
+  async replicate(schema: string, tables: readonly string[], overrides: RawConfig = {}): Promise<Replica> {
+    const database = `${this.name}_copy`;
+    await this.postgres.sql(`create database ${database}`);
+    await this.postgres.sql(schema, database);
+    const sink = sinkConfig(
+      this.postgres.url(database),
+      tables.map((table) => `${this.name}.public.${table}`),
+      overrides,
+    );
+    const running = this.cleanup.use(
+      await runConnectors({ kafka: this.kafka, connectors: { [database]: sink } }),
+    );
+    const assertEqual = async (columns?: readonly string[]): Promise<void> => {
+      for (const table of tables) {
+        const [copy, original] = await Promise.all(
+          [database, this.name].map((name) => dump(this.postgres, name, table, columns)),
+        );
+        const { lastError = '' } =
+          [running.status[0]!, this.status].find((each) => each.lastError !== undefined) ?? {};
+        assertSameRows(copy!, original!, `${table} ${lastError}`);
+      }
+    };
+    return {
+      waitUntilEqual: async (columns) => {
+        const hasFailed = (): boolean =>
+          [running.status[0]!, this.status].some(({ state }) => state === 'failed');
+        await eventually(async () => (hasFailed() ? undefined : await assertEqual(columns)), {
+          ...TIMEOUT,
+          intervalMs: 300,
+        });
+        await assertEqual(columns);
+      },
+    };
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+    await this.cleanup.disposeAsync();
+    await this.kafka.close();
+  }
+}
+
+export interface Replica {
+  /**
+   * Fails with the difference if the tables do not become equal.
+   *
+   * @param columns compares these one by one, which gives a readable difference
+   */
+  waitUntilEqual(columns?: readonly string[]): Promise<void>;
+}
+
+/** JSON with schemas, as Kafka Connect's default. */
+export const WITH_SCHEMAS = {
+  'key.converter': 'org.apache.kafka.connect.json.JsonConverter',
+  'value.converter': 'org.apache.kafka.connect.json.JsonConverter',
+};
+
+export function sinkConfig(url: string, topics: readonly string[], overrides: RawConfig): RawConfig {
+  return {
+    'connector.class': 'debezium-postgres',
+    'connection.url': url,
+    topics,
+    'collection.name.format': '${source.table}',
+    'insert.mode': 'upsert',
+    'primary.key.mode': 'record_key',
+    'delete.enabled': true,
+    'truncate.enabled': true,
+    'quote.identifiers': true,
+    ...WITH_SCHEMAS,
+    ...overrides,
+  };
+}
+
+/** Returns the rows of a table as text, sorted. Large rows are hashed. */
+export async function dump(
+  server: PostgresServer,
+  database: string,
+  table: string,
+  columns?: readonly string[],
+): Promise<string[]> {
+  const texts = columns?.map((name) => `format('%s ${name} %s', id, row(${name}))`).join() ?? 't::text';
+  const rows = await server.sql(
+    `select case when length(x) > 500 then left(x, 50) || md5(x) else x end as row from "${table}" t, unnest(array[${texts}]) x order by 1`,
+    database,
+  );
+  return rows.map(({ row }) => row as string);
+}
+
+export function assertSameRows(copy: readonly string[], original: readonly string[], subject: string): void {
+  const only = (a: readonly string[], b: readonly string[]): string[] =>
+    [...new Set(a).difference(new Set(b))].slice(0, 8);
+  const difference = {
+    missing: only(original, copy),
+    extra: only(copy, original),
+    rows: [original.length, copy.length],
+  };
+  assert.ok(copy.join('\n') === original.join('\n'), `${subject}: ${JSON.stringify(difference)}`);
+}
+
+export function toEvent(record: RawRecord): ChangeEvent {
+  const parse = (bytes: Uint8Array | null): unknown => bytes && JSON.parse(Buffer.from(bytes).toString());
+  return { key: parse(record.key), value: parse(record.value), record };
+}
+
+/** Describes an event as its operation and its key, such as `c1`. A tombstone is `-1`. */
+export function brief({ key, value }: ChangeEvent): string {
+  return `${value?.op ?? '-'}${key === null ? '' : Object.values(key).join('/')}`;
+}
+
+export async function startServices(version: number): Promise<Services> {
+  const [broker, postgres] = await Promise.all([startBroker(), PostgresServer.start(version)]);
+  const dispose = async (): Promise<void> => {
+    await postgres[Symbol.asyncDispose]();
+    await broker[Symbol.asyncDispose]();
+  };
+  return { broker, postgres, [Symbol.asyncDispose]: dispose };
+}

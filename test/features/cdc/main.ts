@@ -1,0 +1,52 @@
+// Tests the PostgreSQL source against real servers and against Debezium. See README.md.
+import { flag } from '../../harness/flags.ts';
+import { Suite } from '../../harness/suite.ts';
+import { type CaseTable, Fixture, type RunOptions, startServices } from './fixture.ts';
+
+const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }>>> = {
+  stream: () => import('./stream-cases.ts'),
+  snapshots: () => import('./snapshot-cases.ts'),
+  ddl: () => import('./ddl-cases.ts'),
+  safety: () => import('./safety-cases.ts'),
+  security: () => import('./security-cases.ts'),
+  outbox: () => import('./outbox-cases.ts'),
+  commands: () => import('./command-cases.ts'),
+  docs: () => import('./docs-cases.ts'),
+  fidelity: () => import('./fidelity-cases.ts'),
+  servers: () => import('./server-cases.ts'),
+  debezium: () => import('./debezium/debezium-cases.ts'),
+  faults: () => import('./fault-cases.ts'),
+};
+/** Most cases wait for a timer of the source, so they run side by side. */
+const CONCURRENCY = 6;
+
+const suite = new Suite('cdc', {
+  only: flag.choices('the parts', Object.keys(PARTS)),
+  case: flag.text('runs only the cases whose names contain this text'),
+  postgres: flag.integer('the major version of the shared server', 18, 14),
+  short: flag.boolean('runs the short form of the generated cases'),
+  seed: flag.seed(),
+});
+
+await suite.run(async () => {
+  const { only, postgres, short, seed } = suite.flags;
+  const services = suite.cleanup.use(await startServices(postgres));
+  const options: RunOptions = { short, seed, scratch: () => suite.scratchDirectory({ keepOnFailure: true }) };
+  const tables = await Promise.all(only.map(async (part) => ({ part, ...(await PARTS[part]!()) })));
+  const cases = tables
+    .flatMap(({ part, CASES }) => Object.entries(CASES).map(([name, run]) => ({ part, name, run })))
+    .filter(({ name }) => name.includes(suite.flags.case ?? ''))
+    .values();
+  const work = async (): Promise<void> => {
+    for (const { part, name, run } of cases)
+      await suite.test(
+        `${part}: ${name}`,
+        async () => {
+          await using fixture = await Fixture.open(services, options);
+          return await run(fixture);
+        },
+        { only: part, case: name },
+      );
+  };
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+});

@@ -1,0 +1,79 @@
+// Each supported version of PostgreSQL, with TLS and SCRAM, and with settings that change the text of values.
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { createTestCa } from '@moldau/runtime/test-support';
+import { POSTGRES_VERSIONS } from '../../harness/postgres-server.ts';
+import { brief, type CaseTable, type Fixture } from './fixture.ts';
+
+const UNUSUAL_SETTINGS = [
+  "datestyle = 'German'",
+  "timezone = 'Asia/Seoul'",
+  "bytea_output = 'escape'",
+  "intervalstyle = 'iso_8601'",
+  "wal_sender_timeout = '5s'",
+  "idle_session_timeout = '2s'",
+];
+
+export const CASES: CaseTable = {
+  ...Object.fromEntries(
+    POSTGRES_VERSIONS.map((version) => [
+      `PostgreSQL ${version} works with TLS and SCRAM`,
+      (f: Fixture) => checkVersion(f, version),
+    ]),
+  ),
+
+  async 'a server without logical decoding is reported with the remedy'(f) {
+    await f.useOwnServer(18, ['wal_level = replica']);
+    assert.match((await f.verify()).join(), /wal_level = replica.*ALTER SYSTEM SET wal_level = logical/);
+  },
+};
+
+async function checkVersion(f: Fixture, version: number): Promise<void> {
+  const server = await f.useOwnServer(version, UNUSUAL_SETTINGS);
+  const ca = createTestCa()!;
+  const { cert, key } = ca.sign('/CN=localhost');
+  const caFile = join(f.options.scratch(), 'ca.pem');
+  writeFileSync(caFile, ca.cert);
+  server.writeFile('server.crt', cert);
+  server.writeFile('server.key', key);
+  server.writeFile(
+    'pg_hba.conf',
+    'host all postgres 127.0.0.1/32 trust\nhostssl all app 127.0.0.1/32 scram-sha-256\n',
+  );
+  await server.set('ssl', 'on');
+  await server.restart();
+  await f.sql(`create role app login replication password 's3cret'; grant create on database ${f.name} to app;
+    grant create on schema public to app; set role app;
+    create table t (id int primary key, at timestamptz, b bytea, i interval, twice int generated always as (id * 2) stored) partition by range (id);
+    create table t1 partition of t default; insert into t values (1, '2026-01-02 03:04:05+00', '\\x00ff', '1 day')`);
+  const config = {
+    'connector.class': 'io.debezium.connector.postgresql.PostgresConnector',
+    'connection.url': undefined,
+    'database.hostname': 'localhost',
+    'database.port': server.port,
+    'database.dbname': f.name,
+    'database.user': 'app',
+    'database.password': 's3cret',
+    'database.sslmode': 'verify-full',
+    'database.sslrootcert': caFile,
+    'publish.via.partition.root': true,
+  };
+  assert.match((await f.verify({ ...config, 'database.password': 'wrong' })).join(), /denied access/);
+  assert.match((await f.verify({ ...config, 'database.sslrootcert': undefined })).join(), /Cannot use TLS/);
+  await f.start(config);
+  await f.sql(
+    "insert into t select 2, at, b, i from t; select pg_logical_emit_message(false, 'note', 'hello')",
+  );
+  await f.events('message', 1);
+  await f.start({ ...config, 'snapshot.request.id': '1' });
+  const events = await f.events('t', 4);
+  assert.deepEqual(events.map(brief), ['r1', 'c2', 'r1', 'r2']);
+  for (const {
+    key: { id },
+    value,
+  } of events)
+    assert.deepEqual(value.after, { id, at: '2026-01-02T03:04:05.000000Z', b: 'AP8=', i: 'PT86400S' });
+  const [slot] = await f.sql('select to_jsonb(s) as slot from pg_replication_slots s');
+  assert.equal(slot!.slot.failover, version >= 17 ? true : undefined);
+}

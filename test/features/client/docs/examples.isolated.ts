@@ -1,0 +1,67 @@
+// Runs every example in docs/ and the READMEs against its own broker, and compares the output with the page.
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, describe, it } from 'node:test';
+import { promisify } from 'node:util';
+
+import { startBroker } from '@moldau/testing';
+
+import { extractExamples } from './examples.ts';
+
+const root = join(import.meta.dirname, '../../../..');
+/** The directory is inside the repository, so that the examples can import the packages by name. */
+const directory = join(root, '.cache', `docs-examples-${process.pid}`);
+const run = promisify(execFile);
+const RUN_TIMEOUT_MS = 60_000;
+
+after(() => rmSync(directory, { recursive: true, force: true }));
+mkdirSync(directory, { recursive: true });
+
+const files: string[] = [];
+for (const page of globSync(['README.md', 'docs/**/*.md', 'packages/*/README.md'], { cwd: root }).sort()) {
+  const examples = extractExamples(readFileSync(join(root, page), 'utf8'));
+  if (examples.length === 0) continue;
+  describe(page, () => {
+    const programs = examples.map((example) => {
+      const file = join(directory, `${page.replace('.md', '').replaceAll('/', '-')}-${example.line}.ts`);
+      files.push(file);
+      writeFileSync(file, example.program);
+      return { ...example, file };
+    });
+    for (const { line, file, program, expectedOutput } of programs.filter((example) => example.run)) {
+      it(`the example at line ${line} prints the documented output`, async () => {
+        await using broker = await startBroker();
+        const withBroker = program.replaceAll('localhost:9092', broker.brokers[0] ?? '');
+        writeFileSync(file, withBroker.replaceAll('http://localhost:8081', broker.schemaRegistryUrl));
+        const { stdout, stderr } = await run(process.execPath, [file], {
+          timeout: RUN_TIMEOUT_MS,
+          cwd: root,
+        });
+        assert.equal(stderr, '');
+        if (expectedOutput !== undefined) assert.equal(stdout, expectedOutput);
+      });
+    }
+  });
+}
+
+it('all examples type-check', async () => {
+  const config = join(directory, 'tsconfig.json');
+  writeFileSync(
+    config,
+    JSON.stringify({
+      extends: join(root, 'tsconfig.json'),
+      compilerOptions: {
+        noUnusedLocals: false,
+        tsBuildInfoFile: join(directory, 'types.tsbuildinfo'),
+      },
+      include: [],
+      files,
+    }),
+  );
+  const tsc = join(root, 'node_modules', '.bin', 'tsc');
+  await run(tsc, ['-p', config], { cwd: root }).catch((error: { stdout: string }) =>
+    assert.fail(error.stdout),
+  );
+});

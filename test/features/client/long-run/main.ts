@@ -1,0 +1,94 @@
+// `npm run suite -- client-long-run [--minutes 30] [--on moldau|kafka]...` runs each kind of consumer in its
+// own process, in real time and with default configs. It passes if every consumer gets every record.
+//
+//   minute   0                     10         22                    30
+//            burst, a record per 5 s | idle     | a record per 5 s, burst
+//
+// The idle period is longer than the timeouts of idle connections and of unused metadata.
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect } from '@moldau/client';
+import { ProgramProcess } from '@moldau/runtime/test-support';
+import { startMoldau } from '../../../harness/broker-under-test.ts';
+import { KafkaProcess, SHARE_GROUP_CONFIGS } from '../../../harness/kafka-process.ts';
+import { installKafka } from '../../../compatibility/interop/java/tools.ts';
+import { flag } from '../../../harness/flags.ts';
+import { Suite } from '../../../harness/suite.ts';
+import { COPY_TOPIC, KINDS, PARTITIONS, TOPIC } from './workload.ts';
+
+const MINUTE_MS = 60_000;
+const BURST_RECORDS = 60;
+const INTERVAL_MS = 5000;
+/** The share consumer needs two minutes for a burst. */
+const DRAIN_MS = 6 * MINUTE_MS;
+
+const suite = new Suite('client-long-run', {
+  minutes: flag.number('the duration', 30),
+  on: flag.choices('the brokers', ['moldau', 'kafka']),
+});
+const durationMs = suite.flags.minutes * MINUTE_MS;
+
+/** Resolves to the number of records, whose values are 0, 1 and so on. */
+async function produce(bootstrap: string): Promise<number> {
+  await using kafka = connect({ brokers: bootstrap.split(',') });
+  const producer = kafka.producer();
+  let count = 0;
+  const send = () => producer.send(TOPIC, { key: `${count}`, value: `${count++}` });
+  const burst = () => Promise.all(Array.from({ length: BURST_RECORDS }, send));
+  const startMs = performance.now();
+  await burst();
+  for (let elapsed = 0; elapsed < 1; elapsed = (performance.now() - startMs) / durationMs) {
+    if (elapsed < 10 / 30 || elapsed > 22 / 30) await send();
+    await sleep(INTERVAL_MS);
+  }
+  await burst();
+  return count;
+}
+
+async function run(on: string): Promise<void> {
+  const startedAt = performance.now();
+  const broker = await (on === 'kafka'
+    ? KafkaProcess.start(await installKafka(), suite.scratchDirectory(), SHARE_GROUP_CONFIGS)
+    : startMoldau([]));
+  suite.cleanup.defer(async () => void (await broker.stop('SIGTERM')));
+  const { bootstrap } = broker;
+  {
+    await using kafka = connect({ brokers: bootstrap.split(',') });
+    for (const topic of [TOPIC, COPY_TOPIC])
+      await kafka.admin.topics.create({ topic, partitions: PARTITIONS });
+    await kafka.admin.configs.alter({
+      type: 'group',
+      name: 'share',
+      set: { 'share.auto.offset.reset': 'earliest' },
+    });
+  }
+  const workers = KINDS.map((kind) => {
+    const [seen, errors]: [string[], string[]] = [[], []];
+    const command = [process.execPath, join(import.meta.dirname, 'worker.ts'), bootstrap, kind];
+    const program = new ProgramProcess({
+      name: kind,
+      command,
+      onLine: (line) => seen.push(line),
+      onErrorLine: (line) => errors.push(line),
+    });
+    suite.cleanup.defer(() => program.kill());
+    return { kind, seen, errors };
+  });
+  const sent = await produce(bootstrap);
+  const isComplete = ({ seen }: { readonly seen: string[] }): boolean => new Set(seen).size === sent;
+  for (let waitedMs = 0; waitedMs < DRAIN_MS && !workers.every(isComplete); waitedMs += 1000)
+    await sleep(1000);
+  for (const worker of workers) {
+    const { kind, seen, errors } = worker;
+    const distinct = new Set(seen).size;
+    const isOk = isComplete(worker) && (kind !== 'exactly-once' || seen.length === sent);
+    const counts = `${distinct} of ${sent} records, ${seen.length - distinct} repeated`;
+    suite.record(`${on} ${kind}`, isOk ? 'passed' : 'failed', {
+      ms: performance.now() - startedAt,
+      detail: [counts, ...errors].join('\n'),
+      replay: { on },
+    });
+  }
+}
+
+await suite.run(() => Promise.all(suite.flags.on.map((on) => suite.setUp(on, () => run(on), { on }))));

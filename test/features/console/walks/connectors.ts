@@ -1,0 +1,171 @@
+// Connectors, on a Moldau worker with a console of its own.
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import type { Kafka } from '@moldau/client';
+import {
+  defineSink,
+  important,
+  nonEmptyString,
+  RetriableError,
+  secret,
+  serveConnectors,
+} from '@moldau/connect';
+import { eventually, freePort, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { root } from '../../../harness/install-cache.ts';
+import type { ConsoleTab } from '../browser.ts';
+import type { Walk } from '../walk.ts';
+
+const HOSTILE = '<img src=x onerror=alert(1)>?#';
+const SECRET = 'correct-horse';
+
+/** The configs with which the sink was opened, as `TABLE TOKEN`. */
+const opened: string[] = [];
+
+const warehouse = defineSink({
+  name: 'warehouse',
+  doc: 'discards records, fails for the table "missing", and cannot write to the table "locked"',
+  configDef: {
+    table: nonEmptyString('the table that receives the records'),
+    region: important(nonEmptyString('the region', { default: 'local' })),
+    token: secret(nonEmptyString('the access token')),
+  },
+  open({ config }) {
+    opened.push(`${config.table} ${config.token}`);
+    if (config.table === 'missing') throw new Error(`No such table: ${HOSTILE}`);
+    const error = config.table === 'locked' && new RetriableError('The table is locked.');
+    return { write: () => (error ? Promise.reject(error) : Promise.resolve()) };
+  },
+});
+
+async function walkConnector(tab: ConsoleTab, kafka: Kafka, checkKorean: () => Promise<void>): Promise<void> {
+  const { page } = tab;
+  const dialog = page.getByRole('dialog');
+  const waitForState = (state: string) => page.locator('h1 + *').getByText(state, { exact: true }).waitFor();
+  const perform = async (action: string, confirmName?: string): Promise<void> => {
+    await page.getByRole('button', { name: action }).click();
+    await tab.submitDialog(confirmName);
+  };
+  await page.goto('/connectors');
+  await page.getByRole('button', { name: 'Create connector' }).click();
+  const paste = dialog.getByLabel('Paste a config');
+  await paste.fill(`DATABASE_URL="postgres://shop:${SECRET}@127.0.0.1:1/shop"`);
+  await dialog.getByLabel('connection.password').waitFor();
+  await dialog.getByLabel('Name', { exact: true }).fill('database');
+  await dialog.getByLabel('topics').fill('orders');
+  await dialog.getByRole('button', { name: 'Create connector' }).click();
+  await dialog.getByText('PostgreSQL at 127.0.0.1:1/shop').waitFor();
+  await dialog.getByRole('button', { name: 'Save anyway' }).waitFor();
+  await tab.check('connector-verified');
+  await paste.fill(
+    JSON.stringify({ name: 'pasted', config: { 'connector.class': 'files', directory: 'out' } }),
+  );
+  assert.equal(await dialog.getByLabel('directory').inputValue(), 'out');
+  await dialog.getByLabel('Name', { exact: true }).fill(HOSTILE);
+  await dialog.getByLabel('Plugin').selectOption('warehouse');
+  await dialog.getByLabel('token').fill(SECRET);
+  await dialog.getByRole('textbox', { name: 'region' }).waitFor();
+  await dialog.getByLabel('topics').fill('orders');
+  await dialog.getByLabel('More configs').fill('value.converter');
+  await dialog.getByRole('button', { name: 'Add' }).click();
+  await dialog.getByLabel('value.converter').fill('bytes');
+  await dialog.getByRole('button', { name: 'Validate' }).click();
+  await dialog.getByLabel('table').and(page.locator('[aria-invalid="true"]')).waitFor();
+  assert.ok(!(await dialog.innerText()).includes(SECRET));
+  await tab.check('connector-form');
+  await dialog.getByLabel('table').fill('missing');
+  await tab.submitDialog();
+  await waitForState('Failed');
+  await page.getByText(`No such table: ${HOSTILE}`).first().waitFor();
+  assert.ok(!(await page.content()).includes(SECRET));
+  await tab.check('connector');
+  await checkKorean();
+
+  await page.getByRole('button', { name: 'Edit' }).click();
+  await dialog.getByLabel('table').fill('locked');
+  await tab.submitDialog();
+  await waitForState('Failing');
+  await page.getByText('The table is locked.').waitFor();
+  const connectorUrl = page.url();
+  await page.goto('/connectors');
+  await page.getByRole('row', { name: /Failing/ }).waitFor();
+  await tab.check('failing-connectors');
+  await page.goto('/flow');
+  await page.locator('.flow-node[data-unhealthy]').getByText('Failing').waitFor();
+  await tab.check('failing-flow');
+  await page.goto('/');
+  await page.getByText('A connector is failing').waitFor();
+  await tab.check('failing-overview');
+  await page.getByRole('link', { name: `Open ${HOSTILE}` }).click();
+  await page.waitForURL(connectorUrl);
+
+  await page.getByRole('button', { name: 'Edit' }).click();
+  await dialog.getByLabel('table').fill('sales');
+  await tab.submitDialog();
+  await eventually(async () => assert.equal(opened.at(-1), `sales ${SECRET}`));
+  await waitForState('Running');
+  await perform('Pause');
+  await waitForState('Paused');
+  await perform('Resume');
+  await waitForState('Running');
+  const starts = opened.length;
+  await perform('Restart');
+  await eventually(async () => assert.ok(opened.length > starts));
+  await perform('Stop');
+  await waitForState('Stopped');
+  const { groups } = kafka.admin;
+  await eventually(async () => assert.equal((await groups.describe(`connect-${HOSTILE}`)).state, 'Empty'), {
+    timeoutMs: 40_000,
+  });
+  await perform('Reset offsets', HOSTILE);
+  assert.deepEqual(await groups.committed(`connect-${HOSTILE}`), []);
+
+  await page.getByRole('link', { name: '← Connectors' }).click();
+  const link = page.getByRole('link', { name: HOSTILE });
+  await link.waitFor();
+  await tab.check('connectors');
+  await link.click();
+  await perform('Delete', HOSTILE);
+  await page.getByText('No connectors').waitFor();
+}
+
+export default {
+  screens: {},
+  async run(context) {
+    const { kafka, brokers } = context;
+    await context.tab.page.goto('/connectors');
+    await context.tab.page.getByText('No Connect worker is configured').waitFor();
+    await context.tab.check('no-worker');
+
+    await using stack = new AsyncDisposableStack();
+    const topics = { configs: 'walk-configs', offsets: 'walk-offsets', states: 'walk-status' };
+    stack.defer(async () => {
+      await kafka.admin.topics.delete(Object.values(topics));
+      await kafka.admin.groups.delete(['walk-workers', `connect-${HOSTILE}`]);
+    });
+    const listen = { host: '127.0.0.1', port: 0 };
+    const worker = stack.use(
+      await serveConnectors({ kafka, listen, topics, group: 'walk-workers', plugins: [warehouse] }),
+    );
+    const flags = [
+      '-b',
+      brokers.join(),
+      '--http',
+      `127.0.0.1:${await freePort()}`,
+      '--connect-url',
+      `http://${worker.address}`,
+    ];
+    const program = new ProgramProcess({
+      name: 'moldau console',
+      command: [process.execPath, join(root, 'packages/cli/src/main.ts'), 'console', ...flags],
+      readyPattern: READY_LINE,
+    });
+    stack.defer(async () => void (await program.terminate()));
+    const url = await program.ready();
+    const tab = stack.use(await context.openTab({ url }));
+    await walkConnector(tab, kafka, async () => {
+      await using korean = await context.openTab({ url, locale: 'ko' });
+      await korean.page.goto(tab.page.url());
+      await korean.check('connector');
+    });
+  },
+} satisfies Walk;

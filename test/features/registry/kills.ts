@@ -1,0 +1,49 @@
+// Three broker processes of a cluster register schemas concurrently, and are killed in turn. One of them
+// leads the schemas topic, so each round includes a broker failover. The full run also suspends each process
+// until the others have taken over, so that it resumes with outdated state.
+import { mkdtempDisposable } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { freePorts } from '@moldau/runtime/test-support';
+import { BrokerProcess } from '../../harness/broker-process.ts';
+import { ServiceProxies } from '../../harness/brokers.ts';
+import { Services } from '../../harness/services.ts';
+import { Registrations } from './registrations.ts';
+
+export async function run({ short }: { readonly short: boolean }): Promise<void> {
+  await using cleanup = new AsyncDisposableStack();
+  const directory = cleanup.use(await mkdtempDisposable(join(tmpdir(), 'moldau-registry-'))).path;
+  const services = cleanup.use(await Services.start({ standby: false }));
+  const proxies = await ServiceProxies.open(services, 0);
+  cleanup.defer(() => proxies.close());
+  const firstPort = await freePorts(6);
+  const addresses = [3, 4, 5].map((i) => `127.0.0.1:${firstPort + i}`);
+  const brokers = addresses.map((address, i) => {
+    const flags = [...proxies.flags, '--http', 'off', '--schema-registry', address];
+    return new BrokerProcess(join(directory, String(i)), firstPort + i, flags, { env: services.credentials });
+  });
+  for (const broker of brokers) cleanup.defer(() => broker.kill());
+  await Promise.all(brokers.map((broker) => broker.start()));
+  const registrations = new Registrations(addresses.map((address) => `http://${address}`));
+  cleanup.use(registrations);
+  try {
+    await registrations.waitForProgress();
+    for (let round = 0; round < (short ? 1 : 3); round++) {
+      for (const [index, broker] of brokers.entries()) {
+        await broker.kill();
+        await registrations.waitForProgress(index);
+        await broker.start();
+        await registrations.waitForProgress();
+      }
+    }
+    for (const [index, broker] of short ? [] : brokers.entries()) {
+      broker.pause();
+      await registrations.waitForProgress(index).finally(() => broker.resume());
+      await registrations.waitForProgress();
+    }
+    console.log(await registrations.verify(brokers.map(({ bootstrap }) => bootstrap).join()));
+  } catch (error) {
+    for (const { log } of brokers) console.error(log.slice(-2500));
+    throw error;
+  }
+}

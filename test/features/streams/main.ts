@@ -1,0 +1,42 @@
+// `npm run suite -- streams`: compares @moldau/streams with Kafka Streams, and kills its instances
+// while they run against Moldau and Apache Kafka. See README.md.
+import { join } from 'node:path';
+import { startBrokerUnderTest } from '../../harness/broker-under-test.ts';
+import { flag } from '../../harness/flags.ts';
+import { KafkaProcess } from '../../harness/kafka-process.ts';
+import { Suite } from '../../harness/suite.ts';
+import { installKafka } from '../../compatibility/interop/java/tools.ts';
+import { compareCases, recordCases } from './differential.ts';
+import { runGuide } from './guide.ts';
+import { runWithKills } from './kills.ts';
+
+const suite = new Suite('streams', {
+  only: flag.choices('the parts', ['differential', 'moldau', 'kafka', 'guide']),
+  cases: flag.integer('generated cases', 20_000),
+  kills: flag.integer('how often an instance is killed', 12, 0),
+  seed: flag.seed(),
+  record: flag.boolean('writes the cases that `npm test` replays, and runs nothing else'),
+});
+const { only, cases, kills, seed, record } = suite.flags;
+
+const parts = {
+  differential: () => compareCases(seed, cases, suite.scratchDirectory()),
+  guide: () => runGuide(suite.scratchDirectory()),
+  async moldau() {
+    const broker = await startBrokerUnderTest({ brokers: 3 });
+    const options = { broker: broker.process, kills, seed, directory: suite.scratchDirectory() };
+    await using _ = { [Symbol.asyncDispose]: () => broker.stop() };
+    return await runWithKills(broker.bootstrap, options);
+  },
+  async kafka() {
+    const directory = suite.scratchDirectory();
+    const kafka = await KafkaProcess.start(await installKafka(), join(directory, 'kafka'));
+    await using _ = { [Symbol.asyncDispose]: () => kafka.stop('SIGKILL') };
+    return await runWithKills(kafka.bootstrap, { kills, seed, directory });
+  },
+};
+
+await suite.run(async () => {
+  if (record) await suite.test('record', () => recordCases(suite.scratchDirectory()));
+  else for (const name of only) await suite.test(name, parts[name], { only: name });
+});

@@ -1,0 +1,123 @@
+// A copy of the checkout, in which a patch can be applied and programs run with a budget of CPU time.
+//
+// Invariant: the copy imports only its own sources. It shares the third-party packages with the checkout.
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { signalGroup } from '@moldau/runtime/test-support';
+import { cpuSeconds, processTree, reapedSeconds } from '../../harness/process-tree.ts';
+import { applyPatch, type Bug, ROOT } from './catalog.ts';
+
+export class ScratchCheckout {
+  readonly #path: string;
+  #stop: (() => Promise<unknown>) | undefined;
+  #isClosed = false;
+
+  /** Copies the working tree, with its uncommitted changes, into an empty directory. */
+  constructor(path: string) {
+    this.#path = path;
+    const args = ['ls-files', '-z', '--cached', '--others', '--exclude-standard'];
+    const files = execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' }).split('\0');
+    // The links in node_modules/@moldau are relative, so their copies lead to the copied packages.
+    for (const file of [...files, 'node_modules/@moldau'])
+      if (file !== '' && existsSync(join(ROOT, file)))
+        cpSync(join(ROOT, file), join(path, file), { recursive: true, verbatimSymlinks: true });
+    for (const modules of globSync(['node_modules', 'packages/*/node_modules'], { cwd: ROOT })) {
+      mkdirSync(join(path, modules), { recursive: true });
+      for (const name of readdirSync(join(ROOT, modules)))
+        if (name !== '@moldau' && name !== '.cache')
+          symlinkSync(join(ROOT, modules, name), join(path, modules, name));
+    }
+    // Otherwise `git apply` would resolve paths in a repository that contains the directory.
+    execFileSync('git', ['init', '--quiet'], { cwd: path });
+    // The upgrade tests install the previous release from the history.
+    const objects = ['rev-parse', '--path-format=absolute', '--git-path', 'objects'];
+    writeFileSync(join(path, '.git/objects/info/alternates'), execFileSync('git', objects, { cwd: ROOT }));
+  }
+
+  /** Runs Node.js until it exits, prints the replay command of a failure, or has used its budget. */
+  async run(args: readonly string[], budgetSeconds: number, bug?: Bug): Promise<Run> {
+    if (this.#isClosed) throw new Error('The suite was interrupted.');
+    const paths = bug?.files.map((file) => join(this.#path, file)) ?? [];
+    const originals = new Map(paths.map((path) => [path, readFileSync(path)]));
+    if (bug !== undefined) applyPatch(bug, this.#path);
+    const before = reapedSeconds([process.pid]);
+    const child = spawn(process.execPath, ['--import=./tools/own-imports.ts', ...args], {
+      cwd: this.#path,
+      env: {
+        ...process.env,
+        NODE_TEST_CONTEXT: undefined,
+        NODE_COMPILE_CACHE: join(this.#path, '.cache/v8'),
+      },
+      stdio: ['ignore', 'pipe', 'pipe'],
+      detached: true,
+    });
+    const closed = once(child, 'close');
+    const run: Run = { status: 'running', seconds: 0, output: '' };
+    const end = (status: Run['status']): Promise<unknown> => {
+      if (run.status !== 'running') return closed;
+      run.status = status;
+      run.seconds = Math.max(run.seconds, treeSeconds(child.pid!), reapedSeconds([process.pid]) - before);
+      signalGroup(child.pid!, 'SIGTERM');
+      const timer = setTimeout(() => signalGroup(child.pid!, 'SIGKILL'), KILL_AFTER_MS);
+      return closed.finally(() => clearTimeout(timer));
+    };
+    this.#stop = () => end('unfinished');
+    for (const stream of [child.stdout, child.stderr])
+      stream.setEncoding('utf8').on('data', (text: string) => {
+        if (run.status === 'unfinished') return;
+        run.output = (run.output + text).slice(-MAX_OUTPUT_CHARS);
+        if (REPLAY.test(run.output)) void end('failed');
+      });
+    child.once('exit', (code) => void end(code === 0 ? 'passed' : 'failed'));
+    let progressAt = performance.now();
+    const sampler = setInterval(() => {
+      if (run.status !== 'running') return;
+      const seconds = treeSeconds(child.pid!);
+      if (seconds > run.seconds) [run.seconds, progressAt] = [seconds, performance.now()];
+      if (seconds > budgetSeconds || performance.now() - progressAt > MAX_IDLE_MS) void end('unfinished');
+    }, SAMPLE_MS);
+    await closed;
+    clearInterval(sampler);
+    for (const [path, content] of originals) writeFileSync(path, content);
+    return run;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isClosed = true;
+    await this.#stop?.();
+  }
+}
+
+export interface Run {
+  status: 'running' | 'passed' | 'failed' | 'unfinished';
+  /** The CPU time of the program and of its descendants. */
+  seconds: number;
+  /** The end of stdout and stderr. */
+  output: string;
+}
+
+/** Matches the line that suites and simulations print after a failure. */
+export const REPLAY = /^ +replay: npm run (suite|simulate) -- (.+)\n/m;
+
+const SAMPLE_MS = 500;
+const MAX_OUTPUT_CHARS = 64_000;
+/** A program that hangs would never use its budget. */
+const MAX_IDLE_MS = 120_000;
+/** A suite needs some time to stop its services. */
+const KILL_AFTER_MS = 25_000;
+
+function treeSeconds(root: number): number {
+  const pids = processTree(root);
+  return cpuSeconds(pids) + reapedSeconds(pids);
+}

@@ -1,0 +1,53 @@
+// Checks that the chart accepts and rejects the right values. Needs no control plane.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { root } from '../../harness/install-cache.ts';
+import { runCommand } from '../../harness/run-command.ts';
+import { condaProgram, TIMEOUT_MS } from './programs.ts';
+
+export const CHART = join(root, 'deploy', 'helm', 'moldau');
+
+const CLUSTER = 'engine=cluster,cluster.bucket=s3://b,cluster.postgresSecret.name=p';
+const EXPOSED = 'external.allowInsecure=true,external.type';
+
+/** Pairs of a `--set` argument and a text that the error must contain. */
+const REJECTED: readonly (readonly [string, string])[] = [
+  ['image.repository=', '/image/repository'],
+  ['replicas=3', "'replicas' not allowed"],
+  ['tls.enabled=true', "'enabled' not allowed"],
+  ['cluster.bucket=s3://b', '/cluster/bucket'],
+  ['cluster.replicas=5', '/cluster/replicas'],
+  ['engine=cluster,cluster.bucket=s3://b', '/cluster/postgresSecret/name'],
+  [`${CLUSTER},local.existingClaim=c`, '/local/existingClaim'],
+  [`${CLUSTER},config.broker\\.rack=a`, '/config/broker.rack'],
+  [`${CLUSTER},${EXPOSED}=LoadBalancer,external.host=same.example`, '/external/host'],
+  [`${CLUSTER},${EXPOSED}=NodePort,cluster.replicas=11`, '/cluster/replicas'],
+  [`${EXPOSED}=NodePort,external.firstNodePort=30092`, '/external/firstNodePort'],
+  ['external.type=NodePort,tls.secret=t', '/sasl/adminSecret/name'],
+  ['config.node\\.id=1', '/config/node.id'],
+  ['config.ssl\\.key\\.password=secret', '/config/ssl.key.password'],
+  ['sasl.adminSecret.name=a,monitoring.serviceMonitor.enabled=true', '/credentialsSecret'],
+  ['ports.http=9092', 'must differ'],
+  ['monitoring.rules=alerts.yml', '--set-file'],
+];
+
+function helm(command: string, values: string, ...flags: string[]): Promise<string> {
+  const args = [command, CHART, '--set', `image.repository=moldau,${values}`, ...flags];
+  return runCommand(condaProgram('helm'), args, { deadlineMs: TIMEOUT_MS });
+}
+
+export async function checkChartValues(): Promise<void> {
+  await helm('lint', 'local.existingClaim=c', '--strict');
+  for (const [values, text] of REJECTED) {
+    const output = await helm('template', values).catch((error: Error) => error.message);
+    // The message starts with the command line, which contains the values.
+    assert.ok(output.split('Error:')[1]?.includes(text), `${values} gave: ${output.slice(0, 1000)}`);
+  }
+
+  const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string };
+  const rendered = await helm('template', CLUSTER, '--kube-version=1.35.0');
+  assert.ok(rendered.includes(`image: "moldau:${version}"`), 'appVersion is the package version');
+  assert.match(rendered, /--rack=\$\(ZONE\)/);
+  assert.doesNotMatch(rendered, /ClusterRole|initContainers/);
+}

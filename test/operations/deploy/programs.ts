@@ -1,0 +1,65 @@
+// Installs the programs that the suite needs, and runs commands in a sandbox that resembles a container.
+import { join } from 'node:path';
+import { cacheDirectory, installOnce } from '../../harness/install-cache.ts';
+import { findCommand, installDebianPackages, requireCommand } from '../../harness/missing-tool.ts';
+import { runCommand } from '../../harness/run-command.ts';
+
+/** Applies to every wait. It is generous because another suite may load the machine. */
+export const TIMEOUT_MS = 180_000;
+
+const PREFIX = join(cacheDirectory, 'kubernetes');
+/** Maps each command to its Debian package. */
+const DEBIAN_PACKAGES = {
+  curl: 'curl',
+  kcat: 'kcat',
+  strace: 'strace',
+  'systemd-analyze': 'systemd',
+  openssl: 'openssl',
+};
+const SYSTEM_PATHS = ['/usr', '/bin', '/lib', '/lib64', '/proc', '/etc/nsswitch.conf', '/etc/ld.so.cache'];
+
+/** Returns the path of a program from conda-packages.txt. */
+export const condaProgram = (name: string): string => join(PREFIX, 'bin', name);
+
+/** @throws MissingToolError if a program is missing and its package manager is missing too */
+export async function installPrograms(): Promise<void> {
+  const options = { deadlineMs: 600_000 };
+  const packages = join(import.meta.dirname, 'conda-packages.txt');
+  await installOnce('kubernetes', PREFIX, [packages], () => {
+    const args = ['create', '--yes', '--quiet', '-p', PREFIX, '-c', 'conda-forge', '--file', packages];
+    return runCommand(requireCommand(['micromamba'], 'install Helm and Kubernetes'), args, options);
+  });
+  const missing = Object.entries(DEBIAN_PACKAGES).flatMap(([command, name]) =>
+    findCommand([command]) === undefined ? [name] : [],
+  );
+  if (missing.length > 0) await installDebianPackages(missing);
+}
+
+export interface Mount {
+  readonly source: string;
+  readonly path: string;
+  readonly readOnly: boolean;
+}
+
+/**
+ * Returns a command line that runs `command` as user 1000 without capabilities. The root file system is
+ * read-only, and has only the machine's system directories and `mounts`. The network is the machine's.
+ */
+export function sandboxed(
+  command: readonly string[],
+  mounts: readonly Mount[],
+  hostname = 'client',
+): string[] {
+  return [
+    [condaProgram('bwrap'), '--die-with-parent', '--cap-drop', 'ALL'],
+    ['--unshare-user', '--uid', '1000', '--gid', '1000', '--unshare-uts', '--hostname', hostname],
+    ...SYSTEM_PATHS.map((path) => ['--ro-bind-try', path, path]),
+    ...mounts.map(({ source, path, readOnly }) => [readOnly ? '--ro-bind' : '--bind', source, path]),
+    ['--dev', '/dev', '--remount-ro', '/', '--chdir', '/', '--', ...command],
+  ].flat();
+}
+
+/** Returns the PID of the only child of a wrapper, such as bwrap or strace, that does not forward signals. */
+export async function childPid(parent: number | undefined): Promise<number> {
+  return Number(await runCommand('ps', ['-o', 'pid=', '--ppid', String(parent)]));
+}

@@ -1,0 +1,166 @@
+// Runs the image with buildah's chroot isolation, which needs no container runtime.
+import assert from 'node:assert/strict';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type TestContext } from 'node:test';
+import { CLEAN_EXIT, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { root } from '../../harness/install-cache.ts';
+import { runCommand } from '../../harness/run-command.ts';
+import { IMAGE, produceAndConsume, runTool, toolPath } from './engine.ts';
+
+type Environment = Readonly<Record<string, string>>;
+
+interface ImageConfig {
+  readonly Entrypoint: readonly string[];
+  readonly Cmd: readonly string[];
+  readonly Healthcheck: { readonly Test: readonly string[] };
+}
+
+interface ComposeService {
+  readonly environment: Environment;
+  readonly volumes: readonly { readonly type: string; readonly source: string }[];
+}
+
+const inspected = await runTool('buildah', 'inspect', '--type=image', IMAGE);
+const image = (JSON.parse(inspected) as { Docker: { config: ImageConfig } }).Docker.config;
+const container = await runTool('buildah', 'from', '--pull=never', IMAGE);
+
+const exec = (...command: readonly string[]): Promise<string> =>
+  runTool('buildah', 'run', container, '--', ...command);
+
+/** Starts the image's default command, with a new data volume. */
+async function start(
+  t: TestContext,
+  environment: Environment,
+  ...mounts: readonly string[]
+): Promise<ProgramProcess> {
+  const variables = Object.entries(environment).map(([name, value]) => `--env=${name}=${value}`);
+  const volume = '--mount=type=tmpfs,target=/var/lib/kafka/data,tmpfs-mode=1777';
+  const broker = new ProgramProcess({
+    name: 'the container',
+    command: [
+      toolPath('buildah'),
+      'run',
+      volume,
+      ...mounts.map((mount) => `--volume=${mount}`),
+      ...variables,
+      container,
+      '--',
+      ...image.Entrypoint,
+      ...image.Cmd,
+    ],
+    readyPattern: READY_LINE,
+  });
+  t.after(() => stop(broker));
+  await broker.ready();
+  return broker;
+}
+
+/**
+ * Sends SIGTERM to the broker, and returns how buildah ended. buildah does not forward the signal, so this
+ * follows the chain of its helper processes to the last one.
+ */
+async function stop(buildah: ProgramProcess): Promise<string> {
+  if (buildah.exit !== undefined) return buildah.exit;
+  const table = await runCommand('ps', ['-e', '-o', 'ppid=,pid=']);
+  const children = new Map(
+    [...table.matchAll(/(\d+) +(\d+)/g)].map(([, ppid, pid]) => [Number(ppid), Number(pid)]),
+  );
+  let pid = buildah.child.pid!;
+  while (children.has(pid)) pid = children.get(pid)!;
+  process.kill(pid, 'SIGTERM');
+  return await buildah.exited;
+}
+
+async function renderCompose(file: string): Promise<Readonly<Record<string, ComposeService>>> {
+  const path = join(root, 'deploy', 'compose', file);
+  const rendered = await runTool('docker-compose', '--file', path, 'config', '--format=json');
+  return (JSON.parse(rendered) as { services: Record<string, ComposeService> }).services;
+}
+
+void test("serves kcat and Kafka's scripts with the variables of an apache/kafka file", async (t) => {
+  const healthCheck = image.Healthcheck.Test.slice(1);
+  await assert.rejects(exec(...healthCheck), /status 1/);
+  const broker = await start(t, {
+    CLUSTER_ID: 'q1Sh-9_ISia_zwGINzRvyQ',
+    KAFKA_NODE_ID: '7',
+    KAFKA_PROCESS_ROLES: 'broker,controller',
+    KAFKA_LISTENERS: 'PLAINTEXT://:29092,CONTROLLER://:9093',
+    KAFKA_ADVERTISED_LISTENERS: 'PLAINTEXT://127.0.0.1:29092',
+    KAFKA_CONTROLLER_LISTENER_NAMES: 'CONTROLLER',
+    KAFKA_CONTROLLER_QUORUM_VOTERS: '7@localhost:9093',
+    KAFKA_DEFAULT_REPLICATION_FACTOR: '3',
+    KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: '3',
+    KAFKA_MIN_INSYNC_REPLICAS: '2',
+    KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS: '0',
+    KAFKA_NUM_PARTITIONS: '2',
+    KAFKA_HEAP_OPTS: '-Xmx1G',
+  });
+  const address = '127.0.0.1:29092';
+  assert.equal(await produceAndConsume(address, 'orders', 'first'), 'first');
+  const metadata = await runCommand('kcat', ['-b', address, '-L', '-t', 'orders']);
+  assert.match(metadata, /broker 7 at 127.0.0.1:29092[^]*with 2 partitions/);
+
+  await exec(...healthCheck);
+  const server = `--bootstrap-server=${address}`;
+  await exec(...image.Entrypoint, 'kafka-topics', server, '--create', '--topic', 'payments');
+  assert.equal(await exec('/opt/kafka/bin/kafka-topics.sh', server, '--list'), 'orders\npayments');
+  await exec(...image.Entrypoint, 'cub', 'kafka-ready', '-b', address, '1', '60');
+  await exec(
+    '/usr/bin/kafka-configs',
+    server,
+    '--alter',
+    '--topic=payments',
+    '--add-config=retention.ms=1234567',
+  );
+  assert.match(await exec('kafka-configs.sh', server, '--describe', '--topic=payments'), /1234567/);
+  assert.match(await exec('kafka-cluster', 'cluster-id', server), /q1Sh-9_ISia_zwGINzRvyQ/);
+
+  assert.equal(await stop(broker), CLEAN_EXIT, broker.log);
+  assert.match(broker.log, /broker\.stopped/);
+});
+
+void test("requires SASL as Bitnami's mounted config says, and stores the data in its volume", async (t) => {
+  const volume = mkdtempSync(join(tmpdir(), 'moldau-bitnami-'));
+  chmodSync(volume, 0o777);
+  mkdirSync(join(volume, 'config'));
+  writeFileSync(
+    join(volume, 'config', 'server.properties'),
+    `listeners=SASL_PLAINTEXT://127.0.0.1:29092
+sasl.enabled.mechanisms=PLAIN
+sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_app="secret";`,
+  );
+  await start(t, { KAFKA_CFG_LISTENERS: 'PLAINTEXT://127.0.0.1:29092' }, `${volume}:/bitnami/kafka`);
+  t.after(() => rmSync(volume, { recursive: true }));
+  const list = (...configs: string[]) =>
+    runCommand('kcat', ['-b', '127.0.0.1:29092', '-L', ...configs.flatMap((config) => ['-X', config])]);
+  await list(
+    'security.protocol=SASL_PLAINTEXT',
+    'sasl.mechanism=PLAIN',
+    'sasl.username=app',
+    'sasl.password=secret',
+  );
+  await assert.rejects(list());
+  assert.ok(existsSync(join(volume, 'data', 'moldau.json')));
+});
+
+void test('runs as user 1000, which cannot modify the program', async () => {
+  assert.equal(await exec('sh', '-c', 'id -u; [ ! -w /opt/moldau/bin/moldau ]'), '1000');
+});
+
+void test("the single-node compose file's environment starts a working broker", async (t) => {
+  const { kafka } = await renderCompose('single-node.yml');
+  await start(t, { ...kafka!.environment, KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS: '0' });
+  assert.equal(await produceAndConsume('127.0.0.1:9092', 'orders', 'first'), 'first');
+});
+
+void test('the cluster compose file is valid, and the files that it mounts exist', async () => {
+  const mounts = Object.values(await renderCompose('cluster.yml')).flatMap(({ volumes }) => volumes);
+  const files = mounts.filter(({ type }) => type === 'bind').map(({ source }) => source);
+  assert.notDeepEqual(files, []);
+  assert.deepEqual(
+    files.filter((file) => !existsSync(file)),
+    [],
+  );
+});

@@ -1,0 +1,178 @@
+// `npm run suite -- monitoring`: a real Prometheus monitors loaded brokers with the shipped alert rules,
+// while faults are injected. See README.md.
+import assert from 'node:assert/strict';
+import { setTimeout as delay } from 'node:timers/promises';
+import { eventually, freePort } from '@moldau/runtime/test-support';
+import { flag } from '../../harness/flags.ts';
+import { print, Suite } from '../../harness/suite.ts';
+import { startTestMirror } from '../../harness/test-mirror.ts';
+import { checkAccuracy } from './accuracy.ts';
+import { startConnectWorker } from './connect-worker.ts';
+import { checkDashboard } from './dashboard.ts';
+import { Deployment, type DeploymentName } from './deployment.ts';
+import type { Fault, Monitors } from './fault.ts';
+import { FAULTS } from './faults.ts';
+import { installPrometheus, Prometheus, promtool, RULES_FILE, type Sample } from './prometheus.ts';
+import { Workload } from './workload.ts';
+
+const suite = new Suite('monitoring', {
+  short: flag.boolean('runs each important fault on one engine'),
+  speedup: flag.integer("divides the rules' durations (default: 10, or 20 with --short)", undefined),
+  only: flag.choices(
+    'runs only these faults, and no other check',
+    FAULTS.map(({ name }) => name),
+    [],
+  ),
+});
+const options = suite.flags;
+
+/** Without `--only`, the suite also checks the rules, the healthy run, the accuracy and the dashboard. */
+const ONLY_FAULTS = options.only.length > 0;
+const DEPLOYMENTS = (['cluster', 'local', 'small-disk', 'low-limits'] as const).filter(
+  (name) => selectFaults(name).length > 0,
+);
+const selected = DEPLOYMENTS.flatMap(selectFaults).map(({ name }) => name);
+if (!options.only.every((name) => selected.includes(name)))
+  suite.rejectFlags('--only names a fault that --short omits');
+const SPEEDUP = options.speedup ?? (options.short ? 20 : 10);
+const RECORDS = options.short ? 10_000 : 200_000;
+/** Converts minutes of the rules' time to real milliseconds. */
+const ruleMinutes = (minutes: number): number => (minutes * 60_000) / SPEEDUP;
+/**
+ * The full form outlasts the longest pending period. The short form outlasts those of the critical alerts.
+ */
+const HEALTHY_MS = ruleMinutes(options.short ? 6 : 32);
+/** It only ends a wait that fails, so it allows for a loaded machine. */
+const POLLING = { timeoutMs: ruleMinutes(40) + 90_000, intervalMs: 250 };
+
+const isFiring = ({ alertstate }: Sample['labels']): boolean => alertstate === 'firing';
+
+function selectFaults(deployment: DeploymentName): Fault[] {
+  return FAULTS.filter(({ name }) => !ONLY_FAULTS || options.only.includes(name)).filter(
+    ({ on, fullFormOnly }) =>
+      options.short ? on[0] === deployment && fullFormOnly !== true : on.includes(deployment),
+  );
+}
+
+async function checkExposition(instance: string): Promise<void> {
+  const response = await fetch(`http://${instance}/metrics`);
+  assert.equal(response.status, 200);
+  await promtool(['check', 'metrics'], await response.text());
+}
+
+/** Checks that the fault raises its alerts and no others, and that all alerts clear once it is removed. */
+async function checkFault(
+  fault: Fault,
+  deployment: Deployment,
+  workload: Workload,
+  monitors: Monitors,
+): Promise<string> {
+  const { prometheus } = monitors;
+  const job = fault.job ?? deployment.name;
+  const injectedAt = Date.now();
+  const leftOver = await prometheus.alerts(job);
+  const { labels: required, remove } = await fault.inject(deployment, workload, monitors);
+  const expected = fault.fires.map((alertname) => ({ alertname, ...required?.[alertname] }));
+  await eventually(async () => {
+    const firing = (await prometheus.alerts(job)).filter(isFiring);
+    for (const alert of expected)
+      assert.ok(
+        firing.some((labels) => Object.entries(alert).every(([name, value]) => labels[name] === value)),
+        `${JSON.stringify(alert)} did not fire. Firing: ${JSON.stringify(firing)}`,
+      );
+  }, POLLING);
+  // Give wrong alerts with a longer pending period the time to fire.
+  if (!options.short) await delay(ruleMinutes(8));
+  await remove();
+  await eventually(async () => {
+    // The alerts of a process also clear while it is down.
+    assert.deepEqual(await prometheus.query(`up{job="${job}"} == 0`), []);
+    // The short form does not wait for pending alerts. The next fault finds them as `leftOver`.
+    const alerts = (await prometheus.alerts(job)).filter((alert) => isFiring(alert) || !options.short);
+    assert.ok(alerts.length === 0, `alerts did not clear: ${JSON.stringify(alerts)}`);
+  }, POLLING);
+  const fired = await prometheus.firedSince(job, injectedAt);
+  const allowed = [...fault.consequences, ...[...expected, ...leftOver].map(({ alertname }) => alertname)];
+  const unexpected = fired.filter((name) => !allowed.includes(name));
+  assert.ok(unexpected.length === 0, `unexpected alerts fired: ${unexpected.join(', ')}`);
+  return fired.join(', ');
+}
+
+async function checkDeployment(deployment: Deployment, monitors: Monitors, startedAt: number): Promise<void> {
+  const { prometheus } = monitors;
+  const { name, brokers } = deployment;
+  const workload = await Workload.start(deployment);
+  const healthyPeriod = delay(HEALTHY_MS);
+  if (!ONLY_FAULTS && (name === 'cluster' || (name === 'local' && !options.short)))
+    await suite.test(`${name}: metrics equal Kafka's tools`, () =>
+      checkAccuracy(deployment, prometheus, RECORDS),
+    );
+  // The faults of `small-disk` take the longest, and `local` has the same engine.
+  if (!ONLY_FAULTS && (name !== 'small-disk' || !options.short))
+    await suite.test(`${name}: a healthy run fires no alert`, async () => {
+      await healthyPeriod;
+      assert.equal(
+        (await prometheus.query(`max_over_time(up{job="${name}"}[1h]) == 1`)).length,
+        brokers.length,
+      );
+      assert.deepEqual(await prometheus.firedSince(name, startedAt), []);
+    });
+  await suite.test(`${name}: promtool check metrics`, async () => {
+    for (const { instance } of brokers) await checkExposition(instance);
+  });
+  for (const fault of selectFaults(name)) {
+    const run = () => checkFault(fault, deployment, workload, monitors);
+    // After a failure the fault may still be present, so later results would mean nothing.
+    if (!(await suite.test(`${name}: ${fault.name}`, run, { only: fault.name }))) break;
+  }
+  if (!ONLY_FAULTS && (name === 'cluster' || name === 'local'))
+    await suite.test(`${name}: the dashboard has data`, async () => {
+      await using _ = await startTestMirror(workload.kafka, 'shown');
+      // A rate needs two scrapes.
+      const scraped = `count_over_time(moldau_mirror_lag_seconds{job="${name}",mirror="shown"}[1h]) > 3`;
+      await eventually(async () => assert.notDeepEqual(await prometheus.query(scraped), []), POLLING);
+      for (const { instance } of brokers) await checkExposition(instance);
+      return await checkDashboard(deployment, prometheus, startedAt);
+    });
+  workload.stop();
+}
+
+await suite.run(async () => {
+  await installPrometheus();
+  const directory = suite.scratchDirectory({ keepOnFailure: true });
+  const [deployments] = await Promise.all([
+    Promise.all(DEPLOYMENTS.map((name) => Deployment.start(name, directory))),
+    ONLY_FAULTS ||
+      suite.test('promtool check rules and test rules', async () => {
+        await promtool(['check', 'rules', '--lint-fatal', RULES_FILE]);
+        await promtool(['test', 'rules', RULES_FILE.replace(/yml$/, 'test.yml')]);
+      }),
+  ]);
+  const worker = `127.0.0.1:${await freePort()}`;
+  const local = deployments.find(({ name }) => name === 'local');
+  if (local !== undefined) await startConnectWorker(local.bootstrap, worker, directory);
+  const jobs = deployments.map(
+    ({ name, brokers }) => [name, brokers.map(({ instance }) => instance)] as const,
+  );
+  const startedAt = Date.now();
+  const prometheus = await Prometheus.start(
+    directory,
+    { ...Object.fromEntries(jobs), connect: [worker] },
+    SPEEDUP,
+  );
+  print(`Prometheus: ${prometheus.url}, logs: ${directory}`);
+
+  await Promise.all(
+    deployments.map((deployment) => checkDeployment(deployment, { prometheus, worker }, startedAt)),
+  );
+  if (local !== undefined) {
+    await suite.test('connect: promtool check metrics', () => checkExposition(worker));
+    const failed =
+      'ALERTS{alertname="MoldauConnectorFailed",alertstate="firing",connector=~"access|archive"}';
+    await suite.test('connect: no healthy connector failed', async () =>
+      assert.deepEqual(await prometheus.query(`count_over_time(${failed}[1d])`), []),
+    );
+  }
+  await suite.test('every rule evaluates', async () => assert.deepEqual(await prometheus.ruleErrors(), []));
+  await Promise.all(deployments.map((deployment) => deployment.stop()));
+});

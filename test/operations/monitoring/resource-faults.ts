@@ -1,0 +1,120 @@
+// Faults that exhaust a resource of a broker process: connections, files, series, heap, CPU time and the
+// validity of a certificate.
+import { once } from 'node:events';
+import { readdirSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { runCommand } from '../../harness/run-command.ts';
+import type { Fault } from './fault.ts';
+
+const LOW_LIMITS = { on: ['low-limits'], fullFormOnly: true } as const;
+const LEAKED_CONNECTIONS = 400;
+/** A Metadata request: size, API key, version, correlation id, no client id, all topics. */
+const METADATA_REQUEST = ['0000000e', '0003', '0001', '00000001', 'ffff', 'ffffffff'].join('');
+
+export const RESOURCE_FAULTS: readonly Fault[] = [
+  {
+    ...LOW_LIMITS,
+    name: 'expiring-certificate',
+    fires: ['MoldauCertificateExpiring'],
+    consequences: [],
+    async inject(deployment) {
+      await deployment.replaceCertificate(10);
+      return {
+        labels: { MoldauCertificateExpiring: { listener: 'SSL' } },
+        remove: () => deployment.replaceCertificate(90),
+      };
+    },
+  },
+  {
+    ...LOW_LIMITS,
+    name: 'connection-limit',
+    fires: ['MoldauConnectionsRejected'],
+    consequences: [],
+    async inject(deployment, workload) {
+      const { port } = deployment.brokers[0]!.process;
+      const limit = (count: number): Promise<string> =>
+        deployment.cli('configs', 'set', 'brokers', `max.connections.per.ip.overrides=127.0.0.9:${count}`);
+      await limit(2);
+      const sockets: Socket[] = [];
+      const stop = workload.repeat(500, async () => sockets.push(await open(port, '127.0.0.9')));
+      return {
+        async remove() {
+          await Promise.all([limit(1000), stop()]);
+          for (const socket of sockets) socket.destroy();
+        },
+      };
+    },
+  },
+  {
+    ...LOW_LIMITS,
+    name: 'leaked-connections',
+    fires: ['MoldauOpenFilesNearLimit'],
+    consequences: [],
+    async inject({ brokers }) {
+      const { pid, port } = brokers[0]!.process;
+      // A later count would miss the connections that the broker has not accepted yet.
+      const files = readdirSync(`/proc/${pid}/fd`).length + LEAKED_CONNECTIONS;
+      const sockets = await Promise.all(Array.from({ length: LEAKED_CONNECTIONS }, () => open(port)));
+      const prlimit = (...flags: string[]): Promise<string> =>
+        runCommand('prlimit', [`--pid=${pid}`, ...flags]);
+      const original = (await prlimit('--nofile', '--output=SOFT', '--noheadings')).trim();
+      await prlimit(`--nofile=${Math.round(files * 1.08)}:`);
+      return {
+        async remove() {
+          for (const socket of sockets) socket.destroy();
+          await prlimit(`--nofile=${original}:`);
+        },
+      };
+    },
+  },
+  {
+    ...LOW_LIMITS,
+    name: 'too-many-series',
+    fires: ['MoldauMetricsIncomplete'],
+    consequences: [],
+    async inject(_, { kafka }) {
+      await kafka.admin.topics.create({ topic: 'wide', partitions: 500 });
+      return { remove: () => kafka.admin.topics.delete('wide') };
+    },
+  },
+  {
+    ...LOW_LIMITS,
+    name: 'request-flood',
+    fires: ['MoldauEventLoopSaturated'],
+    consequences: [],
+    async inject({ brokers }) {
+      const requests = Buffer.from(METADATA_REQUEST.repeat(1000), 'hex');
+      const sockets = await Promise.all(Array.from({ length: 8 }, () => open(brokers[0]!.process.port)));
+      for (const socket of sockets) {
+        const fill = (): void => {
+          while (socket.write(requests));
+        };
+        socket.on('drain', fill);
+        fill();
+      }
+      return {
+        async remove() {
+          for (const socket of sockets) socket.resetAndDestroy();
+        },
+      };
+    },
+  },
+  {
+    ...LOW_LIMITS,
+    name: 'memory-leak',
+    fires: ['MoldauHeapNearLimit'],
+    consequences: [],
+    async inject({ brokers }) {
+      const toggleLeak = async (): Promise<boolean> => process.kill(brokers[0]!.process.pid, 'SIGUSR2');
+      await toggleLeak();
+      return { remove: toggleLeak };
+    },
+  },
+];
+
+/** Opens a connection that discards what it receives. */
+async function open(port: number, localAddress = '127.0.0.1'): Promise<Socket> {
+  const socket = connect({ host: '127.0.0.1', port, localAddress });
+  await once(socket, 'connect');
+  return socket.on('error', () => {}).resume();
+}

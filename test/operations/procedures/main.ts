@@ -1,0 +1,83 @@
+// `npm run suite -- procedures`: runs the command blocks of docs/operations/ against the release archive, and
+// checks their effect. See README.md.
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { forEachConcurrent } from '@moldau/primitives';
+import { findCommand, installDebianPackages, MissingToolError } from '../../harness/missing-tool.ts';
+import { buildUnpackedRelease } from '../../harness/unpacked-release.ts';
+import { flag } from '../../harness/flags.ts';
+import { print, Suite } from '../../harness/suite.ts';
+import type { Command } from './blocks.ts';
+import { type Mode, Site } from './fixture/site.ts';
+import { PROCEDURES } from './pages/all-procedures.ts';
+import type { Procedure } from './procedure.ts';
+
+/** Maps each command that the hosts need to its Debian package. */
+const DEBIAN_PACKAGES = {
+  curl: 'curl',
+  ip: 'iproute2',
+  jq: 'jq',
+  kcat: 'kcat',
+  openssl: 'openssl',
+  sudo: 'sudo',
+  systemctl: 'systemd',
+};
+
+const suite = new Suite('procedures', {
+  short: flag.boolean('runs the tests that CI runs, each in one mode'),
+  only: flag.choices(
+    'the tests',
+    PROCEDURES.map(({ name }) => name),
+  ),
+  mode: flag.choices('the modes', [...new Set(PROCEDURES.flatMap(({ modes }) => modes))]),
+  release: flag.text('uses an unpacked archive instead of building one', 'DIR'),
+  concurrency: flag.integer('tests that run concurrently', 3),
+});
+const { flags } = suite;
+const tests = PROCEDURES.flatMap((procedure) => procedure.modes.map((mode) => ({ procedure, mode })))
+  .filter(({ procedure, mode }) => !flags.short || mode === procedure.short)
+  .filter(({ procedure, mode }) => flags.only.includes(procedure.name) && flags.mode.includes(mode));
+if (tests.length === 0) suite.rejectFlags('No test matches these flags.');
+
+/** After a signal, the hosts would end with this process, but their cgroups would remain. */
+const running = new Set<Site>();
+suite.cleanup.defer(
+  async () => void (await Promise.allSettled([...running].map((site) => site.stop(false)))),
+);
+
+/** @throws MissingToolError if this machine cannot run the hosts */
+async function installPrograms(): Promise<void> {
+  if (process.getuid?.() !== 0 || !existsSync('/etc/debian_version'))
+    throw new MissingToolError('the procedures suite requires root on Debian or a derivative');
+  const missing = Object.entries(DEBIAN_PACKAGES).flatMap(([command, name]) =>
+    findCommand([command]) === undefined ? [name] : [],
+  );
+  if (missing.length > 0) await installDebianPackages(missing);
+}
+
+async function runTest(procedure: Procedure, mode: Mode, release: string): Promise<void> {
+  const executed = new Set<Command>();
+  const site = new Site(mode, release, executed);
+  running.add(site);
+  const run = async (): Promise<void> => {
+    await site.start();
+    await procedure.run(site);
+    const skipped = procedure.blocks.flatMap(({ commands }) =>
+      commands.filter((each) => !executed.has(each)),
+    );
+    assert.deepEqual(skipped, [], 'the test declares these commands, but did not run them');
+  };
+  const passed = await suite.test(`${procedure.name}, ${mode}`, run, { only: procedure.name, mode });
+  running.delete(site);
+  if (!passed) print(`    logs: ${site.directory}`);
+  await site.stop(!passed);
+}
+
+await suite.run(async () => {
+  await installPrograms();
+  const release = flags.release === undefined ? await buildUnpackedRelease() : resolve(flags.release);
+  await forEachConcurrent(tests, flags.concurrency, ({ procedure, mode }) =>
+    runTest(procedure, mode, release),
+  );
+});

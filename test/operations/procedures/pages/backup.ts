@@ -1,0 +1,129 @@
+// Tests of backup-and-restore.md, and of the migration in cluster.md.
+import assert from 'node:assert/strict';
+import { UPLOAD_LARGE_BATCHES } from '../../../harness/services.ts';
+import { DATA, DATABASE_URL } from '../fixture/site.ts';
+import { CLUSTER, defineProcedure, LOCAL, type Procedure } from '../procedure.ts';
+
+const PAGE = 'backup-and-restore.md';
+/** The second record is stored in an object, and the first in PostgreSQL. */
+const ORDERS = ['small', 'large'.padEnd(500_000, '.')];
+
+const singleProcess = defineProcedure({
+  name: 'restore-a-single-process',
+  modes: LOCAL,
+  short: 'local-secure',
+  blocks: { backup: `${PAGE}#a-single-process tar -czf`, restore: `${PAGE}#a-single-process tar -xzf` },
+  async run(site, { backup, restore }) {
+    await site.startBroker();
+    await site.produce('orders', ['saved']);
+    await site.host.run(backup);
+    await site.waitUntilReady();
+    await site.produce('orders', ['lost']);
+    await site.host.run(restore);
+    await site.waitUntilReady();
+    await site.produce('orders', ['new']);
+    assert.deepEqual(await site.consume('orders'), ['saved', 'new']);
+  },
+});
+
+const cluster = defineProcedure({
+  name: 'restore-a-cluster',
+  modes: CLUSTER,
+  blocks: {
+    dump: `${PAGE}#backing-up-a-cluster pg_dump`,
+    grace: `${PAGE}#backing-up-a-cluster configs set`,
+    restore: `${PAGE}#the-restore-drill pg_restore`,
+    verify: `${PAGE}#the-restore-drill moldau cluster verify`,
+    drill: `${PAGE}#the-restore-drill --read-only`,
+    cleanUp: `${PAGE}#the-restore-drill dropdb`,
+    preview: `${PAGE}#restoring-from-a-backup moldau cluster takeover`,
+    takeover: `${PAGE}#restoring-from-a-backup takeover --accept-data-loss`,
+  },
+  async run(site, blocks) {
+    const { host } = site;
+    await site.startBroker(host, UPLOAD_LARGE_BATCHES.join(' '));
+    for (const value of ORDERS) await site.produce('orders', [value]);
+    await host.run(blocks.grace);
+    await host.run(blocks.dump);
+    await site.produce('orders', ['lost', 'lost']);
+
+    await host.run(blocks.restore);
+    await host.run(blocks.verify);
+    const [serve, consume] = blocks.drill.commands;
+    const drill = await host.start(serve!);
+    assert.equal(await host.run(consume!), `${ORDERS.join('\n')}\n`);
+    await site.assertFails('kcat -b 127.0.0.1:19092 -P -t orders', /Policy violation/);
+    await assert.rejects(host.run(blocks.takeover), /running|in use/);
+    await drill.terminate();
+    await host.run(blocks.cleanUp);
+    assert.deepEqual(await site.consume('orders'), [...ORDERS, 'lost', 'lost']);
+
+    await host.sh('systemctl stop moldau');
+    await host.run(blocks.restore);
+    assert.match(await host.run(blocks.preview, { status: 2 }), /^orders +0 +2 +3 +2 /m);
+    await host.run(blocks.takeover);
+    const replacement = await site.addHost('host-2');
+    await site.installUnit(replacement);
+    await replacement.sh(
+      `sed -i 's|${DATABASE_URL}|postgres://moldau@db.internal/restored|' /etc/moldau/moldau.env`,
+    );
+    if (site.isSecure) await site.copySecurityFiles(replacement);
+    await site.restartBroker(replacement);
+    const kcat = `${site.kcat()} -b host-2:9092`;
+    await site.produce('orders', ['new'], kcat);
+    assert.deepEqual(await site.consume('orders', kcat), [...ORDERS, 'new']);
+    assert.match(await replacement.sh('moldau configs get brokers'), /deletion.grace.ms +259200000/);
+  },
+});
+
+const secrets = defineProcedure({
+  name: 'back-up-the-secrets',
+  modes: ['cluster-secure'],
+  blocks: {
+    copy: `${PAGE}#secrets-that-a-new-machine-needs mkdir`,
+    verify: `${PAGE}#secrets-that-a-new-machine-needs --data secrets`,
+  },
+  async run(site, { copy, verify }) {
+    const { host } = site;
+    await site.startBroker();
+    await site.produce('orders', ['one']);
+    await host.run(verify, { status: 1 });
+    await host.run(copy);
+    await host.run(verify);
+    await host.sh('systemctl stop moldau');
+
+    const replacement = await site.addHost('host-2');
+    await site.installUnit(replacement);
+    const files = (await host.sh('ls secrets/security')).trim().split('\n');
+    await site.copySecurityFiles(replacement, { files, from: '/root/secrets/security' });
+    await site.restartBroker(replacement);
+    assert.deepEqual(await site.consume('orders', `${site.kcat()} -b host-2:9092`), ['one']);
+  },
+});
+
+const migrate = defineProcedure({
+  name: 'migrate-to-a-cluster',
+  modes: CLUSTER,
+  blocks: { migrate: 'cluster.md#migrating-to-or-from-a-cluster' },
+  async run(site, blocks) {
+    const { host } = site;
+    const serve = `moldau serve ${site.secureFlag} --listen 0.0.0.0:9092 --advertise host-1:9092`;
+    const next = (): Promise<string> =>
+      host.sh(`${site.kcat()} -G billing -X auto.offset.reset=earliest -c 1 orders`);
+    const source = await host.start(`unset MOLDAU_CLUSTER MOLDAU_BUCKET; ${serve} --data ${DATA}`);
+    await site.produce('orders', ['first']);
+    assert.equal(await next(), 'first\n');
+    await site.produce('orders', ['second']);
+    await source.terminate();
+    await host.sh(`mv ${DATA} data`);
+
+    await host.run(blocks.migrate);
+    await site.installUnit();
+    if (site.isSecure) await site.copySecurityFiles(host, { from: '/root/data/security' });
+    await site.restartBroker();
+    assert.deepEqual(await site.consume('orders'), ['first', 'second']);
+    assert.equal(await next(), 'second\n');
+  },
+});
+
+export const BACKUP_PROCEDURES: readonly Procedure[] = [cluster, singleProcess, secrets, migrate];

@@ -1,0 +1,211 @@
+// Tests of installing.md, systemd.md, upgrading.md, processes.md and sizing.md.
+import assert from 'node:assert/strict';
+import { basename } from 'node:path';
+import { CLEAN_EXIT, eventually } from '@moldau/runtime/test-support';
+import { installStore, serviceScripts } from '../../../harness/services.ts';
+import { type Host, POLLING } from '../fixture/host.ts';
+import { DATA, generatedPassword, type Site } from '../fixture/site.ts';
+import { CLUSTER, defineProcedure, LOCAL, type Procedure } from '../procedure.ts';
+
+const RECORDS = ['one', 'two', 'three'];
+const NEW_VERSION = { replace: { NEW_VERSION: 'next' } };
+
+const install = defineProcedure({
+  name: 'install',
+  modes: ['local'],
+  blocks: { build: 'installing.md#installing npm run release', unpack: 'installing.md#installing sha256sum' },
+  async run(site, { build, unpack }) {
+    const { host } = site;
+    await site.enterCheckout();
+    await host.sh('umount /opt/moldau-* && rm -r /opt/moldau*');
+    await host.run(build, { replace: { 'linux-x64': `linux-${process.arch}` } });
+    assert.match(
+      await host.run(unpack, { replace: { 'linux-x64': `linux-${process.arch}` } }),
+      /: OK$[^]*^\d+\.\d+\.\d+/m,
+    );
+    await site.startBroker();
+    await site.produce('orders', RECORDS);
+    assert.deepEqual(await site.consume('orders'), RECORDS);
+  },
+});
+
+const systemd = defineProcedure({
+  name: 'systemd',
+  modes: ['local-secure'],
+  blocks: {
+    install: 'systemd.md#installing',
+    flags: 'systemd.md#configuring MOLDAU_FLAGS=',
+    restart: 'systemd.md#configuring systemctl restart',
+    users: 'systemd.md#configuring',
+    override: 'systemd.md#configuring BindPaths',
+  },
+  async run(site, blocks) {
+    const { host } = site;
+    const property = async (name: string): Promise<string> =>
+      (await host.sh(`systemctl show moldau --value -p ${name}`)).trim();
+    await host.run(blocks.install);
+    const local = 'kcat -q -m 60 -b 127.0.0.1:9092';
+    await host.sh('until curl -fs 127.0.0.1:9080/readyz; do sleep 0.2; done');
+    await site.produce('orders', RECORDS, local);
+    await site.assertFails('kcat -b host-1:9092 -L', /Connection refused/);
+    const pid = await host.brokerPid();
+    assert.match(host.read(`/proc/${pid}/status`), /^CapBnd:\t0+\n[^]*^NoNewPrivs:\t1\nSeccomp:\t2$/m);
+    await site.assertFails(`nsenter -t ${pid} -m touch /etc/changed`, /Read-only file system/);
+
+    host.write('/etc/moldau/moldau.env', `${host.read('/etc/moldau/moldau.env')}${blocks.flags.text}\n`);
+    await host.run(blocks.restart);
+    await site.waitUntilReady();
+    const password = generatedPassword(await host.run(blocks.users));
+    await host.sh(
+      `${site.kcatAs('billing', password, { ca: '/etc/moldau/ca.pem' })} -b kafka.example:9092 -L`,
+    );
+
+    await host.sh('systemctl kill --signal=KILL moldau');
+    await eventually(async () => assert.equal(await property('NRestarts'), '1'), POLLING);
+    await eventually(() => site.waitUntilReady(), POLLING);
+    await host.sh('systemctl stop moldau');
+    assert.equal(await property('ExecMainStatus'), '0');
+
+    host.write('/etc/systemd/system/moldau.service.d/override.conf', blocks.override.text);
+    await host.sh(`cp -a ${DATA} /mnt/records && rm -r ${DATA}/{logs,metadata} && systemctl daemon-reload`);
+    await site.restartBroker();
+    assert.deepEqual(await site.consume('orders'), RECORDS);
+
+    host.write('/etc/moldau/moldau.env', 'MOLDAU_FLAGS=--no-such-flag\n');
+    await host.sh('systemctl restart moldau');
+    await eventually(async () => assert.equal(await property('SubState'), 'failed'), POLLING);
+  },
+});
+
+/** Both versions are this build. The operations suite upgrades from the previous release. */
+function unpackNewVersion(site: Site, host: Host): Promise<string> {
+  const next = '/opt/moldau-next-linux-x64';
+  return host.sh(`mkdir ${next} && mount --bind /opt/${basename(site.release)} ${next}`);
+}
+
+async function assertRunsNewVersion(host: Host): Promise<void> {
+  assert.match(await host.sh(`ps -o args= -p ${await host.brokerPid()}`), /^\/opt\/moldau-next-/);
+}
+
+const upgradeSingleProcess = defineProcedure({
+  name: 'upgrade-single-process',
+  modes: LOCAL,
+  blocks: {
+    stop: 'upgrading.md#a-single-process systemctl stop',
+    link: 'upgrading.md#a-single-process ln -sfn',
+    ready: 'upgrading.md#a-single-process moldau health',
+  },
+  async run(site, { stop, link, ready }) {
+    const { host } = site;
+    await site.startBroker();
+    await site.produce('orders', RECORDS);
+    await unpackNewVersion(site, host);
+    await host.run(stop);
+    await host.run(ready, { status: 1 });
+    await host.run(link, NEW_VERSION);
+    await host.sh('systemctl start moldau');
+    await eventually(() => host.run(ready), POLLING);
+    await assertRunsNewVersion(host);
+    assert.deepEqual(await site.consume('orders'), RECORDS);
+  },
+});
+
+const upgradeCluster = defineProcedure({
+  name: 'upgrade-cluster',
+  modes: CLUSTER,
+  blocks: {
+    status: 'upgrading.md#a-cluster moldau cluster status',
+    restart: 'upgrading.md#a-cluster ln -sfn',
+    ready: 'upgrading.md#a-cluster moldau health',
+  },
+  async run(site, { status, restart, ready }) {
+    const hosts = [site.host, await site.addHost('host-2')];
+    for (const host of hosts) await site.startBroker(host);
+    await site.host.sh('moldau topics create orders --partitions 1 --replication-factor 2');
+    // The producer writes until the file exists, and then prints the number of records.
+    const load = 'while [ ! -e /tmp/done ]; do echo $((++n)); sleep 0.05; done; echo $n >/tmp/count';
+    const producer = await site.host.start(
+      `echo READY now; { ${load}; } | ${site.kcat()} -b host-1:9092,host-2:9092 -E -P -t orders -X enable.idempotence=true`,
+    );
+    await site.host.run(status);
+    for (const host of hosts) {
+      await unpackNewVersion(site, host);
+      await host.run(restart, NEW_VERSION);
+      await eventually(() => host.run(ready), POLLING);
+      await assertRunsNewVersion(host);
+    }
+    site.host.write('/tmp/done', '');
+    assert.equal(await producer.exited, CLEAN_EXIT, producer.log);
+    const written = Array.from(
+      { length: Number(site.host.read('/tmp/count')) },
+      (_, index) => `${index + 1}`,
+    );
+    assert.deepEqual(await site.consume('orders'), written);
+  },
+});
+
+const everyCore = defineProcedure({
+  name: 'every-core',
+  modes: CLUSTER,
+  blocks: { serve: 'processes.md#using-every-core' },
+  async run(site, { serve }) {
+    const { host } = site;
+    await host.start(serve, { append: `${site.secureFlag} --data ${DATA}` });
+    const cores = Number(await host.sh('nproc'));
+    const { brokers } = JSON.parse(await host.sh(`${site.kcat()} -L -J`)) as { brokers: { name: string }[] };
+    // Too little memory lowers the number.
+    assert.ok(brokers.length >= Math.min(cores, 2) && brokers.length <= cores, JSON.stringify(brokers));
+    await site.assertBrokers(brokers.map((_, index) => `host-1:${9092 + index}`));
+    await site.produce('orders', RECORDS);
+    assert.deepEqual(await site.consume('orders'), RECORDS);
+  },
+});
+
+const clusterOnOneMachine = defineProcedure({
+  name: 'cluster-on-one-machine',
+  // The block starts the services itself.
+  modes: ['local'],
+  blocks: { demo: 'processes.md#trying-it-on-one-machine' },
+  async run(site, { demo }) {
+    const { host } = site;
+    await site.enterCheckout();
+    // The hosts cannot download the store.
+    await host.sh('mkdir /tmp/services; unset ${!AWS_*}');
+    await installStore(serviceScripts(), host.path('/tmp/services'));
+    for (const command of demo.commands.slice(0, -1)) await host.run(command);
+    const broker = await host.start(demo.commands.at(-1)!);
+    assert.equal(await broker.ready(), '127.0.0.1:9092,127.0.0.1:9093');
+    const kcat = 'kcat -q -b 127.0.0.1:9092';
+    await site.produce('orders', RECORDS, kcat);
+    assert.deepEqual(await site.consume('orders', kcat), RECORDS);
+  },
+});
+
+const fewerDiskWrites = defineProcedure({
+  name: 'fewer-disk-writes',
+  modes: LOCAL,
+  blocks: { serve: 'sizing.md#reducing-disk-writes' },
+  async run(site, { serve }) {
+    await site.host.start(serve, { append: `${site.secureFlag} --data ${DATA}` });
+    const kcat = `${site.kcat()} -b 127.0.0.1:9092`;
+    const records: string[] = [];
+    // The first records of a partition go to the write-ahead log, until the partition has a segment.
+    await eventually(async () => {
+      const name = `record-${records.length}-`;
+      records.push(name.padEnd(30_000, '.'));
+      await site.produce('orders', records.slice(-1), kcat);
+      assert.match(await site.host.sh(`grep -rl ${name} ${DATA}/logs`), /^\S+\/orders-0\/0+\.log\n$/);
+    }, POLLING);
+    assert.deepEqual(await site.consume('orders', kcat), records);
+  },
+});
+
+export const DEPLOYMENT_PROCEDURES: readonly Procedure[] = [
+  install,
+  systemd,
+  upgradeSingleProcess,
+  upgradeCluster,
+  everyCore,
+  clusterOnOneMachine,
+  fewerDiskWrites,
+];

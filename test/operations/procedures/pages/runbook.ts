@@ -1,0 +1,307 @@
+// Tests of runbook.md. Each causes the problem of an entry, checks that the diagnosis shows it, and applies
+// the fix. The monitoring suite checks that the alerts fire and clear.
+import assert from 'node:assert/strict';
+import { eventually } from '@moldau/runtime/test-support';
+import { serviceScripts } from '../../../harness/services.ts';
+import type { Command } from '../blocks.ts';
+import { POLLING, type RunOptions } from '../fixture/host.ts';
+import { DATA, DATABASE_URL, SECURITY, type Site } from '../fixture/site.ts';
+import { CLUSTER, defineProcedure, EVERY_MODE, type Procedure, SECURE } from '../procedure.ts';
+import { servedCertificate } from './security.ts';
+
+const CONFIRM = { append: '--yes' };
+
+/** Runs a diagnosis on host-1, with the changes that the runbook's introduction prescribes. */
+function diagnose(site: Site, block: Command, options: RunOptions = {}): Promise<string> {
+  const credentials = `--cacert ${SECURITY}/ca.pem --user "admin:$(cat ${SECURITY}/admin.password)"`;
+  const secured = site.isSecure && { 'http://HOST': `${credentials} https://host-1` };
+  const replace = { ...secured, '--watch': '--watch --rounds 1', ...options.replace };
+  return site.host.run(block, { ...options, replace });
+}
+
+/** Repeats a diagnosis until its output matches. */
+export async function assertShows(
+  site: Site,
+  block: Command,
+  pattern: RegExp,
+  options?: RunOptions,
+): Promise<void> {
+  await eventually(async () => assert.match(await diagnose(site, block, options), pattern), POLLING);
+}
+
+const lostBroker = defineProcedure({
+  name: 'runbook-lost-broker',
+  modes: CLUSTER,
+  blocks: {
+    clusterDown: 'runbook.md#moldauclusterdown',
+    processDown: 'runbook.md#moldauprocessdown',
+    underReplicated: 'runbook.md#moldauunderreplicatedpartitions',
+    failovers: 'runbook.md#moldaurepeatedfailovers',
+    eventLoop: 'runbook.md#moldaueventloopsaturated',
+    elect: 'runbook.md#moldaueventloopsaturated elect-leaders',
+  },
+  async run(site, blocks) {
+    const other = await site.addHost('host-2');
+    for (const host of [site.host, other]) await site.startBroker(host);
+    await site.host.sh('moldau topics create orders --partitions 2 --replication-factor 2');
+    await site.produce('orders', ['one']);
+    await other.sh('systemctl kill --signal=KILL moldau; systemctl stop moldau');
+    await site.assertBrokers(['host-1:9092']);
+    assert.doesNotMatch(await diagnose(site, blocks.processDown), /host-2/);
+    assert.doesNotMatch(await diagnose(site, blocks.underReplicated), /host-2:9092 +live/);
+    await diagnose(site, blocks.failovers);
+    assert.match(await site.host.journal(), /cluster\.(?:broker_disconnected|lease_expired)/);
+    assert.deepEqual(await site.consume('orders'), ['one']);
+
+    await site.restartBroker(other);
+    await site.assertBrokers(['host-1:9092', 'host-2:9092']);
+    await diagnose(site, blocks.elect);
+    await assertShows(site, blocks.eventLoop, /^ +\d +1 +\d+ +1,0 +[01],[01] /m);
+    assert.match(
+      await site.host.sh(`${site.kcat()} -L -t orders`),
+      /leader 0,[^]*leader 1,|leader 1,[^]*leader 0,/,
+    );
+    await assertShows(site, blocks.clusterDown, /(?:All checks passed|^0 failed)[^]*HTTP\/1.1 200/m);
+  },
+});
+
+const outages = defineProcedure({
+  name: 'runbook-outages',
+  modes: CLUSTER,
+  blocks: {
+    postgres: 'runbook.md#moldaupostgresunavailable',
+    lease: 'runbook.md#moldauleaselost',
+    store: 'runbook.md#moldauobjectstorageunavailable',
+    produceErrors: 'runbook.md#moldauproduceerrors',
+    maintenance: 'runbook.md#moldaumaintenancefailing',
+    latency: 'runbook.md#moldauproducelatencyhigh',
+  },
+  async run(site, blocks) {
+    const service = (command: string): Promise<string> => site.database.sh(`${serviceScripts()}/${command}`);
+    await site.startBroker();
+    await site.produce('orders', ['one']);
+    await service('postgres.sh stop');
+    await assertShows(site, blocks.postgres.commands[0]!, /"id": ?"postgres"/);
+    await assertShows(site, blocks.postgres.commands[1]!, /no response/, { status: 2 });
+    await assertShows(site, blocks.lease.commands[0]!, /"id": ?"lease"/);
+    await service('postgres.sh start');
+    await assertShows(site, blocks.lease.commands[0]!, /"status": ?"ok"/);
+    await assertShows(site, blocks.lease.commands[1]!, /host-1:9092/);
+    await site.produce('orders', ['two']);
+
+    await service('s3.sh stop');
+    for (const { commands } of [blocks.store, blocks.produceErrors]) {
+      await assertShows(site, commands[0]!, /"id": ?"object_storage"/);
+      await assertShows(site, commands[1]!, /s3:\/\/my-records|object stor/i, { status: 1 });
+    }
+    await site.produce('orders', ['three']);
+    await service('s3.sh start');
+    for (const block of [blocks.maintenance, blocks.latency])
+      await assertShows(site, block, /All checks passed|^0 failed/m);
+    assert.deepEqual(await site.consume('orders'), ['one', 'two', 'three']);
+  },
+});
+
+const consumers = defineProcedure({
+  name: 'runbook-consumers',
+  modes: EVERY_MODE,
+  blocks: {
+    stuck: 'runbook.md#moldauconsumergroupstuck',
+    skip: 'runbook.md#moldauconsumergroupstuck groups seek',
+    lagging: 'runbook.md#moldauconsumergrouplagging',
+    stopped: 'runbook.md#moldauconsumergroupstopped',
+    retire: 'runbook.md#moldauconsumergroupstopped groups delete',
+    hanging: 'runbook.md#moldautransactionhanging',
+    abort: 'runbook.md#moldautransactionhanging TRANSACTIONAL_ID',
+    deadLetters: 'runbook.md#moldaudeadlettersfailing',
+  },
+  async run(site, blocks) {
+    const { host } = site;
+    const kcat = site.kcat();
+    const consumeOne = (): Promise<string> =>
+      host.sh(`${kcat} -G billing -X auto.offset.reset=earliest -c 1 orders`);
+    await site.startBroker();
+    await host.sh('moldau topics create orders --partitions 4');
+    await host.sh(`echo first | ${kcat} -P -t orders -p 3`);
+    assert.equal(await consumeOne(), 'first\n');
+    await host.sh(`printf 'poison\\nthird\\n' | ${kcat} -P -t orders -p 3`);
+    for (const block of [blocks.stuck, blocks.lagging, blocks.stopped])
+      assert.match(await diagnose(site, block), /^billing +orders +3 +1 +3 +2\b/m);
+    await diagnose(site, blocks.skip, CONFIRM);
+    assert.equal(await consumeOne(), 'third\n');
+    await diagnose(site, blocks.retire, CONFIRM);
+    assert.equal(await consumeOne(), 'first\n');
+
+    // kcat sends nothing until it has read a full buffer.
+    const transaction = '-X transactional.id=checkout -X transaction.timeout.ms=900000';
+    const producer = await host.start(
+      `echo READY now; { seq 5000; cat; } | ${kcat} -P -t orders -p 0 ${transaction}`,
+    );
+    await host.sh(`${kcat} -C -t orders -p 0 -c 1 -X isolation.level=read_uncommitted`);
+    await producer.kill();
+    await site.produce('orders', ['blocked']);
+    assert.deepEqual(await site.consume('orders'), []);
+    assert.match(await diagnose(site, blocks.hanging), /^checkout +.*Ongoing/m);
+    await diagnose(site, blocks.abort, { ...CONFIRM, replace: { TRANSACTIONAL_ID: 'checkout' } });
+    await eventually(async () => assert.deepEqual(await site.consume('orders'), ['blocked']), POLLING);
+
+    await host.sh('moldau configs set group mailers errors.deadletterqueue.topic.name=dlq.mails');
+    assert.match(await diagnose(site, blocks.deadLetters), /errors.deadletterqueue.topic.name +dlq.mails/);
+  },
+});
+
+const stuckGroups = defineProcedure({
+  name: 'runbook-stuck-groups',
+  modes: EVERY_MODE,
+  blocks: {
+    neverCommitted: 'runbook.md#moldauconsumergroupnevercommitted',
+    shareStuck: 'runbook.md#moldausharegroupstuck',
+    shareLagging: 'runbook.md#moldausharegrouplagging',
+  },
+  async run(site, { neverCommitted, shareStuck, shareLagging }) {
+    const { host } = site;
+    await site.startBroker();
+    await site.produce('orders', ['one', 'two']);
+    const member = `${site.kcat()} -u -G billing -X auto.offset.reset=earliest -X enable.auto.commit=false orders`;
+    await host.start(member, { readyPattern: /^two$/ });
+    await assertShows(site, neverCommitted, /Stable[^]*orders/);
+
+    // This member releases its first record, and then leaves.
+    await host.sh('moldau configs set group mailers share.auto.offset.reset=earliest');
+    await site.installKafkaTool('kafka-console-share-consumer.sh');
+    const secured = site.isSecure ? `--command-config ${SECURITY}/java.properties` : '';
+    await host.sh(`kafka-console-share-consumer.sh --bootstrap-server host-1:9092 ${secured} \\
+      --group mailers --topic orders --max-messages 1 --release`);
+    await assertShows(site, shareStuck, /^mailers +Empty +share /m);
+    await assertShows(site, shareLagging, /^mailers +orders +0 +0 +2 +2\b/m);
+  },
+});
+
+const schedules = defineProcedure({
+  name: 'runbook-schedules',
+  modes: EVERY_MODE,
+  blocks: {
+    late: 'runbook.md#moldauscheduleddeliverylate',
+    failed: 'runbook.md#moldauschedulesfailed schedules list',
+    deliver: 'runbook.md#moldauschedulesfailed schedules deliver',
+  },
+  async run(site, { late, failed, deliver }) {
+    const { host } = site;
+    const value = 'x'.repeat(200);
+    await site.startBroker();
+    await host.sh('moldau topics create mails');
+    await host.sh(`echo ${value} | moldau produce mails --delay 10s --schedule-id reminder-42`);
+    await host.sh('moldau configs set topic mails max.message.bytes=150');
+    await assertShows(site, late, /^mails +0 +1 /m);
+    await assertShows(site, failed, /^reminder-42 .* failed .*max.message.bytes/m);
+    await host.sh('moldau configs set topic mails max.message.bytes=1000');
+    await diagnose(site, deliver);
+    await eventually(async () => assert.deepEqual(await site.consume('mails'), [value]), POLLING);
+  },
+});
+
+const resources = defineProcedure({
+  name: 'runbook-resources',
+  modes: EVERY_MODE,
+  blocks: {
+    connections: 'runbook.md#moldauconnectionsrejected',
+    openFiles: 'runbook.md#moldauopenfilesnearlimit',
+    heap: 'runbook.md#moldauheapnearlimit',
+    metrics: 'runbook.md#moldaumetricsincomplete',
+  },
+  async run(site, blocks) {
+    const { host } = site;
+    await site.startBroker(host, '--set moldau.metrics.max.series=2000 --set max.connections=40');
+    const leak = 'for i in $(seq 40); do exec {fd}<>/dev/tcp/host-1/9092; done; echo READY now; cat';
+    const client = await host.start(leak);
+    await site.assertFails(`${site.kcat().replace(' -q', '')} -L`, /Disconnected|SSL|reset/);
+    assert.match(await diagnose(site, blocks.connections), /(?:^.*10\.0\.0\.1:9092 .*\n){30}/m);
+    const replace = { PID: await host.brokerPid() };
+    assert.ok(Number.parseInt(await diagnose(site, blocks.openFiles, { replace }), 10) > 40);
+    await client.kill();
+    await eventually(() => site.produce('orders', ['one']), POLLING);
+
+    await host.sh('moldau topics create unused --partitions 500');
+    assert.match(await diagnose(site, blocks.heap), /^unused +500 /m);
+    await assertShows(site, blocks.metrics, /^moldau_metrics_truncated_series\{.*\} [1-9]/m);
+    await host.sh('moldau topics delete unused --yes');
+    await assertShows(site, blocks.metrics, /^moldau_metrics_dropped_series 0$/m);
+  },
+});
+
+const expiringCertificate = defineProcedure({
+  name: 'runbook-certificate',
+  modes: SECURE,
+  blocks: {
+    show: 'runbook.md#moldaucertificateexpiring',
+    renew: 'runbook.md#moldaucertificateexpiring certificates renew',
+  },
+  async run(site, { show, renew }) {
+    const { host } = site;
+    await site.startBroker();
+    const before = await servedCertificate(host);
+    const expiry = /^notAfter=(.*)$/m.exec(await diagnose(site, show))![1]!;
+    assert.ok(before.includes(`Not After : ${expiry}`));
+    await diagnose(site, renew);
+    await eventually(async () => assert.notEqual(await servedCertificate(host), before), POLLING);
+    await site.produce('orders', ['one']);
+    await site.restartBroker();
+    assert.deepEqual(await site.consume('orders'), ['one']);
+  },
+});
+
+const connectors = defineProcedure({
+  name: 'runbook-connectors',
+  modes: EVERY_MODE,
+  blocks: {
+    failed: 'runbook.md#moldauconnectorfailed',
+    restart: 'runbook.md#moldauconnectorfailed connect restart',
+    retrying: 'runbook.md#moldauconnectorretrying',
+    stalled: 'runbook.md#moldauconnectorstalled',
+  },
+  async run(site, { failed, restart, retrying, stalled }) {
+    const { host } = site;
+    await site.startBroker();
+    await host.start('moldau connect serve', { readyPattern: /8083/ });
+    const archive = { 'connector.class': 'webhook', topics: 'orders', 'http.url': 'http://127.0.0.1:8000/' };
+    host.write('/root/connectors.yaml', JSON.stringify({ connectors: { archive } }));
+    await eventually(() => host.sh('moldau connect apply connectors.yaml'), POLLING);
+    await assertShows(site, stalled, /topic.*orders/i);
+    await site.produce('orders', ['{"id":1}']);
+    await assertShows(site, retrying, /ECONNREFUSED|refused/);
+
+    const respond = `response.writeHead(fs.existsSync('${DATA}.accept') ? 200 : 400).end()`;
+    const destination = `http.createServer((_, response) => ${respond}).listen(8000, () => console.log('READY now'))`;
+    await host.start(`/opt/moldau/libexec/node -e "${destination}"`);
+    await assertShows(site, failed, /FAILED[^]*400/);
+    host.write(`${DATA}.accept`, '');
+    await diagnose(site, restart);
+    await eventually(
+      () => host.sh('moldau groups lag connect-archive --max 0 | grep "orders  *0  *1  *1 "'),
+      POLLING,
+    );
+  },
+});
+
+const retainedWal = defineProcedure({
+  name: 'runbook-retained-wal',
+  modes: ['cluster'],
+  blocks: { slots: 'runbook.md#moldausourceretainswal' },
+  async run(site, { slots }) {
+    await site.startBroker();
+    await site.host.sh(`export DATABASE_URL=${DATABASE_URL}`);
+    await assertShows(site, slots, /slot_name.*pg_size_pretty[^]*xact_start/);
+  },
+});
+
+export const RUNBOOK_PROCEDURES: readonly Procedure[] = [
+  lostBroker,
+  outages,
+  consumers,
+  stuckGroups,
+  schedules,
+  resources,
+  expiringCertificate,
+  connectors,
+  retainedWal,
+];

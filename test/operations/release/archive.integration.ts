@@ -1,0 +1,162 @@
+// Tests the self-contained archive, the checksums and the SBOM. The system's tar unpacks the archive, and no
+// command has Node.js on its PATH.
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
+import { root } from '../../harness/install-cache.ts';
+import { runCommand } from '../../harness/run-command.ts';
+import { PLATFORM, releaseFile, TIMEOUT_MS, toolsDirectory, VERSION } from './release-files.ts';
+
+const NAME = `moldau-${VERSION}-${PLATFORM}`;
+/** The space checks the launcher's quoting. */
+const directory = realpathSync(mkdtempSync(join(tmpdir(), 'moldau archive-')));
+const home = join(directory, NAME);
+/** The only directory on the PATH. Its `moldau` is a relative link to an absolute link to the launcher. */
+const bin = join(directory, 'path');
+const emptyDirectory = join(directory, 'empty');
+
+const readJson = (...path: readonly string[]): unknown => JSON.parse(readFileSync(join(...path), 'utf8'));
+
+/** Runs a shell script in the empty directory, with an otherwise empty environment. */
+const shell = (script: string, ...variables: readonly string[]): Promise<string> =>
+  runCommand('env', ['-i', `PATH=${bin}`, `HOME=${directory}`, ...variables, '/bin/sh', '-ec', script], {
+    cwd: emptyDirectory,
+    deadlineMs: TIMEOUT_MS,
+  });
+
+before(async () => {
+  await runCommand('tar', ['-xzf', releaseFile(`${NAME}.tar.gz`), '-C', directory], {
+    deadlineMs: TIMEOUT_MS,
+  });
+  for (const path of [bin, emptyDirectory]) mkdirSync(path);
+  symlinkSync(join(home, 'bin', 'moldau'), join(directory, 'link'));
+  symlinkSync(join('..', 'link'), join(bin, 'moldau'));
+});
+
+after(() => rmSync(directory, { recursive: true, force: true }));
+
+/** Returns the first shell block under "Quick start", without the line that sets the PATH of a checkout. */
+function readQuickStart(): string {
+  const readme = readFileSync(join(home, 'README.md'), 'utf8');
+  const block = /^## Quick start$[^]*?^```sh\n([^]*?)^```/m.exec(readme)?.[1];
+  assert.ok(block !== undefined, 'README.md has no shell block under "Quick start"');
+  return block.replace(/^export PATH=.*\n/m, '');
+}
+
+void test("the README's quick start runs in an empty directory without Node.js on the PATH", async (t) => {
+  await assert.rejects(shell('command -v node'));
+  const broker = new ProgramProcess({
+    name: 'the broker',
+    command: [join(bin, 'moldau'), 'serve', '--listen', '127.0.0.1:0', '--http', '127.0.0.1:0'],
+    cwd: emptyDirectory,
+    env: { PATH: bin, HOME: directory },
+    readyPattern: READY_LINE,
+  });
+  t.after(() => broker.kill());
+  const brokers = `MOLDAU_BROKERS=${await broker.ready()}`;
+  assert.match(await shell(readQuickStart(), brokers), /^greetings created, 3 partitions[^]*\bhello$/m);
+  assert.deepEqual(readdirSync(emptyDirectory), ['data']);
+  // A table loads string-width, which is installed instead of bundled.
+  assert.match(await shell('moldau topics list', brokers), /greetings/);
+  // If the launcher did not exec Node.js, SIGTERM would end the shell instead of the broker.
+  await broker.terminate();
+  assert.equal(broker.child.exitCode, 0);
+});
+
+void test('--version prints the commit of the build', async () => {
+  const commit = process.env['MOLDAU_TEST_COMMIT'] ?? (await runCommand('git', ['rev-parse', 'HEAD']));
+  assert.equal(await shell('moldau --version'), `${VERSION} (commit ${commit.slice(0, 12)})\n`);
+});
+
+void test('every dependency loads, including the native libraries', async () => {
+  const { dependencies, optionalDependencies } = readJson(home, 'lib', 'package.json') as Record<
+    string,
+    Readonly<Record<string, string>>
+  >;
+  const names = Object.keys({ ...dependencies, ...optionalDependencies });
+  assert.ok(names.includes('snappy'));
+  const program = `for (const name of ${JSON.stringify(names)})
+    await import(name).catch((error) => {
+      // Such a package has only subpath exports.
+      if (error.code !== 'ERR_PACKAGE_PATH_NOT_EXPORTED') throw error;
+    });`;
+  await runCommand(join(home, 'libexec', 'node'), ['--input-type=module', '--eval', program], {
+    cwd: join(home, 'lib'),
+    deadlineMs: TIMEOUT_MS,
+  });
+});
+
+void test('SHA256SUMS has the checksum of every other file', async () => {
+  const output = await runCommand('shasum', ['-a', '256', '--check', '--strict', 'SHA256SUMS'], {
+    cwd: releaseFile(''),
+    deadlineMs: TIMEOUT_MS,
+  });
+  const others = readdirSync(releaseFile('')).filter((file) => file !== 'SHA256SUMS');
+  assert.deepEqual(output.trim().split('\n').toSorted(), others.map((file) => `${file}: OK`).toSorted());
+});
+
+void test("the SBOM is valid under CycloneDX's strict schema", async () => {
+  const program = `const { Spec, Validation } = require('@cyclonedx/cyclonedx-library');
+    new Validation.JsonStrictValidator(Spec.Version.v1dot6)
+      .validate(require('node:fs').readFileSync(0, 'utf8'))
+      .then((errors) => console.log(JSON.stringify(errors)));`;
+  const input = readFileSync(releaseFile(`${NAME}.cdx.json`), 'utf8');
+  const options = { cwd: toolsDirectory, input, deadlineMs: TIMEOUT_MS };
+  assert.equal(await runCommand(process.execPath, ['--eval', program], options), 'null\n');
+  assert.equal(readFileSync(join(home, 'sbom.cdx.json'), 'utf8'), input);
+});
+
+void test('the SBOM and the licenses cover Node.js and all packages, at their locked versions', () => {
+  const { components } = readJson(home, 'sbom.cdx.json') as {
+    components: { group?: string; name: string; version: string; hashes?: { content: string }[] }[];
+  };
+  const { packages: locked } = readJson(root, 'package-lock.json') as {
+    packages: Record<string, { version: string } | undefined>;
+  };
+  const lib = join(home, 'lib');
+  const installed = globSync('**/node_modules/{*,@*/*}/package.json', { cwd: lib }).map((file) => {
+    const path = file.slice(0, -'/package.json'.length);
+    assert.equal((readJson(lib, file) as { version: string }).version, locked[path]?.version, path);
+    return path;
+  });
+  // esbuild precedes each bundled module with a comment that contains its path.
+  const bundled = globSync('dist/*.js', { cwd: lib }).flatMap(
+    (file) =>
+      readFileSync(join(lib, file), 'utf8').match(
+        /(?<=^\/\/ )(?:\S+\/)?node_modules\/(?:@[^/]+\/)?[^/]+/gm,
+      ) ?? [],
+  );
+  assert.ok(installed.includes('node_modules/pg') && bundled.includes('node_modules/pino'));
+
+  const listed = components.map(
+    ({ group, name, version }) => `${group ? `${group}/` : ''}${name} ${version}`,
+  );
+  const licenses = ['bundled', 'installed']
+    .map((kind) => readFileSync(join(home, 'licenses', `${kind}-packages.txt`), 'utf8'))
+    .join('\n');
+  for (const path of new Set([...installed, ...bundled])) {
+    const id = `${path.split('node_modules/').at(-1)} ${locked[path]?.version}`;
+    assert.ok(listed.includes(id), `the SBOM lacks ${id}`);
+    assert.ok(licenses.includes(`${id} (`), `the licenses lack ${id}`);
+  }
+  const node = components.find(({ name }) => name === 'node');
+  assert.equal(node?.version, process.versions.node);
+  const binary = readFileSync(join(home, 'libexec', 'node'));
+  assert.equal(node.hashes?.[0]?.content, createHash('sha256').update(binary).digest('hex'));
+  for (const file of ['LICENSE', 'licenses/node.txt', 'CHANGELOG.md', 'deploy'])
+    assert.ok(existsSync(join(home, file)), file);
+});

@@ -1,0 +1,40 @@
+// Locates the files of the release under test, and installs the third-party tools that check them.
+import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { cacheDirectory, installOnce, root } from '../../harness/install-cache.ts';
+import { runCommand } from '../../harness/run-command.ts';
+
+/** Upper bound for any single step. It only ends a step that hangs, so it allows for a loaded machine. */
+export const TIMEOUT_MS = 400_000;
+
+export const PLATFORM = `${process.platform}-${process.arch}`;
+
+export const { version: VERSION } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+  readonly version: string;
+};
+
+/** Contains the packages of tools/package.json, in node_modules. */
+export const toolsDirectory: string = join(cacheDirectory, 'release-tools');
+
+/** Returns the path of a file of the release. */
+export function releaseFile(name: string): string {
+  const directory = process.env['MOLDAU_TEST_RELEASE'];
+  if (directory === undefined) throw new Error('Run this file with: npm run suite -- release');
+  return join(directory, name);
+}
+
+/** @param name a directory in `packages` */
+export const tarballFile = (name: string): string => releaseFile(`moldau-${name}-${VERSION}.tgz`);
+
+export async function installTools(): Promise<void> {
+  const names = ['package.json', 'package-lock.json'];
+  const inputs = names.map((name) => join(import.meta.dirname, 'tools', name));
+  await installOnce('release-tools', toolsDirectory, inputs, async () => {
+    mkdirSync(toolsDirectory, { recursive: true });
+    for (const [index, name] of names.entries()) copyFileSync(inputs[index]!, join(toolsDirectory, name));
+    await runCommand('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], {
+      cwd: toolsDirectory,
+      deadlineMs: TIMEOUT_MS,
+    });
+  });
+}

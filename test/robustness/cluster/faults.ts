@@ -1,0 +1,207 @@
+// Defines the faults that are injected into a cluster under load, and the outage that clients may see for
+// each.
+import { availableParallelism } from 'node:os';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { SeededRandom } from '@moldau/runtime/simulated';
+import { poll } from '@moldau/runtime/test-support';
+import type { BrokerProcess } from '../../harness/broker-process.ts';
+import type { Brokers } from '../../harness/brokers.ts';
+import type { Services } from '../../harness/services.ts';
+
+/** How long an unresponsive broker keeps its partitions. Matches the cluster's default lease. */
+export const LEASE_MS = 6000;
+/** Maximum time from lease expiry to the end of the outage. */
+const FAILOVER_MS = 5000;
+export const OUTAGE_MS: number = LEASE_MS + FAILOVER_MS;
+/**
+ * The limit after a process dies. A failover that waits for the lease takes longer. The slowest client sets
+ * it, because an open transaction of one client blocks the readers of all.
+ */
+const EARLY_FAILOVER_MS = 4500;
+/**
+ * A graceful shutdown hands over partitions within a second. The limit is higher on machines with few cores,
+ * where the restarting process starves the other brokers, the services and the clients of CPU.
+ */
+const HANDOVER_MS = availableParallelism() < 6 ? 4000 : 1000;
+/** Long enough for the partitions of an unavailable broker to fail over. */
+const DOWNTIME_MS = 9000;
+const STABILIZE_MS = 2500;
+const POLL_MS = 500;
+
+interface FaultContext {
+  readonly brokers: Brokers;
+  readonly services: Services | undefined;
+  readonly random: SeededRandom;
+  /** Runs a consumer that reads all records once, from the beginning. */
+  readonly catchUp: () => Promise<void>;
+}
+
+export interface Fault {
+  readonly name: string;
+  /** Whether the fault also applies in embedded mode. */
+  readonly embedded?: true;
+  /** Whether the fault is included in `--short` runs. */
+  readonly short?: true;
+  /** Whether the fault can be injected only once. Such a fault runs last. */
+  readonly last?: true;
+  /** The longest pause that clients may see, in ms. Default: OUTAGE_MS. */
+  readonly limitMs?: number;
+  /** Whether any error seen by a client is a violation. */
+  readonly expectsNoErrors?: true;
+  /** Whether any leader change is a violation. */
+  readonly expectsNoFailover?: true;
+  /** Whether `limitMs` assumes that the brokers have had no fault for a lease period. */
+  readonly needsSteadyCluster?: true;
+  /**
+   * Injects the fault and resolves once it is removed. The cluster may still be recovering. If a service with
+   * no standby was down, resolves to its downtime in ms, which is added to the allowed outage.
+   */
+  readonly inject: (context: FaultContext) => Promise<number | void>;
+}
+
+export const FAULTS: readonly Fault[] = [
+  {
+    name: 'kill',
+    embedded: true,
+    short: true,
+    needsSteadyCluster: true,
+    limitMs: EARLY_FAILOVER_MS,
+    async inject(context) {
+      const { brokers, services } = context;
+      const broker = randomBroker(context);
+      await broker.kill();
+      if (services !== undefined) {
+        const isEvicted = async (): Promise<boolean> =>
+          (await services.query('select id from sessions')).length < brokers.processes.length;
+        await poll(isEvicted, { timeoutMs: DOWNTIME_MS, intervalMs: POLL_MS });
+        await delay(STABILIZE_MS);
+      }
+      await broker.start();
+    },
+  },
+  {
+    name: 'kill-two',
+    async inject({ brokers, random }) {
+      const survivor = random.integer(brokers.processes.length);
+      const killed = brokers.processes.filter((_, index) => index !== survivor).slice(0, 2);
+      await Promise.all(killed.map((broker) => broker.kill()));
+      await delay(DOWNTIME_MS);
+      await Promise.all(killed.map((broker) => broker.start()));
+    },
+  },
+  {
+    name: 'pause',
+    embedded: true,
+    short: true,
+    async inject(context) {
+      const broker = randomBroker(context);
+      broker.pause();
+      await delay(context.services === undefined ? LEASE_MS : DOWNTIME_MS + context.random.integer(3000));
+      broker.resume();
+    },
+  },
+  {
+    name: 'hiccup',
+    async inject(context) {
+      // Pause for about one lease, so that the broker may resume just after failover has started.
+      const broker = randomBroker(context);
+      broker.pause();
+      await delay(LEASE_MS - 2000 + context.random.integer(3000));
+      broker.resume();
+    },
+  },
+  {
+    name: 'planned-stop',
+    short: true,
+    expectsNoErrors: true,
+    limitMs: HANDOVER_MS,
+    async inject({ brokers }) {
+      // Rolling restart: stop each broker only after the previous one is serving again.
+      for (const broker of brokers.processes) {
+        await broker.stop();
+        await delay(STABILIZE_MS);
+        await broker.start();
+        await delay(STABILIZE_MS);
+      }
+    },
+  },
+  {
+    name: 'store-killed',
+    async inject({ services }) {
+      const startedAt = performance.now();
+      await services?.killStore();
+      await services?.startStore();
+      return performance.now() - startedAt;
+    },
+  },
+  {
+    name: 'cut',
+    async inject({ brokers, random }) {
+      for (let attempt = 0; attempt < 10; attempt++) {
+        for (const routes of brokers.proxies) routes.disconnect();
+        await delay(random.integer(1000));
+      }
+    },
+  },
+  {
+    name: 'brief-outage',
+    short: true,
+    expectsNoFailover: true,
+    async inject(context) {
+      // One broker reconnects much later than the others, to which it looks like a process that has died.
+      const { proxies } = context.brokers;
+      const late = proxies[context.random.integer(proxies.length)];
+      for (const routes of proxies) routes.injectFault('cut');
+      await delay(300);
+      for (const routes of proxies) if (routes !== late) routes.restore();
+      await delay(2200);
+      late?.restore();
+    },
+  },
+  {
+    name: 'lost-answers',
+    short: true,
+    async inject({ brokers, random }) {
+      for (const routes of brokers.proxies) routes.injectFault('lost responses');
+      await delay(1000 + random.integer(3000));
+      for (const routes of brokers.proxies) routes.restore();
+    },
+  },
+  {
+    name: 'cut-off',
+    async inject({ brokers, random }) {
+      const routes = brokers.proxies[random.integer(brokers.proxies.length)];
+      routes?.injectFault(random.integer(2) === 0 ? 'black hole' : 'cut');
+      await delay(DOWNTIME_MS);
+      routes?.restore();
+    },
+  },
+  {
+    // Not a fault, but a catch-up read must not affect other clients.
+    name: 'catch-up',
+    embedded: true,
+    inject: ({ catchUp }) => catchUp(),
+  },
+  {
+    name: 'slow',
+    async inject({ brokers }) {
+      for (const routes of brokers.proxies) routes.injectFault('delay');
+      await delay(DOWNTIME_MS);
+      for (const routes of brokers.proxies) routes.restore();
+    },
+  },
+  {
+    name: 'primary-killed',
+    short: true,
+    last: true,
+    async inject({ services, random }) {
+      const stallMs = 500 + random.integer(2000);
+      await services?.failOver(stallMs);
+      return stallMs;
+    },
+  },
+];
+
+function randomBroker({ brokers, random }: FaultContext): BrokerProcess {
+  return brokers.processes[random.integer(brokers.processes.length)] as BrokerProcess;
+}

@@ -1,0 +1,275 @@
+// The cluster's CA and keys: brokers that differ, the rotation of the CA, restore and migration. The cases
+// follow docs/operations/security.md and backup-and-restore.md.
+import assert from 'node:assert/strict';
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { CONFIG_KEY_OBJECT } from '@moldau/broker/test-support/internals';
+import { connect, type ConnectOptions } from '@moldau/client';
+import { freePort } from '@moldau/runtime/test-support';
+import { BrokerProcess } from '../../../harness/broker-process.ts';
+import { debianCommand } from '../../../harness/missing-tool.ts';
+import { runCommand } from '../../../harness/run-command.ts';
+import { type Deployment, type OperationsCase, until } from './deployment.ts';
+import { dump, restore } from './ownership-cases.ts';
+
+export const IDENTITY_CASES: readonly OperationsCase[] = [
+  { name: 'rotate-ca', short: false, run: rotateCa },
+  { name: 'foreign-ca', short: false, run: foreignCa },
+  { name: 'secure-restore', short: false, run: secureRestore },
+  { name: 'lost-config-key', short: false, run: lostConfigKey },
+];
+
+const SHARED_FILES = ['ca.pem', 'ca.key', 'token.key', 'admin.password'];
+/** A long lease keeps a loaded machine from moving partitions. */
+const SECURE = ['--secure', '--lease', '30s', '--set', 'moldau.console.niceness=0'];
+
+/** The data directory of one broker. */
+class Machine {
+  readonly data: string;
+  readonly #deployment: Deployment;
+  readonly #name: string;
+  #http = '';
+
+  constructor(deployment: Deployment, name: string) {
+    this.#deployment = deployment;
+    this.#name = name;
+    this.data = join(deployment.directory, name);
+  }
+
+  file = (name: string): string => join(this.data, 'security', name);
+  read = (name: string): string => readFileSync(this.file(name), 'utf8').trim();
+
+  copyFrom(other: Machine, names = SHARED_FILES): this {
+    mkdirSync(this.file(''), { recursive: true });
+    for (const name of names) copyFileSync(other.file(name), this.file(name));
+    return this;
+  }
+
+  async start(url = this.#deployment.url): Promise<BrokerProcess> {
+    this.#http = `127.0.0.1:${await freePort()}`;
+    return await this.#deployment.startBroker(this.#name, { url, flags: [...SECURE, '--http', this.#http] });
+  }
+
+  failedStart(url = this.#deployment.url): Promise<string> {
+    return this.#deployment.failedStart(this.#name, { url, flags: SECURE });
+  }
+
+  /** Returns the options of a client that has this machine's current ca.pem. */
+  admin({ bootstrap }: BrokerProcess): ConnectOptions {
+    const sasl = {
+      mechanism: 'SCRAM-SHA-512',
+      username: 'admin',
+      password: this.read('admin.password'),
+    } as const;
+    return { brokers: [bootstrap], tls: { ca: this.read('ca.pem') }, sasl };
+  }
+
+  rotate(step: string) {
+    const args = ['--data', this.data, '--cluster', this.#deployment.url];
+    return this.#deployment.cli('certificates', 'rotate-ca', step, ...args);
+  }
+
+  get(path: string, user = 'admin'): Promise<string> {
+    return runCommand('curl', [
+      '-sk',
+      '-u',
+      `${user}:${this.read('admin.password')}`,
+      `https://${this.#http}${path}`,
+    ]);
+  }
+
+  awaitHealth(pattern: RegExp): Promise<void> {
+    return until(`the health report matches ${pattern}`, async () => pattern.test(await this.get('/health')));
+  }
+}
+
+async function succeeds(command: ReturnType<Deployment['cli']>): Promise<string> {
+  const { status, stdout, stderr } = await command;
+  assert.equal(status, 0, stdout + stderr);
+  return stdout;
+}
+
+/** Creates a token, and returns the SASL options for it. */
+async function createToken(options: ConnectOptions): Promise<ConnectOptions['sasl']> {
+  await using kafka = connect(options);
+  const { tokenId, hmac } = await kafka.admin.tokens.create();
+  return {
+    mechanism: 'SCRAM-SHA-512',
+    username: tokenId,
+    password: Buffer.from(hmac).toString('base64'),
+    delegationToken: true,
+  };
+}
+
+/**
+ * Opens new connections, and writes to both partitions in a transaction, for which brokers call each other.
+ */
+async function writeToAllBrokers(options: ConnectOptions): Promise<void> {
+  await using kafka = connect(options);
+  const records = [0, 1].map((partition) => ({ partition, value: 'x' }));
+  await kafka.producer({ transactionalId: 'rotation' }).transaction((tx) => tx.sendMany('orders', records));
+}
+
+async function rotateCa(deployment: Deployment): Promise<void> {
+  const a = new Machine(deployment, 'a');
+  const first = await a.start();
+  const b = new Machine(deployment, 'b').copyFrom(a);
+  const second = await b.start();
+  const oldTrust = a.admin(first);
+  {
+    await using kafka = connect(oldTrust);
+    await kafka.admin.topics.create({ topic: 'orders', partitions: 2, replicationFactor: 2 });
+    const { partitions } = await kafka.admin.topics.describe('orders');
+    assert.equal(new Set(partitions.map(({ leader }) => leader)).size, 2);
+  }
+  const sasl = await createToken(oldTrust);
+
+  // The console's process starts while it knows only the old CA.
+  await a.get('/api/v1/topics', 'nobody');
+  await succeeds(a.rotate('prepare'));
+  assert.match((await b.rotate('prepare')).stderr, /already prepared/);
+  assert.match((await a.rotate('activate')).stderr, /do not trust the new CA: 1 on /);
+  await writeToAllBrokers({ ...oldTrust, sasl });
+
+  b.copyFrom(a, ['ca.pem', 'next-ca.key']);
+  const bothTrust = { ...a.admin(first), sasl };
+  let isRotating = true;
+  const load = (async () => {
+    // oxlint-disable-next-line no-unmodified-loop-condition -- the case clears it
+    while (isRotating) await writeToAllBrokers(bothTrust).then(() => delay(500));
+  })();
+  load.catch(() => {});
+  try {
+    await succeeds(a.rotate('activate'));
+    assert.match((await a.rotate('finish')).stderr, /still serve a certificate of the old CA: 1 on /);
+    await succeeds(b.rotate('activate'));
+    await succeeds(a.rotate('finish'));
+    await b.awaitHealth(/still trusts the retired CA/);
+    await succeeds(b.rotate('finish'));
+    for (const machine of [a, b]) await machine.awaitHealth(/^\{"status":"ok"/);
+  } finally {
+    isRotating = false;
+  }
+  await load;
+  assert.ok(first.running && second.running);
+
+  for (const partition of [0, 1])
+    assert.match(
+      await a.get(`/api/v1/topics/orders/partitions/${partition}/records?offset=0&limit=1`),
+      /"x"/,
+    );
+  assert.equal(a.read('ca.pem'), b.read('ca.pem'));
+  await assert.rejects(writeToAllBrokers(oldTrust));
+  await second.stop();
+  const third = await new Machine(deployment, 'c').copyFrom(b).start();
+  await writeToAllBrokers({ ...a.admin(third), sasl });
+  const kcat = await debianCommand('kcat');
+  assert.match(await runCommand(kcat, ['-F', a.file('librdkafka.conf'), '-L']), /topic "orders"/);
+}
+
+async function foreignCa(deployment: Deployment): Promise<void> {
+  const a = new Machine(deployment, 'a');
+  await a.start();
+  const b = new Machine(deployment, 'b').copyFrom(a, ['admin.password']);
+  assert.match(await b.failedStart(), /is not from the cluster's CA "Moldau /);
+  assert.deepEqual(readdirSync(b.file('')), ['admin.password']);
+  await a.awaitHealth(/"id":"identity","severity":"warning","message":"A broker on .* does not serve/);
+  const status = await deployment.cli('cluster', 'status', '--cluster', deployment.url, '--no-probe');
+  assert.equal(status.status, 1);
+  assert.match(status.stdout, /COMMIT[^]* [0-9a-f]{12}[^]*does not serve/);
+
+  b.copyFrom(a);
+  assert.match(await deployment.failedStart('b'), /runs without --secure/);
+  const flags = [...SECURE, '--set', 'delegation.token.secret.key=other'];
+  assert.match(await deployment.failedStart('b', { flags }), /token key of this broker differs/);
+  const second = await b.start();
+  await a.awaitHealth(/^\{"status":"ok"/);
+
+  const stranger = new Machine(deployment, 'stranger');
+  const local = new BrokerProcess(stranger.data, 0, ['--secure']);
+  await local.start();
+  await local.stop();
+  b.copyFrom(stranger, ['ca.pem', 'ca.key', 'broker.pem']);
+  await b.awaitHealth(/"id":"identity","severity":"critical"/);
+  assert.match(await b.get('/readyz'), /CA differs/);
+  await until('the broker exits', () => !second.running);
+  await a.awaitHealth(/does not serve/);
+}
+
+/** A secured directory becomes a cluster, is restored on a new machine, and becomes a directory again. */
+async function secureRestore(deployment: Deployment): Promise<void> {
+  const source = new Machine(deployment, 'source');
+  const local = new BrokerProcess(source.data, 0, ['--secure']);
+  await local.start();
+  const sasl = await createToken(source.admin(local));
+  {
+    await using kafka = connect(source.admin(local));
+    await kafka.admin.topics.create({ topic: 'orders', partitions: 2 });
+  }
+  await local.stop();
+  const asksForFiles = /Important: brokers need --secure, and the files ca\.pem, ca\.key, token\.key/;
+  const bucket = deployment.clusterFlags().slice(2);
+  const migrate = (from: string, to: string) =>
+    succeeds(deployment.cli('migrate', '--from', from, '--to', to, ...bucket));
+  const checkClients = async (broker: BrokerProcess): Promise<void> => {
+    await writeToAllBrokers({ ...source.admin(broker), sasl });
+    await broker.stop();
+  };
+
+  assert.match(await migrate(source.data, deployment.url), asksForFiles);
+  const a = new Machine(deployment, 'a');
+  assert.match(await a.failedStart(), /is not from the cluster's CA.*Copy ca\.pem/);
+  await checkClients(await a.copyFrom(source).start());
+
+  const url = await restore(deployment, await dump(deployment), 'restored');
+  const cluster = (...args: string[]) => deployment.cli('cluster', ...args, ...deployment.clusterFlags(url));
+  const b = new Machine(deployment, 'b');
+  assert.match(await succeeds(cluster('verify')), asksForFiles);
+  assert.equal((await cluster('verify', '--data', b.data)).status, 1);
+  assert.match(await succeeds(cluster('takeover')), asksForFiles);
+  assert.match(await b.copyFrom(a, ['admin.password']).failedStart(url), /is not from the cluster's CA/);
+  writeFileSync(b.copyFrom(a).file('admin.password'), 'wrong\n');
+  assert.match((await cluster('verify', '--data', b.data)).stdout, /does not have the password/);
+  await succeeds(cluster('verify', '--data', b.copyFrom(a).data));
+  await checkClients(await b.start(url));
+
+  const target = new Machine(deployment, 'target');
+  assert.match(await migrate(url, target.data), asksForFiles);
+  const again = new BrokerProcess(target.data, 0, ['--secure']);
+  await assert.rejects(again.start(), /does not have both a CA/);
+  target.copyFrom(b);
+  await again.start();
+  await checkClients(again);
+
+  // Without any copy of the CA, the operator accepts a new one.
+  for (const name of ['ca.pem', 'ca.key', 'broker.pem']) rmSync(b.file(name));
+  await succeeds(deployment.cli('cluster', 'identity', '--reset', 'ca', '--yes', '--cluster', url));
+  await writeToAllBrokers({ ...b.admin(await b.start(url)), sasl });
+}
+
+async function lostConfigKey(deployment: Deployment): Promise<void> {
+  const broker = await deployment.startBroker('a');
+  const bucket = await deployment.openBucket();
+  const reset = () =>
+    deployment.cli('cluster', 'identity', '--reset=config-key', '--yes', '--cluster', deployment.url);
+  try {
+    const key = await bucket.get(CONFIG_KEY_OBJECT);
+    await bucket.remove([CONFIG_KEY_OBJECT]);
+    assert.match(
+      (await deployment.cli('cluster', 'status', '--cluster', deployment.url)).stdout,
+      /is missing/,
+    );
+    assert.match(await deployment.failedStart('b'), /keys\/broker-configs in .* is missing/);
+    await assert.rejects(bucket.get(CONFIG_KEY_OBJECT), { code: 'NOT_FOUND' });
+    assert.match((await reset()).stderr, /Stop all brokers/);
+    await broker.stop();
+    await bucket.put(CONFIG_KEY_OBJECT, [key]);
+    await (await deployment.startBroker('b')).stop();
+    await bucket.remove([CONFIG_KEY_OBJECT]);
+    await succeeds(reset());
+    await deployment.startBroker('b');
+  } finally {
+    bucket.close();
+  }
+}

@@ -1,0 +1,346 @@
+// Cases for bucket ownership, backup and restore, and PostgreSQL failovers. The procedures suite runs the
+// documented steps.
+import assert from 'node:assert/strict';
+import { execFile, spawn } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { TakeoverReport, VerifyReport } from '@moldau/storage-tools/recovery';
+import { connect } from '@moldau/client';
+import type { BrokerProcess } from '../../../harness/broker-process.ts';
+import { installConfluentKafka } from '../../../compatibility/interop/clients/libraries.ts';
+import { numberedValues, until, type Deployment, type OperationsCase } from './deployment.ts';
+
+const run = promisify(execFile);
+
+export const OWNERSHIP_CASES: readonly OperationsCase[] = [
+  { name: 'failover-backwards', short: true, dedicatedPostgres: true, run: failoverBackwards },
+  { name: 'deletion-grace', short: true, run: deletionGrace },
+  { name: 'cluster-db-copy', short: true, run: clusterDbCopy },
+  { name: 'standby-beside-primary', short: false, dedicatedPostgres: true, run: standbyBesidePrimary },
+  { name: 'failover-without-witness', short: false, dedicatedPostgres: true, run: failoverWithoutWitness },
+  { name: 'failover-synchronous', short: false, dedicatedPostgres: true, run: failoverSynchronous },
+  { name: 'logical-reader', short: false, dedicatedPostgres: true, run: logicalReader },
+  { name: 'read-only-old-schema', short: false, run: readOnlyOldSchema },
+  { name: 'planned-move', short: false, run: plannedMove },
+];
+
+/** Large enough to be stored in objects. */
+const ORDERS = numberedValues(0, 40, 100_000);
+const FAST_GC = ['--set', 'moldau.cluster.gc.interval.ms=300'];
+const BOTH_CHOICES = /--read-only.*moldau cluster takeover/s;
+
+/** A logical copy refuses to start, cannot do harm in read-only mode, and fences the original on takeover. */
+async function clusterDbCopy(deployment: Deployment): Promise<void> {
+  // With this lease, the copy is almost always taken and started between two generations.
+  const original = await deployment.startBroker('original', { flags: ['--lease', '6s'] });
+  await writeOrders(deployment, original);
+  const url = await restore(deployment, await dump(deployment), 'staging');
+  const flags = [...FAST_GC, '--set', 'moldau.cluster.deletion.grace.ms=0'];
+  assert.match(await deployment.failedStart('copy', { url, flags }), BOTH_CHOICES);
+  assert.match(await deployment.failedStart('mistake', { flags: ['--read-only'] }), /owns the bucket/);
+  const empty = await deployment.createDatabase(`${deployment.database}_empty`);
+  assert.match(await deployment.failedStart('empty', { url: empty }), /belongs to another cluster/);
+
+  const drill = await deployment.startBroker('copy', { url, flags: [...flags, '--read-only'] });
+  {
+    await using kafka = connect({ brokers: [drill.bootstrap] });
+    const { brokers } = await kafka.admin.cluster.describe();
+    assert.deepEqual(
+      brokers.map(({ port }) => port),
+      [drill.port],
+      'the copy does not send clients to the original',
+    );
+    await assert.rejects(kafka.producer().send('orders', { value: 'x' }), { code: 'POLICY_VIOLATION' });
+    await kafka.admin.topics.delete('orders');
+  }
+  await deployment.sql(`update objects set since = since - interval '30 days'`, url);
+  await drill.stop();
+  assert.deepEqual((await verify(deployment, deployment.url, '--checksums')).unreadable, []);
+  assert.deepEqual(await deployment.consume(original, 'orders'), ORDERS);
+
+  assert.equal((await takeover(deployment, url, '--accept-data-loss')).outcome, 'done');
+  await until('the original is fenced', () => !original.running);
+  assert.match(await deployment.failedStart('original-again'), /bucket has advanced without this database/);
+}
+
+/** A backup is complete for as long as the grace period protects the objects of deleted records. */
+async function deletionGrace(deployment: Deployment): Promise<void> {
+  const original = await deployment.startBroker('original', { flags: FAST_GC });
+  await writeOrders(deployment, original);
+  const url = await restore(deployment, await dump(deployment), 'restored');
+
+  await deleteOrders(deployment, original, deployment.url);
+  await ageObjects(deployment, deployment.url, '23 hours');
+  await awaitGarbageCollection(deployment, deployment.url);
+  const verified = await verify(deployment, url, '--checksums');
+  assert.deepEqual(verified.unreadable, []);
+  assert(verified.referencedObjects > 0);
+
+  await ageObjects(deployment, deployment.url, '25 hours');
+  await awaitGarbageCollection(deployment, deployment.url);
+  const expired = await verify(deployment, url);
+  assert(expired.unreadable.length > 0);
+  for (const { topic, partition, problem } of expired.unreadable)
+    assert.deepEqual([topic, partition, problem], ['orders', 0, 'missing']);
+}
+
+/** The broker survives the promotion of a standby that has 100 of 600 acknowledged records. */
+async function failoverBackwards(deployment: Deployment): Promise<void> {
+  const python = installConfluentKafka();
+  const { broker, url, standby } = await startWithStaleStandby(deployment, '2s');
+  assert.match(await deployment.log('a'), /postgres\.no_synchronous_standby/);
+  const status = await deployment.cli('cluster', 'status', '--cluster', url);
+  assert.match(status.stdout, /no synchronous standby/i);
+  const oldEpoch = await deployment.sql('select max(leader_epoch) from partitions');
+  await deployment.postgres.postgres('kill-primary');
+  await deployment.postgres.postgres('promote');
+
+  await until('the broker stops', () => !broker.running);
+  for (const directory of ['a', 'empty'])
+    assert.match(await deployment.failedStart(directory, { url }), BOTH_CHOICES);
+  const shown = await deployment.cli('cluster', 'takeover', ...deployment.clusterFlags(url));
+  assert.equal(shown.status, 2, shown.stderr);
+  assert.match(shown.stdout, /^t +0 +100 +599 +500/m);
+  assert.notEqual(await deployment.sql('select blocked from ownership', standby), '');
+
+  assert.equal((await takeover(deployment, url, '--accept-data-loss')).outcome, 'done');
+  const restarted = await deployment.startBroker('a', { url });
+  assert.deepEqual(await deployment.consume(restarted, 't'), numberedValues(0, 100));
+  // librdkafka resumes at offset 600 of the old epoch. It must notice, also once the log has grown past 600.
+  await deployment.produce(restarted, 't', numberedValues(1000, 600));
+  const script = join(import.meta.dirname, 'resume_consumer.py');
+  const resumed = await run(await python, [script, restarted.bootstrap, 't', '600', oldEpoch]);
+  assert.match(resumed.stdout, /log truncation detected at offset 600 .* broker end offset is 100 /);
+}
+
+/** No broker and no data directory survives, and the standby has the newest generation. */
+async function failoverWithoutWitness(deployment: Deployment): Promise<void> {
+  const { broker, url } = await startWithStaleStandby(deployment, '10s');
+  await broker.kill();
+  await deployment.postgres.postgres('kill-primary');
+  await deployment.postgres.postgres('promote');
+  for (const directory of ['empty', 'another'])
+    assert.match(await deployment.failedStart(directory, { url }), BOTH_CHOICES);
+  assert.equal((await takeover(deployment, url)).outcome, 'needs-acceptance');
+}
+
+/** A physical copy that is up to date cannot take the bucket from a live original. */
+async function standbyBesidePrimary(deployment: Deployment): Promise<void> {
+  const { postgres } = deployment;
+  await postgres.postgres('start-replica');
+  await makeAsynchronous(deployment);
+  const original = await deployment.startBroker('original', { flags: ['--lease', '10s'] });
+  await writeOrders(deployment, original);
+  await awaitGeneration(deployment, deployment.url);
+  await postgres.postgres('promote');
+  const url = deployment.databaseUrl(deployment.database, [postgres.standbyPort]);
+  assert.match(await deployment.failedStart('copy', { url }), BOTH_CHOICES);
+  await awaitGeneration(deployment, deployment.url);
+  assert.deepEqual(await deployment.consume(original, 'orders'), ORDERS);
+}
+
+/** A failover to a synchronous standby needs no operator, whether or not a broker dies with the primary. */
+async function failoverSynchronous(deployment: Deployment): Promise<void> {
+  const { postgres, database } = deployment;
+  await postgres.postgres('start-replica');
+  const url = deployment.databaseUrl(database, [postgres.primaryPort, postgres.standbyPort]);
+  const survivor = await deployment.startBroker('a', { url });
+  const victim = await deployment.startBroker('b', { url });
+  assert.doesNotMatch(await deployment.log('a'), /no_synchronous_standby/);
+  await writeOrders(deployment, survivor);
+  await victim.kill();
+  await postgres.failOver(0);
+  const standby = deployment.databaseUrl(database, [postgres.standbyPort]);
+  await awaitGeneration(deployment, standby);
+  await awaitGeneration(deployment, standby);
+  assert.deepEqual(await deployment.consume(await deployment.startBroker('b', { url }), 'orders'), ORDERS);
+  assert(survivor.running);
+}
+
+/** A replication client that is not a standby does not count as one, even for a role without privileges. */
+async function logicalReader(deployment: Deployment): Promise<void> {
+  const { postgres, database } = deployment;
+  const configure = async (name: string, value: string): Promise<void> => {
+    await deployment.sql(`alter system set ${name} = '${value}'`);
+    await deployment.sql('select pg_reload_conf()');
+  };
+  await configure('wal_level', 'logical');
+  await postgres.postgres('stop');
+  await postgres.postgres('start');
+  await postgres.postgres('start-replica');
+  await deployment.sql(`create role moldau login; alter database ${database} owner to moldau`);
+  const url = deployment.url.replace('postgres@', 'moldau@');
+  await (await deployment.startBroker('a', { url })).stop();
+  assert.doesNotMatch(await deployment.log('a'), /no_synchronous_standby/);
+  const countsWith = async (names: string): Promise<boolean> => {
+    await configure('synchronous_standby_names', names);
+    await until(
+      'the config is loaded',
+      async () => (await deployment.sql('show synchronous_standby_names')) === names,
+    );
+    const { stdout } = await deployment.cli(
+      'cluster',
+      'status',
+      '--cluster',
+      url,
+      '--no-probe',
+      '-o',
+      'json',
+    );
+    return (JSON.parse(stdout) as { synchronousStandby: boolean }).synchronousStandby;
+  };
+  assert.equal(await countsWith('*'), true);
+  await deployment.sql(`select from pg_create_logical_replication_slot('cdc', 'test_decoding')`);
+  assert.equal(await countsWith('*'), false, 'the reader of the slot can connect at any time');
+  const args = ['-d', `${deployment.url}?application_name=Debezium`, '-S', 'cdc', '--start', '-f', '-'];
+  const reader = spawn('pg_recvlogical', args, { stdio: 'ignore' });
+  try {
+    await until(
+      'the reader streams',
+      async () => (await deployment.sql('select active from pg_replication_slots')) === 't',
+    );
+    assert.equal(await countsWith('FIRST 1 (standby1)'), true);
+    assert.equal(await countsWith('ANY 1 (standby1, "debezium")'), false);
+    await deployment.startBroker('a', { url });
+    assert.match(await deployment.log('a'), /no_synchronous_standby/);
+  } finally {
+    reader.kill('SIGKILL');
+  }
+}
+
+/** A broker with --read-only changes no database but a copy, even if the schema is older than its own. */
+async function readOnlyOldSchema(deployment: Deployment): Promise<void> {
+  const original = await deployment.startBroker('a');
+  await writeOrders(deployment, original);
+  await original.stop();
+  await deployment.sql(`
+    drop table identity, rejected_brokers; alter table sessions drop loaded_cas;
+    delete from migrations where version = 13`);
+  const flags = ['--read-only'];
+  const url = await restore(deployment, await dump(deployment), 'copy');
+  assert.match(await deployment.failedStart('mistake', { flags }), /owns the bucket/);
+  assert.equal(await deployment.sql(`select to_regclass('identity')`), '');
+  const empty = await deployment.createDatabase(`${deployment.database}_empty`);
+  await deployment.failedStart('empty', { url: empty, flags });
+  assert.equal(await deployment.sql(`select to_regnamespace('moldau')`, empty), '');
+  assert.deepEqual(
+    await deployment.consume(await deployment.startBroker('drill', { url, flags }), 'orders'),
+    ORDERS,
+  );
+}
+
+/** A cluster that was shut down moves to another database without loss, as a role without privileges. */
+async function plannedMove(deployment: Deployment): Promise<void> {
+  const original = await deployment.startBroker('a');
+  await writeOrders(deployment, original);
+  assert.equal((await takeover(deployment, deployment.url)).outcome, 'already-owner');
+  await original.stop();
+  const name = `${deployment.database}_moved`;
+  await deployment.sql(`create role ${name} login`);
+  await deployment.sql(`create database ${name} owner ${name}`);
+  const url = deployment.databaseUrl(name).replace('postgres@', `${name}@`);
+  await run('pg_restore', ['--no-owner', '--exit-on-error', '--dbname', url, await dump(deployment)]);
+  assert.match(await deployment.failedStart('a', { url }), /copy of the one that owns the bucket/);
+  const report = await takeover(deployment, url);
+  assert.deepEqual([report.outcome, report.lossless], ['done', true]);
+  assert.deepEqual(await deployment.consume(await deployment.startBroker('a', { url }), 'orders'), ORDERS);
+}
+
+/** Acknowledges 600 records in topic `t`, of which the asynchronous standby receives the first 100. */
+async function startWithStaleStandby(deployment: Deployment, lease: string) {
+  const { postgres, database } = deployment;
+  await postgres.postgres('start-replica');
+  await makeAsynchronous(deployment);
+  const url = deployment.databaseUrl(database, [postgres.primaryPort, postgres.standbyPort]);
+  const standby = deployment.databaseUrl(database, [postgres.standbyPort]);
+  const broker = await deployment.startBroker('a', { url, flags: ['--lease', lease] });
+  await deployment.createTopic(broker, 't');
+  await deployment.produce(broker, 't', numberedValues(0, 100));
+  await awaitGeneration(deployment, deployment.url);
+  const position = await deployment.sql('select pg_current_wal_lsn()');
+  const holds = async (sql: string): Promise<boolean> => (await deployment.sql(sql, standby)) === 't';
+  await until('the standby has caught up', () => holds(`select pg_last_wal_replay_lsn() >= '${position}'`));
+  await deployment.sql(`alter system set primary_conninfo = ''`, standby);
+  await deployment.sql('select pg_reload_conf()', standby);
+  await until('replication has stopped', () => holds('select count(*) = 0 from pg_stat_wal_receiver'));
+  await deployment.produce(broker, 't', numberedValues(100, 500));
+  return { broker, url, standby };
+}
+
+async function makeAsynchronous(deployment: Deployment): Promise<void> {
+  await deployment.sql('alter system reset synchronous_standby_names');
+  await deployment.sql('select pg_reload_conf()');
+}
+
+async function awaitGeneration(deployment: Deployment, url: string): Promise<void> {
+  const read = (): Promise<string> => deployment.sql('select generation from ownership', url);
+  const before = await read();
+  await until('the generation advances', async () => (await read()) !== before);
+}
+
+async function writeOrders(deployment: Deployment, broker: BrokerProcess): Promise<void> {
+  await deployment.createTopic(broker, 'orders');
+  await deployment.produce(broker, 'orders', ORDERS);
+}
+
+/** Deletes the topic, and waits until every unreferenced object is marked for deletion. */
+async function deleteOrders(deployment: Deployment, broker: BrokerProcess, url: string): Promise<void> {
+  await using kafka = connect({ brokers: [broker.bootstrap] });
+  await kafka.admin.topics.delete('orders');
+  await until('the objects are marked', async () => {
+    await deployment.sql(`update objects set since = since - interval '1 hour' where state = 'used'`, url);
+    const pending = `
+      select exists (select from partitions where deleted) or exists (
+        select from objects where state = 'used' and not exists (select from batches where object_id = id))`;
+    return (await deployment.sql(pending, url)) === 'f';
+  });
+}
+
+function ageObjects(deployment: Deployment, url: string, age: string): Promise<string> {
+  return deployment.sql(`update objects set since = now() - interval '${age}' where state = 'doomed'`, url);
+}
+
+/** Waits until the garbage collector has deleted a decoy whose grace period has ended. */
+async function awaitGarbageCollection(deployment: Deployment, url: string): Promise<void> {
+  const insert = `insert into objects values (gen_random_uuid(), 'doomed', now() - interval '25 hours')`;
+  const id = await deployment.sql(`${insert} returning id`, url);
+  const state = (): Promise<string> => deployment.sql(`select state from objects where id = '${id}'`, url);
+  await until('the garbage collector has run', async () => (await state()) === 'removed');
+}
+
+export async function dump(deployment: Deployment): Promise<string> {
+  const file = join(deployment.directory, 'moldau.dump');
+  await run('pg_dump', ['--format=custom', '--file', file, deployment.url]);
+  return file;
+}
+
+/** Returns the URL of the new database. */
+export async function restore(deployment: Deployment, file: string, suffix: string): Promise<string> {
+  const url = await deployment.createDatabase(`${deployment.database}_${suffix}`);
+  await run('pg_restore', ['--no-owner', '--exit-on-error', '--dbname', url, file]);
+  return url;
+}
+
+async function verify(deployment: Deployment, url: string, ...flags: string[]): Promise<VerifyReport> {
+  const report = await command<VerifyReport>(deployment, url, 'verify', flags);
+  assert.equal(report.status, report.unreadable.length > 0 ? 1 : 0);
+  return report;
+}
+
+async function takeover(deployment: Deployment, url: string, ...flags: string[]): Promise<TakeoverReport> {
+  const report = await command<TakeoverReport>(deployment, url, 'takeover', flags);
+  assert.equal(report.status === 0, report.outcome === 'done' || report.outcome === 'already-owner');
+  return report;
+}
+
+async function command<Report>(
+  deployment: Deployment,
+  url: string,
+  name: string,
+  flags: readonly string[],
+): Promise<Report & { readonly status: number }> {
+  const args = [...deployment.clusterFlags(url), ...flags, '-o', 'json'];
+  const { status, stdout, stderr } = await deployment.cli('cluster', name, ...args);
+  assert.notEqual(stdout, '', stderr);
+  return { ...(JSON.parse(stdout) as Report), status };
+}

@@ -1,0 +1,166 @@
+// `npm run suite -- fuzz`: the wire protocol fuzzer. See README.md.
+import { CLEAN_EXIT, freePort } from '@moldau/runtime/test-support';
+import { randomBelow } from '@moldau/protocol/test-support';
+import { type MoldauProcess, startMoldau } from '../../harness/broker-under-test.ts';
+import { flag } from '../../harness/flags.ts';
+import { openSockets } from '../../harness/process-tree.ts';
+import { print, Suite } from '../../harness/suite.ts';
+import { allAttacks, closeHalfOpen, type Target } from './attacks.ts';
+import { ControlClient } from './control-client.ts';
+import { Findings } from './findings.ts';
+import { createFuzzTopics, GROUP_NAMES, type KnownNames, TOPIC_NAMES } from './known-names.ts';
+import { megabytes, MemoryMonitor } from './memory-monitor.ts';
+import { apiCodecs, hashName, RequestGenerator } from './random-request.ts';
+import { probe } from './probe.ts';
+
+/** Maximum ApiVersions latency during the attacks. PROBE_AFTER_MS applies after them. */
+const PROBE_MS = 5000;
+const PROBE_AFTER_MS = 1000;
+/** The attacks keep about 300 connections open. */
+const MAX_SOCKETS = 2000;
+
+const suite = new Suite('fuzz', {
+  bootstrap: flag.text('attacks a running broker', 'HOST:PORT'),
+  seconds: flag.number('the duration', 60),
+  seed: flag.seed(),
+  only: flag.choices(
+    'the attacks',
+    allAttacks.map(({ name }) => name),
+  ),
+});
+const { flags } = suite;
+const { seed, seconds } = flags;
+const attacks = allAttacks.filter(({ name }) => flags.only.includes(name));
+
+async function run(): Promise<{ violations: string[] }> {
+  const findings = new Findings();
+  const saslPort = await freePort();
+  const moldau =
+    flags.bootstrap === undefined
+      ? await startMoldau([
+          '--set',
+          'group.initial.rebalance.delay.ms=0',
+          '--set',
+          `listeners=PLAINTEXT://127.0.0.1:1,LOGIN://127.0.0.1:${saslPort}`,
+          '--set',
+          'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT',
+          '--set',
+          'sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512',
+        ])
+      : undefined;
+  try {
+    const bootstrap = moldau?.bootstrap ?? flags.bootstrap ?? '';
+    const managed = moldau && { ...moldau, saslPort };
+    await attackBroker(managed, bootstrap, findings);
+  } catch (error) {
+    findings.add('the run was aborted', (error as Error).stack);
+  } finally {
+    if (moldau !== undefined) await stopAndCheck(moldau, findings);
+  }
+  return { violations: findings.lines() };
+}
+
+async function attackBroker(
+  moldau: (MoldauProcess & { readonly saslPort: number }) | undefined,
+  bootstrap: string,
+  findings: Findings,
+): Promise<void> {
+  const [host = '', portText = ''] = (bootstrap.split(',')[0] ?? '').split(':');
+  const port = Number(portText);
+  const controlClient = await ControlClient.start(bootstrap, findings);
+  const advertised = new Set((await probe(host, port, PROBE_MS)).apis.map(({ apiKey }) => apiKey));
+  const apis = await apiCodecs();
+  const names: KnownNames = { topics: await createFuzzTopics(host, port, TOPIC_NAMES), groups: GROUP_NAMES };
+  const counts = new Map<string, number>();
+  const notes = new Findings();
+  const memory = moldau === undefined ? undefined : new MemoryMonitor(moldau.pid);
+  const deadline = performance.now() + seconds * 1000;
+  const isOver = (): boolean => performance.now() >= deadline || moldau?.exited() !== undefined;
+
+  const loops = attacks.map(async (attack) => {
+    // Seed each attack from its name, not its position in the list, so that `--only` replays the same
+    // requests.
+    const random = randomBelow(seed + hashName(attack.name));
+    const target: Target = {
+      host,
+      port,
+      saslPort: moldau?.saslPort,
+      apis,
+      findings,
+      notes,
+      requests: new RequestGenerator(
+        [...apis.values()].filter((api) => advertised.has(api.request.message.apiKey)),
+        names,
+        random,
+      ),
+      allApiRequests: new RequestGenerator([...apis.values()], names, random),
+      count: (name, by = 1) => counts.set(name, (counts.get(name) ?? 0) + by),
+    };
+    while (!isOver()) {
+      try {
+        await attack.run(target, random);
+      } catch (error) {
+        findings.add(
+          `the attack "${attack.name}" itself failed`,
+          error instanceof Error ? (error.stack ?? '') : String(error),
+        );
+        return;
+      }
+    }
+  });
+  const delays: number[] = [];
+  const probing = (async () => {
+    while (!isOver()) {
+      try {
+        delays.push((await probe(host, port, PROBE_MS)).ms);
+      } catch (error) {
+        findings.add('ApiVersions under attack', error instanceof Error ? error.message : String(error));
+      }
+      memory?.sample();
+      const sockets = moldau === undefined ? 0 : openSockets(moldau.pid);
+      if (sockets > MAX_SOCKETS) findings.add('the broker keeps closed connections', `${sockets} sockets`);
+      await new Promise((resolve) => setTimeout(resolve, 250));
+    }
+  })();
+  await Promise.all([...loops, probing, controlClient.run(deadline)]);
+  closeHalfOpen();
+  await controlClient.stop();
+  await probe(host, port, PROBE_AFTER_MS).catch((error: unknown) => {
+    findings.add('ApiVersions after the attack', error instanceof Error ? error.message : String(error));
+  });
+  const growth = memory?.growth();
+  if (growth !== undefined) findings.add('memory grows', growth);
+  report(counts, delays, controlClient, memory);
+  for (const line of notes.lines()) print(`  note: ${line}`);
+}
+
+function report(
+  counts: ReadonlyMap<string, number>,
+  delays: number[],
+  controlClient: ControlClient,
+  memory: MemoryMonitor | undefined,
+): void {
+  for (const [name, count] of [...counts].sort(([a], [b]) => (a < b ? -1 : 1))) print(`  ${name}: ${count}`);
+  delays.sort((a, b) => a - b);
+  const at = (quantile: number): string =>
+    `${(delays[Math.floor((delays.length - 1) * quantile)] ?? 0).toFixed(0)} ms`;
+  print(
+    `  ApiVersions on a new connection: p50 ${at(0.5)}, p99 ${at(0.99)}, max ${at(1)} (${delays.length} times)`,
+  );
+  print(
+    `  control client: ${controlClient.rounds} rounds of 200 records, slowest ` +
+      `${controlClient.slowestMs.toFixed(0)} ms`,
+  );
+  if (memory !== undefined)
+    print(`  memory: ${megabytes(memory.last)} at the end, peak ${megabytes(memory.peak)}`);
+}
+
+async function stopAndCheck(moldau: MoldauProcess, findings: Findings): Promise<void> {
+  const died = moldau.exited();
+  if (died !== undefined) findings.add('the broker died', `${died}: ${moldau.log()}`);
+  const exit = await moldau.stop();
+  if (died === undefined && exit !== CLEAN_EXIT)
+    findings.add('the broker did not stop cleanly', `${exit}: ${moldau.log()}`);
+}
+
+await suite.run(() => suite.test(`the broker survives ${attacks.length} attacks`, run));
