@@ -8,7 +8,7 @@ import {
   SerdeNotReadyError,
   type Topic,
 } from '@moldau/client';
-import { LazyHeaders, type RawRecord, serializeHeaders } from '@moldau/client/internal';
+import { LazyHeaders, type RawRecord, serializeHeaders } from '@moldau/client/service';
 import type { StreamsCounters, StreamsOptions } from './api/application.ts';
 import type { Row } from './api/queries.ts';
 import type { TopologyBuilder } from './api/streams-and-tables.ts';

@@ -4,7 +4,7 @@
 // failed.
 
 import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/internal';
+import type { RawRecord } from '@moldau/client/service';
 import type { Data } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError, type SinkRecord } from '../connector.ts';
 import type { Conversion } from '../conversion.ts';

@@ -9,7 +9,7 @@
 // Invariant: a rejected record is considered handled only after its dead letter has been acknowledged.
 
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/internal';
+import type { RawRecord } from '@moldau/client/service';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { isRetriableKafkaError, errorMessage, type RetryOptions, asSentence, retry } from './retry.ts';
 import type { SinkConfig } from './sink-config.ts';

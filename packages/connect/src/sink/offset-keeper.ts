@@ -9,7 +9,7 @@
 // - A group is empty again after its renewal, so an operator can still alter or delete its offsets.
 
 import { type Kafka, KafkaError } from '@moldau/client';
-import { createMembership, type GroupMetadata } from '@moldau/client/internal';
+import { createMembership, type GroupMetadata } from '@moldau/client/service';
 import type { Timer } from '@moldau/runtime';
 import type { ConnectorLogger } from '../connector-log.ts';
 import { errorMessage, isRejection } from './retry.ts';

@@ -22,7 +22,7 @@ import {
   type OwnedPartition,
   type TopicPartition,
 } from '@moldau/client';
-import { EXTERNAL_OFFSETS_METADATA } from '@moldau/client/internal';
+import { EXTERNAL_OFFSETS_METADATA } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import {

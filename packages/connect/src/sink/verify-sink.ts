@@ -7,7 +7,7 @@
 // - The check ends after VERIFY_TIMEOUT_MS, even if the destination does not respond.
 
 import type { Consumer, Kafka } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/internal';
+import type { RawRecord } from '@moldau/client/service';
 import { ConnectorFailure, RetriableError, type SinkRecord } from '../connector.ts';
 import { createConnectorLogger } from '../connector-log.ts';
 import type { PlannedSink } from '../connector-plan.ts';

@@ -14,7 +14,7 @@
 // - A restore commits as a member of the group. A reset needs an empty group, so it fences a late restore.
 
 import { type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
-import { createOffsetStore, uuidToString } from '@moldau/client/internal';
+import { createOffsetStore, uuidToString } from '@moldau/client/service';
 import { Mutex, sleep } from '@moldau/primitives';
 import { isObject } from '@moldau/schemas/data/json';
 import { type ConnectorLogEvent, type ConnectorLogger, createConnectorLogger } from '../connector-log.ts';

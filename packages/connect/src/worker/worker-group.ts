@@ -11,7 +11,7 @@
 // a rebalance, because their own consumer groups guarantee one owner per partition.
 
 import type { CustomAssignor, Kafka, SubscribedMember } from '@moldau/client';
-import { CONNECT_ASSIGNOR, createMembership, type Membership } from '@moldau/client/internal';
+import { CONNECT_ASSIGNOR, createMembership, type Membership } from '@moldau/client/service';
 import { assignSlots, type SlotAssignment, type SlotLoad } from './task-assignment.ts';
 
 export interface WorkerGroupOptions {

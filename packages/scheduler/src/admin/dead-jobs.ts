@@ -15,7 +15,7 @@ import {
   restoreRetry,
   retryHeaders,
   retryTopic,
-} from '@moldau/client/internal';
+} from '@moldau/client/service';
 import { findOrigin, toRedriven } from '@moldau/client/record-lines';
 import { readsRetryTopic, topicsOf } from './queues.ts';
 import type { CallOptions } from './schedules.ts';

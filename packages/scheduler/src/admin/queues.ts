@@ -9,7 +9,7 @@
 
 import type { Kafka } from '@moldau/client';
 import { describeActivity, type DescribeActivityResponse, type GroupDescription } from '@moldau/client/admin';
-import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/internal';
+import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/service';
 import { type CallOptions, ignoreDenial, readReports } from './schedules.ts';
 
 export interface Queue {

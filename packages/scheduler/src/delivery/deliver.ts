@@ -16,7 +16,7 @@
 //   that is canceled, replaced or early.
 
 import { KafkaError, type StoredRecord, type Transaction, type TransactionalProducer } from '@moldau/client';
-import { partitionForKey } from '@moldau/client/internal';
+import { partitionForKey } from '@moldau/client/service';
 import { MAX_RECORD_HEADERS, type RecordHeader } from '@moldau/protocol/records';
 import {
   decodeSchedule,

@@ -7,7 +7,7 @@
 // - Every committed record before `position` was visited once, unless compaction had removed it.
 
 import { type Kafka, KafkaError } from '@moldau/client';
-import { AbortedTransactions, acquireConnectionKey, withAbort } from '@moldau/client/internal';
+import { AbortedTransactions, acquireConnectionKey, withAbort } from '@moldau/client/service';
 import { backoff, sleep } from '@moldau/primitives';
 import { codecName, type CodecName } from '@moldau/protocol/compression';
 import { ErrorCode, errorMessage, errorName, isTopicRecreated, uuidToString } from '@moldau/protocol';

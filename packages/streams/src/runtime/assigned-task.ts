@@ -6,7 +6,7 @@
 // coordinator rejects those offsets from a former owner, which aborts the transaction.
 
 import type { Consumer, ConsumerRecord, FetchedRecords, OwnedPartition, PartitionLag } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/internal';
+import type { RawRecord } from '@moldau/client/service';
 import type { SealedChanges } from '../state/store.ts';
 import type { Input } from '../task/input.ts';
 import type { Task } from '../task/task.ts';

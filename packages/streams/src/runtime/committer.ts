@@ -8,7 +8,7 @@
 // - A failed transaction is never repeated. Its outcome can be unknown, so the tasks are recovered instead.
 
 import type { Transaction, TransactionalProducer } from '@moldau/client';
-import type { GroupMetadata } from '@moldau/client/internal';
+import type { GroupMetadata } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { seconds } from '../durations.ts';
 import { toChangelogRecords } from '../state/changelog.ts';

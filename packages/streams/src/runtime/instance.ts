@@ -12,7 +12,7 @@
 // Invariant: the tasks are closed only when no commit is in flight.
 
 import type { CustomAssignor } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/internal';
+import type { RawRecord } from '@moldau/client/service';
 import { backoff, sleep } from '@moldau/primitives';
 import type { StreamsStatus } from '../api/application.ts';
 import { messageOf } from '../streams-error.ts';

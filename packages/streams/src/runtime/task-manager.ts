@@ -6,7 +6,7 @@
 // - A task that is being restored never delays the others.
 
 import type { FetchedRecords, TopicPartition } from '@moldau/client';
-import { type GroupMetadata, partitionForKey, type RawRecord } from '@moldau/client/internal';
+import { type GroupMetadata, partitionForKey, type RawRecord } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import type { TaskStatus } from '../api/application.ts';
 import type { Store } from '../state/store.ts';

@@ -2,7 +2,7 @@
 //
 // Invariant: every record before `position` has been processed.
 
-import type { RawRecord } from '@moldau/client/internal';
+import type { RawRecord } from '@moldau/client/service';
 import { Fifo } from '@moldau/primitives';
 import type { Forward, Source } from '../topology/node.ts';
 

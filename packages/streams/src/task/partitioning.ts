@@ -1,6 +1,6 @@
 // Finds the partition of a key, as the Java producer does for the input topics of its co-partition set.
 
-import { partitionForKey } from '@moldau/client/internal';
+import { partitionForKey } from '@moldau/client/service';
 import { encodeKey } from '../state/encoding.ts';
 import type { Source } from '../topology/node.ts';
 import type { PartitionCounts, Subtopology, Topology } from '../topology/topology.ts';

@@ -14,7 +14,7 @@
 //   would otherwise get ahead of them.
 
 import { type DeadLetter, SerdeNotReadyError } from '@moldau/client';
-import { deadLetterRecord, NO_HEADERS, type RawRecord } from '@moldau/client/internal';
+import { deadLetterRecord, NO_HEADERS, type RawRecord } from '@moldau/client/service';
 import { toTimestamp } from '../operators/callbacks.ts';
 import { type Encoded, encodeValue } from '../state/encoding.ts';
 import type { Store, Undoable } from '../state/store.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { openCluster } from '@moldau/client/cluster';
-import { createMembership, type Membership } from '@moldau/client/internal';
+import { createMembership, type Membership } from '@moldau/client/service';
 import { createOffsetStore, type GroupOptions } from '@moldau/client/test-support/internals';
 import { KafkaError } from '@moldau/client';
 import { waitUntil } from '@moldau/runtime/test-support';

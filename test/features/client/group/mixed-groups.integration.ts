@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, test, type TestContext } from 'node:test';
 import { openCluster } from '@moldau/client/cluster';
-import { createMembership, type Membership } from '@moldau/client/internal';
+import { createMembership, type Membership } from '@moldau/client/service';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { isSkippable } from '../../../harness/missing-tool.ts';
 import { clusterForFile } from '../cluster-under-test.ts';

@@ -8,7 +8,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BROKER_HOST, simulate, type SimulatedCluster } from '@moldau/broker/test-support';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster';
-import { createMembership, type Membership } from '@moldau/client/internal';
+import { createMembership, type Membership } from '@moldau/client/service';
 import type { GroupOptions } from '@moldau/client/test-support/internals';
 import type { TopicPartition } from '@moldau/client';
 import type { SeededRandom, SimulatedProcessClock } from '@moldau/runtime/simulated';

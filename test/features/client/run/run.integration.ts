@@ -7,7 +7,7 @@ import { type ConsumerRecord, deadLetter, json, string, topic as topicOf } from 
 import { createAdmin } from '@moldau/client/admin';
 import { openCluster } from '@moldau/client/cluster';
 import { createConsumer, createProducer } from '@moldau/client/test-support/internals';
-import { createMembership } from '@moldau/client/internal';
+import { createMembership } from '@moldau/client/service';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { clusterForFile, topicCreator } from '../cluster-under-test.ts';
 

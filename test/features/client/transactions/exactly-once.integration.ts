@@ -11,7 +11,7 @@ import {
   createTransactionalProducer,
   exactlyOnce,
 } from '@moldau/client/test-support/internals';
-import { createMembership } from '@moldau/client/internal';
+import { createMembership } from '@moldau/client/service';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { waitUntil } from '@moldau/runtime/test-support';

@@ -1,7 +1,7 @@
 // Reads a topic as a read_committed consumer.
 
 import { type Cluster, createConsumer } from '@moldau/client/test-support/internals';
-import { createMembership } from '@moldau/client/internal';
+import { createMembership } from '@moldau/client/service';
 
 /**
  * Returns the values of all committed records as sorted strings. Waits for in-flight transaction markers
