@@ -6,6 +6,7 @@ export { CooperativeScheduler } from './cooperative-scheduler.ts';
 export { escapeControlChars } from './escape-control-chars.ts';
 export { FairQueue } from './fair-queue.ts';
 export { Fifo } from './fifo.ts';
+export { InternalLimit, overrideLimits } from './internal-limit.ts';
 export { LazyMap } from './lazy-map.ts';
 export { partitionKey } from './partition-key.ts';
 export { MinHeap, PriorityQueue } from './priority-queue.ts';

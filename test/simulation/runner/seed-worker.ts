@@ -30,6 +30,7 @@ async function runSeed({ kind, seed, without }: SeedRun): Promise<Outcome | 'rep
     return 'replace';
   isUsed = true;
   const swarm = new Swarm(seed, without);
+  using _limits = swarm.shrinkLimits();
   const violations = await simulation.run(swarm).catch((error: unknown) => [describe(error)]);
   const choices = [...swarm.choices].map(([name, value]) =>
     value === true ? name : `${name}=${String(value)}`,

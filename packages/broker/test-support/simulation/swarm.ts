@@ -8,6 +8,7 @@
 // - A choice depends only on the seed and its name, so adding or removing one does not change the others.
 // - A seed below FIRST_SWARM_SEED enables everything and uses the usual limits. Unit tests rely on that.
 import { createHash } from 'node:crypto';
+import { overrideLimits } from '@moldau/primitives';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 
 export class Swarm {
@@ -45,6 +46,12 @@ export class Swarm {
   limit<T>(name: string, usual: T, ...others: T[]): T {
     if (this.seed < FIRST_SWARM_SEED) return usual;
     return this.#choose(name, others[Math.floor(this.#draw(name) * 2 * others.length)] ?? usual, usual);
+  }
+
+  /** Lets this run choose every InternalLimit of the process, until the result is disposed. */
+  shrinkLimits(): Disposable {
+    const shrinks = this.enables('small-limits', 0.75);
+    return overrideLimits(({ name, usual, small }) => (shrinks ? this.limit(name, usual, ...small) : usual));
   }
 
   /** Returns whether to run a step. Its name must be unique, and the same in each replay. */
