@@ -88,6 +88,7 @@ const modules: Record<string, readonly string[]> = {
   client: [
     'index.ts',
     'entry-points',
+    'service',
     'record-lines',
     'kafka.ts',
     'outbox',

@@ -57,7 +57,7 @@ export async function createMirror(target: Server, from: string, topics = '.*'):
     const partitions = copies.flatMap((topic) => topic.partitions);
     return (
       copies.length > 0 &&
-      partitions.every((each) => each.state === 'copying' && each.endOffset >= each.sourceEndOffset)
+      partitions.every((each) => each.state === 'running' && each.endOffset >= each.sourceEndOffset)
     );
   };
   await waitUntil(isCopied, { ...WAIT, intervalMs: 250 });

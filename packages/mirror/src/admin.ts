@@ -2,7 +2,7 @@
 //
 // Each broker reports the partitions that it leads, and only the coordinator has notices. `describeMirrors`
 // merges the responses.
-import { KafkaError } from '@moldau/client';
+import { KafkaError, type State } from '@moldau/client';
 import {
   AdminContext,
   type CallOptions,
@@ -39,24 +39,22 @@ const RESPONSE_GRACE_MS = 10_000;
 export type MirrorOperation = 'create' | 'update' | 'promote' | 'failover' | 'delete';
 
 /**
- * - `unknown`: the partition's leader has not reported it.
+ * The states of everything that runs, except that a partition names its failure instead of being `failed`.
+ *
  * - `starting`: the mirror has not compared the copy with the source yet.
- * - `copying`, or `retrying` after an error.
+ * - `running`, or `stalled` after an error.
+ * - `closing`, `closed`: a promotion or a failover is in progress.
  * - `diverged`, `expired`, `recreated`: the partition is stopped until the operator acts.
  * - `deleted`: the source has no such partition.
- * - `closing`, `closed`: a promotion or a failover is in progress.
+ * - `unknown`: the partition's leader has not reported it.
  */
 export type PartitionState =
-  | 'unknown'
-  | 'starting'
-  | 'copying'
-  | 'retrying'
+  | Extract<State, 'starting' | 'running' | 'stalled' | 'closing' | 'closed'>
   | 'diverged'
   | 'expired'
   | 'recreated'
   | 'deleted'
-  | 'closing'
-  | 'closed';
+  | 'unknown';
 
 /** The states in which a partition gets no more records, although its mirror is following. */
 export const STOPPED_STATES: ReadonlySet<string> = new Set<PartitionState>([

@@ -37,12 +37,6 @@ const IS_BLOCKING = {
 
 export type Finding = MirrorFinding;
 
-export interface MirrorLogger {
-  info(fields: object, message: string): void;
-  warn(fields: object, message: string): void;
-  error(fields: object, message: string): void;
-}
-
 export function finding(
   kind: keyof typeof IS_BLOCKING,
   message: string,

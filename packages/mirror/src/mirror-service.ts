@@ -4,7 +4,8 @@
 // Invariants:
 // - A mirror runs in this process exactly while the metadata has it, and it has not ended.
 // - Only the coordinator runs operations.
-import { type ConnectOptions, KafkaError } from '@moldau/client';
+import { type ConnectOptions, KafkaError, type Status } from '@moldau/client';
+import { BaseService, mostSevereStatus } from '@moldau/client/service';
 import type { MetricFamily } from '@moldau/metrics';
 import { KeyedMutex } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
@@ -34,26 +35,29 @@ const MIN_QUIET_MS = 1000;
 export interface MirrorServiceOptions extends Omit<MirrorEnvironment, 'local'> {
   /** Connects to this cluster with the brokers' identity. */
   readonly connection: ConnectOptions;
+  /** Closes the service when it is aborted. */
+  readonly signal?: AbortSignal | undefined;
 }
 
-export class MirrorService implements HostedMirrors {
+export class MirrorService extends BaseService implements HostedMirrors {
   readonly #environment: MirrorEnvironment;
   readonly #running = new Map<string, RunningMirror>();
   readonly #stopping = new Set<Promise<void>>();
   readonly #operations = new KeyedMutex<string>();
   /** The names of the mirrors, by the controller of each promotion or update that is running or waiting. */
   readonly #cancelable = new Map<AbortController, string>();
-  #isClosed = false;
 
-  constructor({ connection, ...environment }: MirrorServiceOptions) {
+  constructor({ connection, signal, ...environment }: MirrorServiceOptions) {
+    super();
     this.#environment = { ...environment, local: new Site({ ...connection, clientId: 'moldau-mirror' }) };
     this.update();
+    this.closeWith(signal);
   }
 
   update(): void {
     const { mirrors } = this.#environment.target.image;
     const isActive = (name: string): boolean =>
-      !this.#isClosed && (mirrors.get(name)?.encryptedSource ?? '') !== '';
+      !this.closing.aborted && (mirrors.get(name)?.encryptedSource ?? '') !== '';
     for (const [name, running] of this.#running) {
       if (isActive(name)) running.copier.reconcile();
       else this.#stop(running);
@@ -66,7 +70,7 @@ export class MirrorService implements HostedMirrors {
   async alter(request: AlterMirrorRequest, signal: AbortSignal): Promise<AlterMirrorResponse> {
     const { target, logger } = this.#environment;
     const { name: mirror, operation } = request;
-    if (!target.isCoordinator || this.#isClosed)
+    if (!target.isCoordinator || this.closing.aborted)
       return newAlterMirrorResponse({ errorCode: ErrorCode.NOT_CONTROLLER });
     try {
       const { isApplied, topics, findings } = await this.#runInTurn(request, signal);
@@ -106,8 +110,11 @@ export class MirrorService implements HostedMirrors {
     );
   }
 
-  async close(): Promise<void> {
-    this.#isClosed = true;
+  protected currentStatus(): Status {
+    return mostSevereStatus(Array.from(this.#running.values(), ({ status }) => status));
+  }
+
+  protected async release(): Promise<void> {
     this.update();
     await this.#environment.local.close();
     await Promise.all(this.#stopping);

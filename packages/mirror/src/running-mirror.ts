@@ -6,14 +6,15 @@
 // - The periodic work and the operations of one mirror never run at the same time. The dry run of a failover
 //   is an exception, because it only reads.
 // - An operation never waits for a round of periodic work, which can hang on an unreachable source.
-import type { ConnectOptions } from '@moldau/client';
+import type { ConnectOptions, Logger, Status } from '@moldau/client';
+import { SupervisedLoop } from '@moldau/client/service';
 import { Mutex, sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
 import type { Clock, Random } from '@moldau/runtime';
 import { describeMirroredTopics, STOPPED_STATES } from './admin.ts';
 import { Copier } from './copy/copier.ts';
-import { describeError, finding, type Finding, type MirrorLogger } from './finding.ts';
+import { describeError, finding, type Finding } from './finding.ts';
 import { type LocalContext, listMirroredTopics } from './follow/follow-context.ts';
 import { Follower } from './follow/follower.ts';
 import { renewGroupOffsets } from './follow/group-offsets.ts';
@@ -34,7 +35,7 @@ export interface MirrorEnvironment {
   /** The brokers' clock. In a cluster, it is the same in all processes. */
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: MirrorLogger;
+  readonly logger: Logger;
   /** Replaces the runtime of the clients of sources, in a simulation. */
   readonly sourceRuntime?: ConnectOptions['runtime'];
 }
@@ -50,6 +51,7 @@ export class RunningMirror {
   readonly #environment: MirrorEnvironment;
   readonly #mutex = new Mutex();
   readonly #closed = new AbortController();
+  readonly #loop: SupervisedLoop;
   readonly #running: Promise<void>;
   #round = new AbortController();
   #source: { readonly encrypted: string; readonly site: Promise<Site> } | undefined;
@@ -60,7 +62,31 @@ export class RunningMirror {
     this.name = name;
     this.#environment = environment;
     this.copier = new Copier({ ...environment, name, openSource: () => this.openSource() });
+    const { target, clock, random, logger } = environment;
+    this.#loop = new SupervisedLoop({
+      clock,
+      random,
+      signal: this.#closed.signal,
+      backoff: { initial: FOLLOW_INTERVAL_MS, max: FOLLOW_INTERVAL_MS, jitter: 0 },
+      onStalled: () => {
+        const problem = this.findings.find(({ isBlocking }) => isBlocking);
+        logger.warn(
+          { event: 'mirror.incomplete', mirror: name, problem },
+          'mirror cannot copy everything, will retry',
+        );
+      },
+      onRecovered: () => {
+        // A process that is no longer the coordinator does not know.
+        if (target.isCoordinator)
+          logger.info({ event: 'mirror.recovered', mirror: name }, 'mirror copies everything again');
+      },
+    });
     this.#running = this.#run();
+  }
+
+  /** The status of the periodic work. Each partition has its own. */
+  get status(): Status {
+    return this.#loop.status;
   }
 
   /** @throws MirrorError if the mirror no longer exists, or its connection config cannot be decrypted */
@@ -140,33 +166,25 @@ export class RunningMirror {
   }
 
   async #run(): Promise<void> {
-    const { target, clock, logger } = this.#environment;
-    const { name: mirror } = this;
     // `create` follows the source first, because only it may take over existing topics.
-    await sleep(clock, 1, this.#closed.signal);
-    while (!this.#closed.signal.aborted) {
-      await this.#mutex.run(async () => {
-        if (!target.isCoordinator) this.findings = [];
-        if (!target.isCoordinator || this.#closed.signal.aborted) return;
-        const { signal } = (this.#round = new AbortController());
-        const findings = await this.#runRound(signal).catch((error: unknown) => [
-          finding('source-error', describeError(error)),
-        ]);
-        if (signal.aborted) return;
-        const [before, problem] = [this.findings, findings].map((all) =>
-          all.find(({ isBlocking }) => isBlocking),
-        );
-        if (problem !== undefined && before === undefined)
-          logger.warn(
-            { event: 'mirror.incomplete', mirror, problem },
-            'mirror cannot copy everything, will retry',
-          );
-        if (problem === undefined && before !== undefined)
-          logger.info({ event: 'mirror.recovered', mirror }, 'mirror copies everything again');
-        this.findings = findings;
-      });
-      await sleep(clock, FOLLOW_INTERVAL_MS, this.#closed.signal);
-    }
+    await sleep(this.#environment.clock, 1, this.#closed.signal);
+    await this.#loop.repeat(async () => {
+      await this.#mutex.run(() => this.#updateFindings());
+      const blocking = this.findings.find(({ isBlocking }) => isBlocking);
+      if (blocking !== undefined) throw new Error(blocking.message);
+    }, FOLLOW_INTERVAL_MS);
+  }
+
+  /** Runs one round. If an operation interrupts it, the previous findings stay. */
+  async #updateFindings(): Promise<void> {
+    const { target } = this.#environment;
+    if (!target.isCoordinator) this.findings = [];
+    if (!target.isCoordinator || this.#closed.signal.aborted) return;
+    const { signal } = (this.#round = new AbortController());
+    const findings = await this.#runRound(signal).catch((error: unknown) => [
+      finding('source-error', describeError(error)),
+    ]);
+    if (!signal.aborted) this.findings = findings;
   }
 
   async #runRound(signal: AbortSignal): Promise<Finding[]> {

@@ -38,9 +38,7 @@ export function schedulerMetrics(
   };
   const name = 'moldau_scheduler_lateness_seconds';
   return [
-    byTopic('moldau_scheduler_up', ({ pending, problem }) =>
-      Number(pending !== undefined && problem === undefined),
-    ),
+    byTopic('moldau_scheduler_up', ({ state }) => Number(state === 'running')),
     byTopic('moldau_scheduler_pending_records', ({ pending }) => pending),
     byTopic('moldau_scheduler_failed_records', ({ failed }) => failed),
     byTopic('moldau_scheduler_overdue_seconds', ({ overdueMs }) => overdueMs / 1000),

@@ -6,12 +6,20 @@
 // - The schedules in memory take at most twice `maxBytes`, however many are pending. One large record can be
 //   in delivery in addition.
 
-import { type CloseOptions, connect, type ConnectOptions, type Kafka } from '@moldau/client';
+import {
+  type CloseOptions,
+  connect,
+  type ConnectOptions,
+  type Kafka,
+  type Logger,
+  type Status,
+} from '@moldau/client';
+import { BaseService, mostSevereStatus } from '@moldau/client/service';
 import { Histogram, type MetricFamily } from '@moldau/metrics';
 import { Mutex, sleep } from '@moldau/primitives';
 import { findScheduleTargetError } from '@moldau/protocol/records/schedule';
 import type { Clock } from '@moldau/runtime';
-import { type SchedulerLogger, ScheduleTask } from './delivery/schedule-task.ts';
+import { ScheduleTask } from './delivery/schedule-task.ts';
 import { schedulerMetrics } from './scheduler-metrics.ts';
 
 const DEFAULT_MAX_BYTES = 24 * 1024 * 1024;
@@ -24,12 +32,14 @@ export interface SchedulerOptions {
   readonly connection: ConnectOptions;
   /** The clock by which schedules are due. Default: the client's clock. */
   readonly clock?: Clock;
-  readonly logger: SchedulerLogger;
+  readonly logger: Logger;
   /** The memory for the schedules that are due first, in bytes. Default: 24 MiB. */
   readonly maxBytes?: number | undefined;
+  /** Closes the scheduler when it is aborted. */
+  readonly signal?: AbortSignal | undefined;
 }
 
-export class Scheduler {
+export class Scheduler extends BaseService<CloseOptions> {
   /** The scheduler's client. */
   readonly kafka: Kafka;
   readonly #options: SchedulerOptions;
@@ -40,16 +50,17 @@ export class Scheduler {
   /** The memory that all tasks have reported. */
   #usedBytes = 0;
   #refresh = { atMs: -Infinity, done: Promise.resolve() };
-  #closing: Promise<void> | undefined;
 
   constructor(options: SchedulerOptions) {
+    super();
     this.#options = options;
     this.kafka = connect({ clientId: 'moldau-scheduler', ...options.connection });
+    this.closeWith(options.signal);
   }
 
   /** Replaces the set of topics whose schedules are delivered. */
   assign(targets: Iterable<string>): void {
-    const assigned = new Set(this.#closing === undefined ? targets : []);
+    const assigned = new Set(this.closing.aborted ? [] : targets);
     for (const [target, task] of this.#tasks) {
       if (assigned.has(target)) continue;
       this.#tasks.delete(target);
@@ -73,12 +84,12 @@ export class Scheduler {
     return schedulerMetrics([...this.#tasks.values()], this.#lateness);
   }
 
-  /** Aborts the open transactions, and closes the client. */
-  close(options: CloseOptions = {}): Promise<void> {
-    return (this.#closing ??= this.#close(options));
+  protected currentStatus(): Status {
+    return mostSevereStatus(Array.from(this.#tasks.values(), ({ status }) => status));
   }
 
-  async #close(options: CloseOptions): Promise<void> {
+  /** Aborts the open transactions, and closes the client. */
+  protected async release(options: CloseOptions | undefined): Promise<void> {
     this.assign([]);
     await Promise.all([this.kafka.close(options).catch(() => {}), ...this.#stopping]);
   }

@@ -56,7 +56,7 @@ export async function compaction(fixture: Fixture): Promise<void> {
   await eventually(async () => {
     const { topics } = await target.status('old');
     const states = Object.fromEntries(topics.map(({ name, partitions }) => [name, partitions[0]!.state]));
-    assert.deepEqual(states, { partial: 'copying', replaced: 'copying', restored: 'diverged' });
+    assert.deepEqual(states, { partial: 'running', replaced: 'running', restored: 'diverged' });
   }, WAIT);
   for (const topic of ['partial', 'replaced']) {
     await target.awaitCopy(source, topic);

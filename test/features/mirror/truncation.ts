@@ -40,7 +40,7 @@ export async function truncation(fixture: Fixture): Promise<void> {
     await eventually(async () => {
       const { topics } = await target.status('old');
       const states = Object.fromEntries(topics.map(({ name, partitions }) => [name, partitions[0]!.state]));
-      assert.deepEqual(states, { intact: 'copying', rewritten: 'diverged', shorter: 'diverged' });
+      assert.deepEqual(states, { intact: 'running', rewritten: 'diverged', shorter: 'diverged' });
     }, WAIT);
     await target.awaitCopy(source, 'intact');
     for (const topic of CUT)

@@ -245,7 +245,7 @@ class JobSystem {
       'rival-scheduler': async () => {
         this.#rival?.kill();
         this.#rival = world.spawn('scheduler');
-        const logger = { info: () => {}, warn: () => {} };
+        const logger = { info: () => {}, warn: () => {}, error: () => {} };
         new Scheduler({ connection: this.#rival.connectOptions, logger }).assign([mails.name]);
       },
       'suspend-rival': async () => {

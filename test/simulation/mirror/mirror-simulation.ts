@@ -141,9 +141,9 @@ class MirrorSystem {
   async #compare(): Promise<{ readonly copies: Logs; readonly sources: Logs }> {
     const [copies, sources] = [await this.#target.readLogs(), await this.#source.readLogs()];
     for (const { name: topic, partitions } of (await this.#target.status()).topics)
-      for (const { partition, state, problem } of partitions) {
+      for (const { partition, state, reason } of partitions) {
         if (STOPPED_STATES.has(state))
-          throw new Error(`a partition is ${state} without a cause: ${topic}-${partition}: ${problem}`);
+          throw new Error(`a partition is ${state} without a cause: ${topic}-${partition}: ${reason}`);
         const copy = copies.get(partitionKey({ topic, partition }));
         if (copy !== undefined) checkPrefix(copy, sources.get(partitionKey(copy))!);
       }
@@ -167,7 +167,7 @@ class MirrorSystem {
         notices.flatMap(({ isBlocking, message }) => (isBlocking ? `a notice remains: ${message}` : []))[0] ??
         topics
           .flatMap(({ partitions }) => partitions)
-          .flatMap(({ state }) => (state === 'copying' ? [] : `a partition remains ${state}`))[0]
+          .flatMap(({ state }) => (state === 'running' ? [] : `a partition remains ${state}`))[0]
       );
     });
   }

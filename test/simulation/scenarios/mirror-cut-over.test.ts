@@ -153,7 +153,7 @@ test('copies at the rate limit, and at full speed once an update has removed it'
     await world.sleep(10 * SECOND);
     const { length } = await readValues(target);
     assert(length >= 17 && length <= 24, `${length} records were copied`);
-    assert.equal(await readState(target), 'copying');
+    assert.equal(await readState(target), 'running');
     await target.alter('update', {
       definition: { ...(await target.status()).definition, maxBytesPerSecond: 0 },
     });

@@ -225,7 +225,7 @@ test('delivers a scheduled record once, and on the standby only after its promot
     await producer.send('orders', { value: 'early', deliverAt: world.clock.now() + 10 * SECOND });
     await producer.send('orders', { value: 'late', deliverAt: world.clock.now() + MINUTE });
     await target.follow(source, { standby: true });
-    await expectSoon(() => readState(target), 'copying');
+    await expectSoon(() => readState(target), 'running');
     await world.sleep(2 * SECOND);
     target.setLink(source, 'partition');
     await world.sleep(15 * SECOND);

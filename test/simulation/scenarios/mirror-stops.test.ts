@@ -37,7 +37,7 @@ for (const [condition, movesLeader, rewritten, problem] of [
       await send(source, rewritten);
       target.setLink(source, 'heal');
       await expectSoon(() => readState(target), 'diverged');
-      assert.match((await target.status()).topics[0]!.partitions[0]!.problem!, problem);
+      assert.match((await target.status()).topics[0]!.partitions[0]!.reason!, problem);
       assert.deepEqual(await readValues(target), ['a', 'b', 'c']);
       assert(listBlocking(await target.alter('promote')).includes('not-copied'));
     }));
@@ -45,7 +45,7 @@ for (const [condition, movesLeader, rewritten, problem] of [
 for (const [change, lost, rewritten, compacted, state] of [
   ['some of the last copied offsets', 'defg', 'xyyyyz', 'abcxyz', 'diverged'],
   ['all lost offsets', 'd', 'xxyz', 'abcxyz', 'diverged'],
-  ['all lost offsets, and replaced their keys', 'd', 'xxdz', 'abcxdz', 'copying'],
+  ['all lost offsets, and replaced their keys', 'd', 'xxdz', 'abcxdz', 'running'],
 ] as const)
   for (const idempotent of [false, true])
     test(`is ${state} after a restored source has compacted ${change} (idempotent: ${idempotent})`, () =>
@@ -63,7 +63,7 @@ for (const [change, lost, rewritten, compacted, state] of [
         await expectSoon(() => readKeys(source), compacted);
         await target.brokers.start(0);
         await expectSoon(() => readState(target, 'state'), state);
-        await expectSoon(() => readKeys(target), state === 'copying' ? compacted : `abc${lost}`);
+        await expectSoon(() => readKeys(target), state === 'running' ? compacted : `abc${lost}`);
       }));
 
 test('does not keep raising the leader epochs after a restore has made a cycle of mirrors', () =>
@@ -96,7 +96,7 @@ test('keeps the copy of a topic that the source deletes and recreates, until the
     await expectSoon(() => readState(target), 'recreated');
     assert.deepEqual(await readValues(target), ['a']);
     await target.kafka.admin.topics.delete('orders');
-    await expectSoon(() => readState(target), 'copying');
+    await expectSoon(() => readState(target), 'running');
     await expectSoon(() => readValues(target), ['x', 'y']);
   }));
 
@@ -154,6 +154,6 @@ test('continues after a long outage in which the source has only replaced the la
     await expectSoon(() => readKeys(source), 'abc');
     await world.skip(DAY + MINUTE, DAY / 2);
     await target.brokers.start(0);
-    await expectSoon(() => readState(target, 'state'), 'copying');
+    await expectSoon(() => readState(target, 'state'), 'running');
     await expectSoon(() => readKeys(target), 'abc');
   }));

@@ -275,12 +275,12 @@ test('an open transaction that hides schedules is reported, and they are deliver
         await tx.cancelSchedule('mails', 'other');
         await producer.send('mails', { value: 'hidden', delay: 0 });
         await world.sleep(50 * SECOND);
-        assert.match((await describeScheduledTopics(kafka, call))[0]!.problem!, /open transaction/);
+        assert.match((await describeScheduledTopics(kafka, call))[0]!.reason!, /open transaction/);
         await assert.rejects(listSchedules(kafka, 'mails', 10, call), /open transaction/);
       });
     await world.sleep(2 * MINUTE);
     assert.deepEqual(values(), ['first', 'hidden']);
-    assert.equal((await describeScheduledTopics(kafka, call))[0]!.problem, null);
+    assert.equal((await describeScheduledTopics(kafka, call))[0]!.reason, null);
   }));
 
 test('the schedules of many topics are on time within a small connection limit', () =>
@@ -314,7 +314,7 @@ for (const engine of ENGINES)
         signal: new AbortController().signal,
         timeout: MINUTE,
       });
-      assert.partialDeepStrictEqual(described, { pending: 0, failed: 0, problem: null });
+      assert.partialDeepStrictEqual(described, { pending: 0, failed: 0, state: 'running' });
     }));
 
 test('delivers each schedule of a batch once if the reader pauses within that batch', () =>
@@ -410,7 +410,7 @@ test('the due records of an unavailable partition do not hold back the others, a
       signal: new AbortController().signal,
       timeout: MINUTE,
     });
-    assert.match(described!.problem!, /unavailable: 0/);
+    assert.match(described!.reason!, /unavailable: 0/);
     repair();
     await world.sleep(5 * MINUTE);
     assert.deepEqual(

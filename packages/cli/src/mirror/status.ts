@@ -142,15 +142,15 @@ const partitionTable = (topics: readonly TopicStatus[]) => ({
 
 /** Returns one line for each distinct problem of the topic's partitions. */
 function listProblems({ name, partitions }: TopicStatus): string[] {
-  const failing = partitions.filter(({ problem }) => problem !== null);
+  const failing = partitions.filter(({ reason }) => reason !== null);
   return Array.from(
-    Map.groupBy(failing, ({ problem }) => problem),
-    ([problem, affected]) => {
+    Map.groupBy(failing, ({ reason }) => reason),
+    ([reason, affected]) => {
       const subject =
         affected.length === 1
           ? `${name}-${affected[0]!.partition}`
           : `${name} (${affected.length} partitions)`;
-      return escapeControlChars(`[${affected[0]!.state}] ${subject}: ${problem}`);
+      return escapeControlChars(`[${affected[0]!.state}] ${subject}: ${reason}`);
     },
   );
 }

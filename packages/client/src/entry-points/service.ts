@@ -14,7 +14,10 @@ export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '
 export type { RawRecord } from '../consumer/record-source.ts';
 export { deadLetterRecord } from '../consumer/run/dead-letter.ts';
 export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
+export { BaseService } from '../diagnostics/service.ts';
+export { mostSevereStatus } from '../diagnostics/status.ts';
 export { OUTBOX_PREFIX, parseOutboxMessage } from '../outbox/outbox-message.ts';
 export { partitionForKey } from '../producer/partitioner.ts';
 export { serializeHeaders } from '../producer/record-serialization.ts';
 export { withAbort } from '../producer/send-many.ts';
+export { SupervisedLoop } from '../service/supervised-loop.ts';

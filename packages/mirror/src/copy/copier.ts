@@ -7,13 +7,14 @@
 // Invariants:
 // - A partition is fetched only from the cluster and the topic id that its copy came from.
 // - A stop is stored in the metadata, so that a restart or another leader does not resume the partition.
+import type { Logger } from '@moldau/client';
 import { CooperativeScheduler, forEachConcurrent, partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode, errorName, uuidFromString } from '@moldau/protocol';
 import { MirrorError, type MirrorTarget, type PartitionStop } from '@moldau/protocol/mirror';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import type { PartitionStatus } from '../admin.ts';
 import { type Comparison, LogComparer } from '../compare/log-comparer.ts';
-import { describeError, type MirrorLogger } from '../finding.ts';
+import { describeError } from '../finding.ts';
 import type { PartitionLeader, ReadLog, Site, SiteMetadata } from '../site/site.ts';
 import { BrokerFetcher } from './broker-fetcher.ts';
 import { PartitionCopy } from './partition-copy.ts';
@@ -32,7 +33,7 @@ export interface CopierContext {
   readonly local: Site;
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: MirrorLogger;
+  readonly logger: Logger;
   /** @throws MirrorError if the connection config cannot be decrypted */
   readonly openSource: () => Promise<Site>;
 }
@@ -246,31 +247,31 @@ export class Copier {
     const { mirrors, mirroredTopics } = this.#context.target.image;
     const expected = mirrors.get(this.#context.name)?.sourceClusterId;
     if (clusterId !== expected)
-      return () => ({ state: 'retrying', problem: otherClusterMessage(clusterId, expected) });
+      return () => ({ state: 'stalled', reason: otherClusterMessage(clusterId, expected) });
     const {
       errorCode = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
       id = '',
       partitions = [],
     } = topics.get(name) ?? {};
     if (errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-      return () => ({ state: 'deleted', problem: 'The source has deleted the topic. The copy is kept.' });
+      return () => ({ state: 'deleted', reason: 'The source has deleted the topic. The copy is kept.' });
     if (errorCode !== ErrorCode.NONE)
       return () => ({
-        state: 'retrying',
-        problem: `The source reports ${errorName(errorCode)} for the topic.`,
+        state: 'stalled',
+        reason: `The source reports ${errorName(errorCode)} for the topic.`,
       });
     if (id !== mirroredTopics.get(name)?.sourceId) {
-      const problem =
+      const reason =
         'The source has recreated the topic. To copy the new topic, delete the old one on this cluster.';
-      return () => ({ state: 'recreated', problem });
+      return () => ({ state: 'recreated', reason });
     }
     const topicId = uuidFromString(id);
     return (partition) => {
       const found = partitions[partition];
-      if (found === undefined) return { state: 'deleted', problem: 'The source has no such partition.' };
+      if (found === undefined) return { state: 'deleted', reason: 'The source has no such partition.' };
       if (found.leader >= 0) return { ...found, topicId };
       this.#requestRouting();
-      return { state: 'retrying', problem: 'The partition has no leader in the source.' };
+      return { state: 'stalled', reason: 'The partition has no leader in the source.' };
     };
   }
 

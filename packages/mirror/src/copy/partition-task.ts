@@ -19,7 +19,7 @@ const FRESH_MS = 2000;
 /** Where the source has a partition, or why it has none. */
 export type Route =
   | (PartitionLeader & { readonly topicId: Uint8Array })
-  | { readonly state: PartitionState; readonly problem: string };
+  | { readonly state: PartitionState; readonly reason: string };
 
 export class PartitionTask {
   readonly copy: PartitionCopy;
@@ -152,15 +152,15 @@ export class PartitionTask {
     return { ...status, ...this.#describeState() };
   }
 
-  #describeState(): { readonly state: PartitionState; readonly problem: string | null } {
+  #describeState(): { readonly state: PartitionState; readonly reason: string | null } {
     const { stop, step, contactMs } = this.copy;
-    const problem = this.problem ?? null;
+    const reason = this.problem ?? null;
     if (this.#sealing !== undefined)
-      return { state: typeof this.#sealing === 'object' ? 'closed' : 'closing', problem };
-    if (stop !== undefined) return { state: stop.reason, problem: stop.message };
-    if (this.#route !== undefined && 'problem' in this.#route) return this.#route;
-    if (problem !== null) return { state: 'retrying', problem };
-    return { state: contactMs === undefined || step === 'comparing' ? 'starting' : 'copying', problem };
+      return { state: typeof this.#sealing === 'object' ? 'closed' : 'closing', reason };
+    if (stop !== undefined) return { state: stop.reason, reason: stop.message };
+    if (this.#route !== undefined && 'reason' in this.#route) return this.#route;
+    if (reason !== null) return { state: 'stalled', reason };
+    return { state: contactMs === undefined || step === 'comparing' ? 'starting' : 'running', reason };
   }
 
   async #followStart(): Promise<void> {

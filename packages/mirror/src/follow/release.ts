@@ -3,11 +3,12 @@
 //   close (stored) -> each leader aborts open transactions -> clamp group offsets -> release (stored)
 //
 // Invariant: a topic becomes writable only after the current leader of each partition has sealed its log.
+import type { Logger } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { MirrorError } from '@moldau/protocol/mirror';
 import { describeMirroredTopics, type TopicStatus } from '../admin.ts';
-import { describeError, finding, type Finding, type MirrorLogger } from '../finding.ts';
+import { describeError, finding, type Finding } from '../finding.ts';
 import { listMirroredTopics, type LocalContext } from './follow-context.ts';
 import { renewGroupOffsets } from './group-offsets.ts';
 
@@ -24,7 +25,7 @@ const MAX_WAIT_MS = 30_000;
  */
 export async function releaseClosingTopics(
   context: LocalContext,
-  logger: MirrorLogger,
+  logger: Logger,
   renewed: ReadonlySet<string> = new Set(),
 ): Promise<{ readonly topics: readonly TopicStatus[]; readonly findings: readonly Finding[] }> {
   const { target, mirror, clock, call } = context;
@@ -77,7 +78,7 @@ async function readSealedTopics(
       for (const [index, { leaderEpoch }] of target.image.topics.get(name)!.partitions.entries()) {
         const partition = reported.get(name)?.partitions[index];
         if (partition?.state === 'closed' && partition.leaderEpoch >= leaderEpoch) continue;
-        const reason = partition?.problem ?? 'Its leader has not sealed it.';
+        const reason = partition?.reason ?? 'Its leader has not sealed it.';
         throw new MirrorError(
           ErrorCode.LEADER_NOT_AVAILABLE,
           `The partition ${name}-${index} is not ready. ${reason}`,

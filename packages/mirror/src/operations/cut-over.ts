@@ -1,7 +1,8 @@
 // What `promote` and `failover` have in common: their input, closing the topics, and their notes about
 // clients.
+import type { Logger } from '@moldau/client';
 import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
-import { finding, type Finding, listSome, type MirrorLogger } from '../finding.ts';
+import { finding, type Finding, listSome } from '../finding.ts';
 import type { LocalContext } from '../follow/follow-context.ts';
 import type { RunningMirror } from '../running-mirror.ts';
 
@@ -10,7 +11,7 @@ export interface CutOver {
   readonly running: RunningMirror;
   /** Returns the context with the current state of the mirror. */
   readonly context: () => LocalContext;
-  readonly logger: MirrorLogger;
+  readonly logger: Logger;
   /** Whether the operation applies to a topic. */
   readonly isSelected: (topic: string) => boolean;
 }

@@ -47,16 +47,16 @@ function listMissing(topics: readonly TopicStatus[], nowMs: number): Finding[] {
   let [lagMs, isAlive] = [-1, false];
   for (const { name: topic, partitions } of topics)
     for (const status of partitions) {
-      const { partition, state, problem, endOffset, sourceEndOffset, contactAgeMs } = status;
+      const { partition, state, reason, endOffset, sourceEndOffset, contactAgeMs } = status;
       const report = (message: string): number =>
         findings.push(finding('missing-records', message, { topic, partition }));
       if (state === 'unknown') report("The partition's leader has not reported how much it has copied.");
-      else if (STOPPED_STATES.has(state)) report(`The copy stopped at offset ${endOffset}. ${problem}`);
+      else if (STOPPED_STATES.has(state)) report(`The copy stopped at offset ${endOffset}. ${reason}`);
       else {
         if (lagRecords(status) > 0)
           report(`The offsets ${endOffset} to ${sourceEndOffset - 1} were not copied.`);
         lagMs = Math.max(lagMs, status.lagMs, contactAgeMs);
-        isAlive ||= state === 'copying' && contactAgeMs <= ALIVE_MS;
+        isAlive ||= state === 'running' && contactAgeMs <= ALIVE_MS;
       }
     }
   if (lagMs >= 0)

@@ -176,7 +176,7 @@ async function awaitCopy(
       const problems = Array.from({ length }, (_, partition) => {
         const {
           state = 'unknown',
-          problem = null,
+          reason = null,
           endOffset = 0,
           contactAgeMs = -1,
         } = partitions[partition] ?? {};
@@ -185,9 +185,9 @@ async function awaitCopy(
         isHopeless ||= STOPPED_STATES.has(state);
         // Without an end offset, an outdated broker of the source has omitted the partition.
         const isVerified =
-          end !== undefined && state === 'copying' && contactAgeMs >= 0 && contactAgeMs <= maxAgeMs;
+          end !== undefined && state === 'running' && contactAgeMs >= 0 && contactAgeMs <= maxAgeMs;
         const message =
-          problem ?? (lag > 0 ? `The copy lacks ${lag} offsets.` : 'The copy is not verified yet.');
+          reason ?? (lag > 0 ? `The copy lacks ${lag} offsets.` : 'The copy is not verified yet.');
         return isVerified && lag <= 0 ? [] : [finding('not-copied', message, { topic, partition })];
       });
       return problems.flat();

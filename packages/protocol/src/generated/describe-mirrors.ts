@@ -104,7 +104,7 @@ export interface DescribedPartition {
   partition: number;
   leaderEpoch: number;
   state: string;
-  problem: string | null;
+  reason: string | null;
   endOffset: number;
   sourceEndOffset: number;
   lagMs: number;
@@ -216,7 +216,7 @@ export function newDescribedPartition(init: Partial<DescribedPartition> = {}): D
     partition: init.partition ?? 0,
     leaderEpoch: init.leaderEpoch ?? 0,
     state: init.state ?? '',
-    problem: init.problem ?? null,
+    reason: init.reason ?? null,
     endOffset: init.endOffset ?? 0,
     sourceEndOffset: init.sourceEndOffset ?? -1,
     lagMs: init.lagMs ?? 0,
@@ -467,7 +467,7 @@ function readDescribedPartition(r: Reader, v: number): DescribedPartition {
     partition: r.int32('partition'),
     leaderEpoch: r.int32('leaderEpoch'),
     state: r.compactString('state'),
-    problem: r.compactNullableString('problem'),
+    reason: r.compactNullableString('reason'),
     endOffset: r.int64('endOffset'),
     sourceEndOffset: r.int64('sourceEndOffset'),
     lagMs: r.int64('lagMs'),
@@ -498,7 +498,7 @@ function writeDescribedPartition(w: Writer, m: DescribedPartition, v: number): v
   w.int32(m.partition, 'partition');
   w.int32(m.leaderEpoch, 'leaderEpoch');
   w.compactString(m.state, 'state');
-  w.compactNullableString(m.problem, 'problem');
+  w.compactNullableString(m.reason, 'reason');
   w.int64(m.endOffset, 'endOffset');
   w.int64(m.sourceEndOffset, 'sourceEndOffset');
   w.int64(m.lagMs, 'lagMs');

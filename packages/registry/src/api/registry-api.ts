@@ -7,6 +7,7 @@
 // - A handler runs only if the caller has the route's operation, or if the route filters its results.
 // - Requests that become ready together share the event loop in time slices, round-robin by client.
 
+import type { Logger } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
 import { AnalyzerBusyError } from '@moldau/schemas/analyzer/analyzer';
 import { InvalidSchemaError } from '@moldau/schemas/language';
@@ -43,9 +44,7 @@ export interface ApiOptions {
   /** The id of the Kafka cluster that has the schemas topic. */
   readonly clusterId: string;
   readonly clock: Pick<Clock, 'monotonic'>;
-  readonly logger: {
-    error(fields: { readonly event: string; readonly [field: string]: unknown }, message: string): void;
-  };
+  readonly logger: Pick<Logger, 'error'>;
   /** Undefined allows everything. */
   readonly authorizer?: Authorizer | undefined;
   readonly audit?: AuditSink | undefined;

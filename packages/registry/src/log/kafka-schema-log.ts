@@ -15,7 +15,7 @@
 //   The leader accepts a new epoch unconditionally.
 // - A log that was paused does not continue past compacted records, because they can include tombstones.
 
-import type { Kafka } from '@moldau/client';
+import type { Kafka, Logger } from '@moldau/client';
 import { backoff, Mutex, sleep } from '@moldau/primitives';
 import { concatRecords } from '@moldau/protocol/records';
 import type { Timer } from '@moldau/runtime';
@@ -53,7 +53,7 @@ export interface SchemaLogOptions {
    * log has not read. The log is then closed. The caller must discard the applied records and open a new log.
    */
   readonly onInvalidated: () => void;
-  readonly logger: { warn(fields: object, message: string): void };
+  readonly logger: Pick<Logger, 'warn'>;
   /** How long an operation may make no progress, in milliseconds. Default: 20,000. */
   readonly timeoutMs?: number;
 }

@@ -9,7 +9,8 @@
 // - All handlers of a server share one state.
 // - If the topic loses schemas, the server does not assign their ids again. Records still refer to them.
 
-import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
+import { connect, type ConnectOptions, type Kafka, type Logger, type Status } from '@moldau/client';
+import { BaseService } from '@moldau/client/service';
 import { HttpError, type NodeHandler } from '@moldau/http';
 import type { MetricFamily } from '@moldau/metrics';
 import type { Clock } from '@moldau/runtime';
@@ -33,8 +34,6 @@ const REQUEST_TIMEOUT_MS = 5000;
 /** Health checks can run every second, and each failed load logs an error. */
 const HEALTH_RETRY_MS = 5000;
 
-type LogMethod = (fields: object, message: string) => void;
-
 interface Actor {
   readonly principal: string;
   readonly clientHost: string;
@@ -55,7 +54,9 @@ export interface RegistryServerOptions {
   readonly clock: Clock;
   /** Default: an analyzer on a worker thread, which a simulation cannot use. */
   readonly analyzer?: SchemaAnalyzer;
-  readonly logger: { readonly info: LogMethod; readonly warn: LogMethod; readonly error: LogMethod };
+  readonly logger: Logger;
+  /** Closes the server when it is aborted. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 interface Loaded {
@@ -64,7 +65,7 @@ interface Loaded {
   readonly api: RegistryApi;
 }
 
-export class RegistryServer {
+export class RegistryServer extends BaseService {
   readonly #options: RegistryServerOptions;
   readonly #kafka: Kafka;
   readonly #analyzer: SchemaAnalyzer;
@@ -75,9 +76,9 @@ export class RegistryServer {
   #usedIds: ReadonlyMap<string, number> = new Map();
   /** Why the latest load failed, and when, in monotonic time. */
   #loadError: { readonly message: string; readonly atMs: number } | undefined;
-  #closing: Promise<void> | undefined;
 
   constructor(options: RegistryServerOptions) {
+    super();
     this.#options = options;
     this.#kafka = connect({
       clientId: 'moldau-schema-registry',
@@ -85,6 +86,7 @@ export class RegistryServer {
       requestTimeout: REQUEST_TIMEOUT_MS,
     });
     this.#analyzer = options.analyzer ?? createWorkerAnalyzer({ clock: options.clock });
+    this.closeWith(options.signal);
   }
 
   /**
@@ -104,8 +106,8 @@ export class RegistryServer {
   findProblem(): string | undefined {
     const error = this.#loadError;
     const isRecent = error !== undefined && this.#options.clock.monotonic() - error.atMs < HEALTH_RETRY_MS;
-    if (isRecent || !this.checkLoaded()) return error?.message;
-    return this.#loaded!.log.isAvailable ? undefined : `The topic ${this.#options.topic} cannot be read.`;
+    if (!isRecent) this.checkLoaded();
+    return this.status.reason;
   }
 
   /**
@@ -148,12 +150,16 @@ export class RegistryServer {
     );
   }
 
-  /** Fails the requests in progress. Later requests get the status 503. */
-  close(): Promise<void> {
-    return (this.#closing ??= this.#close());
+  protected currentStatus(): Status {
+    if (this.#loaded?.log.isAvailable === true) return { state: 'running' };
+    if (this.#loaded !== undefined)
+      return { state: 'stalled', reason: `The topic ${this.#options.topic} cannot be read.` };
+    if (this.#loadError !== undefined) return { state: 'stalled', reason: this.#loadError.message };
+    return { state: this.#loading === undefined ? 'idle' : 'starting' };
   }
 
-  async #close(): Promise<void> {
+  /** Fails the requests in progress. Later requests get the status 503. */
+  protected async release(): Promise<void> {
     const loading = this.#loading;
     const closingLog = this.#loaded?.log.close();
     this.#loaded = undefined;
@@ -161,10 +167,10 @@ export class RegistryServer {
   }
 
   #load(): Promise<Loaded> {
-    if (this.#closing !== undefined) return Promise.reject(shuttingDownError());
+    if (this.closing.aborted) return Promise.reject(shuttingDownError());
     this.#loading ??= this.#open().catch((err: unknown) => {
       this.#loading = undefined;
-      if (this.#closing !== undefined) throw shuttingDownError();
+      if (this.closing.aborted) throw shuttingDownError();
       this.#loadError = { message: (err as Error).message, atMs: this.#options.clock.monotonic() };
       if (!(err instanceof LogUnavailableError)) throw err;
       this.#options.logger.error(
@@ -197,7 +203,7 @@ export class RegistryServer {
     });
     try {
       if (this.#usedIds.size > 0) await log.update(() => reserveIds(state, this.#usedIds));
-      if (this.#closing !== undefined) throw shuttingDownError();
+      if (this.closing.aborted) throw shuttingDownError();
     } catch (error) {
       await log.close();
       throw error;

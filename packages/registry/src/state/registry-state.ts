@@ -7,6 +7,7 @@
 // - A context's highest id never decreases.
 // - Compaction does not change the state that results from the records that our decisions write.
 
+import type { Logger } from '@moldau/client';
 import type { ApplyRecord, LogRecord } from '../log/schema-log.ts';
 import { ForeignIndex } from './foreign-index.ts';
 import { ListMap } from './list-map.ts';
@@ -20,10 +21,6 @@ const ENTRY_OVERHEAD_BYTES = 600;
 const VALUE_BYTES = 80;
 /** Further skipped records are only counted, so that a topic with other data cannot flood the log. */
 const MAX_LOGGED_SKIPS = 100;
-
-export interface StateLogger {
-  warn(fields: { readonly event: string; readonly [field: string]: unknown }, message: string): void;
-}
 
 export interface StateCounts {
   /** The numbers of subjects, ids and versions include soft-deleted ones. */
@@ -52,7 +49,7 @@ interface Context {
 
 export class RegistryState {
   readonly foreign = new ForeignIndex();
-  readonly #logger: StateLogger;
+  readonly #logger: Pick<Logger, 'warn'>;
   /** Each list is sorted by version. */
   readonly #bySubject = new ListMap<string, Entry>();
   /** Keyed by both the GUID and the fingerprint. */
@@ -74,7 +71,7 @@ export class RegistryState {
   #bytes = 0;
   #skippedRecords = 0;
 
-  constructor(logger: StateLogger) {
+  constructor(logger: Pick<Logger, 'warn'>) {
     this.#logger = logger;
   }
 

@@ -1,11 +1,11 @@
 // `@moldau/registry/validation`: creates the SchemaValidator of a broker process. See
 // docs/internals/schema-validation.md.
 
-import { connect, type ConnectOptions } from '@moldau/client';
+import { connect, type ConnectOptions, type Logger } from '@moldau/client';
 import type { SchemaValidator } from '@moldau/protocol/records/schema-validator';
 import { createWorkerAnalyzer } from '@moldau/schemas/analyzer/worker-analyzer';
 import { openSchemaLog } from '../log/kafka-schema-log.ts';
-import { RegistryState, type StateLogger } from '../state/registry-state.ts';
+import { RegistryState } from '../state/registry-state.ts';
 import { createPayloadWorker } from './payload-checker.ts';
 import { RegistryValidator } from './registry-validator.ts';
 
@@ -16,7 +16,7 @@ export interface SchemaValidatorOptions {
   readonly topic: string;
   /** The maximum number of shared threads that decode payloads. At least one is used. */
   readonly workerThreads: number;
-  readonly logger: StateLogger;
+  readonly logger: Pick<Logger, 'warn'>;
 }
 
 /** The validator reads the topic when it receives its first batch, and starts threads when it needs them. */

@@ -4,7 +4,7 @@
 // Invariant: `deliverNow` never revives a schedule that was delivered, canceled or replaced meanwhile. It
 // checks its write as a delivery does (see delivery/deliver.ts).
 
-import { type Kafka, KafkaError } from '@moldau/client';
+import { type Kafka, KafkaError, type State } from '@moldau/client';
 import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
 import {
   decodeSchedule,
@@ -59,8 +59,10 @@ export interface ScheduledTopic {
   readonly failed: number | null;
   /** When the first pending schedule is due, in ms since the Unix epoch. Null if there is none. */
   readonly nextDueMs: number | null;
-  /** Why the scheduler cannot deliver. */
-  readonly problem: string | null;
+  /** `starting` means that no scheduler has reported yet. */
+  readonly state: Extract<State, 'starting' | 'running' | 'stalled'>;
+  /** Why the scheduler is `stalled`. */
+  readonly reason: string | null;
 }
 
 export interface ListedSchedule {
@@ -99,15 +101,17 @@ export async function describeScheduledTopics(kafka: Kafka, call: CallOptions): 
     const dueMs = checkpoint?.floor.point.dueMs ?? END_OF_TIME.dueMs;
     const isBehind =
       (checkpoint?.floor.endOffset ?? Infinity) < Math.min(recent.get(name) ?? Infinity, ends.get(name) ?? 0);
+    const reason =
+      checkpoint?.problem ??
+      (isBehind ? 'No scheduler has read the latest schedules. Start one, or see its log.' : null);
     return {
       topic,
       pending: checkpoint?.pending ?? null,
       isExact: checkpoint?.isExact ?? true,
       failed: checkpoint?.failed ?? null,
       nextDueMs: dueMs === END_OF_TIME.dueMs ? null : dueMs,
-      problem:
-        checkpoint?.problem ??
-        (isBehind ? 'No scheduler has read the latest schedules. Start one, or see its log.' : null),
+      state: reason === null ? (checkpoint === undefined ? 'starting' : 'running') : 'stalled',
+      reason,
     };
   });
 }

@@ -9,13 +9,14 @@
 // Each loop retries its own errors with a backoff. If the topic must be read again, a new session starts.
 //
 // Invariants:
-// - The task never ends by itself. While it cannot work, `status.problem` says why.
+// - The task never ends by itself. While it cannot work, its status is `stalled`.
 // - A record that the target rejects is marked as failed, and does not delay the records after it.
 // - An unavailable partition delays the other partitions for a bounded time.
 // - No timer is longer than MAX_SLEEP_MS, so a jump of the wall clock is noticed in that time.
 
-import type { Kafka } from '@moldau/client';
-import { backoff, type Mutex, sleep } from '@moldau/primitives';
+import type { Kafka, Logger, Status } from '@moldau/client';
+import { mostSevereStatus, SupervisedLoop } from '@moldau/client/service';
+import { type Mutex, sleep } from '@moldau/primitives';
 import { findScheduleConfigError, scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { Clock } from '@moldau/runtime';
 import { type Checkpoint, readCheckpoints, writeCheckpoint } from '../log/checkpoint.ts';
@@ -41,16 +42,11 @@ const CHECKPOINT_RENEWAL_MS = 3_600_000;
 /** A problem is logged after this many consecutive failures. A failover causes fewer. */
 const LOGGED_FAILURES = 5;
 
-export interface SchedulerLogger {
-  info(fields: object, message: string): void;
-  warn(fields: object, message: string): void;
-}
-
 export interface TaskContext {
   readonly kafka: Kafka;
   /** The clock by which schedules are due. */
   readonly clock: Clock;
-  readonly logger: SchedulerLogger;
+  readonly logger: Logger;
   /** Held while a schedule is in memory that is too large for the window. */
   readonly largeDeliveries: Mutex;
   /** Resolves when the client's metadata is recent, or has been awaited for long enough. */
@@ -63,14 +59,13 @@ export interface TaskContext {
   onDelivered(latenessMs: number): void;
 }
 
-export interface TaskStatus {
+export type TaskStatus = Status & {
   /** Undefined while the task reads the topic at its start. */
   readonly pending: number | undefined;
   readonly failed: number | undefined;
   /** For how long the first pending schedule has been due, in ms. */
   readonly overdueMs: number;
-  readonly problem: string | undefined;
-}
+};
 
 interface Session {
   readonly reader: ScheduleReader;
@@ -79,7 +74,7 @@ interface Session {
   readonly awaited: Map<number, number>;
 }
 
-type Loop = 'session' | 'follow' | 'refill' | 'deliver' | 'watch' | 'checkpoint';
+type Step = 'session' | 'follow' | 'refill' | 'deliver' | 'watch' | 'checkpoint';
 
 export class ScheduleTask {
   readonly target: string;
@@ -90,8 +85,9 @@ export class ScheduleTask {
   readonly #monitor: TargetMonitor;
   readonly #producer: DeliveryProducer;
   readonly #stopping = new AbortController();
-  readonly #problems = new Map<Loop, string>();
-  /** Each is called after every change of the window, the position or the problems. */
+  /** The loop that runs the sessions, and the loops of the current session. */
+  readonly #loops = new Map<Step, SupervisedLoop>();
+  /** Each is called after every change of the window, the position or the status. */
   readonly #watchers = new Set<() => void>();
   readonly #ended: Promise<void>;
   #reader: ScheduleReader | undefined;
@@ -111,12 +107,9 @@ export class ScheduleTask {
     const reader = this.#reader?.isLoaded === true ? this.#reader : undefined;
     const { pending, failed } = reader?.describe() ?? {};
     const overdueMs = Math.max(0, this.#context.clock.now() - (reader?.nextDueMs ?? Infinity));
-    return {
-      pending,
-      failed,
-      overdueMs,
-      problem: this.#problems.values().next().value ?? this.#reader?.problem,
-    };
+    const reason = this.#findStall([...this.#loops.keys()]);
+    if (reason !== undefined) return { state: 'stalled', reason, pending, failed, overdueMs };
+    return { state: reader === undefined ? 'starting' : 'running', pending, failed, overdueMs };
   }
 
   /** Returns whether the task has read up to `offset`, and has delivered everything that is due. */
@@ -142,7 +135,7 @@ export class ScheduleTask {
   }
 
   async #run(): Promise<void> {
-    await this.#repeat('session', this.#stopping.signal, () => this.#runSession());
+    await this.#createLoop('session', this.#stopping.signal).repeat(() => this.#runSession());
     await this.#producer.close();
   }
 
@@ -160,8 +153,8 @@ export class ScheduleTask {
     const reader = (this.#reader = new ScheduleReader(kafka, log, floor, () => this.#context.maxBytes()));
     const session: Session = { reader, signal, awaited: new Map() };
     let written: { readonly text: string; readonly atMs: number } | undefined;
-    this.#problems.clear();
-    const steps: [Loop, () => Promise<void>][] = [
+    this.#loops.get('session')!.reportProgress();
+    const steps: [Step, () => Promise<void>][] = [
       ['follow', () => reader.follow()],
       ['refill', () => this.#refill(session)],
       ['deliver', () => this.#deliverNext(session)],
@@ -169,10 +162,13 @@ export class ScheduleTask {
       ['checkpoint', async () => void (written = await this.#checkpoint(session, written))],
     ];
     await Promise.all(
-      steps.map(([loop, step]) =>
-        this.#repeat(loop, signal, step).catch((error: unknown) => ended.abort(error)),
+      steps.map(([step, work]) =>
+        this.#createLoop(step, signal)
+          .repeat(work)
+          .catch((error: unknown) => ended.abort(error)),
       ),
     );
+    for (const [step] of steps) this.#loops.delete(step);
     this.#reader = undefined;
     reader.window.clear();
     if (this.#stopping.signal.aborted) return;
@@ -184,34 +180,35 @@ export class ScheduleTask {
     );
   }
 
-  /** @throws StalePositionError if `step` does */
-  async #repeat(loop: Loop, signal: AbortSignal, step: () => Promise<void>): Promise<void> {
+  /** A StalePositionError ends the loops of a session. */
+  #createLoop(step: Step, signal: AbortSignal): SupervisedLoop {
     const { kafka, logger } = this.#context;
     const { clock, random } = kafka.cluster;
-    for (let failures = 0; !signal.aborted;) {
-      try {
-        await step();
-        if (failures >= LOGGED_FAILURES)
-          logger.info(
-            { event: 'scheduler.recovered', topic: this.target, step: loop },
-            'scheduler has recovered',
-          );
-        failures = 0;
-        this.#problems.delete(loop);
-        this.#notify();
-      } catch (error) {
-        if (signal.aborted) return;
-        if (error instanceof StalePositionError && loop !== 'session') throw error;
-        this.#problems.set(loop, error instanceof Error ? error.message : String(error));
-        this.#notify();
-        if (++failures === LOGGED_FAILURES)
-          logger.warn(
-            { event: 'scheduler.stalled', topic: this.target, step: loop, err: error },
-            'scheduler cannot make progress, will retry',
-          );
-        await sleep(clock, backoff(RETRY_BACKOFF, failures, random), signal);
-      }
-    }
+    const topic = this.target;
+    const loop = new SupervisedLoop({
+      clock,
+      random,
+      signal,
+      backoff: RETRY_BACKOFF,
+      retryIf: (error) => step === 'session' || !(error instanceof StalePositionError),
+      reportAfter: LOGGED_FAILURES,
+      onStalled: (_, err) =>
+        logger.warn(
+          { event: 'scheduler.stalled', topic, step, err },
+          'scheduler cannot make progress, will retry',
+        ),
+      onRecovered: () =>
+        logger.info({ event: 'scheduler.recovered', topic, step }, 'scheduler has recovered'),
+      onAttempt: () => this.#notify(),
+    });
+    this.#loops.set(step, loop);
+    return loop;
+  }
+
+  /** Returns why one of the steps or the reader makes no progress, if that is the case. */
+  #findStall(steps: readonly Step[]): string | undefined {
+    const statuses = steps.map((step) => this.#loops.get(step)!.status);
+    return mostSevereStatus(statuses).reason ?? this.#reader?.problem;
   }
 
   /** On Apache Kafka, a producer can have auto-created the topic with the broker's defaults. */
@@ -244,7 +241,8 @@ export class ScheduleTask {
     const { reader, signal } = session;
     const dueMs = (): number => (reader.isLoaded ? (reader.window.first?.dueMs ?? Infinity) : Infinity);
     // A problem ends when the schedules that had it are canceled.
-    if (dueMs() > this.#context.clock.now() && this.#problems.has('deliver')) return;
+    const isStalled = this.#loops.get('deliver')!.status.state === 'stalled';
+    if (isStalled && dueMs() > this.#context.clock.now()) return;
     if (!(await this.#waitForTime(dueMs, signal))) return;
     const batch = reader.window.findDue(this.#context.clock.now(), this.#batchRecords, MAX_BATCH_BYTES);
     const [first] = batch;
@@ -369,9 +367,8 @@ export class ScheduleTask {
     const { kafka } = this.#context;
     const { clock } = kafka.cluster;
     const describe = (): Checkpoint => {
-      const problem =
-        [...this.#problems].find(([loop]) => loop !== 'checkpoint')?.[1] ?? reader.problem ?? null;
-      return { ...reader.describe(), problem };
+      const steps = [...this.#loops.keys()].filter((step) => step !== 'checkpoint');
+      return { ...reader.describe(), problem: this.#findStall(steps) ?? null };
     };
     const hasChanged = (): boolean => reader.isLoaded && JSON.stringify(describe()) !== written?.text;
     if (written !== undefined)

@@ -95,7 +95,7 @@ const plannedSwitch = defineProcedure({
     await assertPrints(standby, 'moldau mirror status from-host-1', /^_schedules[^]*^_schemas[^]*^drill-1 /m);
     assert.match(
       await standby.run(blocks.status),
-      /^from-host-1 +following .* 0$[^]*^orders +0 +copying +3 +3 /m,
+      /^from-host-1 +following .* 0$[^]*^orders +0 +running +3 +3 /m,
     );
     assert.match(await standby.run(blocks.inspect), /^one\ntwo\nthree\n[^]*still responding/);
     await standby.run(blocks.drill.commands[0]!, CONFIRM);
@@ -189,22 +189,22 @@ const problems = defineProcedure({
       eventually(async () => assert.match(await standby.run(block, named), expected), POLLING);
     await standby.run(blocks.raiseLimit, named);
     await primary.sh('systemctl stop moldau; cp -a /var/lib/moldau backup');
-    await assertShows(blocks.lagging, /^\[retrying\] orders-0: /m);
+    await assertShows(blocks.lagging, /^\[stalled\] orders-0: /m);
     await site.restartBroker(primary);
     await application.produce('four');
-    await assertShows(blocks.stopped, /^orders +0 +copying +4 /m);
+    await assertShows(blocks.stopped, /^orders +0 +running +4 /m);
 
     await primary.sh('systemctl stop moldau; rm -r /var/lib/moldau; cp -a backup /var/lib/moldau');
     await site.restartBroker(primary);
     await assertShows(blocks.stopped, /^\[diverged\] orders-0: /m);
     assert.match(await standby.sh('moldau consume orders --exit'), /four/);
     await standby.run(blocks.copyAgain, CONFIRM);
-    await assertShows(blocks.stopped, /^orders +0 +copying +3 /m);
+    await assertShows(blocks.stopped, /^orders +0 +running +3 /m);
 
     for (const host of [standby, primary]) await host.sh('moldau topics create audit');
     await assertShows(blocks.incomplete, /^\[topic-skipped\] audit: /m);
     await standby.sh('moldau topics delete audit --yes');
-    await assertShows(blocks.incomplete, /^audit +1 +copying /m);
+    await assertShows(blocks.incomplete, /^audit +1 +running /m);
     await primary.sh('moldau topics delete audit --yes');
     await assertShows(blocks.stopped, /^\[deleted\] audit-0: /m);
     await standby.sh(

@@ -41,7 +41,8 @@ export const ScheduledTopic = z
     isExact: z.boolean().describe('False if `pending` is an estimate.'),
     failed: count,
     nextDueMs: z.number().nullable().describe('Milliseconds since the Unix epoch.'),
-    problem: z.string().nullable().describe('Why the scheduler cannot deliver.'),
+    state: z.enum(['starting', 'running', 'stalled']).describe('`starting` until a scheduler has reported.'),
+    reason: z.string().nullable().describe('Why the scheduler is stalled.'),
   })
   .openapi('ScheduledTopic');
 export type ScheduledTopic = z.infer<typeof ScheduledTopic>;

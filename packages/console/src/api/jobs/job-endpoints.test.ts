@@ -55,7 +55,7 @@ test('schedules records, lists them by time, cancels one and delivers another no
   }
   await eventually(async () => {
     const { body } = await api.request<ScheduledTopic[]>('GET', '/schedules');
-    assert.partialDeepStrictEqual(body, [{ topic: 'mails', pending: 1, failed: 0, problem: null }]);
+    assert.partialDeepStrictEqual(body, [{ topic: 'mails', pending: 1, failed: 0, state: 'running' }]);
   });
 });
 

@@ -43,10 +43,10 @@ export const MirroredTopic = z
     states: z
       .array(
         z.object({
-          state: z.string().describe('Such as `copying`, `retrying` or `diverged`.'),
+          state: z.string().describe('Such as `running`, `stalled` or `diverged`.'),
           isStopped: z.boolean(),
           partitions: z.array(z.number().int()),
-          problem: z.string().nullable().describe('The problem of the first of these partitions.'),
+          reason: z.string().nullable().describe('Why the first of these partitions is in this state.'),
         }),
       )
       .describe("The topic's partitions, grouped by their state."),

@@ -73,7 +73,7 @@ test('shows the states of all partitions and the notices, and marks only read-on
     const { items } = await get<ListPage<MirroredTopic>>('/mirrors/old/topics');
     assert.partialDeepStrictEqual(items, [
       { name: 'mails', lagMs: null, states: [{ state: 'deleted', isStopped: true, partitions: [0] }] },
-      { name: 'orders', lagRecords: 0, states: [{ state: 'copying', partitions: [0, 1], problem: null }] },
+      { name: 'orders', lagRecords: 0, states: [{ state: 'running', partitions: [0, 1], reason: null }] },
     ]);
   });
   const notices = [{ kind: 'config-skipped', isBlocking: false, topic: 'orders' }];

@@ -96,7 +96,7 @@ function toTopic({ name, partitions }: TopicStatus): MirroredTopic {
       state,
       isStopped: STOPPED_STATES.has(state),
       partitions: inState.map(({ partition }) => partition),
-      problem: inState[0]!.problem,
+      reason: inState[0]!.reason,
     }),
   );
   return { name, ...measureProgress(partitions), states };

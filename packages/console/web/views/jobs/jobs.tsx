@@ -175,9 +175,9 @@ function Overview() {
   );
 }
 
-function SchedulerState({ pending, nextDueMs, problem }: ScheduledTopic) {
+function SchedulerState({ state, nextDueMs, reason }: ScheduledTopic) {
   const lateMs = Date.now() - (nextDueMs ?? Infinity);
-  if (problem !== null || pending === null) return <Text size="sm">{problem ?? t.unknown}</Text>;
+  if (state !== 'running') return <Text size="sm">{reason ?? t.unknown}</Text>;
   if (lateMs > LATE_AFTER_MS) return <Badge color="red">{t.late(formatDuration(lateMs))}</Badge>;
   return <Badge color="green">{t.working}</Badge>;
 }

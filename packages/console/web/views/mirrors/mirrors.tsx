@@ -40,8 +40,8 @@ const t = defineMessages({
       'failed-over': 'Failed over',
       unknown: 'Unknown',
       starting: 'Starting',
-      copying: 'Copying',
-      retrying: 'Retrying',
+      running: 'Running',
+      stalled: 'Stalled',
       diverged: 'Diverged',
       expired: 'Expired',
       recreated: 'Recreated',
@@ -78,8 +78,8 @@ const t = defineMessages({
       'failed-over': '장애 조치됨',
       unknown: '알 수 없음',
       starting: '시작 중',
-      copying: '복사 중',
-      retrying: '재시도 중',
+      running: '실행 중',
+      stalled: '정체됨',
       diverged: '원본과 달라짐',
       expired: '만료됨',
       recreated: '다시 생성됨',
@@ -93,8 +93,8 @@ const t = defineMessages({
 const STATE_NAMES: Readonly<Record<string, string>> = t.states;
 const STATE_COLORS: Readonly<Record<string, string>> = {
   following: 'green',
-  copying: 'green',
-  retrying: 'yellow',
+  running: 'green',
+  stalled: 'yellow',
 };
 const MAX_NOTICES = 5;
 
@@ -196,14 +196,14 @@ function MirrorState({ state, stoppedPartitions, notices }: Mirror) {
 function PartitionStates({ states }: MirroredTopic) {
   return (
     <Stack gap={4} align="flex-start">
-      {states.map(({ state, isStopped, partitions, problem }) => (
+      {states.map(({ state, isStopped, partitions, reason }) => (
         <div key={state}>
           <Badge color={isStopped ? 'red' : (STATE_COLORS[state] ?? 'gray')}>
             {STATE_NAMES[state] ?? state}: {formatCount(partitions.length)}
           </Badge>
-          {problem !== null && (
+          {reason !== null && (
             <Text c="dimmed" size="xs" lang="en" className="name">
-              Partition {partitions[0]}: {problem}
+              Partition {partitions[0]}: {reason}
             </Text>
           )}
         </div>

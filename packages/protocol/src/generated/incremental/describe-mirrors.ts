@@ -129,7 +129,7 @@ function* writeDescribedPartition(w: Writer, m: DescribedPartition, v: number): 
   w.int32(m.partition, 'partition');
   w.int32(m.leaderEpoch, 'leaderEpoch');
   w.compactString(m.state, 'state');
-  w.compactNullableString(m.problem, 'problem');
+  w.compactNullableString(m.reason, 'reason');
   w.int64(m.endOffset, 'endOffset');
   w.int64(m.sourceEndOffset, 'sourceEndOffset');
   w.int64(m.lagMs, 'lagMs');
