@@ -131,7 +131,6 @@ const modules: Record<string, readonly string[]> = {
     'state',
     'api',
     'arguments.ts',
-    'durations.ts',
     'streams-error.ts',
   ],
 };

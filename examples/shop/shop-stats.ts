@@ -7,8 +7,8 @@
 //
 // Invariant: the stores keep about half an hour of event time.
 
-import { bytes, nullable, topic } from '@moldau/client';
-import { minutes, type TopologyBuilder } from '@moldau/streams';
+import { bytes, minutes, nullable, topic } from '@moldau/client';
+import type { TopologyBuilder } from '@moldau/streams';
 import { isShopEvent, parseEvent, type ShopEvent, SOURCES, type Step, STEPS } from './shop-event.ts';
 import { MINUTES, type ShopView } from './shop-view.ts';
 

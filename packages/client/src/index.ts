@@ -31,6 +31,7 @@ export {
   sendToOutbox,
   toOutboxMessage,
 } from './outbox/send-to-outbox.ts';
+export { days, hours, minutes, MoldauError, seconds } from '@moldau/primitives';
 export { PermanentError } from './errors/permanent-error.ts';
 export { KafkaError, type ClientCode } from './errors/kafka-error.ts';
 

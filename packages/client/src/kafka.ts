@@ -7,6 +7,7 @@
 //   flushed and closed afterwards, because those handlers may still send records.
 // - No connection, timer or group member remains after `close()`.
 
+import type { OptionRules } from '@moldau/primitives';
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { type CloseOptions, waitAtMost } from './cluster/close-options.ts';
 import type { ClusterOptions } from './cluster/cluster-options.ts';
@@ -18,6 +19,8 @@ import { createConsumer } from './consumer/consumer.ts';
 import { createMembership } from './consumer/group/group-membership.ts';
 import { isInHandler, runOutsideHandlers } from './consumer/handler-scope.ts';
 import { MAX_FAILED_RECORD_BYTES } from './consumer/run/failure-writer.ts';
+import { RETRY_RULES } from './consumer/run/retry-policy.ts';
+import { checkOptions } from './errors/check-options.ts';
 import {
   exactlyOnce,
   type ExactlyOnceConsumer,
@@ -56,6 +59,16 @@ interface Closable {
 
 /** Fraction of the close timeout that consumers may use. The rest is reserved for flushing producers. */
 const CONSUMER_TIMEOUT_FRACTION = 7 / 8;
+
+const EXACTLY_ONCE_RULES: OptionRules<ExactlyOnceRunOptions> = {
+  transactionalId: true,
+  producer: 'opaque',
+  maxRecords: true,
+  maxWait: 'duration',
+  retry: RETRY_RULES,
+  onFailure: 'opaque',
+  signal: true,
+};
 
 export class Kafka {
   readonly #cluster: OpenCluster;
@@ -170,6 +183,7 @@ export class Kafka {
     options: ExactlyOnceRunOptions,
     handler: ExactlyOnceHandler<R>,
   ): Promise<void> {
+    checkOptions('exactlyOnce()', options, EXACTLY_ONCE_RULES);
     const { transactionalId, producer, ...rest } = options;
     if (producer !== undefined)
       return await exactlyOnce(consumer, { ...rest, producer }, handler, this.#cluster);

@@ -2,6 +2,7 @@
 // class name of an equivalent Kafka Connect connector. A plugin is selected by the path of its module.
 
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { closestName } from '@moldau/primitives';
 import type { ConnectorDefinition } from './connector.ts';
 import { files } from './connectors/files.ts';
 import { hdfs } from './connectors/hdfs.ts';
@@ -14,7 +15,6 @@ import { s3 } from './connectors/s3.ts';
 import { search } from './connectors/search/search.ts';
 import { tail } from './connectors/tail/tail.ts';
 import { webhook } from './connectors/webhook/webhook.ts';
-import { closestName } from './config/parse-config.ts';
 
 export const CONNECTORS: readonly ConnectorDefinition[] = [
   files,

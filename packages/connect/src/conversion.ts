@@ -6,9 +6,9 @@
 // Invariant: every converter, transform or predicate config is applied, rejected, or reported as having no
 // effect.
 
+import { closestName } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import {
-  closestName,
   parseConfigSection,
   type RawConfig,
   reportIgnored,

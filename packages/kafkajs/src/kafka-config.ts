@@ -3,6 +3,7 @@
 import type { ConnectionOptions } from 'node:tls';
 
 import type { ConnectOptions, OauthToken, SaslOptions } from '@moldau/client';
+import { TLS_OPTION_RULES } from '@moldau/runtime/node';
 
 import { toAwsSasl, toCustomSasl, type Mechanism } from './authentication-provider.ts';
 import { KafkaJSNonRetriableError } from './errors.ts';
@@ -140,7 +141,16 @@ function toTransportOptions({
 }: KafkaConfig): Pick<ConnectOptions, 'tls' | 'runtime'> {
   if (socketFactory !== undefined)
     return { runtime: { ...runtime, network: new SocketFactoryNetwork(socketFactory, ssl) } };
-  return { ...(runtime && { runtime }), ...(ssl === undefined || ssl === false ? {} : { tls: ssl }) };
+  return {
+    ...(runtime && { runtime }),
+    ...(ssl === undefined || ssl === false ? {} : { tls: toTlsOptions(ssl) }),
+  };
+}
+
+/** KafkaJS ignores the fields of `ssl` that Node.js does not know, and the client rejects them. */
+function toTlsOptions(ssl: ConnectionOptions | true): ConnectOptions['tls'] {
+  if (typeof ssl !== 'object' || ssl === null) return ssl;
+  return Object.fromEntries(Object.entries(ssl).filter(([name]) => Object.hasOwn(TLS_OPTION_RULES, name)));
 }
 
 export function requestTimeout(config: KafkaConfig): number {

@@ -84,7 +84,7 @@ export class Application extends Builder implements StreamsApplication {
   }
 
   async close(options: { readonly leave?: boolean; readonly timeout?: number } = {}): Promise<void> {
-    checkOptions('close()', options, ['leave', 'timeout']);
+    checkOptions('close()', options, { leave: true, timeout: 'duration' });
     if (options.timeout !== undefined) checkInteger('timeout', options.timeout, 0);
     const { instance } = this.#reader;
     if (instance === undefined) this.#end(undefined);

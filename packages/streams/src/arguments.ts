@@ -1,14 +1,13 @@
 // Validates the arguments of the public API, for callers without TypeScript.
 
-import { describeUnknownOption } from '@moldau/primitives';
+import { describeInvalidOption, type OptionRules } from '@moldau/primitives';
 import { StreamsError } from './streams-error.ts';
 
-/** @throws StreamsError INVALID_ARGUMENT if `options` is not an object, or has a property not in `known` */
-export function checkOptions(method: string, options: unknown, known: readonly string[]): void {
-  if (typeof options !== 'object' || options === null)
-    throw invalidArgument(`${method} needs an object with the options ${known.join(', ')}.`);
-  const problem = describeUnknownOption(options, known, method);
-  if (problem !== undefined) throw invalidArgument(`${problem}.`);
+/** @throws StreamsError INVALID_ARGUMENT for missing options, an unknown one or an invalid duration */
+export function checkOptions<T>(method: string, options: T, rules: NoInfer<OptionRules<T>>): void {
+  // Each method that can do without options has a default for the parameter.
+  const problem = describeInvalidOption(method, (options ?? null) as T, rules);
+  if (problem !== undefined) throw invalidArgument(problem);
 }
 
 export function checkInteger(name: string, value: unknown, min: number): number {

@@ -1,8 +1,9 @@
 // Validates the options of an application, and applies their defaults.
 
+import { hours, seconds } from '@moldau/client';
+import type { OptionRules } from '@moldau/primitives';
 import type { StreamsOptions } from './api/application.ts';
 import { checkFunction, checkInteger, checkOptions, invalidArgument } from './arguments.ts';
-import { hours, seconds } from './durations.ts';
 
 const DEFAULTS = {
   stateDirectory: '.moldau-state',
@@ -16,7 +17,23 @@ const DEFAULTS = {
   maxRecordBytes: 1_000_000,
   maxTimestampLead: hours(1),
 } as const satisfies Omit<StreamsOptions, 'id'>;
-const WITHOUT_DEFAULT = ['id', 'endpoint', 'replicationFactor', 'onEvent', 'signal'];
+const RULES: OptionRules<StreamsOptions> = {
+  id: true,
+  stateDirectory: true,
+  from: true,
+  onFailure: 'opaque',
+  endpoint: true,
+  standbys: true,
+  commitInterval: 'duration',
+  cacheBytes: true,
+  sessionTimeout: 'duration',
+  replicationFactor: true,
+  compression: true,
+  maxRecordBytes: true,
+  maxTimestampLead: 'duration',
+  onEvent: true,
+  signal: true,
+};
 const MINIMUMS = {
   standbys: 0,
   commitInterval: 0,
@@ -32,7 +49,7 @@ export type Config = StreamsOptions & Required<Pick<StreamsOptions, keyof typeof
 
 /** @throws StreamsError INVALID_ARGUMENT */
 export function resolveConfig(options: StreamsOptions): Config {
-  checkOptions('streams()', options, [...WITHOUT_DEFAULT, ...Object.keys(DEFAULTS)]);
+  checkOptions('streams()', options, RULES);
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
   const config = { ...DEFAULTS, ...Object.fromEntries(given) } as Config;
   for (const [name, min] of Object.entries(MINIMUMS)) {

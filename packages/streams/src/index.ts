@@ -8,7 +8,6 @@
  */
 
 export { streams } from './application.ts';
-export { days, hours, minutes, seconds } from './durations.ts';
 export { StreamsError, type StreamsErrorCode } from './streams-error.ts';
 export { testDriver, type TestDriver, type TestDriverOptions, type TestRecord } from './test-driver.ts';
 

@@ -1,6 +1,6 @@
 // The error class of this package. Errors of the Kafka client pass through unchanged.
 
-import { escapeControlChars } from '@moldau/primitives';
+import { escapeControlChars, MoldauError } from '@moldau/primitives';
 
 /**
  * - `INVALID_ARGUMENT`: an option or the topology is invalid.
@@ -27,13 +27,12 @@ export type StreamsErrorCode =
   | 'TIMED_OUT';
 
 /** An error of a stream processing application. */
-export class StreamsError extends Error {
+export class StreamsError extends MoldauError {
   override readonly name = 'StreamsError';
-  readonly code: StreamsErrorCode;
+  declare readonly code: StreamsErrorCode;
 
   constructor(code: StreamsErrorCode, message: string, cause?: unknown) {
-    super(`${code}: ${message}`, cause === undefined ? undefined : { cause });
-    this.code = code;
+    super(code, `${code}: ${message}`, cause === undefined ? undefined : { cause });
   }
 }
 

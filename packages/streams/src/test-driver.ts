@@ -72,7 +72,12 @@ export interface TestDriver extends TopologyBuilder {
  *     await counts.get('ada'); // 1
  */
 export function testDriver(options: TestDriverOptions = {}): TestDriver {
-  checkOptions('testDriver()', options, ['now', 'onFailure', 'maxRecordBytes', 'cacheBytes']);
+  checkOptions('testDriver()', options, {
+    now: true,
+    onFailure: 'opaque',
+    maxRecordBytes: true,
+    cacheBytes: true,
+  });
   const { now = 0, ...rest } = options;
   const driver = new Driver(resolveConfig({ id: 'test', ...rest }), toTimestamp(now));
   return Object.assign(new Builder(driver.graph), {
@@ -110,7 +115,9 @@ class Driver {
     const { name } = topic;
     if (!this.#start().topology.nodes.some(({ source }) => source?.topic === name))
       throw invalidArgument(`the topology does not read the topic ${name}.`);
-    for (const { key = null, value, timestamp = this.#now, headers } of records) {
+    for (const record of records) {
+      checkOptions('a record', record, { key: true, value: true, timestamp: true, headers: 'opaque' });
+      const { key = null, value, timestamp = this.#now, headers } = record;
       await this.#deliver(name, {
         key: key === null ? null : await whenReady(() => topic.key.serialize(key, name, 'key')),
         value: value === null ? null : await whenReady(() => topic.value.serialize(value, name, 'value')),

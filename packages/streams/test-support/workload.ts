@@ -10,9 +10,9 @@
 // Invariant: one round of inputs spans less than the grace period, and is stored before the next begins. No
 // record is therefore late, except for the windows with an idle timeout.
 
-import { json, type Kafka, nullable, type Producer, string, topic } from '@moldau/client';
+import { json, type Kafka, nullable, type Producer, seconds, string, topic } from '@moldau/client';
 import type { Random } from '@moldau/runtime';
-import { seconds, type TopologyBuilder } from '../src/index.ts';
+import type { TopologyBuilder } from '../src/index.ts';
 
 interface Click {
   readonly id: number;

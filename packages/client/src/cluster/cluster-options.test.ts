@@ -20,3 +20,12 @@ void it('rejects a clientId that is not a string', () => {
       code: 'INVALID_ARGUMENT',
     });
 });
+
+void it('rejects options that ask for TLS and would connect in plaintext', () => {
+  const resolve = (options: object) => () => resolveClusterConfig({ brokers: ['a:9093'], ...options });
+  assert.throws(resolve({ ssl: true }), { code: 'INVALID_ARGUMENT', message: /no option `ssl`. Use `tls`/ });
+  assert.throws(resolve({ 'security.protocol': 'SSL' }), /Use `tls`/);
+  assert.throws(resolve({ tls: { certificate: '' } }), /no option `tls.certificate`/);
+  assert.throws(resolve({ brokers: ['SASL_SSL://a:9093'] }), /needs TLS/);
+  assert.doesNotThrow(resolve({ brokers: ['SASL_SSL://a:9093'], tls: true }));
+});

@@ -1,10 +1,12 @@
 // Connection options and their defaults.
 
+import type { OptionRules } from '@moldau/primitives';
 import { MAX_INT32 } from '@moldau/protocol';
 import type { Clock, Dialer, Random } from '@moldau/runtime';
-import type { NodeTlsOptions } from '@moldau/runtime/node';
+import { type NodeTlsOptions, TLS_OPTION_RULES } from '@moldau/runtime/node';
 
 import type { SaslOptions } from '../connection/sasl/sasl-options.ts';
+import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
 
 export interface ClusterOptions {
@@ -102,12 +104,44 @@ export interface ClusterConfig {
 
 const DEFAULT_PORT = 9092;
 
+const BACKOFF_RULES = { initial: 'duration', max: 'duration' } as const;
+
+const CLUSTER_OPTION_RULES: OptionRules<ClusterOptions> = {
+  brokers: true,
+  tls: TLS_OPTION_RULES,
+  sasl: {
+    mechanism: true,
+    username: true,
+    password: true,
+    delegationToken: true,
+    token: true,
+    exchange: true,
+  },
+  clientId: true,
+  requestTimeout: 'duration',
+  connectTimeout: 'duration',
+  advertisedTimeout: 'duration',
+  retryBackoff: BACKOFF_RULES,
+  reconnectBackoff: BACKOFF_RULES,
+  metadataMaxAge: 'duration',
+  metadataIdle: 'duration',
+  rebootstrapAfter: 'duration',
+  clusterCheck: true,
+  closeTimeout: 'duration',
+  connectionIdle: 'duration',
+  maxResponseBytes: true,
+  maxInFlight: true,
+  signal: true,
+  runtime: { clock: 'opaque', random: 'opaque', network: 'opaque' },
+};
+
 /**
  * Validates the options and applies defaults.
  *
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
 export function resolveClusterConfig(options: ClusterOptions): ClusterConfig {
+  checkOptions('connect()', options, CLUSTER_OPTION_RULES);
   if (!Array.isArray(options.brokers) || options.brokers.length === 0) {
     const reason =
       typeof (options.brokers as unknown) === 'string'
@@ -117,6 +151,7 @@ export function resolveClusterConfig(options: ClusterOptions): ClusterConfig {
       hint: "Pass at least one address, for example `brokers: ['localhost:9092']`.",
     });
   }
+  rejectUnencryptedAddress(options);
   const { clientId = 'moldau' } = options;
   if (typeof clientId !== 'string')
     throw clientError('INVALID_ARGUMENT', `\`clientId\` must be a string, got ${typeof clientId}`);
@@ -124,29 +159,36 @@ export function resolveClusterConfig(options: ClusterOptions): ClusterConfig {
     bootstrap: options.brokers.map((address) => parseAddress(String(address))),
     clientId,
     // Some requests carry this timeout as an int32.
-    requestTimeout: Math.min(
-      MAX_INT32,
-      Math.ceil(durationOption('requestTimeout', options.requestTimeout, 30_000)),
-    ),
-    connectTimeout: durationOption('connectTimeout', options.connectTimeout, 10_000),
-    advertisedTimeout: durationOption('advertisedTimeout', options.advertisedTimeout, Infinity),
+    requestTimeout: Math.min(MAX_INT32, Math.ceil(options.requestTimeout ?? 30_000)),
+    connectTimeout: options.connectTimeout ?? 10_000,
+    advertisedTimeout: options.advertisedTimeout ?? Infinity,
     retryBackoff: {
-      initial: durationOption('retryBackoff.initial', options.retryBackoff?.initial, 100),
-      max: durationOption('retryBackoff.max', options.retryBackoff?.max, 1_000),
+      initial: options.retryBackoff?.initial ?? 100,
+      max: options.retryBackoff?.max ?? 1_000,
     },
     reconnectBackoff: {
-      initial: durationOption('reconnectBackoff.initial', options.reconnectBackoff?.initial, 50),
-      max: durationOption('reconnectBackoff.max', options.reconnectBackoff?.max, 1_000),
+      initial: options.reconnectBackoff?.initial ?? 50,
+      max: options.reconnectBackoff?.max ?? 1_000,
     },
-    metadataMaxAge: durationOption('metadataMaxAge', options.metadataMaxAge, 300_000),
-    metadataIdle: durationOption('metadataIdle', options.metadataIdle, 300_000),
-    rebootstrapAfter: durationOption('rebootstrapAfter', options.rebootstrapAfter, 300_000),
+    metadataMaxAge: options.metadataMaxAge ?? 300_000,
+    metadataIdle: options.metadataIdle ?? 300_000,
+    rebootstrapAfter: options.rebootstrapAfter ?? 300_000,
     clusterCheck: options.clusterCheck ?? true,
-    closeTimeout: durationOption('closeTimeout', options.closeTimeout, 8_000),
-    connectionIdle: durationOption('connectionIdle', options.connectionIdle, 540_000),
+    closeTimeout: options.closeTimeout ?? 8_000,
+    connectionIdle: options.connectionIdle ?? 540_000,
     maxResponseBytes: countOption('maxResponseBytes', options.maxResponseBytes, 128 * 1024 * 1024),
     maxInFlight: countOption('maxInFlight', options.maxInFlight, 100),
   };
+}
+
+/** The protocol of an address selects nothing, so `SSL://host` alone would connect in plaintext. */
+function rejectUnencryptedAddress({ brokers, tls = false, runtime }: ClusterOptions): void {
+  if (tls !== false || runtime?.network !== undefined) return;
+  const address = brokers.find((each) => /^\s*(?:SASL_)?SSL:/i.test(each));
+  if (address !== undefined)
+    throw clientError('INVALID_ARGUMENT', `the address \`${address}\` needs TLS, but \`tls\` is not set`, {
+      hint: 'Pass `tls: true`.',
+    });
 }
 
 /** Parses `host:port`, `host`, `[::1]:9092` or `PLAINTEXT://host:port`. */
@@ -160,15 +202,6 @@ function parseAddress(text: string): { host: string; port: number } {
     });
   }
   return { host, port };
-}
-
-function durationOption(name: string, value: number | undefined, fallback: number): number {
-  if (value === undefined) return fallback;
-  if (typeof value === 'number' && value >= 0) return value;
-  throw clientError(
-    'INVALID_ARGUMENT',
-    `\`${name}\` must be a non-negative number of milliseconds, got ${String(value)}`,
-  );
 }
 
 function countOption(name: string, value: number | undefined, fallback: number): number {

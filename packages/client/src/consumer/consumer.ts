@@ -4,6 +4,7 @@ import type { CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ensureTopic } from '../cluster/ensure-topic.ts';
 import { withTimeout } from '../cluster/wait.ts';
+import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
@@ -39,7 +40,7 @@ import { retryTopic } from './retry-topic.ts';
 import { CREATE_TOPIC_TIMEOUT_MS, FAILURE_TOPIC_CONFIGS, type RetryTarget } from './run/failure-writer.ts';
 import { isScheduledRetry } from './run/retry-policy.ts';
 import { runConsumer } from './run/run-consumer.ts';
-import type { RunContext, RunOptions } from './run/run-options.ts';
+import { RUN_OPTION_RULES, type RunContext, type RunOptions } from './run/run-options.ts';
 import { StallTracker } from './run/stall-tracker.ts';
 import { Subscription } from './subscription.ts';
 
@@ -164,6 +165,7 @@ class ClusterConsumer implements Consumer {
   }
 
   async run(options: RunOptions<ConsumerRecord>): Promise<void> {
+    checkOptions('run()', options, RUN_OPTION_RULES);
     const retries = this.#subscribeToRetries(options);
     this.#acquireReader('`run`');
     const { cluster, source, config, membership } = this.#core;

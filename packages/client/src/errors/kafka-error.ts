@@ -2,6 +2,7 @@
 // of `CLIENT_CODES`. The flags `retriable`, `fatal` and `abortable` say how the application should react. A
 // retriable error has already been retried until the client's timeout.
 
+import { MoldauError } from '@moldau/primitives';
 import { errorMessage, errorName, isRetriable } from '@moldau/protocol';
 
 /** Codes of errors that originate in the client. */
@@ -68,10 +69,10 @@ export interface KafkaErrorDetails {
 /**
  * The class of all errors that the client throws. Errors from application callbacks are rethrown unchanged.
  */
-export class KafkaError extends Error {
+export class KafkaError extends MoldauError {
   override readonly name: string = 'KafkaError';
   /** The Kafka error name, such as `NOT_LEADER_OR_FOLLOWER`, or a `ClientCode`. */
-  readonly code: string;
+  declare readonly code: string;
   /** The numeric Kafka error code, or undefined for a `ClientCode`. */
   readonly errorCode: number | undefined;
   /** Whether the same call might succeed later. */
@@ -88,8 +89,11 @@ export class KafkaError extends Error {
   readonly hint: string | undefined;
 
   constructor(code: string, details: KafkaErrorDetails = {}) {
-    super(formatMessage(code, details), details.cause === undefined ? undefined : { cause: details.cause });
-    this.code = code;
+    super(
+      code,
+      formatMessage(code, details),
+      details.cause === undefined ? undefined : { cause: details.cause },
+    );
     this.errorCode = details.errorCode;
     this.retriable =
       details.retriable ?? (details.errorCode === undefined ? false : isRetriable(details.errorCode));

@@ -6,6 +6,8 @@
 // - Serialized bytes are never modified afterwards.
 // - A deserialized value is allowed to be a view of the input bytes.
 
+import { MoldauError } from '@moldau/primitives';
+
 /**
  * Converts values of type `T` to and from bytes. Throw to reject a value. The client adds the record's
  * location to the error.
@@ -35,7 +37,7 @@ export interface Serde<T> {
  * SERDE_LOAD_FAILED. To reject the record instead, resolve `load()` and throw from the next call of the
  * serde.
  */
-export class SerdeNotReadyError extends Error {
+export class SerdeNotReadyError extends MoldauError {
   override readonly name = 'SerdeNotReadyError';
   /** What the serde needs, for messages, such as `schema 7`. */
   readonly resource: string;
@@ -47,7 +49,7 @@ export class SerdeNotReadyError extends Error {
   }
 
   constructor(resource: string, load: () => Promise<unknown>) {
-    super(`the serde must load ${resource} first`);
+    super('SERDE_NOT_READY', `the serde must load ${resource} first`);
     this.resource = resource;
     this.load = load;
   }

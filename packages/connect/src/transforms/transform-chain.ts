@@ -7,6 +7,7 @@
 //     predicates: tests
 //     predicates.tests.type: TopicNameMatches
 
+import { closestName } from '@moldau/primitives';
 import {
   boolean,
   type ConfigDef,
@@ -15,12 +16,7 @@ import {
   optional,
   type ParsedConfig,
 } from '../config/config-def.ts';
-import {
-  closestName,
-  parseConfigSection,
-  type RawConfig,
-  type ValidationOptions,
-} from '../config/parse-config.ts';
+import { parseConfigSection, type RawConfig, type ValidationOptions } from '../config/parse-config.ts';
 import { cast } from './cast.ts';
 import { extractNewDocumentState, extractNewRecordState, unwrapFromEnvelope } from './debezium.ts';
 import {

@@ -4,5 +4,6 @@ export { NodeClock } from './node-clock.ts';
 export { destroyOnAbort, NodeConnection } from './node-connection.ts';
 export { NodeNetwork } from './node-network.ts';
 export { NodeClientRandom, NodeRandom } from './node-random.ts';
-export { NodeTlsNetwork, type NodeTlsOptions } from './node-tls-network.ts';
+export { NodeTlsNetwork } from './node-tls-network.ts';
+export { type NodeTlsOptions, TLS_OPTION_RULES } from './tls-options.ts';
 export { guardServerTls } from './tls-socket.ts';

@@ -11,10 +11,8 @@ import net from 'node:net';
 import type tls from 'node:tls';
 import type { Address, Connection, ConnectionHandler, Dialer } from '../network.ts';
 import { destroyOnAbort, NodeConnection } from './node-connection.ts';
+import type { NodeTlsOptions } from './tls-options.ts';
 import { createTlsPeer, TLS_RECORD_BYTES } from './tls-socket.ts';
-
-/** The connection options of node:tls, without the target address. */
-export type NodeTlsOptions = Omit<tls.ConnectionOptions, 'host' | 'port' | 'path' | 'socket' | 'onread'>;
 
 /** The idle time after which TCP keep-alive probes start, to detect dead peers. */
 const KEEP_ALIVE_MS = 60_000;

@@ -6,8 +6,9 @@ import { connect as connectSecurely, createSecureContext, type ConnectionOptions
 import type { Address, Connection, ListenerTls } from '../network.ts';
 import { createTestCa } from '../../test-support/test-certificates.ts';
 import { NodeNetwork } from './node-network.ts';
-import { NodeTlsNetwork, type NodeTlsOptions } from './node-tls-network.ts';
+import { NodeTlsNetwork } from './node-tls-network.ts';
 import { TcpProxy } from '../../test-support/tcp-proxy.ts';
+import type { NodeTlsOptions } from './tls-options.ts';
 
 const ca = createTestCa();
 const options = { skip: ca === undefined && 'needs openssl' };

@@ -14,6 +14,9 @@ export interface Aggregation {
 }
 
 type Callback = (...parameters: unknown[]) => unknown;
+type AnyAggregateOptions = AggregateOptions<unknown, unknown, unknown>;
+
+const AGGREGATE_RULES = { name: true, initial: true, add: true } as const;
 
 /**
  * Returns the three methods, which pass their aggregation to `build`.
@@ -26,7 +29,7 @@ export function aggregateMethods<T>(
 ) {
   return {
     count(options: Named): T {
-      checkOptions('count()', options, ['name']);
+      checkOptions('count()', options, { name: true });
       const combine: Combine = (a, b) => (a as number) + (other === 'merge' ? (b as number) : -1);
       return build({
         label: 'count',
@@ -37,7 +40,7 @@ export function aggregateMethods<T>(
     },
     reduce(reducer: Callback, ...rest: unknown[]): T {
       const [second, options] = other === 'subtract' ? rest : [reducer, ...rest];
-      checkOptions('reduce()', options, ['name']);
+      checkOptions('reduce()', options as Named, { name: true });
       const reduce = checked('the reducer', reducer);
       const add: Combine = (old, value, key) => (old === null ? value : reduce(old, value, key));
       return build({
@@ -47,10 +50,11 @@ export function aggregateMethods<T>(
         other: checked('`subtract`', second),
       });
     },
-    aggregate(
-      options: AggregateOptions<unknown, unknown, unknown> & { merge?: unknown; subtract?: unknown },
-    ): T {
-      checkOptions('aggregate()', options, ['name', 'initial', 'add', ...(other ? [other] : [])]);
+    aggregate(options: AnyAggregateOptions & { merge?: unknown; subtract?: unknown }): T {
+      checkOptions<AnyAggregateOptions>('aggregate()', options, {
+        ...AGGREGATE_RULES,
+        ...(other && { [other]: true }),
+      });
       const { name, initial } = options;
       checkFunction('`initial`', initial);
       const combine = checked('`add`', options.add);

@@ -22,7 +22,7 @@ export class Builder implements TopologyBuilder {
   }
 
   stream<K, V>(topic: Topic<string, K, V>, options: SourceOptions<K, V> = {}): Stream<K, V> {
-    checkOptions('stream()', options, ['timestamp']);
+    checkOptions('stream()', options, { timestamp: true });
     return new DslStream(this.#graph, sourceNode('stream', topic, options.timestamp)) as never;
   }
 
@@ -30,7 +30,7 @@ export class Builder implements TopologyBuilder {
     topic: Topic<string, K, V>,
     options: SourceOptions<K, NonNullable<V>> & Partial<Named> = {},
   ): StoredTable<NonNullable<K>, NonNullable<V>> {
-    checkOptions('table()', options, ['name', 'timestamp']);
+    checkOptions('table()', options, { name: true, timestamp: true });
     const graph = this.#graph;
     const source = graph.add(sourceNode('table', topic, options.timestamp));
     const store = graph.defineStore(storeName(topic, options), 'a table', [topic.name]);
@@ -41,7 +41,7 @@ export class Builder implements TopologyBuilder {
     topic: Topic<string, K, V>,
     options: Partial<Named> = {},
   ): GlobalTable<NonNullable<K>, NonNullable<V>> {
-    checkOptions('globalTable()', options, ['name']);
+    checkOptions('globalTable()', options, { name: true });
     const graph = this.#graph;
     const source = sourceNode('global', topic, undefined);
     const store = graph.defineStore(storeName(topic, options), 'a global table');
@@ -59,7 +59,7 @@ export class Builder implements TopologyBuilder {
     topic: string | { readonly name: string },
     options: CdcOptions<K, V>,
   ): StoredTable<K, V> {
-    checkOptions('cdcTable()', options, ['key', 'name']);
+    checkOptions('cdcTable()', options, { key: true, name: true });
     checkFunction('`key`', options.key);
     const graph = this.#graph;
     const typed = typeof topic === 'string' ? { name: topic, value: json() } : topic;

@@ -8,6 +8,7 @@ import type {
   QueryableSessions,
   QueryableTable,
   QueryableWindows,
+  QueryOptions,
   ScanOptions,
   TimeRange,
   WindowRow,
@@ -40,14 +41,14 @@ const PAGE_ROWS = 1024;
 
 export function tableQueries(reader: StateReader, name: string): QueryableTable<unknown, unknown> {
   return {
-    locate: (key, options = {}) => reader.locate(name, key, options),
+    locate: (key, options = {}) => locate(reader, name, key, options),
     async get(key, options = {}) {
-      checkOptions('get()', options, ['timeout']);
+      checkOptions('get()', options, { timeout: 'duration' });
       const entry = await reader.readKey(name, key, options, (store) => store.getCommitted(encodeKey(key)));
       return entry && decodeValue(entry.value);
     },
     async *range(options = {}) {
-      checkOptions('range()', options, ['from', 'to', 'local', 'timeout']);
+      checkOptions('range()', options, { from: true, to: true, local: true, timeout: 'duration' });
       for await (const [key, { value, timestamp }] of scanAll(
         reader,
         name,
@@ -74,9 +75,9 @@ export function windowQueries(
     return { key: decodeKey(text.slice(TIME_LENGTH)), start, end: start + size, value: decodeValue(value) };
   };
   return {
-    locate: (key, options = {}) => reader.locate(name, key, options),
+    locate: (key, options = {}) => locate(reader, name, key, options),
     async get(key, options = {}) {
-      checkOptions('get()', options, ['from', 'to', 'timeout']);
+      checkOptions('get()', options, { from: true, to: true, timeout: 'duration' });
       const [from, to] = toStarts(options);
       return await reader.readKey(name, key, options, (store) => {
         const id = encodeKey(key);
@@ -95,7 +96,7 @@ export function windowQueries(
       });
     },
     async *range(options = {}) {
-      checkOptions('range()', options, ['from', 'to', 'local', 'timeout']);
+      checkOptions('range()', options, { from: true, to: true, local: true, timeout: 'duration' });
       for await (const [text, { value }] of scanAll(
         reader,
         name,
@@ -110,9 +111,9 @@ export function windowQueries(
 
 export function sessionQueries(reader: StateReader, name: string): QueryableSessions<unknown, unknown> {
   return {
-    locate: (key, options = {}) => reader.locate(name, key, options),
+    locate: (key, options = {}) => locate(reader, name, key, options),
     async get(key, options = {}) {
-      checkOptions('get()', options, ['from', 'to', 'timeout']);
+      checkOptions('get()', options, { from: true, to: true, timeout: 'duration' });
       const [from, to] = toPeriod(options);
       const sessions = await reader.readKey(name, key, options, (store): Session[] => {
         const prefix = closedSessionsPrefix(encodeKey(key));
@@ -134,6 +135,16 @@ export function sessionQueries(reader: StateReader, name: string): QueryableSess
         .sort((a, b) => a.start - b.start);
     },
   };
+}
+
+async function locate(
+  reader: StateReader,
+  name: string,
+  key: unknown,
+  options: QueryOptions,
+): Promise<KeyLocation> {
+  checkOptions('locate()', options, { timeout: 'duration' });
+  return await reader.locate(name, key, options);
 }
 
 /** Merges the rows of all partitions and prefixes in order. The rows' keys have no prefix. */

@@ -114,7 +114,7 @@ export class DslStream {
 
   mapAsync(map: Callback, options: AsyncOptions): DslStream {
     checkFunction('the first argument of mapAsync()', map);
-    checkOptions('mapAsync()', options, ['name', 'concurrency', 'timeout']);
+    checkOptions('mapAsync()', options, { name: true, concurrency: true, timeout: 'duration' });
     const concurrency = checkInteger('concurrency', options.concurrency ?? DEFAULT_CONCURRENCY, 1);
     const timeout = checkInteger('timeout', options.timeout ?? DEFAULT_CALL_TIMEOUT_MS, 1);
     const store = this.#graph.defineStore(options.name, ASYNC_STORE_KIND);
@@ -154,14 +154,20 @@ export class DslStream {
   }
 
   repartition(options: RepartitionOptions): DslStream {
-    checkOptions('repartition()', options, ['name', 'partitions']);
+    checkOptions('repartition()', options, { name: true, partitions: true });
     const { name, partitions } = options;
     if (partitions !== undefined) checkInteger('partitions', partitions, 1);
     return new DslStream(this.#graph, this.#graph.repartition(this.#node, checkName(name), partitions));
   }
 
   process(processor: Processor<unknown, unknown, unknown, unknown>): DslStream {
-    checkOptions('process()', processor, ['name', 'stores', 'idleTimeout', 'onRecord', 'onTimer']);
+    checkOptions('process()', processor, {
+      name: true,
+      stores: 'opaque',
+      idleTimeout: 'duration',
+      onRecord: true,
+      onTimer: true,
+    });
     checkFunction('`onRecord`', processor.onRecord);
     if (processor.onTimer !== undefined) checkFunction('`onTimer`', processor.onTimer);
     if (processor.idleTimeout !== undefined) checkInteger('idleTimeout', processor.idleTimeout, 1);
@@ -217,7 +223,7 @@ export class DslStream {
   }
 
   toTable(options: Named): DslTable {
-    checkOptions('toTable()', options, ['name']);
+    checkOptions('toTable()', options, { name: true });
     const store = this.#graph.defineStore(options.name, 'a table');
     return storedTable(this.#graph, storedTableNode(this.#keyed(store.name), store));
   }
@@ -296,7 +302,7 @@ export class DslStream {
       throw invalidArgument(
         'join() needs a table of the same application. See also joinStream() and joinGlobal().',
       );
-    checkOptions('join()', options, ['name']);
+    checkOptions('join()', options, { name: true });
     const name = options.name === undefined ? `${table.node.roots[0]}-join` : checkName(options.name);
     const stream = kind === 'inner' ? this.#keyed(name) : this.#partitioned(name);
     const node = lookupJoinNode(kind, stream, table.node, (_, key) => key, checked('join()', joiner));
@@ -436,7 +442,7 @@ export class DslTable {
     options: Named,
   ): DslTable {
     this.#checkOther(other);
-    checkOptions('joinByForeignKey()', options, ['name']);
+    checkOptions('joinByForeignKey()', options, { name: true });
     const { graph } = this;
     const [foreignKeyOf, joiner] = callbacks.map((each) => checked('joinByForeignKey()', each));
     const result = graph.defineStore(

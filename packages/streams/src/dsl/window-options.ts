@@ -1,6 +1,6 @@
 // Validates the options of windows and windowed joins, and applies their defaults.
 
-import type { AnyTopic } from '@moldau/client';
+import { type AnyTopic, days } from '@moldau/client';
 import type {
   LatenessOptions,
   SessionOptions,
@@ -9,18 +9,17 @@ import type {
   WindowOptions,
 } from '../api/options.ts';
 import { checkInteger, checkOptions, checkTopic, invalidArgument } from '../arguments.ts';
-import { days } from '../durations.ts';
 import type { SessionConfig } from '../operators/session-windows.ts';
 import type { StreamJoinConfig } from '../operators/stream-join.ts';
 import type { TimeWindowConfig, WindowConfig } from '../operators/time-windows.ts';
 
 /** Each record updates this many windows at most. */
 const MAX_OVERLAPPING_WINDOWS = 10_000;
-const LATENESS = ['grace', 'idleTimeout', 'late'];
-const WINDOW = [...LATENESS, 'emit', 'retention'];
+const LATENESS = { grace: 'duration', idleTimeout: 'duration', late: 'opaque' } as const;
+const WINDOW = { ...LATENESS, emit: true, retention: 'duration' } as const;
 
 export function resolveTimeWindows(options: TimeWindowOptions<unknown, unknown>): TimeWindowConfig {
-  checkOptions('window()', options, ['size', 'advance', ...WINDOW]);
+  checkOptions('window()', options, { size: 'duration', advance: 'duration', ...WINDOW });
   const size = checkInteger('size', options.size, 1);
   const advance = checkInteger('advance', options.advance ?? size, Math.ceil(size / MAX_OVERLAPPING_WINDOWS));
   if (advance > size) throw invalidArgument(`\`advance\` (${advance}) must not exceed \`size\` (${size}).`);
@@ -28,7 +27,7 @@ export function resolveTimeWindows(options: TimeWindowOptions<unknown, unknown>)
 }
 
 export function resolveSessions(options: SessionOptions<unknown, unknown>): SessionConfig {
-  checkOptions('session()', options, ['gap', ...WINDOW]);
+  checkOptions('session()', options, { gap: 'duration', ...WINDOW });
   const gap = checkInteger('gap', options.gap, 1);
   return { gap, ...resolveWindow(options, gap) };
 }
@@ -36,7 +35,11 @@ export function resolveSessions(options: SessionOptions<unknown, unknown>): Sess
 export function resolveStreamJoin(
   options: StreamJoinOptions<unknown, unknown>,
 ): Omit<StreamJoinConfig, 'kind'> {
-  checkOptions('a join of streams', options, ['name', 'within', ...LATENESS]);
+  checkOptions('a join of streams', options, {
+    name: true,
+    within: { before: 'duration', after: 'duration' },
+    ...LATENESS,
+  });
   const { within } = options;
   const isPair = typeof within === 'object' && within !== null;
   return {

@@ -7,10 +7,9 @@
 // - A store learns of a commit only after the coordinator has confirmed it.
 // - A failed transaction is never repeated. Its outcome can be unknown, so the tasks are recovered instead.
 
-import type { Transaction, TransactionalProducer } from '@moldau/client';
+import { seconds, type Transaction, type TransactionalProducer } from '@moldau/client';
 import type { GroupMetadata } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
-import { seconds } from '../durations.ts';
 import { toChangelogRecords } from '../state/changelog.ts';
 import { messageOf, StreamsError } from '../streams-error.ts';
 import type { TaskCommit } from './assigned-task.ts';

@@ -5,8 +5,7 @@
 // - A table is rebuilt if it may have missed a deletion: its position is gone, or it was out of date for so
 //   long that compaction could have removed a tombstone.
 
-import { type ConsumerRecord, nullable, type TopicPartition } from '@moldau/client';
-import { hours, minutes } from '../durations.ts';
+import { type ConsumerRecord, hours, minutes, nullable, type TopicPartition } from '@moldau/client';
 import { applyGlobalRecord } from '../state/changelog.ts';
 import type { Store } from '../state/store.ts';
 import { quoteFailure, StreamsError } from '../streams-error.ts';

@@ -4,7 +4,7 @@
 // - Nothing is created for a topology that this module rejects, apart from the metadata topic.
 // - An internal topic that has existed is never created again, because its records would be missing.
 
-import { hours } from '../durations.ts';
+import { hours } from '@moldau/client';
 import { StreamsError } from '../streams-error.ts';
 import { toRecordLimits } from '../task/record-limits.ts';
 import { describeTopology, type Description } from '../topology/description.ts';

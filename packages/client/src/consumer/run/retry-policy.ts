@@ -1,6 +1,6 @@
 // The retry policy for failed handler calls.
 
-import { backoff, type BackoffPolicy, describeUnknownOption } from '@moldau/primitives';
+import { backoff, type BackoffPolicy, type OptionRules } from '@moldau/primitives';
 import { MAX_SCHEDULE_MS } from '@moldau/protocol/records/schedule';
 import type { Random } from '@moldau/runtime';
 
@@ -47,6 +47,12 @@ export interface ScheduledRetryOptions extends Omit<RetryOptions, 'backoff' | 'a
   readonly attempts?: number;
 }
 
+export const RETRY_RULES: OptionRules<RetryOptions | ScheduledRetryOptions> = {
+  attempts: true,
+  backoff: { initial: 'duration', max: 'duration', factor: true, jitter: true },
+  retryIf: true,
+};
+
 export class RetryPolicy {
   readonly #attempts: number;
   readonly #backoff: BackoffPolicy;
@@ -57,7 +63,6 @@ export class RetryPolicy {
 
   /** @throws KafkaError INVALID_ARGUMENT if an option is out of range */
   constructor(options: RetryOptions | ScheduledRetryOptions, random: Random, defaults = CONSUMER_DEFAULTS) {
-    rejectUnknownOptions(options, ['attempts', 'backoff', 'retryIf'], 'retry');
     const isScheduled = isScheduledRetry(options);
     this.#delays = isScheduled ? checkDelays(options.backoff) : [];
     const attempts = options.attempts ?? (isScheduled ? this.#delays.length + 1 : defaults.attempts);
@@ -68,7 +73,6 @@ export class RetryPolicy {
         'INVALID_ARGUMENT',
         `retry.backoff must be an object or an array, got ${String(policy)}`,
       );
-    rejectUnknownOptions(policy ?? {}, ['initial', 'max', 'factor', 'jitter'], 'retry.backoff');
     this.#backoff = {
       initial: checkMinimum(policy?.initial ?? defaults.initial, 0, 'retry.backoff.initial'),
       max: checkMinimum(policy?.max ?? defaults.max, 0, 'retry.backoff.max'),
@@ -107,14 +111,6 @@ export function isScheduledRetry(
   options: RetryOptions | ScheduledRetryOptions | undefined,
 ): options is ScheduledRetryOptions {
   return Array.isArray(options?.backoff);
-}
-
-/**
- * @throws KafkaError INVALID_ARGUMENT, because a misplaced option would silently leave a default in effect
- */
-export function rejectUnknownOptions(options: object, known: readonly string[], owner: string): void {
-  const problem = describeUnknownOption(options, known, owner);
-  if (problem !== undefined) throw clientError('INVALID_ARGUMENT', problem);
 }
 
 function checkDelays(delays: readonly number[]): readonly number[] {

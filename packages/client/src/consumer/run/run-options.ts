@@ -1,10 +1,11 @@
 // Options of `consumer.run()`. Durations are in milliseconds.
 
+import type { OptionRules } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { DeadLetter, DeadLetterProducer } from './dead-letter.ts';
 import type { RetryTarget } from './failure-writer.ts';
-import type { RetryOptions, ScheduledRetryOptions } from './retry-policy.ts';
+import { RETRY_RULES, type RetryOptions, type ScheduledRetryOptions } from './retry-policy.ts';
 import type { StallTracker } from './stall-tracker.ts';
 import type { ProcessingOrder, SchedulerLimits } from './task-scheduler.ts';
 
@@ -119,6 +120,21 @@ export interface RunContext {
 }
 
 const ORDERS: readonly ProcessingOrder[] = ['partition', 'key', 'none'];
+
+export const RUN_OPTION_RULES: OptionRules<RunOptions<never>> = {
+  handler: true,
+  batch: { records: true },
+  concurrency: true,
+  order: true,
+  retry: RETRY_RULES,
+  onFailure: 'opaque',
+  watchdog: { after: 'duration', action: true },
+  signal: true,
+  drainTimeout: 'duration',
+  maxRecords: true,
+  maxBytes: true,
+  maxRecordsPerPartition: true,
+};
 
 /**
  * Validates the limits of a run and applies their defaults.

@@ -1,12 +1,14 @@
 // Options of `shareConsumer.run()`. Durations are in milliseconds.
 
+import type { OptionRules } from '@moldau/primitives';
 import type { DeadLetter } from '../../consumer/run/dead-letter.ts';
 import {
-  rejectUnknownOptions,
+  RETRY_RULES,
   type RetryOptions,
   type ScheduledRetryOptions,
 } from '../../consumer/run/retry-policy.ts';
 import type { ProcessingContext } from '../../consumer/run/run-options.ts';
+import { checkOptions } from '../../errors/check-options.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { ShareConsumerConfig } from '../share-options.ts';
 import type { ShareRecord } from '../share-record.ts';
@@ -75,6 +77,16 @@ export interface ShareRunLimits {
   readonly maxJobs: number;
 }
 
+const RULES: OptionRules<ShareRunOptions> = {
+  handler: true,
+  concurrency: true,
+  retry: RETRY_RULES,
+  timeout: 'duration',
+  onFailure: 'opaque',
+  signal: true,
+  drainTimeout: 'duration',
+};
+
 /**
  * Validates the options and applies their defaults.
  *
@@ -82,12 +94,8 @@ export interface ShareRunLimits {
  */
 export function resolveShareRunLimits(options: ShareRunOptions, config: ShareConsumerConfig): ShareRunLimits {
   const invalid = (message: string): Error => clientError('INVALID_ARGUMENT', message);
+  checkOptions('run()', options, RULES);
   if (typeof options?.handler !== 'function') throw invalid('run() requires a `handler` function');
-  rejectUnknownOptions(
-    options,
-    ['handler', 'concurrency', 'retry', 'timeout', 'onFailure', 'signal', 'drainTimeout'],
-    'run()',
-  );
   const {
     concurrency = 1,
     timeout = config.maxProcessingTime,
@@ -98,10 +106,7 @@ export function resolveShareRunLimits(options: ShareRunOptions, config: ShareCon
     throw invalid(
       `concurrency must be an integer from 1 to the consumer's maxRecords (${config.maxRecords}), got ${concurrency}`,
     );
-  if (typeof timeout !== 'number' || !(timeout > 0))
-    throw invalid(`timeout must be a positive number, got ${timeout}`);
-  if (typeof drainTimeout !== 'number' || !(drainTimeout >= 0))
-    throw invalid(`drainTimeout must be a number of at least 0, got ${drainTimeout}`);
+  if (timeout === 0) throw invalid(`timeout must be a positive number, got ${timeout}`);
   if (onFailure !== 'skip' && onFailure !== 'stop' && onFailure?.kind !== 'dead-letter')
     throw invalid("onFailure must be 'skip', 'stop' or the result of deadLetter()");
   return { concurrency, timeout, drainTimeout, maxJobs: config.maxRecords };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { closestName } from './parse-config.ts';
+import { closestName } from './closest-name.ts';
 
 void test('makes no suggestion for a name longer than 200 characters', () => {
   const name = 'x'.repeat(200);

@@ -1,4 +1,4 @@
-// Converts durations to milliseconds, the unit of every option.
+// Converts durations to milliseconds, the unit of every option of the public APIs.
 
 /** Returns `count` seconds in milliseconds. */
 export const seconds = (count: number): number => Math.round(count * 1000);
