@@ -2,8 +2,9 @@
 // loaded once, because starting a process would take longer than most test files run.
 //
 // Invariant: each file passes or fails as if it ran alone. It is wrapped in a suite, so its hooks affect only
-// itself. An unhandled rejection or a leaked resource fails it.
+// itself. An unhandled rejection, a violated invariant or a leaked resource fails it.
 import { AsyncResource } from 'node:async_hooks';
+import { subscribe } from 'node:diagnostics_channel';
 import { on } from 'node:events';
 import { after, before, describe, test } from 'node:test';
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
@@ -18,6 +19,11 @@ const CLEANUP_TIMEOUT_MS = 10_000;
 let unhandled: unknown;
 for (const event of ['unhandledRejection', 'uncaughtException'])
   process.on(event, (error) => void (unhandled = error));
+// The code under test can catch the error of `invariant` and retry.
+subscribe('moldau:invariant-violation', (error) => {
+  unhandled = error;
+  process.exitCode = 1;
+});
 
 /**
  * Returns the resources that keep the process alive. A file sent as a Blob does not, although Node.js lists

@@ -9,6 +9,8 @@
 // Invariants:
 // - The same seed gives the same run, provided that the body awaits only simulated work.
 // - The body never outlives `simulate`, and nothing needs to be closed.
+// - A failed `invariant` ends the run, even if the code under test catches its error.
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { ConnectOptions, Kafka } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
 import type { SeededRandom, SimulatedClock, SimulatedNetwork } from '@moldau/runtime/simulated';
@@ -155,5 +157,9 @@ export class World {
 export function simulate<T>(options: BrokersOptions, body: (world: World) => Promise<T>): Promise<T> {
   const world = new World(options);
   const started = Promise.all(world.brokers.hosts.map((_, process) => world.brokers.start(process)));
-  return world.drive(started.then(() => body(world)));
+  const { promise: violation, reject: onViolation } = Promise.withResolvers<never>();
+  subscribe('moldau:invariant-violation', onViolation);
+  return world
+    .drive(Promise.race([violation, started.then(() => body(world))]))
+    .finally(() => unsubscribe('moldau:invariant-violation', onViolation));
 }

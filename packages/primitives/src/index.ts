@@ -7,6 +7,7 @@ export { escapeControlChars } from './escape-control-chars.ts';
 export { FairQueue } from './fair-queue.ts';
 export { Fifo } from './fifo.ts';
 export { InternalLimit, overrideLimits } from './internal-limit.ts';
+export { invariant } from './invariant.ts';
 export { LazyMap } from './lazy-map.ts';
 export { partitionKey } from './partition-key.ts';
 export { MinHeap, PriorityQueue } from './priority-queue.ts';
