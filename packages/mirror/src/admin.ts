@@ -88,6 +88,10 @@ interface Progress {
   readonly stoppedPartitions: number;
 }
 
+type AlterOutcome =
+  | { readonly ok: true; readonly response: AlterMirrorResponse }
+  | { readonly ok: false; readonly error: KafkaError };
+
 /**
  * Describes all mirrors of a cluster. Resolves to no mirrors for a cluster that is not Moldau. If only some
  * brokers fail, their partitions have the state `unknown`.
@@ -95,7 +99,7 @@ interface Progress {
  * @throws KafkaError if every broker fails, for example CLUSTER_AUTHORIZATION_FAILED
  */
 export async function describeMirrors(cluster: OpenCluster, call: CallOptions = {}): Promise<MirrorStatus[]> {
-  const responses = await askBrokers(cluster, true, call);
+  const responses = await describeOnBrokers(cluster, { includePartitions: true }, call);
   const byName = Map.groupBy(
     responses.flatMap(({ mirrors }) => mirrors),
     ({ name }) => name,
@@ -130,13 +134,14 @@ export function measureProgress(partitions: readonly DescribedPartition[]): Prog
   };
 }
 
-/** Returns the responses of the brokers that support the request and do not fail. */
-export async function askBrokers(
+/** Sends DescribeMirrors to all brokers. Returns the responses of those that support it and do not fail. */
+export async function describeOnBrokers(
   cluster: OpenCluster,
-  includePartitions: boolean,
+  { includePartitions }: { readonly includePartitions: boolean },
   call: CallOptions,
 ): Promise<DescribeMirrorsResponse[]> {
-  const [context, description] = [new AdminContext(cluster), 'describing mirrors'];
+  const context = new AdminContext(cluster);
+  const description = 'describing mirrors';
   const results = await executeOnBrokers<DescribeMirrorsResponse | undefined>(
     context,
     description,
@@ -167,9 +172,10 @@ export async function alterMirror(
   request: Partial<AlterMirrorRequest> & { readonly name: string; readonly operation: MirrorOperation },
   call: CallOptions = {},
 ): Promise<AlterMirrorResponse> {
-  const [context, description] = [new AdminContext(cluster), `mirror ${request.operation}`];
+  const context = new AdminContext(cluster);
+  const description = `mirror ${request.operation}`;
   const { signal, timeout: timeoutMs = cluster.requestTimeout } = call;
-  const outcome = await executeOne<AlterMirrorResponse | KafkaError>(
+  const outcome = await executeOne<AlterOutcome>(
     context,
     description,
     'any',
@@ -185,19 +191,22 @@ export async function alterMirror(
       try {
         const { message: response } = await cluster.request(coordinator, ALTER_MIRROR, message, waiting);
         const { errorCode, errorMessage } = response;
-        if (errorCode === ErrorCode.NONE) return { value: response };
+        if (errorCode === ErrorCode.NONE) return { value: { ok: true, response } };
         return { errorCode, message: errorMessage, isFinal: errorCode !== ErrorCode.NOT_CONTROLLER };
       } catch (error) {
         // The operations are not idempotent, so a request with an unknown outcome is not sent again.
-        if (error instanceof KafkaError) return { value: error };
+        if (error instanceof KafkaError) return { value: { ok: false, error } };
         throw error;
       }
     },
     call,
   );
-  if (outcome instanceof KafkaError) throw outcome;
-  return outcome;
+  if (!outcome.ok) throw outcome.error;
+  return outcome.response;
 }
+
+/** Returns false if the partition's leader has never had a response from the source. */
+export const hasContact = ({ contactAgeMs }: DescribedPartition): boolean => contactAgeMs >= 0;
 
 export const lagRecords = ({ endOffset, sourceEndOffset }: DescribedPartition): number =>
   Math.max(0, sourceEndOffset - endOffset);

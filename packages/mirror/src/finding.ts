@@ -2,6 +2,7 @@
 //
 // Invariant: a report has a bounded size, although its messages can quote the source.
 import { KafkaError } from '@moldau/client';
+import { invariant } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import type { MirrorFinding } from '@moldau/protocol/messages/alter-mirror';
 import { MirrorError } from '@moldau/protocol/mirror';
@@ -35,10 +36,20 @@ const IS_BLOCKING = {
   note: false,
 } as const;
 
-export type Finding = MirrorFinding;
+/** What becomes of divergent data if the operator passes `--discard-divergent`. */
+const DISCARDED_KINDS: ReadonlyMap<FindingKind, FindingKind> = new Map([
+  ['divergent-records', 'discarded-records'],
+  ['divergent-entry', 'discarded-entry'],
+]);
+
+type FindingKind = keyof typeof IS_BLOCKING;
+
+export interface Finding extends MirrorFinding {
+  kind: FindingKind;
+}
 
 export function finding(
-  kind: keyof typeof IS_BLOCKING,
+  kind: FindingKind,
   message: string,
   subject: { readonly topic?: string; readonly partition?: number; readonly group?: string } = {},
 ): Finding {
@@ -46,9 +57,22 @@ export function finding(
   return { kind, isBlocking: IS_BLOCKING[kind], topic, partition, group, message: shorten(message) };
 }
 
+export const isBlocked = (findings: readonly Finding[]): boolean =>
+  findings.some(({ isBlocking }) => isBlocking);
+
+/** Turns a finding about divergent data into one that reports its removal. Others are returned unchanged. */
+export function toDiscarded(found: Finding): Finding {
+  const kind = DISCARDED_KINDS.get(found.kind);
+  return kind === undefined ? found : { ...found, kind, isBlocking: IS_BLOCKING[kind] };
+}
+
 /** Puts the blocking findings first, and omits those beyond the limit. */
 export function limitFindings(findings: readonly Finding[]): Finding[] {
   const sorted = findings.toSorted((a, b) => Number(b.isBlocking) - Number(a.isBlocking));
+  invariant(
+    sorted.every(({ message }) => message.length <= MAX_MESSAGE_LENGTH + 1),
+    'the message of a finding was not shortened',
+  );
   if (sorted.length <= MAX_FINDINGS) return sorted;
   const omitted = finding('note', `${sorted.length - MAX_FINDINGS} further findings are not shown.`);
   return [...sorted.slice(0, MAX_FINDINGS), omitted];

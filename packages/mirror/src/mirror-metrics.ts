@@ -41,9 +41,9 @@ export interface MirrorSample {
 
 export function mirrorMetrics(mirrors: readonly MirrorSample[]): MetricFamily[] {
   type Name = keyof typeof MIRROR_METRICS;
-  const topics = mirrors.flatMap(({ name: mirror, topics: all }) =>
-    all.map(({ name, partitions }) => ({
-      labels: [mirror, name],
+  const topics = mirrors.flatMap((mirror) =>
+    mirror.topics.map(({ name, partitions }) => ({
+      labels: [mirror.name, name],
       ...measureProgress(partitions),
     })),
   );

@@ -7,7 +7,7 @@
 import { type ConnectOptions, KafkaError, type Status } from '@moldau/client';
 import { BaseService, mostSevereStatus } from '@moldau/client/service';
 import type { MetricFamily } from '@moldau/metrics';
-import { KeyedMutex } from '@moldau/primitives';
+import { invariant, KeyedMutex } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import {
   type AlterMirrorRequest,
@@ -17,12 +17,20 @@ import {
 import type { DescribedMirror } from '@moldau/protocol/messages/describe-mirrors';
 import { type HostedMirrors, type Mirror, MirrorError } from '@moldau/protocol/mirror';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
-import { describeError, finding, type Finding, invalidRequest, limitFindings } from './finding.ts';
-import { listMirroredTopics, type LocalContext } from './follow/follow-context.ts';
+import {
+  describeError,
+  finding,
+  type Finding,
+  invalidRequest,
+  isBlocked,
+  limitFindings,
+  toDiscarded,
+} from './finding.ts';
+import { listMirroredTopics, type TargetContext } from './follow/follow-context.ts';
 import { compilePatterns } from './follow/selection.ts';
 import { mirrorMetrics } from './mirror-metrics.ts';
 import type { CutOverResult } from './operations/cut-over.ts';
-import { defineMirror } from './operations/define-mirror.ts';
+import { defineMirror, type MirrorPlan } from './operations/define-mirror.ts';
 import { failover } from './operations/failover.ts';
 import { promote } from './operations/promote.ts';
 import { canceledError, type MirrorEnvironment, RunningMirror } from './running-mirror.ts';
@@ -32,8 +40,8 @@ const MAX_TIMEOUT_MS = 3_600_000;
 /** The mirror fetches an idle partition twice per second, and a promotion needs one such fetch. */
 const MIN_QUIET_MS = 1000;
 
-export interface MirrorServiceOptions extends Omit<MirrorEnvironment, 'local'> {
-  /** Connects to this cluster with the brokers' identity. */
+export interface MirrorServiceOptions extends Omit<MirrorEnvironment, 'targetSite'> {
+  /** Connects to the target with the brokers' identity. */
   readonly connection: ConnectOptions;
   /** Closes the service when it is aborted. */
   readonly signal?: AbortSignal | undefined;
@@ -49,15 +57,20 @@ export class MirrorService extends BaseService implements HostedMirrors {
 
   constructor({ connection, signal, ...environment }: MirrorServiceOptions) {
     super();
-    this.#environment = { ...environment, local: new Site({ ...connection, clientId: 'moldau-mirror' }) };
+    this.#environment = {
+      ...environment,
+      targetSite: new Site({ ...connection, clientId: 'moldau-mirror' }),
+    };
     this.update();
     this.closeWith(signal);
   }
 
   update(): void {
     const { mirrors } = this.#environment.target.image;
-    const isActive = (name: string): boolean =>
-      !this.closing.aborted && (mirrors.get(name)?.encryptedSource ?? '') !== '';
+    const isActive = (name: string): boolean => {
+      const mirror = mirrors.get(name);
+      return !this.closing.aborted && mirror !== undefined && !hasEnded(mirror);
+    };
     for (const [name, running] of this.#running) {
       if (isActive(name)) running.copier.reconcile();
       else this.#stop(running);
@@ -79,7 +92,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
     } catch (err) {
       if (!(err instanceof MirrorError || err instanceof KafkaError))
         logger.error({ event: 'mirror.operation_failed', mirror, operation, err }, 'mirror operation failed');
-      // The code of a KafkaError can be the source's, and the client would take it for this cluster's.
+      // The code of a KafkaError can be the source's, and the client would take it for the target's.
       const errorCode = err instanceof MirrorError ? err.errorCode : ErrorCode.INVALID_REQUEST;
       return newAlterMirrorResponse({ errorCode, errorMessage: describeError(err) });
     }
@@ -116,7 +129,8 @@ export class MirrorService extends BaseService implements HostedMirrors {
 
   protected async release(): Promise<void> {
     this.update();
-    await this.#environment.local.close();
+    invariant(this.#running.size === 0, 'a mirror runs after its service was closed');
+    await this.#environment.targetSite.close();
     await Promise.all(this.#stopping);
   }
 
@@ -146,7 +160,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
       this.#alter(request, AbortSignal.any([disconnected, replaced.signal]));
     if (operation === 'failover') {
       if (dryRun) return await run();
-      for (const [other, mirror] of this.#cancelable) if (mirror === name) other.abort();
+      for (const [controller, mirror] of this.#cancelable) if (mirror === name) controller.abort();
     }
     if (operation === 'promote' || operation === 'update') this.#cancelable.set(replaced, name);
     try {
@@ -158,21 +172,17 @@ export class MirrorService extends BaseService implements HostedMirrors {
 
   async #alter(request: AlterMirrorRequest, signal: AbortSignal): Promise<CutOverResult> {
     if (signal.aborted) throw canceledError();
-    const { target, logger } = this.#environment;
-    const { name, operation, dryRun, timeoutMs, quietMs, selectedTopics } = request;
+    const { target } = this.#environment;
+    // The coordinator can have moved while the operation waited for its turn.
+    if (!target.isCoordinator)
+      throw new MirrorError(ErrorCode.NOT_CONTROLLER, 'This broker is no longer the mirror coordinator.');
+    const { name, operation, dryRun, timeoutMs } = request;
     if (timeoutMs <= 0 || timeoutMs > MAX_TIMEOUT_MS)
       throw invalidRequest(`The timeout must be between 1 and ${MAX_TIMEOUT_MS} ms.`);
     const mirror = target.image.mirrors.get(name);
     if (operation === 'create') {
-      if (mirror === undefined) return await this.#define(request, undefined, signal);
-      const advice =
-        mirror.state === 'following'
-          ? 'Change it with "moldau mirror update"'
-          : 'Remove it with "moldau mirror delete"';
-      throw new MirrorError(
-        ErrorCode.DUPLICATE_RESOURCE,
-        `The mirror ${name} already exists. ${advice}, or choose another name.`,
-      );
+      if (mirror !== undefined) throw duplicateError(mirror);
+      return await this.#define(request, undefined, signal);
     }
     if (mirror === undefined)
       throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${name}.`);
@@ -182,8 +192,14 @@ export class MirrorService extends BaseService implements HostedMirrors {
     }
     if (mirror.state !== 'following') throw invalidRequest(`The mirror ${name} is already ${mirror.state}.`);
     if (operation === 'update') return await this.#define(request, mirror, signal);
-    if (operation !== 'promote' && operation !== 'failover')
-      throw invalidRequest('The operation is unknown.');
+    if (operation === 'promote' || operation === 'failover')
+      return await this.#cutOver(request, mirror, signal);
+    throw invalidRequest('The operation is unknown.');
+  }
+
+  async #cutOver(request: AlterMirrorRequest, mirror: Mirror, signal: AbortSignal): Promise<CutOverResult> {
+    const { target, logger } = this.#environment;
+    const { name, operation, dryRun, timeoutMs, quietMs, selectedTopics } = request;
     if (operation === 'promote' && (quietMs < MIN_QUIET_MS || quietMs >= timeoutMs))
       throw invalidRequest(
         `The quiet period must be at least ${MIN_QUIET_MS} ms, and shorter than the timeout of ${timeoutMs} ms.`,
@@ -193,8 +209,9 @@ export class MirrorService extends BaseService implements HostedMirrors {
     if (selectedTopics !== null && !listMirroredTopics({ target, mirror }).some(isSelected))
       throw invalidRequest(`No read-only topic of the mirror ${name} matches.`);
     const running = this.#require(name);
-    const cutOver = (context: () => LocalContext): Promise<CutOverResult> =>
-      (operation === 'promote' ? promote : failover)({ request, running, context, logger, isSelected });
+    const run = operation === 'promote' ? promote : failover;
+    const cutOver = (context: () => TargetContext): Promise<CutOverResult> =>
+      run({ request, running, context, logger, isSelected });
     if (operation === 'failover' && dryRun) return await cutOver(() => running.context(signal));
     return await running.exclusively(timeoutMs, cutOver, signal);
   }
@@ -204,39 +221,42 @@ export class MirrorService extends BaseService implements HostedMirrors {
     before: Mirror | undefined,
     signal: AbortSignal,
   ): Promise<CutOverResult> {
-    const {
-      mirror,
-      topics,
-      existing,
-      claims,
-      findings: found,
-    } = await defineMirror(this.#environment, request, before, signal);
-    const findings = found.map((each): Finding =>
-      each.isBlocking && request.discardDivergent
-        ? { ...each, kind: each.kind.replace('divergent', 'discarded'), isBlocking: false }
-        : each,
-    );
-    if (request.dryRun || findings.some(({ isBlocking }) => isBlocking))
-      return { isApplied: false, topics, findings };
     const { target, logger } = this.#environment;
-    const discarded = findings.filter(({ kind }) => kind.startsWith('discarded'));
+    const plan = await defineMirror(this.#environment, request, before, signal);
+    const { mirror, topics, claims } = plan;
+    const findings = request.discardDivergent ? plan.findings.map(toDiscarded) : plan.findings;
+    if (request.dryRun || isBlocked(findings)) return { isApplied: false, topics, findings };
+    const discarded = findings.filter(
+      ({ kind }) => kind === 'discarded-records' || kind === 'discarded-entry',
+    );
+    invariant(
+      discarded.length > 0 || plan.existing.values().every((topic) => topic?.action !== 'replace'),
+      'a topic is replaced without the consent of the operator',
+    );
     if (discarded.length > 0)
       logger.warn(
         { event: 'mirror.records_discarded', mirror: mirror.name, findings: limitFindings(discarded) },
         'mirror discards what its source lacks',
       );
     await target.apply(mirror.name, { kind: before === undefined ? 'create' : 'update', mirror, claims });
+    const followed = await this.#followNow(plan, request.timeoutMs);
+    return { isApplied: true, topics, findings: [...findings, ...followed] };
+  }
+
+  /** Runs the first round of a stored definition. The periodic work retries what fails here. */
+  async #followNow({ mirror, existing }: MirrorPlan, timeoutMs: number): Promise<readonly Finding[]> {
     const running = this.#require(mirror.name);
-    // The mirror exists now, and its periodic work retries what fails here.
-    const followed = await running
-      .exclusively(request.timeoutMs, async (context) => {
-        const all = { ...context(), source: await running.openSource() };
-        const view = await running.follower.followTopics(all, { readsConfigs: true, existing });
-        return [...view.findings, ...(await running.follower.followState(all, view, false)).findings];
-      })
+    const follow = async (targetContext: () => TargetContext): Promise<Finding[]> => {
+      const context = { ...targetContext(), source: await running.openSource() };
+      const view = await running.follower.followTopics(context, { readsConfigs: true, existing });
+      const state = await running.follower.followState(context, view, { requireStable: false });
+      return [...view.findings, ...state.findings];
+    };
+    const findings = await running
+      .exclusively(timeoutMs, follow)
       .catch((error: unknown) => [finding('source-error', describeError(error))]);
-    running.findings = followed.filter(({ kind }) => kind !== 'offsets-clamped');
-    return { isApplied: true, topics, findings: [...findings, ...running.findings] };
+    running.findings = findings.filter(({ kind }) => kind !== 'offsets-clamped');
+    return running.findings;
   }
 
   #require(name: string): RunningMirror {
@@ -246,4 +266,16 @@ export class MirrorService extends BaseService implements HostedMirrors {
       throw new MirrorError(ErrorCode.BROKER_NOT_AVAILABLE, 'The broker is shutting down.');
     return running;
   }
+}
+
+/** The last step of a promotion or a failover erases the connection config. */
+const hasEnded = ({ encryptedSource }: Mirror): boolean => encryptedSource === '';
+
+function duplicateError({ name, state }: Mirror): MirrorError {
+  const advice =
+    state === 'following' ? 'Change it with "moldau mirror update"' : 'Remove it with "moldau mirror delete"';
+  return new MirrorError(
+    ErrorCode.DUPLICATE_RESOURCE,
+    `The mirror ${name} already exists. ${advice}, or choose another name.`,
+  );
 }

@@ -12,10 +12,10 @@ import { Mutex, sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
 import type { Clock, Random } from '@moldau/runtime';
-import { describeMirroredTopics, STOPPED_STATES } from './admin.ts';
+import { describeMirroredTopics, hasContact, STOPPED_STATES } from './admin.ts';
 import { Copier } from './copy/copier.ts';
-import { describeError, finding, type Finding } from './finding.ts';
-import { type LocalContext, listMirroredTopics } from './follow/follow-context.ts';
+import { describeError, finding, type Finding, isBlocked } from './finding.ts';
+import { type TargetContext, listMirroredTopics } from './follow/follow-context.ts';
 import { Follower } from './follow/follower.ts';
 import { renewGroupOffsets } from './follow/group-offsets.ts';
 import { releaseClosingTopics } from './follow/release.ts';
@@ -30,8 +30,8 @@ const MAINTENANCE_INTERVAL_MS = 5 * 60_000;
 /** What all mirrors of a process share. */
 export interface MirrorEnvironment {
   readonly target: MirrorTarget;
-  /** A client of this cluster, with the brokers' identity. */
-  readonly local: Site;
+  /** A client of the target, with the brokers' identity. */
+  readonly targetSite: Site;
   /** The brokers' clock. In a cluster, it is the same in all processes. */
   readonly clock: Clock;
   readonly random: Random;
@@ -100,7 +100,10 @@ export class RunningMirror {
         .decrypt(this.name, encrypted)
         .then((text) => connectSource(this.name, JSON.parse(text) as SourceConfig, this.#environment));
       this.#source = { encrypted, site };
-      site.catch(() => (this.#source = undefined));
+      // The next call connects again, unless the config has already been replaced.
+      site.catch(() => {
+        if (this.#source?.site === site) this.#source = undefined;
+      });
     }
     return await this.#source.site;
   }
@@ -108,7 +111,7 @@ export class RunningMirror {
   /** Runs an operation instead of the periodic work. Its requests are aborted after `timeoutMs`. */
   async exclusively<Result>(
     timeoutMs: number,
-    work: (context: () => LocalContext) => Promise<Result>,
+    work: (context: () => TargetContext) => Promise<Result>,
     canceled: AbortSignal = this.#closed.signal,
   ): Promise<Result> {
     const deadline = new AbortController();
@@ -119,28 +122,21 @@ export class RunningMirror {
       return await this.#mutex.run(() => work(() => this.context(signal)));
     } catch (cause) {
       if (cause instanceof MirrorError) throw cause;
-      if (!deadline.signal.aborted)
-        throw canceled.aborted && !this.#closed.signal.aborted ? canceledError() : cause;
-      const reason = (await this.#source?.site.catch(() => undefined))?.cluster.unreachable;
-      const hint =
-        reason === undefined ? 'Raise --timeout.' : `The source is unreachable: ${describeError(reason)}`;
-      throw new MirrorError(
-        ErrorCode.REQUEST_TIMED_OUT,
-        `The operation took more than ${timeoutMs} ms. ${hint}`,
-        { cause },
-      );
+      if (deadline.signal.aborted) throw await this.#timeoutError(timeoutMs, cause);
+      if (canceled.aborted && !this.#closed.signal.aborted) throw canceledError();
+      throw cause;
     } finally {
       timer.cancel();
     }
   }
 
-  context(signal: AbortSignal): LocalContext {
-    const { target, local, clock } = this.#environment;
+  context(signal: AbortSignal): TargetContext {
+    const { target, targetSite, clock } = this.#environment;
     const mirror = this.#mirror;
     const { definition } = mirror;
     if (this.#selection?.definition !== definition)
       this.#selection = { definition, value: new Selection(definition, target) };
-    return { mirror, selection: this.#selection.value, target, local, clock, call: { signal } };
+    return { mirror, selection: this.#selection.value, target, targetSite, clock, call: { signal } };
   }
 
   async close(): Promise<void> {
@@ -158,6 +154,15 @@ export class RunningMirror {
     return mirror;
   }
 
+  async #timeoutError(timeoutMs: number, cause: unknown): Promise<MirrorError> {
+    const source = await this.#source?.site.catch(() => undefined);
+    const reason = source?.cluster.unreachable;
+    const hint =
+      reason === undefined ? 'Raise --timeout.' : `The source is unreachable: ${describeError(reason)}`;
+    const message = `The operation took more than ${timeoutMs} ms. ${hint}`;
+    return new MirrorError(ErrorCode.REQUEST_TIMED_OUT, message, { cause });
+  }
+
   async #closeSource(): Promise<void> {
     await this.#source?.site.then(
       (site) => site.close(),
@@ -169,18 +174,20 @@ export class RunningMirror {
     // `create` follows the source first, because only it may take over existing topics.
     await sleep(this.#environment.clock, 1, this.#closed.signal);
     await this.#loop.repeat(async () => {
-      await this.#mutex.run(() => this.#updateFindings());
+      // An operation that arrives from now on interrupts the round, even before it has begun.
+      this.#round = new AbortController();
+      const { signal } = this.#round;
+      await this.#mutex.run(() => this.#updateFindings(signal));
       const blocking = this.findings.find(({ isBlocking }) => isBlocking);
       if (blocking !== undefined) throw new Error(blocking.message);
     }, FOLLOW_INTERVAL_MS);
   }
 
   /** Runs one round. If an operation interrupts it, the previous findings stay. */
-  async #updateFindings(): Promise<void> {
+  async #updateFindings(signal: AbortSignal): Promise<void> {
     const { target } = this.#environment;
     if (!target.isCoordinator) this.findings = [];
-    if (!target.isCoordinator || this.#closed.signal.aborted) return;
-    const { signal } = (this.#round = new AbortController());
+    if (!target.isCoordinator || signal.aborted) return;
     const findings = await this.#runRound(signal).catch((error: unknown) => [
       finding('source-error', describeError(error)),
     ]);
@@ -196,30 +203,29 @@ export class RunningMirror {
     const context = { ...this.context(signal), source: await this.openSource() };
     const atMs = clock.now();
     const view = await this.follower.followTopics(context);
-    const { findings } = await this.follower.followState(context, view, false);
+    const { findings } = await this.follower.followState(context, view, { requireStable: false });
     // A busy group is often slightly ahead of the copy. That matters only for a failover.
-    const { clamped = [], other = [] } = Object.groupBy(findings, ({ kind }) =>
-      kind === 'offsets-clamped' ? 'clamped' : 'other',
-    );
+    const clamped = findings.filter(({ kind }) => kind === 'offsets-clamped');
     if (!view.isReplaced) this.lastCopy = { atMs, clamped };
-    return [...view.findings, ...other];
+    return [...view.findings, ...findings.filter(({ kind }) => kind !== 'offsets-clamped')];
   }
 
-  async #maintain(context: LocalContext): Promise<void> {
-    const { target, local, clock, mirror, call } = context;
+  /** Stores the progress, and renews the copied offsets. */
+  async #maintain(context: TargetContext): Promise<void> {
+    const { target, targetSite, clock, mirror, call } = context;
     const nowMs = clock.now();
     const topics = listMirroredTopics(context);
-    const status = await describeMirroredTopics(local.cluster, this.name, call);
+    const status = await describeMirroredTopics(targetSite.cluster, this.name, call);
     const partitions = status
       .flatMap((topic) => topic.partitions)
       .filter(({ state }) => !STOPPED_STATES.has(state));
     const lagMs = partitions.reduce((max, each) => Math.max(max, each.lagMs, each.contactAgeMs), 0);
     const completeAsOfMs = Math.floor(nowMs - lagMs);
-    const isKnown = partitions.length > 0 && partitions.every(({ contactAgeMs }) => contactAgeMs >= 0);
+    const isKnown = partitions.length > 0 && partitions.every(hasContact);
     if (isKnown && completeAsOfMs > mirror.completeAsOfMs)
       await target.apply(this.name, { kind: 'record-progress', completeAsOfMs });
     const findings = await renewGroupOffsets(context, new Set(topics));
-    if (!findings.some(({ isBlocking }) => isBlocking)) this.#maintainedAtMs = clock.monotonic();
+    if (!isBlocked(findings)) this.#maintainedAtMs = clock.monotonic();
   }
 }
 

@@ -23,11 +23,16 @@ export interface BatchIdentity {
   readonly crc: number | undefined;
 }
 
+/** `unknown` means that only the records can decide. */
+export type BatchMatch = 'same' | 'different' | 'unknown';
+
 /** Returns undefined for a filler batch, which only covers offsets whose records were removed. */
 export function batchIdentity(bytes: Uint8Array): BatchIdentity | undefined {
-  const [producerId, recordCount] = [batchProducerId(bytes, 0), batchRecordCount(bytes, 0)];
+  const producerId = batchProducerId(bytes, 0);
+  const recordCount = batchRecordCount(bytes, 0);
   if (recordCount === 0 && producerId < 0) return undefined;
-  const [baseOffset, lastOffset] = [batchBaseOffset(bytes, 0), batchLastOffset(bytes, 0)];
+  const baseOffset = batchBaseOffset(bytes, 0);
+  const lastOffset = batchLastOffset(bytes, 0);
   // Each cluster sets its own delete horizon, which the CRC covers.
   const isIntact = recordCount === lastOffset - baseOffset + 1 && !batchHasDeleteHorizon(bytes, 0);
   return {
@@ -40,8 +45,8 @@ export function batchIdentity(bytes: Uint8Array): BatchIdentity | undefined {
   };
 }
 
-/** Returns `unknown` if only the records can decide. A restored source can repeat all header fields. */
-export function compareBatches(a: BatchIdentity, b: BatchIdentity): 'same' | 'different' | 'unknown' {
+/** Equal header fields prove nothing without the CRC, because a restored source can repeat all of them. */
+export function compareBatches(a: BatchIdentity, b: BatchIdentity): BatchMatch {
   if (
     a.baseOffset !== b.baseOffset ||
     a.lastOffset !== b.lastOffset ||

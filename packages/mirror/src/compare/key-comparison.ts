@@ -5,8 +5,9 @@
 //
 // Invariant: compaction does not change the result for whole logs, unless it removes a tombstone that the
 // other log lacks.
+import { invariant } from '@moldau/primitives';
 
-export type Side = 'own' | 'source';
+export type Side = 'target' | 'source';
 
 interface Transaction {
   state: 'open' | 'commit' | 'abort';
@@ -29,13 +30,13 @@ const COMMITTED: Transaction = { state: 'commit' };
 
 export class KeyComparison {
   /** True if one log alone has a marker. Its transaction can have begun before the compared offsets. */
-  hasSingleMarker = false;
-  /** The number of compared offsets at which the own log has a record or a marker. */
-  ownRecordCount = 0;
+  hasUnmatchedMarker = false;
+  /** The number of compared offsets at which the target has a record or a marker. */
+  targetRecordCount = 0;
   readonly #isWhole: boolean;
   #versionCount = 0;
   readonly #keys = new Map<string, Record<Side, readonly Version[]>>();
-  readonly #open = { own: new Map<number, Transaction>(), source: new Map<number, Transaction>() };
+  readonly #open = { target: new Map<number, Transaction>(), source: new Map<number, Transaction>() };
 
   /**
    * @param isWhole true if the logs are read from their start. Only then is a tombstone the same as no
@@ -47,7 +48,7 @@ export class KeyComparison {
 
   /** The number of versions and transactions in memory. */
   get size(): number {
-    return this.#versionCount + this.#open.own.size + this.#open.source.size;
+    return this.#versionCount + this.#open.target.size + this.#open.source.size;
   }
 
   get isEmpty(): boolean {
@@ -65,7 +66,7 @@ export class KeyComparison {
 
   /** Adds the next record of a log. */
   addRecord(side: Side, { key, offset, timestamp, isTombstone, producerId }: KeyedRecord): void {
-    const sides = this.#keys.get(key) ?? { own: [], source: [] };
+    const sides = this.#keys.get(key) ?? { target: [], source: [] };
     this.#keys.set(key, sides);
     let transaction = COMMITTED;
     if (producerId !== undefined) {
@@ -79,7 +80,7 @@ export class KeyComparison {
   }
 
   addMarker(sides: readonly Side[], producerId: number, type: 'commit' | 'abort'): void {
-    this.hasSingleMarker ||= sides.length === 1;
+    this.hasUnmatchedMarker ||= sides.length === 1;
     for (const side of sides) {
       const transaction = this.#open[side].get(producerId);
       if (transaction !== undefined) transaction.state = type;
@@ -88,14 +89,15 @@ export class KeyComparison {
   }
 
   /** Forgets the key if both logs agree on it. Any further record must then be one that both logs get. */
-  settle(key: string): void {
-    const { own, source } = this.#keys.get(key)!;
-    if (JSON.stringify(this.#listVisible(own)) !== JSON.stringify(this.#listVisible(source))) return;
-    this.#versionCount -= own.length + source.length;
+  forgetIfEqual(key: string): void {
+    const { target, source } = this.#keys.get(key)!;
+    if (JSON.stringify(this.#listVisible(target)) !== JSON.stringify(this.#listVisible(source))) return;
+    this.#versionCount -= target.length + source.length;
+    invariant(this.#versionCount >= 0, 'a comparison has forgotten more versions than it had');
     this.#keys.delete(key);
   }
 
-  /** Returns the offset of a version of a key that has not settled, or undefined if `side` has none. */
+  /** Returns the offset of a version of a key that may differ, or undefined if `side` has none. */
   findOffset(side: Side): number | undefined {
     for (const sides of this.#keys.values()) {
       const last = this.#listVisible(sides[side]).at(-1);
@@ -113,6 +115,7 @@ export class KeyComparison {
 
 const isCommitted = ({ transaction }: Version): boolean => transaction.state === 'commit';
 
+/** Drops the aborted versions, and those that a committed version has replaced. */
 function dropObsolete(versions: readonly Version[]): Version[] {
   const kept = versions.filter(({ transaction }) => transaction.state !== 'abort');
   return kept.slice(Math.max(0, kept.findLastIndex(isCommitted)));

@@ -90,18 +90,18 @@ const toReader =
     endOffset,
   });
 
-const compare = (own: ReadLog, source: ReadLog, end: number, tombstonesSinceMs = 0) =>
-  new LogComparer(new SimulatedClock(), 100).compare({ own, source, start: 0, end, tombstonesSinceMs });
+const compare = (target: ReadLog, source: ReadLog, end: number, tombstonesSinceMs = 0) =>
+  new LogComparer(new SimulatedClock(), 100).compare({ target, source, start: 0, end, tombstonesSinceMs });
 
 test('finds no difference between a log and its prefix, whatever each has compacted', () =>
   fc.assert(
-    fc.asyncProperty(entries, entries, fc.nat(8), fc.nat(16), async (first, later, ownTo, sourceTo) => {
-      const own = extend([], first, 1);
-      const source = extend(own, later, 2);
+    fc.asyncProperty(entries, entries, fc.nat(8), fc.nat(16), async (first, later, targetTo, sourceTo) => {
+      const target = extend([], first, 1);
+      const source = extend(target, later, 2);
       const { difference } = await compare(
-        toReader(compact(own, ownTo), own.length),
+        toReader(compact(target, targetTo), target.length),
         toReader(compact(source, sourceTo), source.length),
-        own.length,
+        target.length,
       );
       assert.equal(difference, undefined);
     }),
@@ -116,17 +116,17 @@ test('accepts a restored source only if the copy ends up with the same table', (
       entries,
       fc.nat(16),
       fc.nat(24),
-      async (backup, lost, rewritten, ownTo, sourceTo) => {
-        const own = extend(extend([], backup, 1), lost.slice(0, 3), 2);
+      async (backup, lost, rewritten, targetTo, sourceTo) => {
+        const target = extend(extend([], backup, 1), lost.slice(0, 3), 2);
         const source = extend(extend([], backup, 1), rewritten, 3);
-        fc.pre(source.length >= own.length);
+        fc.pre(source.length >= target.length);
         const { difference } = await compare(
-          toReader(compact(own, ownTo), own.length),
+          toReader(compact(target, targetTo), target.length),
           toReader(compact(source, sourceTo), source.length),
-          own.length,
+          target.length,
         );
         if (difference === undefined)
-          assert.deepEqual(readTable([...own, ...source.slice(own.length)]), readTable(source));
+          assert.deepEqual(readTable([...target, ...source.slice(target.length)]), readTable(source));
       },
     ),
     { numRuns: 1000 },
@@ -134,10 +134,13 @@ test('accepts a restored source only if the copy ends up with the same table', (
 
 test('distinguishes a tombstone that the source has lost from one that it has removed', async () => {
   const write = (key: string, isTombstone = false) => ({ producer: 0, key, isTombstone, marker: undefined });
-  const own = extend([], [write('a'), write('b'), write('a', true)], 1);
+  const target = extend([], [write('a'), write('b'), write('a', true)], 1);
   const findKind = async (source: readonly Entry[]) =>
-    (await compare(toReader(own, 3), toReader(source, 3), 3)).difference?.kind;
-  assert.deepEqual([await findKind(own.slice(0, 2)), await findKind(own.slice(1, 2))], ['source', undefined]);
+    (await compare(toReader(target, 3), toReader(source, 3), 3)).difference?.kind;
+  assert.deepEqual(
+    [await findKind(target.slice(0, 2)), await findKind(target.slice(1, 2))],
+    ['only-in-source', undefined],
+  );
 });
 
 test('finds a transaction that ended differently after the restore', async () => {
@@ -148,10 +151,10 @@ test('finds a transaction that ended differently after the restore', async () =>
     marker,
   });
   const backup = extend([], [write(1)], 1);
-  const own = extend(backup, [write(1, 'abort')], 2);
+  const target = extend(backup, [write(1, 'abort')], 2);
   const source = compact(extend(backup, [write(2), write(1, 'commit'), write(2, 'abort')], 3), 4);
-  assert.deepEqual((await compare(toReader(own, 2), toReader(source, 4), 2)).difference, {
-    kind: 'source',
+  assert.deepEqual((await compare(toReader(target, 2), toReader(source, 4), 2)).difference, {
+    kind: 'only-in-source',
     offset: 0,
   });
 });
@@ -168,16 +171,19 @@ const readOne = (offsets: readonly number[], lastOffset: number, timestamp: numb
 };
 
 test('compares the records of a batch that compaction has rewritten', async () => {
-  const own = readOne([0, 1, 2], 2, 1);
-  assert.equal((await compare(own, readOne([1], 2, 1), 3)).commonEnd, 3);
-  assert.deepEqual((await compare(own, readOne([1], 2, 2), 3)).difference, { kind: 'batch', offset: 0 });
+  const target = readOne([0, 1, 2], 2, 1);
+  assert.equal((await compare(target, readOne([1], 2, 1), 3)).commonEnd, 3);
+  assert.deepEqual((await compare(target, readOne([1], 2, 2), 3)).difference, {
+    kind: 'other-batch',
+    offset: 0,
+  });
 });
 
 test('gives up instead of holding any number of keys in memory', async () => {
   const offsets = Array.from({ length: 101 }, (_, index) => index);
   const end = offsets.length;
   const { difference } = await compare(readOne(offsets, end - 1, 1), toReader([], end), end);
-  assert.deepEqual(difference, { kind: 'limit', offset: 0 });
+  assert.deepEqual(difference, { kind: 'too-many-keys', offset: 0 });
 });
 
 test('compares all keys if a restored source can have written and removed a tombstone', async () => {
@@ -185,7 +191,7 @@ test('compares all keys if a restored source can have written and removed a tomb
   const log = extend([], ['a', 'b', 'c', 'c'].map(write), 1);
   const compareWith = (source: readonly Entry[]) =>
     new LogComparer(new SimulatedClock()).compare({
-      own: toReader(log.slice(0, 3), 3),
+      target: toReader(log.slice(0, 3), 3),
       source: toReader(source, 4),
       start: 0,
       end: 3,
@@ -193,7 +199,10 @@ test('compares all keys if a restored source can have written and removed a tomb
       mayLackTombstones: true,
     });
   assert.equal((await compareWith(compact(log, 4))).hasAllTombstones, true);
-  assert.deepEqual((await compareWith(compact(log, 4).slice(1))).difference, { kind: 'own', offset: 0 });
+  assert.deepEqual((await compareWith(compact(log, 4).slice(1))).difference, {
+    kind: 'only-in-target',
+    offset: 0,
+  });
 });
 
 test('takes the lock only for a batch that decompresses to many bytes', async (context) => {
@@ -211,21 +220,21 @@ test('takes the lock only for a batch that decompresses to many bytes', async (c
 });
 
 test('does not check every key again for each small response of the source', async (context) => {
-  const settle = context.mock.method(KeyComparison.prototype, 'settle');
+  const settle = context.mock.method(KeyComparison.prototype, 'forgetIfEqual');
   const offsets = Array.from({ length: 50 }, (_, index) => index);
   const other = { producer: 0, key: 'x', isTombstone: false, marker: undefined };
   const others = Array.from({ length: 350 }, () => other);
   const later = extend([], others, 2).slice(50);
   const { difference } = await compare(readOne(offsets, 49, 1), toReader(later, 350), 50);
-  assert.equal(difference?.kind, 'own');
+  assert.equal(difference?.kind, 'only-in-target');
   assert(settle.mock.callCount() < 10 * offsets.length);
 });
 
 test('finds a lost tombstone that the copy has already removed, if it can be old enough', async () => {
   const write = (key: string) => ({ producer: 0, key, isTombstone: false, marker: undefined });
   for (const [others, tombstonesSinceMs, kind] of [
-    [1, 3, 'source'],
-    [60, 3, 'limit'],
+    [1, 3, 'only-in-source'],
+    [60, 3, 'too-many-keys'],
     [60, 0, undefined],
   ] as const) {
     const backup = extend(
@@ -235,9 +244,9 @@ test('finds a lost tombstone that the copy has already removed, if it can be old
     );
     const lost = extend(backup, [{ ...write('a'), isTombstone: true }, write('x')], 2);
     const source = compact(extend(backup, ['x', 'x', 'x'].map(write), 3), Infinity);
-    const own = lost.filter(({ key }) => key !== 'a');
+    const target = lost.filter(({ key }) => key !== 'a');
     const { difference } = await compare(
-      toReader(own, lost.length),
+      toReader(target, lost.length),
       toReader(source, lost.length + 1),
       lost.length,
       tombstonesSinceMs,

@@ -1,7 +1,7 @@
-// Checks that a log of this cluster is a prefix of the source's, although each was compacted on its own.
+// Checks that a log of the target is a prefix of the source's, although each was compacted on its own.
 // Leader epochs cannot show that, because a source that was restored from a backup uses them again.
 //
-//   own      [ a ][ b ][ c ]|
+//   target   [ a ][ b ][ c ]|
 //   source   [ a ]          |[ y ][ z ]
 //                 ^         ^
 //             commonEnd    end
@@ -18,7 +18,7 @@
 // - Only one comparison at a time has more than `SMALL_SIZE` versions of keys in memory, or a batch that
 //   decompresses to more than `SMALL_BATCH_BYTES`.
 import { hash } from 'node:crypto';
-import { CooperativeScheduler, Mutex } from '@moldau/primitives';
+import { CooperativeScheduler, invariant, Mutex } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { CompressionError } from '@moldau/protocol/compression';
 import { MirrorError } from '@moldau/protocol/mirror';
@@ -36,7 +36,7 @@ import {
 } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import type { ReadLog } from '../site/site.ts';
-import { batchIdentity, compareBatches } from './batch-identity.ts';
+import { batchIdentity, type BatchMatch, compareBatches } from './batch-identity.ts';
 import { KeyComparison, type Side } from './key-comparison.ts';
 
 /** After this many batches that only the source has, the keys of the whole logs are compared. */
@@ -48,16 +48,16 @@ const SMALL_BATCH_BYTES = 4 * 1024 * 1024;
 const MAX_SIZE = 500_000;
 /** While it reads ahead, a comparison checks its keys again after this many bytes for each of them. */
 const BYTES_PER_CHECK = 100;
-const SIDES = ['own', 'source'] as const;
+const SIDES = ['target', 'source'] as const;
 
 export interface LogPair {
-  readonly own: ReadLog;
+  readonly target: ReadLog;
   readonly source: ReadLog;
   /** The later of the two log start offsets. */
   readonly start: number;
   /** An offset that both logs have reached. */
   readonly end: number;
-  /** The own log still has every tombstone that was written after this time, in ms since the Unix epoch. */
+  /** The target still has every tombstone that was written after this time, in ms since the Unix epoch. */
   readonly tombstonesSinceMs: number;
   /** True if the source can have written and removed a tombstone since the logs were last the same. */
   readonly mayLackTombstones?: boolean;
@@ -68,22 +68,45 @@ export interface Comparison {
   readonly commonEnd: number | undefined;
   /** True if the last offsets have no record that both logs have. */
   readonly isEndRemoved: boolean;
-  /** True if the logs agree on all keys from their start, so that the own log lacks no tombstone. */
+  /** True if the logs agree on all keys from their start, so that the target lacks no tombstone. */
   readonly hasAllTombstones?: boolean;
-  /**
-   * - `batch`: the logs have different batches at `offset`.
-   * - `own`, `source`: only that log has the record at `offset`, and nothing replaces it.
-   * - `limit`: the logs have too many keys from `offset` on to compare them.
-   */
-  readonly difference?: { readonly kind: 'batch' | Side | 'limit'; readonly offset: number } | undefined;
+  readonly difference?: Difference | undefined;
 }
 
-/** Waits until the comparison may use much memory. Returns undefined if it already may. */
-type Reserve = () => Promise<unknown> | undefined;
+/**
+ * - `other-batch`: the logs have different batches at `offset`.
+ * - `only-in-target`, `only-in-source`: only that log has the record at `offset`, and nothing replaces it.
+ * - `too-many-keys`: the logs have too many keys from `offset` on to compare them.
+ */
+export interface Difference {
+  readonly kind: 'other-batch' | `only-in-${Side}` | 'too-many-keys';
+  readonly offset: number;
+}
+
+/** The logs of one comparison, with its access to the lock for large comparisons. */
+interface Run extends LogPair {
+  /** Waits until the comparison may use much memory. Returns undefined if it already may. */
+  readonly reserveMemory: () => Promise<void> | undefined;
+  readonly hasReserved: () => boolean;
+}
+
+/** The keys on which the logs disagree. */
+type KeyResult =
+  | { readonly state: 'compared'; readonly keys: KeyComparison }
+  | { readonly state: 'too-many' };
+
+/** Which records of some batches are added to a KeyComparison, and for which logs. */
+interface Intake {
+  readonly sides: readonly Side[];
+  readonly from: number;
+  readonly to: number;
+  /** Default: all keys. */
+  readonly onlyKeys: KeyComparison | undefined;
+}
 
 export class LogComparer {
   readonly #scheduler: CooperativeScheduler;
-  readonly #large = new Mutex();
+  readonly #largeComparisons = new Mutex();
   readonly #maxSize: number;
 
   constructor(clock: Clock, maxSize = MAX_SIZE) {
@@ -94,127 +117,143 @@ export class LogComparer {
   /** @throws KafkaError or MirrorError if a log cannot be read */
   async compare(logs: LogPair): Promise<Comparison> {
     let unlock: (() => void) | undefined;
-    const reserve: Reserve = () =>
-      unlock === undefined ? this.#large.acquire().then((release) => (unlock = release)) : undefined;
+    const hasReserved = (): boolean => unlock !== undefined;
+    const lock = async (): Promise<void> => {
+      unlock = await this.#largeComparisons.acquire();
+    };
+    const reserveMemory = () => (hasReserved() ? undefined : lock());
     try {
-      return await this.#compare(logs, reserve);
+      return await this.#compare({ ...logs, reserveMemory, hasReserved });
     } finally {
       unlock?.();
     }
   }
 
-  async #compare(logs: LogPair, reserve: Reserve): Promise<Comparison> {
-    const { own, source, start } = logs;
-    for (let end = logs.end, round = 0; round < MAX_CANDIDATES; round++) {
-      const theirs = await findLastBatch(source, start, end);
-      if (theirs === undefined) break;
-      end = batchBaseOffset(theirs, 0);
-      const [ours] = (await own(Math.max(start, end), 1)).batches;
-      const outcome = ours === undefined ? 'unknown' : await this.#compareBatches(ours, theirs, reserve);
-      if (outcome === 'same') return await this.#compareKeys(logs, theirs, reserve);
-      if (outcome === 'different')
-        return { commonEnd: undefined, isEndRemoved: false, difference: { kind: 'batch', offset: end } };
+  /** Step 1. */
+  async #compare(run: Run): Promise<Comparison> {
+    let searchEnd = run.end;
+    for (let candidate = 0; candidate < MAX_CANDIDATES; candidate++) {
+      const sourceBatch = await findLastBatch(run.source, run.start, searchEnd);
+      if (sourceBatch === undefined) break;
+      const offset = batchBaseOffset(sourceBatch, 0);
+      const [targetBatch] = (await run.target(Math.max(run.start, offset), 1)).batches;
+      const match =
+        targetBatch === undefined ? 'unknown' : await this.#compareBatches(run, targetBatch, sourceBatch);
+      if (match === 'same') return await this.#compareKeys(run, sourceBatch);
+      if (match === 'different')
+        return { commonEnd: undefined, isEndRemoved: false, difference: { kind: 'other-batch', offset } };
+      searchEnd = offset;
     }
-    return await this.#compareKeys(logs, undefined, reserve);
+    return await this.#compareKeys(run, undefined);
   }
 
-  async #compareBatches(
-    ours: Uint8Array,
-    theirs: Uint8Array,
-    reserve: Reserve,
-  ): Promise<'same' | 'different' | 'unknown'> {
-    const identity = batchIdentity(ours);
-    if (identity === undefined || identity.baseOffset >= batchNextOffset(theirs, 0)) return 'unknown';
-    let outcome = compareBatches(identity, batchIdentity(theirs)!);
-    if (outcome !== 'unknown') return outcome;
+  /** If the headers cannot decide, the first offset that both batches still have does. */
+  async #compareBatches(run: Run, targetBatch: Uint8Array, sourceBatch: Uint8Array): Promise<BatchMatch> {
+    const identity = batchIdentity(targetBatch);
+    if (identity === undefined || identity.baseOffset >= batchNextOffset(sourceBatch, 0)) return 'unknown';
+    let match = compareBatches(identity, batchIdentity(sourceBatch)!);
+    if (match !== 'unknown') return match;
     const digests = new Map<number, string>();
-    const digest = ({ timestamp, key, value }: RecordCursor): string =>
-      [timestamp, key && toDigest(key), value && toDigest(value)].join();
-    await this.#forEachRecord(ours, reserve, (record) => {
-      if (digests.size < SMALL_SIZE) digests.set(record.offset, digest(record));
+    await this.#forEachRecord(run, targetBatch, (record) => {
+      if (digests.size < SMALL_SIZE) digests.set(record.offset, digestRecord(record));
     });
-    await this.#forEachRecord(theirs, reserve, (record) => {
-      if (outcome === 'unknown' && digests.has(record.offset))
-        outcome = digests.get(record.offset) === digest(record) ? 'same' : 'different';
+    await this.#forEachRecord(run, sourceBatch, (record) => {
+      if (match === 'unknown' && digests.has(record.offset))
+        match = digests.get(record.offset) === digestRecord(record) ? 'same' : 'different';
     });
-    return outcome;
-  }
-
-  /** @param common the latest batch that both logs have */
-  async #compareKeys(logs: LogPair, common: Uint8Array | undefined, reserve: Reserve): Promise<Comparison> {
-    const { start, end } = logs;
-    const commonEnd = common && batchNextOffset(common, 0);
-    const result = { commonEnd, isEndRemoved: (commonEnd ?? start) < end };
-    const from = result.isEndRemoved && logs.mayLackTombstones === true ? start : (commonEnd ?? start);
-    let keys = await this.#findUnsettled(logs, from, undefined, reserve);
-    if (keys !== undefined && from > start) {
-      const hasOldGap =
-        keys.ownRecordCount < end - from && batchMaxTimestamp(common!, 0) < logs.tombstonesSinceMs;
-      if (keys.hasSingleMarker || hasOldGap)
-        keys = await this.#findUnsettled(logs, start, undefined, reserve);
-      else if (!keys.isEmpty) keys = await this.#findUnsettled(logs, start, keys, reserve);
-    }
-    if (keys === undefined) return { ...result, difference: { kind: 'limit', offset: from } };
-    for (const kind of SIDES) {
-      const offset = keys.findOffset(kind);
-      if (offset !== undefined) return { ...result, difference: { kind, offset } };
-    }
-    return { ...result, hasAllTombstones: from === logs.start };
+    return match;
   }
 
   /**
-   * Resolves to the keys on which the logs disagree from `from` on, or to undefined if there are too many
-   * keys. The source's records from `logs.end` on extend both logs.
+   * Steps 2 and 3.
+   *
+   * @param commonBatch the latest batch that both logs have
    */
-  async #findUnsettled(
-    logs: LogPair,
-    from: number,
-    only: KeyComparison | undefined,
-    reserve: Reserve,
-  ): Promise<KeyComparison | undefined> {
-    const { start, end } = logs;
-    const keys = new KeyComparison(from === start);
-    const addAll = async (batches: readonly Uint8Array[], to: Side | 'both'): Promise<void> => {
-      const [low, high, sides, filter] =
-        to === 'both' ? [end, Infinity, SIDES, keys] : [from, end, [to], only];
-      for (const batch of batches)
-        await this.#forEachRecord(batch, reserve, (record) => {
-          if (record.offset >= low && record.offset < high && keys.size <= this.#maxSize) {
-            if (to === 'own') keys.ownRecordCount += 1;
-            addRecord(keys, sides, batch, record, filter);
-          }
-          return keys.size > SMALL_SIZE ? reserve() : undefined;
-        });
-    };
-    const settle = () => this.#scheduler.forEach(this, keys.keys(), (key) => keys.settle(key));
+  async #compareKeys(run: Run, commonBatch: Uint8Array | undefined): Promise<Comparison> {
+    const { start, end, mayLackTombstones = false } = run;
+    const commonEnd = commonBatch === undefined ? undefined : batchNextOffset(commonBatch, 0);
+    const isEndRemoved = (commonEnd ?? start) < end;
+    const from = isEndRemoved && mayLackTombstones ? start : (commonEnd ?? start);
+    let result = await this.#findDifferentKeys(run, from);
+    if (result.state === 'compared' && commonBatch !== undefined && from > start) {
+      const { keys } = result;
+      const hasGap = keys.targetRecordCount < end - from;
+      const mayHaveRemovedTombstone = hasGap && batchMaxTimestamp(commonBatch, 0) < run.tombstonesSinceMs;
+      if (keys.hasUnmatchedMarker || mayHaveRemovedTombstone)
+        result = await this.#findDifferentKeys(run, start);
+      else if (!keys.isEmpty) result = await this.#findDifferentKeys(run, start, keys);
+    }
+    if (result.state === 'too-many')
+      return { commonEnd, isEndRemoved, difference: { kind: 'too-many-keys', offset: from } };
+    for (const side of SIDES) {
+      const offset = result.keys.findOffset(side);
+      if (offset !== undefined)
+        return { commonEnd, isEndRemoved, difference: { kind: `only-in-${side}`, offset } };
+    }
+    return { commonEnd, isEndRemoved, hasAllTombstones: from === start };
+  }
+
+  /** Compares the records from `from` on. The source's records from `run.end` on extend both logs. */
+  async #findDifferentKeys(run: Run, from: number, onlyKeys?: KeyComparison): Promise<KeyResult> {
+    const keys = new KeyComparison(from === run.start);
     for (const side of SIDES)
-      for await (const batches of scan(logs[side], from, end)) {
-        await addAll(batches, side);
-        if (keys.size > this.#maxSize) return undefined;
+      for await (const batches of scan(run[side], from, run.end)) {
+        await this.#addBatches(run, keys, batches, { sides: [side], from, to: run.end, onlyKeys });
+        if (keys.size > this.#maxSize) return { state: 'too-many' };
       }
-    await settle();
+    await this.#forgetEqualKeys(keys);
+    if (keys.isEmpty) return { state: 'compared', keys };
     let uncheckedBytes = 0;
-    for await (const batches of scan(logs.source, end, keys.isEmpty ? end : Infinity)) {
-      await addAll(batches, 'both');
-      if (keys.size > this.#maxSize) return undefined;
+    for await (const batches of scan(run.source, run.end, Infinity)) {
+      await this.#addBatches(run, keys, batches, {
+        sides: SIDES,
+        from: run.end,
+        to: Infinity,
+        onlyKeys: keys,
+      });
+      if (keys.size > this.#maxSize) return { state: 'too-many' };
       for (const { length } of batches) uncheckedBytes += length;
       if (uncheckedBytes < keys.size * BYTES_PER_CHECK) continue;
       uncheckedBytes = 0;
-      await settle();
+      await this.#forgetEqualKeys(keys);
       if (keys.isEmpty) break;
     }
-    if (uncheckedBytes > 0) await settle();
-    return keys;
+    if (uncheckedBytes > 0) await this.#forgetEqualKeys(keys);
+    return { state: 'compared', keys };
+  }
+
+  /** Ignores the remaining records once `keys` exceeds the limit. */
+  async #addBatches(
+    run: Run,
+    keys: KeyComparison,
+    batches: readonly Uint8Array[],
+    intake: Intake,
+  ): Promise<void> {
+    const isTargetOnly = !intake.sides.includes('source');
+    for (const batch of batches)
+      await this.#forEachRecord(run, batch, (record) => {
+        if (record.offset >= intake.from && record.offset < intake.to && keys.size <= this.#maxSize) {
+          if (isTargetOnly) keys.targetRecordCount += 1;
+          addRecord(keys, batch, record, intake);
+        }
+        return keys.size > SMALL_SIZE ? run.reserveMemory() : undefined;
+      });
+    invariant(keys.size <= SMALL_SIZE || run.hasReserved(), 'a large comparison does not hold the lock');
+  }
+
+  #forgetEqualKeys(keys: KeyComparison): Promise<void> {
+    return this.#scheduler.forEach(this, keys.keys(), (key) => keys.forgetIfEqual(key));
   }
 
   /** Waits for each promise that `visit` returns. */
   async #forEachRecord(
+    run: Run,
     batch: Uint8Array,
-    reserve: Reserve,
-    visit: (record: RecordCursor) => Promise<unknown> | void,
+    visit: (record: RecordCursor) => Promise<void> | void,
   ): Promise<void> {
     try {
-      for (const cursor = await openRecords(batch, reserve); cursor.next();) {
+      const cursor = await openRecords(run, batch);
+      while (cursor.next()) {
         const pause = visit(cursor) ?? this.#scheduler.yieldIfNeeded(this);
         if (pause !== undefined) await pause;
       }
@@ -225,24 +264,26 @@ export class LogComparer {
   }
 }
 
-async function openRecords(batch: Uint8Array, reserve: Reserve): Promise<RecordCursor> {
+async function openRecords(run: Run, batch: Uint8Array): Promise<RecordCursor> {
   try {
     return await openBatchAsync(batch, 0, { maxDecompressedSize: SMALL_BATCH_BYTES });
   } catch (error) {
     if (!(error instanceof CompressionError && error.code === 'TOO_LARGE')) throw error;
-    await reserve();
+    await run.reserveMemory();
     return await openBatchAsync(batch);
   }
 }
 
 const toDigest = (bytes: Uint8Array): string => hash('sha256', bytes, 'binary');
 
+const digestRecord = ({ timestamp, key, value }: RecordCursor): string =>
+  [timestamp, key && toDigest(key), value && toDigest(value)].join();
+
 function addRecord(
   keys: KeyComparison,
-  sides: readonly Side[],
   batch: Uint8Array,
   record: RecordCursor,
-  only: KeyComparison | undefined,
+  { sides, onlyKeys }: Intake,
 ): void {
   const producerId = batchIsTransactional(batch, 0) ? batchProducerId(batch, 0) : undefined;
   if (batchIsControl(batch, 0)) {
@@ -252,8 +293,9 @@ function addRecord(
   }
   // Compaction removes every record without a key.
   if (!record.hasKey) return;
-  const [key, { offset, timestamp }] = [toDigest(record.key!), record];
-  if (only?.has(key) === false) return;
+  const key = toDigest(record.key!);
+  if (onlyKeys !== undefined && !onlyKeys.has(key)) return;
+  const { offset, timestamp } = record;
   for (const side of sides)
     keys.addRecord(side, { key, offset, timestamp, isTombstone: !record.hasValue, producerId });
 }
@@ -265,7 +307,9 @@ async function* scan(
   to: number,
   maxBytes = SCAN_BYTES,
 ): AsyncGenerator<readonly Uint8Array[]> {
-  for (let offset = from, end = to; offset < end;) {
+  let offset = from;
+  let end = to;
+  while (offset < end) {
     const { batches, endOffset } = await read(offset, maxBytes);
     if (batches.length === 0) return;
     yield batches.filter((batch) => batchBaseOffset(batch, 0) < to);
@@ -278,13 +322,26 @@ async function* scan(
 async function findLastBatch(read: ReadLog, start: number, end: number): Promise<Uint8Array | undefined> {
   let last: Uint8Array | undefined;
   // Any later batch than `last` has an offset in `low..high`.
-  for (let [low, high, step] = [start, end, 1]; low < high; step *= 2) {
+  let low = start;
+  let high = end;
+  for (let step = 1; low < high; step *= 2) {
     const offset = Math.max(high - step, Math.floor((low + high) / 2));
-    let found: Uint8Array | undefined;
-    for await (const batches of scan(read, offset, high, 1))
-      if ((found = batches.find((batch) => batchRecordCount(batch, 0) > 0)) !== undefined) break;
-    if (found === undefined) high = offset;
-    else [last, low] = [found, Math.max(batchNextOffset(found, 0), offset + 1)];
+    const found = await findFirstBatch(read, offset, high);
+    if (found === undefined) {
+      high = offset;
+    } else {
+      last = found;
+      low = Math.max(batchNextOffset(found, 0), offset + 1);
+    }
   }
   return last;
+}
+
+/** Finds the first batch with records. */
+async function findFirstBatch(read: ReadLog, from: number, to: number): Promise<Uint8Array | undefined> {
+  for await (const batches of scan(read, from, to, 1)) {
+    const found = batches.find((batch) => batchRecordCount(batch, 0) > 0);
+    if (found !== undefined) return found;
+  }
+  return undefined;
 }

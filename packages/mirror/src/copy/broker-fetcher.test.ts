@@ -16,7 +16,7 @@ test('sends no fetch until the backpressure of the storage engine has ended', as
   const copy = new PartitionCopy({ ...at, log, initialEnd: 0, completeAsOfMs: 0 });
   copy.load(undefined);
   const task = new PartitionTask(copy, 'id', clock, new SeededRandom(1));
-  task.setRoute({ ...at, leader: 0, leaderEpoch: 0, topicId: ZERO_UUID });
+  task.setRoute({ state: 'routed', source: { ...at, leader: 0, leaderEpoch: 0, topicId: ZERO_UUID } });
   const request = t.mock.fn(() => new Promise(() => {}));
   let hasBackpressure = true;
   const fetcher = new BrokerFetcher(0, {

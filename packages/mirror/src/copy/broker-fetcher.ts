@@ -13,7 +13,7 @@ import {
   isSessionError,
   type PartitionToFetch,
 } from '@moldau/client/cluster';
-import { type CooperativeScheduler, partitionKey, sleep } from '@moldau/primitives';
+import { type CooperativeScheduler, invariant, partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode, errorName, isZeroUuid, uuidToString } from '@moldau/protocol';
 import { type FetchResponse, newFetchRequest, type PartitionData } from '@moldau/protocol/messages/fetch';
 import { MirrorError } from '@moldau/protocol/mirror';
@@ -21,6 +21,7 @@ import { concatRecords } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import { describeError } from '../finding.ts';
 import { FETCH, FETCH_BY_NAME_VERSION, type Site } from '../site/site.ts';
+import type { FetchTiming } from './partition-copy.ts';
 import type { PartitionTask } from './partition-task.ts';
 import type { RateLimiter } from './rate-limiter.ts';
 
@@ -29,6 +30,8 @@ const MAX_RESPONSE_BYTES = 8 * 1024 * 1024;
 /** With a round trip of 50 ms, this limits one partition to 80 MB/s. */
 const MAX_PARTITION_BYTES = 4 * 1024 * 1024;
 const MIN_RESPONSE_BYTES = 1024;
+/** A rate limit is spread over this many responses per second. */
+const RESPONSES_PER_SECOND = 4;
 /** How often the fetcher looks for work while no partition can be fetched. */
 const POLL_MS = 100;
 const BACKPRESSURE_POLL_MS = 5;
@@ -46,7 +49,8 @@ export interface FetcherContext {
 
 interface Requested extends PartitionToFetch {
   readonly task: PartitionTask;
-  readonly version: number;
+  /** The task's generation when the request was built. */
+  readonly generation: number;
 }
 
 export class BrokerFetcher {
@@ -68,23 +72,27 @@ export class BrokerFetcher {
   async run(): Promise<void> {
     const { clock, limiter, hasBackpressure, onAttention } = this.#context;
     const { signal } = this.#closed;
-    let flushed: Promise<unknown> | undefined;
+    let previousFlush: Promise<unknown> | undefined;
     while (!signal.aborted) {
       const delayMs = hasBackpressure() ? BACKPRESSURE_POLL_MS : limiter.delayMs(clock.monotonic());
-      const requested = delayMs >= 1 ? undefined : this.#collect();
-      if (requested === undefined || requested.size === 0) {
-        await sleep(clock, requested === undefined ? Math.min(delayMs, MAX_WAIT_MS) : POLL_MS, signal);
+      if (delayMs >= 1) {
+        await sleep(clock, Math.min(delayMs, MAX_WAIT_MS), signal);
+        continue;
+      }
+      const requested = this.#collectDue();
+      if (requested.size === 0) {
+        await sleep(clock, POLL_MS, signal);
         continue;
       }
       try {
         const written = await this.#fetch(requested);
-        await flushed;
-        flushed = Promise.all(written.map(({ copy }) => copy.log.flush()));
+        await previousFlush;
+        previousFlush = Promise.all(written.map(({ copy }) => copy.log.flush()));
       } catch (error) {
         if (signal.aborted) return;
         this.#session.handleError();
-        for (const { task, version } of requested.values())
-          if (task.version === version) task.fail(describeError(error));
+        for (const { task, generation } of requested.values())
+          if (task.generation === generation) task.fail(describeError(error));
         onAttention();
       }
     }
@@ -94,18 +102,18 @@ export class BrokerFetcher {
     this.#closed.abort();
   }
 
-  #collect(): Map<string, Requested> {
+  #collectDue(): Map<string, Requested> {
     const nowMs = this.#context.clock.monotonic();
     const requested = new Map<string, Requested>();
     for (const task of this.tasks) {
-      const { source, copy, version } = task;
+      const { source, copy, generation } = task;
       if (source?.leader !== this.#broker || !task.isDue(nowMs) || !copy.log.isOpen) continue;
       const next = copy.nextFetch();
       if (next === undefined) continue;
       // Each fetch runs this for every partition, and object spread is much slower.
       requested.set(task.key, {
         task,
-        version,
+        generation,
         topic: source.topic,
         topicId: source.topicId,
         partition: source.partition,
@@ -121,33 +129,56 @@ export class BrokerFetcher {
 
   /** Returns the partitions that have received records. */
   async #fetch(requested: ReadonlyMap<string, Requested>): Promise<PartitionTask[]> {
-    const { source, clock, limiter, scheduler, onAttention, onBytes } = this.#context;
+    const { clock, limiter, scheduler, hasBackpressure, onBytes } = this.#context;
+    invariant(!hasBackpressure(), 'a fetch starts while the storage engine pauses producers');
+    const sentMs = clock.now();
+    const sentMonotonicMs = clock.monotonic();
+    const response = await this.#send(requested);
+    const isThrottled = response.throttleTimeMs > 0;
+    const { results, bytes } = this.#indexResults(response, requested);
+    limiter.record(bytes, sentMonotonicMs);
+    onBytes(bytes);
+    const timing = { sentMs, nowMs: clock.now(), isIdle: bytes === 0 && !isThrottled };
+    const written: PartitionTask[] = [];
+    await scheduler.forEach(this, requested.values(), ({ task, generation }) => {
+      if (task.generation !== generation || !task.copy.log.isOpen) return;
+      const data = results.get(task.key);
+      // A throttled response omits a partition even if it has changed.
+      if (data === undefined && isThrottled) return;
+      this.#apply(task, data, timing);
+      if (countBytes(data) === 0) return;
+      written.push(task);
+      if (this.tasks.delete(task)) this.tasks.add(task);
+    });
+    // The logs have copied their batches, and all partitions share the response's buffer.
+    const received = results.values().find((data) => countBytes(data) > 0);
+    if (received !== undefined) freeResponse(concatRecords(received.records));
+    return written;
+  }
+
+  /** Sends one request, and updates the fetch session. */
+  async #send(requested: ReadonlyMap<string, Requested>): Promise<FetchResponse> {
+    const { source, limiter } = this.#context;
     const hasIds = requested.values().every(({ topicId }) => !isZeroUuid(topicId));
-    const [sentMs, sentAt] = [clock.now(), clock.monotonic()];
-    const { message } = await source.cluster.request(
-      this.#broker,
-      FETCH,
-      (version) => {
-        const { forgotten, ...session } = this.#session.next(requested, version > FETCH_BY_NAME_VERSION);
-        return newFetchRequest({
-          ...session,
-          forgottenTopicsData: forgotten,
-          minBytes: 1,
-          maxWaitMs: MAX_WAIT_MS,
-          maxBytes: Math.ceil(
-            Math.min(MAX_RESPONSE_BYTES, Math.max(MIN_RESPONSE_BYTES, limiter.bytesPerSecond / 4)),
-          ),
-        });
-      },
-      {
-        signal: this.#closed.signal,
-        connectionKey: 'fetch 0',
-        brokerWaitMs: MAX_WAIT_MS,
-        disconnectOnTimeout: true,
-        minVersion: FETCH_BY_NAME_VERSION,
-        ...(!hasIds && { maxVersion: FETCH_BY_NAME_VERSION }),
-      },
-    );
+    const buildRequest = (version: number) => {
+      const { forgotten, ...session } = this.#session.next(requested, version > FETCH_BY_NAME_VERSION);
+      const allowedBytes = Math.max(MIN_RESPONSE_BYTES, limiter.bytesPerSecond / RESPONSES_PER_SECOND);
+      return newFetchRequest({
+        ...session,
+        forgottenTopicsData: forgotten,
+        minBytes: 1,
+        maxWaitMs: MAX_WAIT_MS,
+        maxBytes: Math.ceil(Math.min(MAX_RESPONSE_BYTES, allowedBytes)),
+      });
+    };
+    const { message } = await source.cluster.request(this.#broker, FETCH, buildRequest, {
+      signal: this.#closed.signal,
+      connectionKey: 'fetch 0',
+      brokerWaitMs: MAX_WAIT_MS,
+      disconnectOnTimeout: true,
+      minVersion: FETCH_BY_NAME_VERSION,
+      ...(!hasIds && { maxVersion: FETCH_BY_NAME_VERSION }),
+    });
     if (message.errorCode !== ErrorCode.NONE) {
       this.#session.handleError(errorName(message.errorCode));
       // A lost session can mean that the broker has restarted, so the partitions are verified again.
@@ -155,33 +186,21 @@ export class BrokerFetcher {
       throw new MirrorError(message.errorCode, `The source ${hint} (${errorName(message.errorCode)}).`);
     }
     // A broker that enforces a quota omits all partitions, and does not update the session's partitions.
-    const isThrottled = message.throttleTimeMs > 0;
-    if (isThrottled && message.sessionId === 0) this.#session.handleError();
+    if (message.throttleTimeMs > 0 && message.sessionId === 0) this.#session.handleError();
     else this.#session.handleResponse(message.sessionId);
-    const { results, bytes } = this.#indexResults(message, requested);
-    limiter.record(bytes, sentAt);
-    onBytes(bytes);
-    const written: PartitionTask[] = [];
-    const nowMs = clock.now();
-    await scheduler.forEach(this, requested.values(), ({ task, version }) => {
-      const data = results.get(task.key);
-      if (task.version !== version || !task.copy.log.isOpen || (data === undefined && isThrottled)) return;
-      try {
-        task.copy.onFetched(data, sentMs, nowMs, bytes === 0 && !isThrottled);
-        task.onFetched();
-        if (task.copy.nextFetch() === undefined) onAttention();
-      } catch (error) {
-        task.fail(describeError(error));
-        onAttention();
-      }
-      if (countBytes(data) === 0) return;
-      written.push(task);
-      if (this.tasks.delete(task)) this.tasks.add(task);
-    });
-    // The logs have copied their batches.
-    const received = results.values().find((data) => countBytes(data) > 0);
-    if (received !== undefined) freeResponse(concatRecords(received.records));
-    return written;
+    return message;
+  }
+
+  #apply(task: PartitionTask, data: PartitionData | undefined, timing: FetchTiming): void {
+    const { onAttention } = this.#context;
+    try {
+      task.copy.onFetched(data, timing);
+      task.onFetched();
+      if (task.copy.nextFetch() === undefined) onAttention();
+    } catch (error) {
+      task.fail(describeError(error));
+      onAttention();
+    }
   }
 
   #indexResults(

@@ -1,15 +1,14 @@
 // Copies the records of one mirror, for the partitions that this process leads. It has one task for each
 // partition, and one fetcher for each broker of the source.
 //
-// Two activities keep the tasks going. `reconcile` needs only this cluster, so a failover works without the
+// Two activities keep the tasks going. `reconcile` needs only the target, so a failover works without the
 // source. The routing loop reads the source's metadata, and the offsets of partitions that are out of range.
 //
-// Invariants:
-// - A partition is fetched only from the cluster and the topic id that its copy came from.
-// - A stop is stored in the metadata, so that a restart or another leader does not resume the partition.
+// Invariant: a stop is stored in the metadata, so that a restart or another leader does not resume the
+// partition.
 import type { Logger } from '@moldau/client';
-import { CooperativeScheduler, forEachConcurrent, partitionKey, sleep } from '@moldau/primitives';
-import { ErrorCode, errorName, uuidFromString } from '@moldau/protocol';
+import { CooperativeScheduler, forEachConcurrent, invariant, partitionKey, sleep } from '@moldau/primitives';
+import { ErrorCode } from '@moldau/protocol';
 import { MirrorError, type MirrorTarget, type PartitionStop } from '@moldau/protocol/mirror';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import type { PartitionStatus } from '../admin.ts';
@@ -18,8 +17,9 @@ import { describeError } from '../finding.ts';
 import type { PartitionLeader, ReadLog, Site, SiteMetadata } from '../site/site.ts';
 import { BrokerFetcher } from './broker-fetcher.ts';
 import { PartitionCopy } from './partition-copy.ts';
-import { PartitionTask, type Route } from './partition-task.ts';
+import { PartitionTask } from './partition-task.ts';
 import { RateLimiter } from './rate-limiter.ts';
+import { findRoute } from './route.ts';
 
 const RECONCILE_MS = 1000;
 const ROUTING_MS = { min: 100, max: 5000 };
@@ -29,8 +29,8 @@ const CONCURRENT_COMPARISONS = 32;
 export interface CopierContext {
   readonly name: string;
   readonly target: MirrorTarget;
-  /** A client of this cluster. */
-  readonly local: Site;
+  /** A client of the target. */
+  readonly targetSite: Site;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -63,7 +63,7 @@ export class Copier {
     void this.#runRouting();
   }
 
-  /** Creates and removes tasks to match the metadata of this cluster, and starts their local work. */
+  /** Matches the tasks to the metadata of the target, and starts the work that needs no source. */
   reconcile(): void {
     const { name, target, clock } = this.#context;
     const mirror = target.image.mirrors.get(name);
@@ -81,16 +81,19 @@ export class Copier {
         if (task === undefined) continue;
         const { copy } = task;
         copy.stop ??= stopped[partition];
-        if (isClosing) void task.seal();
-        else if (copy.stop !== undefined) {
+        if (isClosing) {
+          void task.seal();
+        } else if (copy.stop !== undefined) {
           if (stopped[partition] === undefined) void this.#storeStop(task, copy.stop);
-        } else if (copy.step === 'unloaded' && !task.isReading && task.isDue(clock.monotonic())) {
-          task.isReading = true;
+        } else if (task.needsLoad) {
+          invariant(stopped[partition] === undefined, 'a partition with a stored stop is resumed');
+          task.queueLoad();
           unloaded.push(task);
         }
       }
     }
     void forEachConcurrent(unloaded, CONCURRENT_LOADS, (task) => task.load());
+    // Each process gets the part of the rate limit that matches its part of the partitions.
     const { maxBytesPerSecond } = mirror.definition;
     const isLimited = maxBytesPerSecond > 0 && this.#tasks.size > 0;
     this.#limiter.bytesPerSecond = isLimited
@@ -175,36 +178,47 @@ export class Copier {
     if (source !== this.#source) {
       for (const fetcher of this.#fetchers.values()) fetcher.close();
       this.#fetchers.clear();
-      for (const task of tasks) task.restart();
+      for (const task of tasks) task.verifyAgain();
       this.#source = source;
     }
-    const call = { signal: this.#closed.signal };
-    const byTopic = Map.groupBy(tasks, ({ copy }) => copy.topic);
-    const metadata = await source.metadata([...byTopic.keys()], call);
-    for (const [topic, ofTopic] of byTopic) {
-      const findRoute = this.#routesOf(topic, metadata);
-      for (const task of ofTopic) task.setRoute(findRoute(task.copy.partition));
-    }
+    const topics = new Set(tasks.map(({ copy }) => copy.topic));
+    const metadata = await source.metadata([...topics], { signal: this.#closed.signal });
+    for (const task of tasks) this.#setRoute(task, metadata);
     this.#assignFetchers();
-    for (const task of tasks) {
-      const isWaiting = task.copy.step === 'comparing' && !task.isReading && task.source !== undefined;
-      if (isWaiting && this.#comparisonCount < CONCURRENT_COMPARISONS) void this.#runComparison(task, source);
+    for (const task of tasks)
+      if (task.needsComparison && this.#comparisonCount < CONCURRENT_COMPARISONS)
+        void this.#runComparison(task, source);
+    await this.#locate(source, tasks);
+  }
+
+  #setRoute(task: PartitionTask, metadata: SiteMetadata): void {
+    const { name, target } = this.#context;
+    const { topic, partition } = task.copy;
+    const clusterId = target.image.mirrors.get(name)?.sourceClusterId;
+    const topicId = target.image.mirroredTopics.get(topic)?.sourceId;
+    const route = findRoute({ clusterId, topicId, topic, partition }, metadata);
+    // An election is short, so the metadata is read again soon.
+    if (route.state === 'leaderless') this.#requestRouting();
+    task.setRoute(route);
+  }
+
+  /** Reads the source's offsets for the partitions whose position was out of range. */
+  async #locate(source: Site, tasks: readonly PartitionTask[]): Promise<void> {
+    const requested = tasks.flatMap((task) =>
+      task.copy.step === 'locating' && task.source !== undefined
+        ? [{ task, generation: task.generation, at: task.source }]
+        : [],
+    );
+    if (requested.length === 0) return;
+    const partitions = requested.map(({ at }) => at);
+    const ranges = await source.ranges(partitions, { signal: this.#closed.signal });
+    for (const { task, generation } of requested) {
+      if (task.generation !== generation || task.copy.step !== 'locating') continue;
+      const range = ranges.get(task.key)!;
+      if (range.ok) task.copy.onLocated(range.start, range.end);
+      else task.fail(range.message);
     }
-    const locating = tasks.filter((task) => task.copy.step === 'locating' && task.source !== undefined);
-    const partitions = locating.map((task) => task.source!);
-    const [starts, ends] = await Promise.all([
-      source.offsets(partitions, 'start', call),
-      source.offsets(partitions, 'end', call),
-    ]);
-    for (const task of locating) {
-      const key = partitionKey(task.copy);
-      const [start, end] = [starts.get(key)!, ends.get(key)!];
-      if (task.copy.step !== 'locating') continue;
-      if (typeof start === 'string' || typeof end === 'string')
-        task.fail(typeof start === 'string' ? start : String(end));
-      else task.copy.onLocated(start, end);
-    }
-    if (locating.length > 0) this.reconcile();
+    this.reconcile();
   }
 
   async #runComparison(task: PartitionTask, source: Site): Promise<void> {
@@ -220,13 +234,12 @@ export class Copier {
     at: PartitionLeader,
     outdated: AbortSignal,
   ): Promise<Comparison> {
-    const { local, target, clock } = this.#context;
+    const { targetSite, target, clock } = this.#context;
     const call = { signal: AbortSignal.any([this.#closed.signal, outdated]) };
     const start = (await source.offsets([at], 'start', call)).get(partitionKey(at))!;
-    if (typeof start === 'string') throw new MirrorError(ErrorCode.OFFSET_NOT_AVAILABLE, start);
+    if (!start.ok) throw new MirrorError(ErrorCode.OFFSET_NOT_AVAILABLE, start.message);
     const readSource: ReadLog = async (offset, maxBytes) => {
-      for (let delayMs; !call.signal.aborted && (delayMs = this.#limiter.delayMs(clock.monotonic())) >= 1;)
-        await sleep(clock, Math.min(delayMs, RECONCILE_MS), call.signal);
+      await this.#waitForRateLimit(call.signal);
       const sentMs = clock.monotonic();
       const response = await source.reader(at, call)(offset, maxBytes);
       for (const { length } of response.batches) this.#limiter.record(length, sentMs);
@@ -234,49 +247,28 @@ export class Copier {
     };
     const leader = target.image.topics.get(at.topic)?.partitions[at.partition]?.leader ?? -1;
     return await this.#comparer.compare({
-      own: local.reader({ ...at, leader }, call),
+      target: targetSite.reader({ ...at, leader }, call),
       source: readSource,
-      start: Math.max(start, copy.log.startOffset),
+      start: Math.max(start.offset, copy.log.startOffset),
       end: copy.log.durableEndOffset,
       tombstonesSinceMs: clock.now() - (copy.log.tombstoneRetentionMs ?? Infinity),
       mayLackTombstones: copy.mayLackTombstones(clock.now()),
     });
   }
 
-  #routesOf(name: string, { clusterId, topics }: SiteMetadata): (partition: number) => Route {
-    const { mirrors, mirroredTopics } = this.#context.target.image;
-    const expected = mirrors.get(this.#context.name)?.sourceClusterId;
-    if (clusterId !== expected)
-      return () => ({ state: 'stalled', reason: otherClusterMessage(clusterId, expected) });
-    const {
-      errorCode = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-      id = '',
-      partitions = [],
-    } = topics.get(name) ?? {};
-    if (errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-      return () => ({ state: 'deleted', reason: 'The source has deleted the topic. The copy is kept.' });
-    if (errorCode !== ErrorCode.NONE)
-      return () => ({
-        state: 'stalled',
-        reason: `The source reports ${errorName(errorCode)} for the topic.`,
-      });
-    if (id !== mirroredTopics.get(name)?.sourceId) {
-      const reason =
-        'The source has recreated the topic. To copy the new topic, delete the old one on this cluster.';
-      return () => ({ state: 'recreated', reason });
+  async #waitForRateLimit(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#context;
+    while (!signal.aborted) {
+      const delayMs = this.#limiter.delayMs(clock.monotonic());
+      if (delayMs < 1) return;
+      // `reconcile` can change the limit.
+      await sleep(clock, Math.min(delayMs, RECONCILE_MS), signal);
     }
-    const topicId = uuidFromString(id);
-    return (partition) => {
-      const found = partitions[partition];
-      if (found === undefined) return { state: 'deleted', reason: 'The source has no such partition.' };
-      if (found.leader >= 0) return { ...found, topicId };
-      this.#requestRouting();
-      return { state: 'stalled', reason: 'The partition has no leader in the source.' };
-    };
   }
 
   #assignFetchers(): void {
-    const [source, { clock }] = [this.#source, this.#context];
+    const source = this.#source;
+    const { clock } = this.#context;
     if (source === undefined || this.#closed.signal.aborted) return;
     const byLeader = Map.groupBy(this.#tasks.values(), (task) => task.source?.leader);
     for (const [broker, fetcher] of this.#fetchers) {
@@ -306,6 +298,3 @@ export class Copier {
     }
   }
 }
-
-export const otherClusterMessage = (found: string, expected: string | undefined): string =>
-  `The source's address leads to the cluster ${found}, but the mirror copies the cluster ${expected}.`;

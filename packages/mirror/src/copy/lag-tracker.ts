@@ -26,12 +26,13 @@ export class LagTracker {
       this.#minIntervalMs = 0;
       return;
     }
-    while ((this.#samples[0]?.endOffset ?? Infinity) <= copyEnd)
+    while (this.#samples.length > 0 && this.#samples[0]!.endOffset <= copyEnd)
       this.completeAsOfMs = Math.max(this.completeAsOfMs, this.#samples.shift()!.atMs);
     const last = this.#samples.at(-1);
     if (last !== undefined && atMs - last.atMs < this.#minIntervalMs) return;
     this.#samples.push({ endOffset: sourceEnd, atMs });
     if (this.#samples.length <= MAX_SAMPLES) return;
+    // Half as many samples cover the same time.
     this.#samples = this.#samples.filter((_, index) => index % 2 === 0);
     this.#minIntervalMs = (atMs - this.#samples[0]!.atMs) / MAX_SAMPLES;
   }

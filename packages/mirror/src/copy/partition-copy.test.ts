@@ -68,7 +68,7 @@ function createCopy({
       records: Buffer.concat(batches),
       ...fields,
     });
-    copy.onFetched(data, nowMs, nowMs, batches.length === 0);
+    copy.onFetched(data, { sentMs: nowMs, nowMs, isIdle: batches.length === 0 });
   };
   const outOfRange = (start: number, end: number): void => {
     respond(-1, [], { errorCode: ErrorCode.OFFSET_OUT_OF_RANGE });
@@ -93,7 +93,7 @@ test('fetches the last batch again after a restart, and continues if it is the s
   assert.deepEqual(copy.nextFetch(), { offset: 2, lastFetchedEpoch: 0 });
   respond(5, [batch(0, 2), batch(3, 4)]);
   assert.deepEqual(written, ['3..4']);
-  copy.restart();
+  copy.verifyAgain();
   assert.equal(copy.nextFetch()?.offset, 4);
 });
 
@@ -113,8 +113,8 @@ for (const [change, stored, fetched] of [
 
 test('stops if the logs differ, have too many keys, or may lack a tombstone', () => {
   for (const [kind, nowMs, reason] of [
-    ['own', 0, 'diverged'],
-    ['limit', 0, 'expired'],
+    ['only-in-target', 0, 'diverged'],
+    ['too-many-keys', 0, 'expired'],
     [undefined, DAY + 1, 'expired'],
   ] as const) {
     const { copy } = createCopy({ stored: [batch(0, 2)], compacts: true });

@@ -16,6 +16,7 @@
 // Invariants:
 // - The copy is a prefix of the source's log, apart from what either has compacted or deleted.
 // - A stopped partition gets no more batches, and its log start offset no longer follows the source's.
+import { invariant } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import type { PartitionData } from '@moldau/protocol/messages/fetch';
 import { type MirroredLog, MirrorError, type PartitionStop } from '@moldau/protocol/mirror';
@@ -30,7 +31,7 @@ import {
   concatRecords,
 } from '@moldau/protocol/records';
 import { batchIdentity, type BatchIdentity, compareBatches } from '../compare/batch-identity.ts';
-import type { Comparison } from '../compare/log-comparer.ts';
+import type { Comparison, Difference } from '../compare/log-comparer.ts';
 import { LagTracker } from './lag-tracker.ts';
 
 /** Stream processors delete the records of these topics as soon as they have processed them. */
@@ -38,6 +39,18 @@ const REPARTITION_TOPIC = /[.-]repartition$/;
 /** Offsets count as compacted after this many responses without records, although there are later offsets. */
 const MAX_EMPTY_RESPONSES = 3;
 const RECOPY = 'To copy the topic again, delete it on this cluster.';
+const NO_EPOCH = -1;
+
+/** The header of this file has the transitions. */
+type Step = 'unloaded' | 'verifying' | 'comparing' | 'copying' | 'locating';
+
+/** The circumstances of a fetch response. The times are in ms since the Unix epoch. */
+export interface FetchTiming {
+  readonly sentMs: number;
+  readonly nowMs: number;
+  /** True if the response has no records for any partition, so that no size limit has applied. */
+  readonly isIdle: boolean;
+}
 
 export interface PartitionCopyOptions {
   readonly topic: string;
@@ -55,20 +68,21 @@ export class PartitionCopy {
   readonly partition: number;
   readonly log: MirroredLog;
   readonly lag: LagTracker;
-  step: 'unloaded' | 'verifying' | 'comparing' | 'copying' | 'locating' = 'unloaded';
   stop: PartitionStop | undefined;
-  /** The source's high watermark, or -1 if it is unknown. */
-  sourceEnd = -1;
+  /** The source's high watermark, or undefined before the source has reported it. */
+  sourceEnd: number | undefined;
   /** The source's log start offset, as of the latest verified response. */
   sourceStart = 0;
   /** When the latest successful fetch was sent, in ms since the Unix epoch. */
   contactMs: number | undefined;
-  /** False until the source has responded since the last `restart`. */
+  /** False until the source has responded since the last `verifyAgain`. */
   hasResponse = false;
   readonly #initialEnd: number;
   readonly #attachedTimestamp: number | undefined;
+  #step: Step = 'unloaded';
   /** The end offset that the log has, unless a write has failed. */
   #end = 0;
+  /** The batch that ends at `#end`. Undefined if that is a filler, or has been deleted. */
   #lastBatch: BatchIdentity | undefined;
   /** False if the source has rejected the epoch of `#lastBatch`, although it has the offset. */
   #sendsEpoch = true;
@@ -76,9 +90,10 @@ export class PartitionCopy {
   #locatedStart = 0;
   /** The source's log start offset, if records before it are to be skipped. */
   #skipTo: number | undefined;
-  /** When the oldest record of the copy was fetched, if this object has fetched it. */
+  /** When the oldest record of the copy was fetched, or 0 unless this object has fetched it. */
   #firstFetchMs = 0;
-  #empty = { count: 0, sourceEnd: 0 };
+  /** The consecutive responses that should have had records, and the source's end in the first of them. */
+  #emptyResponses: { count: number; readonly sourceEnd: number } | undefined;
 
   constructor({
     topic,
@@ -98,50 +113,59 @@ export class PartitionCopy {
     this.lag = new LagTracker(completeAsOfMs);
   }
 
+  get step(): Step {
+    const hasFailedWrite = this.log.endOffset !== this.#end;
+    return hasFailedWrite ? 'unloaded' : this.#step;
+  }
+
   /** Continues at the end of the log, whose appends must all be durable. */
   load(lastBatch: Uint8Array | undefined): void {
     this.#end = this.log.endOffset;
-    const identity = lastBatch && batchIdentity(lastBatch);
-    this.#lastBatch = identity?.lastOffset === this.#end - 1 ? identity : undefined;
+    this.#rememberLastBatch(lastBatch);
     this.#skipTo = undefined;
-    this.step = 'verifying';
-    this.restart();
+    this.#step = 'verifying';
+    this.verifyAgain();
   }
 
-  /** Verifies the copy again. Call it after an error or a leader change, which can both hide a truncation. */
-  restart(): void {
+  /** Call it after an error or a leader change, which can both hide a truncation. */
+  verifyAgain(): void {
     this.hasResponse = false;
-    this.#empty.count = 0;
-    if (this.step === 'unloaded') return;
-    this.step = this.#end > Math.max(this.log.startOffset, this.#locatedStart) ? 'verifying' : 'copying';
+    this.#emptyResponses = undefined;
+    if (this.#step === 'unloaded') return;
+    const haveCommonOffsets = this.#end > Math.max(this.log.startOffset, this.#locatedStart);
+    this.#step = haveCommonOffsets ? 'verifying' : 'copying';
   }
 
   /** Returns the position for the next fetch, or undefined if the partition must not be fetched now. */
   nextFetch(): { readonly offset: number; readonly lastFetchedEpoch: number } | undefined {
-    if (this.log.endOffset !== this.#end) this.step = 'unloaded';
-    if (this.stop !== undefined || (this.step !== 'verifying' && this.step !== 'copying')) return undefined;
-    const lastFetchedEpoch = this.#sendsEpoch ? (this.#lastBatch?.leaderEpoch ?? -1) : -1;
-    return { offset: this.#skipTo ?? this.#end - Number(this.step === 'verifying'), lastFetchedEpoch };
+    const { step } = this;
+    if (this.stop !== undefined || (step !== 'verifying' && step !== 'copying')) return undefined;
+    const offset = this.#skipTo ?? (step === 'verifying' ? this.#end - 1 : this.#end);
+    const lastFetchedEpoch = this.#sendsEpoch ? (this.#lastBatch?.leaderEpoch ?? NO_EPOCH) : NO_EPOCH;
+    return { offset, lastFetchedEpoch };
   }
 
   /**
    * Handles the response to the position that `nextFetch` has returned.
    *
    * @param data undefined if the response omits the partition, which means that nothing has changed
-   * @param isIdle true if the response has no records for any partition, so that no size limit has applied
-   * @throws MirrorError if the fetch must be retried after `restart`
+   * @throws MirrorError if the fetch must be retried after `verifyAgain`
    */
-  onFetched(data: PartitionData | undefined, sentMs: number, nowMs: number, isIdle: boolean): void {
-    if (this.nextFetch() === undefined || (data === undefined && !this.hasResponse)) return;
-    if (data !== undefined && !this.#acceptHeader(data)) return;
-    const bytes = data && concatRecords(data.records);
-    if (this.step === 'verifying' && this.#lastBatch === undefined) this.step = 'comparing';
-    else if (bytes !== undefined && bytes.length > 0) this.#copyBatches(bytes, sentMs, nowMs);
-    else this.#onNoRecords(isIdle, nowMs);
-    if (this.stop !== undefined || this.step !== 'copying' || this.#skipTo !== undefined) return;
+  onFetched(data: PartitionData | undefined, timing: FetchTiming): void {
+    if (this.nextFetch() === undefined) return;
+    const isUsable = data === undefined ? this.hasResponse : this.#applyHeader(data);
+    if (!isUsable) return;
+    const { sourceEnd } = this;
+    invariant(sourceEnd !== undefined, "a response was accepted without the source's end offset");
+    const bytes = data === undefined ? undefined : concatRecords(data.records);
+    if (this.#step === 'verifying' && this.#lastBatch === undefined) this.#step = 'comparing';
+    else if (bytes !== undefined && bytes.length > 0) this.#copyBatches(bytes, sourceEnd, timing);
+    else this.#onNoRecords(sourceEnd, timing);
+    const isVerified = this.stop === undefined && this.#step === 'copying' && this.#skipTo === undefined;
+    if (!isVerified) return;
     if (data !== undefined) this.sourceStart = data.logStartOffset;
-    this.contactMs = sentMs;
-    this.lag.record(this.#end, this.sourceEnd, sentMs);
+    this.contactMs = timing.sentMs;
+    this.lag.record(this.#end, sourceEnd, timing.sentMs);
   }
 
   /**
@@ -150,27 +174,31 @@ export class PartitionCopy {
   onLocated(start: number, end: number): void {
     this.sourceEnd = end;
     this.#locatedStart = start;
+    this.#skipTo = undefined;
     if (end < this.#end)
-      return this.#diverge(`The source ends at offset ${end}, but the copy ends at offset ${this.#end}.`);
+      return this.#stopAsDiverged(
+        `The source ends at offset ${end}, but the copy ends at offset ${this.#end}.`,
+      );
     if (start > this.#end) {
-      if (start > this.#initialEnd && !REPARTITION_TOPIC.test(this.topic)) {
-        const message = `The source deleted the offsets ${this.#end} to ${start - 1} before they were copied.`;
-        this.stop = { reason: 'expired', message: `${message} ${RECOPY}` };
-        return;
-      }
+      const maySkip = start <= this.#initialEnd || REPARTITION_TOPIC.test(this.topic);
+      if (!maySkip)
+        return this.#stopAsExpired(
+          `The source deleted the offsets ${this.#end} to ${start - 1} before they were copied.`,
+        );
       this.#skipTo = start;
     }
     if (start >= this.#end) this.#lastBatch = undefined;
     else this.#sendsEpoch = false;
-    this.restart();
+    this.verifyAgain();
   }
 
   /** Ends the step `comparing`. */
   onCompared({ isEndRemoved, hasAllTombstones, difference }: Comparison, nowMs: number): void {
-    if (isEndRemoved && hasAllTombstones !== true && !this.#acceptCompaction(nowMs)) return;
-    if (difference === undefined) this.step = 'copying';
-    else if (difference.kind !== 'limit') this.#diverge(describeDifference(difference));
-    else this.stop = { reason: 'expired', message: `${describeDifference(difference)} ${RECOPY}` };
+    if (isEndRemoved && hasAllTombstones !== true && this.mayLackTombstones(nowMs))
+      this.#stopForLostTombstones();
+    else if (difference === undefined) this.#step = 'copying';
+    else if (difference.kind === 'too-many-keys') this.#stopAsExpired(describeDifference(difference));
+    else this.#stopAsDiverged(describeDifference(difference));
   }
 
   /**
@@ -178,28 +206,33 @@ export class PartitionCopy {
    * removes them `delete.retention.ms` after their append at the earliest.
    */
   mayLackTombstones(nowMs: number): boolean {
+    const { tombstoneRetentionMs, startOffset, endOffset } = this.log;
+    if (tombstoneRetentionMs === undefined || startOffset === endOffset) return false;
     // The records of a topic that was writable can be much older than the mirror.
-    const sinceMs =
-      (this.#end < this.#initialEnd ? this.#attachedTimestamp : undefined) ??
-      Math.max(this.lag.completeAsOfMs, this.#firstFetchMs);
-    const isEmpty = this.log.endOffset === this.log.startOffset;
-    return !isEmpty && nowMs - sinceMs > (this.log.tombstoneRetentionMs ?? Infinity);
+    const attachedMs = this.#end < this.#initialEnd ? this.#attachedTimestamp : undefined;
+    const laggingSinceMs = attachedMs ?? Math.max(this.lag.completeAsOfMs, this.#firstFetchMs);
+    return nowMs - laggingSinceMs > tombstoneRetentionMs;
   }
 
   /** Returns false if the response has no usable records. */
-  #acceptHeader({ errorCode, divergingEpoch, highWatermark }: PartitionData): boolean {
-    if (errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.OFFSET_OUT_OF_RANGE)
+  #applyHeader({ errorCode, divergingEpoch, highWatermark }: PartitionData): boolean {
+    if (errorCode === ErrorCode.OFFSET_OUT_OF_RANGE) {
+      this.#step = 'locating';
+      return false;
+    }
+    if (errorCode !== ErrorCode.NONE)
       throw new MirrorError(errorCode, `The source rejects the fetch with ${errorName(errorCode)}.`);
-    if (errorCode === ErrorCode.NONE && divergingEpoch.endOffset >= 0) {
-      this.#diverge(
+    if (divergingEpoch.endOffset >= 0) {
+      this.#stopAsDiverged(
         `The source no longer has the last copied batch. Its leader epoch ${divergingEpoch.epoch} ends at ` +
           `offset ${divergingEpoch.endOffset}, and the copy has the epoch ${this.#lastBatch?.leaderEpoch} ` +
           `up to offset ${this.#end}.`,
       );
       return false;
     }
-    if (errorCode !== ErrorCode.NONE || highWatermark < this.#end) {
-      this.step = 'locating';
+    // The high watermark of a new leader can be outdated, so ListOffsets must confirm a truncation.
+    if (highWatermark < this.#end) {
+      this.#step = 'locating';
       return false;
     }
     this.sourceEnd = highWatermark;
@@ -207,117 +240,146 @@ export class PartitionCopy {
     return true;
   }
 
-  #copyBatches(bytes: Uint8Array, sentMs: number, nowMs: number): void {
-    this.#empty.count = 0;
+  #copyBatches(bytes: Uint8Array, sourceEnd: number, { sentMs, nowMs }: FetchTiming): void {
+    this.#emptyResponses = undefined;
     if (this.log.endOffset === this.log.startOffset || this.#skipTo !== undefined)
       this.#firstFetchMs = sentMs;
-    let last: Uint8Array | undefined;
+    let lastCopied: Uint8Array | undefined;
+    let position = 0;
     try {
-      for (let at = 0; this.stop === undefined && this.step !== 'comparing';) {
-        const end = batchEnd(bytes, at);
+      while (this.stop === undefined && this.#step !== 'comparing') {
+        const end = batchEnd(bytes, position);
         // A response can end with a part of a batch.
         if (end < 0) break;
-        const batch = bytes.subarray(at, end);
-        at = end;
-        this.#check(batch);
-        if (this.#copyBatch(batch, nowMs)) last = batch;
+        const batch = bytes.subarray(position, end);
+        position = end;
+        validateBatch(batch, this.#end, sourceEnd);
+        if (this.#skipTo !== undefined) this.#skip(Math.min(batchBaseOffset(batch, 0), this.#skipTo));
+        if (this.#step === 'verifying') this.#verifyLastBatch(batch);
+        else if (this.#copyBatch(batch, nowMs)) lastCopied = batch;
       }
     } finally {
-      if (last !== undefined) {
-        const identity = batchIdentity(last);
-        this.#lastBatch = identity?.lastOffset === this.#end - 1 ? identity : undefined;
+      if (lastCopied !== undefined) {
+        this.#rememberLastBatch(lastCopied);
         this.#sendsEpoch = true;
       }
     }
   }
 
-  #check(batch: Uint8Array): void {
-    const failure =
-      checkBatch(batch, 0, batch.length, 'log') ??
-      // The CRC does not cover the base offset.
-      (batchBaseOffset(batch, 0) < 0 || batchLastOffset(batch, 0) >= this.sourceEnd
-        ? 'offset-range'
-        : undefined) ??
-      (batchIsControl(batch, 0) && batchCodecId(batch, 0) !== 0 ? 'compressed-marker' : undefined);
-    if (failure === undefined) return;
-    const problem =
-      failure === 'old-magic'
-        ? 'has the message format of Kafka 0.10, which Moldau does not store'
-        : `is invalid (${failure})`;
-    throw new MirrorError(ErrorCode.CORRUPT_MESSAGE, `The source's batch at offset ${this.#end} ${problem}.`);
+  /** Ends the step `verifying`, with the first batch that the source has sent. */
+  #verifyLastBatch(batch: Uint8Array): void {
+    invariant(this.#lastBatch !== undefined, 'there is no last batch to verify');
+    const offset = batchBaseOffset(batch, 0);
+    const identity = offset < this.#end ? batchIdentity(batch) : undefined;
+    const match = identity === undefined ? 'unknown' : compareBatches(identity, this.#lastBatch);
+    if (match === 'different') this.#stopAsDiverged(describeDifference({ kind: 'other-batch', offset }));
+    else this.#step = match === 'same' ? 'copying' : 'comparing';
   }
 
   /** Returns true if the end of the copy has moved. */
   #copyBatch(batch: Uint8Array, nowMs: number): boolean {
-    const [baseOffset, nextOffset] = [batchBaseOffset(batch, 0), batchLastOffset(batch, 0) + 1];
-    if (this.#skipTo !== undefined) this.#skip(Math.min(baseOffset, this.#skipTo));
-    const overlapping = baseOffset < this.#end ? batchIdentity(batch) : undefined;
-    if (this.step === 'verifying') {
-      const outcome = overlapping === undefined ? 'unknown' : compareBatches(overlapping, this.#lastBatch!);
-      if (outcome !== 'different') {
-        this.step = outcome === 'same' ? 'copying' : 'comparing';
-        return false;
-      }
-    }
-    if (overlapping !== undefined) {
-      this.#diverge(describeDifference({ kind: 'batch', offset: baseOffset }));
+    const baseOffset = batchBaseOffset(batch, 0);
+    const nextOffset = batchLastOffset(batch, 0) + 1;
+    // Only a filler of the source can begin before the end of the copy.
+    const overlaps = baseOffset < this.#end;
+    if (overlaps && batchIdentity(batch) !== undefined) {
+      this.#stopAsDiverged(describeDifference({ kind: 'other-batch', offset: baseOffset }));
       return false;
     }
     if (nextOffset <= this.#end) return false;
-    if (batchRecordCount(batch, 0) < nextOffset - this.#end && !this.#acceptCompaction(nowMs)) return false;
-    // A filler of the source can begin before the end of the copy.
-    if (baseOffset < this.#end) this.log.extendTo(nextOffset);
+    const hasGap = batchRecordCount(batch, 0) < nextOffset - this.#end;
+    if (hasGap && this.mayLackTombstones(nowMs)) {
+      this.#stopForLostTombstones();
+      return false;
+    }
+    this.#assertWritable();
+    if (overlaps) this.log.extendTo(nextOffset);
     else this.log.append(batch);
     this.#end = nextOffset;
     return true;
   }
 
-  #onNoRecords(isIdle: boolean, nowMs: number): void {
-    if (this.#skipTo === this.sourceEnd) return this.#skip(this.#skipTo);
-    const expectsRecords = this.step === 'verifying' || this.sourceEnd > this.#end;
+  #onNoRecords(sourceEnd: number, { isIdle, nowMs }: FetchTiming): void {
+    if (this.#skipTo === sourceEnd) return this.#skip(sourceEnd);
+    const expectsRecords = this.#step === 'verifying' || sourceEnd > this.#end;
     // Kafka before 3.9 can compact the last batches of a log away. Without compaction, a response can be
     // empty because the broker is reading from remote storage.
     if (!expectsRecords || !isIdle || this.log.tombstoneRetentionMs === undefined) return;
-    if (this.#empty.count++ === 0) this.#empty.sourceEnd = this.sourceEnd;
-    if (this.#empty.count < MAX_EMPTY_RESPONSES) return;
-    this.#empty.count = 0;
-    if (this.step === 'verifying') {
-      this.step = 'comparing';
-      return;
-    }
+    this.#emptyResponses ??= { count: 0, sourceEnd };
+    this.#emptyResponses.count += 1;
+    if (this.#emptyResponses.count < MAX_EMPTY_RESPONSES) return;
+    const compactedEnd = this.#emptyResponses.sourceEnd;
+    this.#emptyResponses = undefined;
+    if (this.#step === 'verifying') this.#step = 'comparing';
+    else this.#extendOverCompacted(compactedEnd, nowMs);
+  }
+
+  #extendOverCompacted(end: number, nowMs: number): void {
     if (this.#skipTo !== undefined) this.#skip(this.#skipTo);
-    if (this.#empty.sourceEnd > this.#end && !this.#acceptCompaction(nowMs)) return;
-    this.log.extendTo(this.#empty.sourceEnd);
+    if (end > this.#end && this.mayLackTombstones(nowMs)) return this.#stopForLostTombstones();
+    this.#assertWritable();
+    this.log.extendTo(end);
     this.#end = this.log.endOffset;
     this.#lastBatch = undefined;
   }
 
   #skip(offset: number): void {
+    this.#assertWritable();
     this.log.skipTo(offset);
     this.#end = this.log.endOffset;
     this.#skipTo = undefined;
   }
 
-  /** Stops the partition unless compaction can only have removed records that later ones replace. */
-  #acceptCompaction(nowMs: number): boolean {
-    if (!this.mayLackTombstones(nowMs)) return true;
-    const retentionMs = this.log.tombstoneRetentionMs;
-    const message =
-      `The copy has lagged by more than the topic's delete.retention.ms of ${retentionMs}, and the source has ` +
-      `compacted records since. Tombstones or transaction markers may be missing.`;
-    this.stop = { reason: 'expired', message: `${message} ${RECOPY}` };
-    return false;
+  #assertWritable(): void {
+    invariant(this.stop === undefined, 'a stopped partition is written to');
+    invariant(
+      this.#step === 'copying',
+      'a copy is written to before it is known to be a prefix of the source',
+    );
   }
 
-  #diverge(reason: string): void {
+  #rememberLastBatch(batch: Uint8Array | undefined): void {
+    const identity = batch === undefined ? undefined : batchIdentity(batch);
+    this.#lastBatch = identity?.lastOffset === this.#end - 1 ? identity : undefined;
+  }
+
+  #stopForLostTombstones(): void {
+    this.#stopAsExpired(
+      `The copy has lagged by more than the topic's delete.retention.ms of ${this.log.tombstoneRetentionMs}, ` +
+        'and the source has compacted records since. Tombstones or transaction markers may be missing.',
+    );
+  }
+
+  #stopAsExpired(reason: string): void {
+    this.stop = { reason: 'expired', message: `${reason} ${RECOPY}` };
+  }
+
+  #stopAsDiverged(reason: string): void {
     this.stop = { reason: 'diverged', message: `${reason} The source was truncated or replaced. ${RECOPY}` };
   }
 }
 
-const describeDifference = ({ kind, offset }: NonNullable<Comparison['difference']>): string =>
-  ({
-    batch: `The source's batch at offset ${offset} differs from the copy.`,
-    own: `The source lacks the copy's record at offset ${offset}, and no later record replaces it.`,
-    source: `The copy lacks the source's record at offset ${offset}, and no later record replaces it.`,
-    limit: `The source has compacted the offsets from ${offset} on, which have too many keys to verify the copy.`,
-  })[kind];
+/** @throws MirrorError if the batch that the source has sent for `offset` cannot be stored */
+function validateBatch(batch: Uint8Array, offset: number, sourceEnd: number): void {
+  const invalid = (problem: string): MirrorError =>
+    new MirrorError(ErrorCode.CORRUPT_MESSAGE, `The source's batch at offset ${offset} ${problem}.`);
+  const failure = checkBatch(batch, 0, batch.length, 'log');
+  if (failure === 'old-magic')
+    throw invalid('has the message format of Kafka 0.10, which Moldau does not store');
+  if (failure !== undefined) throw invalid(`is invalid (${failure})`);
+  // The CRC does not cover the base offset.
+  if (batchBaseOffset(batch, 0) < 0 || batchLastOffset(batch, 0) >= sourceEnd)
+    throw invalid('is invalid (offset-range)');
+  if (batchIsControl(batch, 0) && batchCodecId(batch, 0) !== 0)
+    throw invalid('is invalid (compressed-marker)');
+}
+
+function describeDifference({ kind, offset }: Difference): string {
+  const descriptions: Record<Difference['kind'], string> = {
+    'other-batch': `The source's batch at offset ${offset} differs from the copy.`,
+    'only-in-target': `The source lacks the copy's record at offset ${offset}, and no later record replaces it.`,
+    'only-in-source': `The copy lacks the source's record at offset ${offset}, and no later record replaces it.`,
+    'too-many-keys': `The source has compacted the offsets from ${offset} on, which have too many keys to verify the copy.`,
+  };
+  return descriptions[kind];
+}

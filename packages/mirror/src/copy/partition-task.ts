@@ -1,45 +1,50 @@
 // Runs the asynchronous steps around one PartitionCopy: loading its log, following the log start offset,
 // backing off after errors, and sealing the log at the end.
 //
-// Invariant: a response is applied only if `version` is the same as when its request was built.
-import { backoff, partitionKey } from '@moldau/primitives';
+// Invariant: a response is applied only if `generation` is the same as when its request was built.
+import { backoff, invariant, partitionKey } from '@moldau/primitives';
 import { newDescribedPartition } from '@moldau/protocol/messages/describe-mirrors';
 import type { OpenTransaction } from '@moldau/protocol/mirror';
 import type { Clock, Random } from '@moldau/runtime';
 import type { PartitionState, PartitionStatus } from '../admin.ts';
 import type { Comparison } from '../compare/log-comparer.ts';
 import { describeError } from '../finding.ts';
-import type { PartitionLeader } from '../site/site.ts';
 import type { PartitionCopy } from './partition-copy.ts';
+import type { Route, SourcePartition } from './route.ts';
 
 const RETRY_BACKOFF = { initial: 50, max: 2000 };
 /** An idle partition is fetched twice per second. It has no lag while the latest fetch is this recent. */
 const FRESH_MS = 2000;
+/** The value of a field of DescribeMirrors that is not known. */
+const UNKNOWN = -1;
 
-/** Where the source has a partition, or why it has none. */
-export type Route =
-  | (PartitionLeader & { readonly topicId: Uint8Array })
-  | { readonly state: PartitionState; readonly reason: string };
+type Seal =
+  | { readonly state: 'open' | 'sealing' | 'failed' }
+  | { readonly state: 'sealed'; readonly openTransactions: readonly OpenTransaction[] };
+
+/** The step that is reading the log. At most one does. */
+type Reading =
+  | { readonly state: 'idle' | 'loading' }
+  | { readonly state: 'comparing'; readonly outdated: AbortController };
 
 export class PartitionTask {
   readonly copy: PartitionCopy;
   /** The `partitionKey`, which every fetch needs. */
   readonly key: string;
-  /** The id of the topic on this cluster. */
+  /** The id of the topic on the target. */
   readonly topicId: string;
-  version = 0;
+  /** Increases whenever the outstanding requests become outdated. */
+  generation = 0;
   /** The error of the latest attempt. */
   problem: string | undefined;
-  /** True while the log is being loaded or compared. */
-  isReading = false;
   readonly #clock: Clock;
   readonly #random: Random;
   #route: Route | undefined;
   #failures = 0;
   #retryAtMs = -Infinity;
   #isDeleting = false;
-  #comparison: AbortController | undefined;
-  #sealing: 'running' | 'failed' | readonly OpenTransaction[] | undefined;
+  #reading: Reading = { state: 'idle' };
+  #seal: Seal = { state: 'open' };
 
   constructor(copy: PartitionCopy, topicId: string, clock: Clock, random: Random) {
     this.copy = copy;
@@ -50,11 +55,23 @@ export class PartitionTask {
   }
 
   /** The partition's leader in the source, unless the partition is stopped or closing. */
-  get source(): Extract<Route, PartitionLeader> | undefined {
-    const isActive = this.copy.stop === undefined && this.#sealing === undefined;
-    return isActive && this.#route !== undefined && 'leader' in this.#route ? this.#route : undefined;
+  get source(): SourcePartition | undefined {
+    const isActive = this.copy.stop === undefined && this.#seal.state === 'open';
+    return isActive && this.#route?.state === 'routed' ? this.#route.source : undefined;
   }
 
+  /** Whether the log must be loaded, and nothing prevents that now. */
+  get needsLoad(): boolean {
+    return (
+      this.copy.step === 'unloaded' && this.#reading.state === 'idle' && this.isDue(this.#clock.monotonic())
+    );
+  }
+
+  get needsComparison(): boolean {
+    return this.copy.step === 'comparing' && this.#reading.state === 'idle' && this.source !== undefined;
+  }
+
+  /** Returns false during the backoff after an error. */
   isDue(monotonicMs: number): boolean {
     return monotonicMs >= this.#retryAtMs;
   }
@@ -64,21 +81,23 @@ export class PartitionTask {
     this.#route = route;
     const after = this.source;
     if (before?.leader === after?.leader && before?.leaderEpoch === after?.leaderEpoch) return;
-    this.restart();
+    this.verifyAgain();
     this.#retryAtMs = -Infinity;
   }
 
-  /** Discards the response or the comparison that is outstanding. */
-  restart(): void {
-    this.version += 1;
-    this.#comparison?.abort();
-    this.copy.restart();
+  /** Discards the outstanding response or comparison, and verifies the copy before the next append. */
+  verifyAgain(): void {
+    this.generation += 1;
+    if (this.#reading.state === 'comparing') this.#reading.outdated.abort();
+    this.copy.verifyAgain();
   }
 
+  /** Reports the problem, and backs off. */
   fail(problem: string): void {
     this.problem = problem;
-    this.#retryAtMs = this.#clock.monotonic() + backoff(RETRY_BACKOFF, ++this.#failures, this.#random);
-    this.restart();
+    this.#failures += 1;
+    this.#retryAtMs = this.#clock.monotonic() + backoff(RETRY_BACKOFF, this.#failures, this.#random);
+    this.verifyAgain();
   }
 
   /** Called after each response that has caused no error. */
@@ -90,79 +109,92 @@ export class PartitionTask {
     if (sourceStart > log.startOffset && !this.#isDeleting) void this.#followStart();
   }
 
+  /** Reserves the task for `load`, which can have to wait for the loads of other partitions. */
+  queueLoad(): void {
+    invariant(this.#reading.state === 'idle', 'a log is loaded while another step reads it');
+    this.#reading = { state: 'loading' };
+  }
+
   async load(): Promise<void> {
+    invariant(this.#reading.state === 'loading', 'a load was not queued');
     const { copy } = this;
     try {
       await copy.log.flush();
       copy.load(await copy.log.readLastBatch());
-      this.version += 1;
+      this.generation += 1;
     } catch (error) {
       this.fail(describeError(error));
     } finally {
-      this.isReading = false;
+      this.#reading = { state: 'idle' };
     }
   }
 
+  /** Requires `needsComparison`. */
   async compare(
-    compareLogs: (source: PartitionLeader, outdated: AbortSignal) => Promise<Comparison>,
+    compareLogs: (source: SourcePartition, outdated: AbortSignal) => Promise<Comparison>,
   ): Promise<void> {
-    const { copy, source, version } = this;
-    if (source === undefined) return;
-    const { signal } = (this.#comparison = new AbortController());
-    this.isReading = true;
+    const { copy, source, generation } = this;
+    invariant(this.needsComparison && source !== undefined, 'a partition is compared out of turn');
+    const outdated = new AbortController();
+    this.#reading = { state: 'comparing', outdated };
     try {
       await copy.log.flush();
-      const comparison = await compareLogs(source, signal);
-      if (this.version === version) copy.onCompared(comparison, this.#clock.now());
+      const comparison = await compareLogs(source, outdated.signal);
+      if (this.generation === generation) copy.onCompared(comparison, this.#clock.now());
     } catch (error) {
-      if (this.version === version) this.fail(describeError(error));
+      if (this.generation === generation) this.fail(describeError(error));
     } finally {
-      this.#comparison = undefined;
-      this.isReading = false;
+      this.#reading = { state: 'idle' };
     }
   }
 
   /** Seals the log, unless that is running or done. */
   async seal(): Promise<void> {
-    if (this.#sealing !== undefined && this.#sealing !== 'failed') return;
-    this.#sealing = 'running';
+    if (this.#seal.state === 'sealing' || this.#seal.state === 'sealed') return;
+    this.#seal = { state: 'sealing' };
     try {
-      this.#sealing = await this.copy.log.seal();
+      this.#seal = { state: 'sealed', openTransactions: await this.copy.log.seal() };
       this.problem = undefined;
     } catch (error) {
-      this.#sealing = 'failed';
+      this.#seal = { state: 'failed' };
       this.problem = describeError(error);
     }
   }
 
   describe(): PartitionStatus {
-    const { partition, log, sourceEnd, contactMs, lag } = this.copy;
+    const { partition, log, sourceEnd = UNKNOWN, contactMs, lag } = this.copy;
     const nowMs = this.#clock.now();
-    const contactAgeMs = contactMs === undefined ? -1 : Math.max(0, Math.ceil(nowMs - contactMs));
-    const lagMs = Math.max(0, Math.ceil(nowMs - lag.completeAsOfMs));
+    const ageOf = (timeMs: number): number => Math.max(0, Math.ceil(nowMs - timeMs));
+    const lagMs = ageOf(lag.completeAsOfMs);
+    const isCaughtUp = contactMs !== undefined && log.durableEndOffset >= sourceEnd && lagMs < FRESH_MS;
     const status = newDescribedPartition({
       partition,
       leaderEpoch: log.leaderEpoch,
       endOffset: log.durableEndOffset,
       sourceEndOffset: sourceEnd,
-      lagMs: log.durableEndOffset >= sourceEnd && contactMs !== undefined && lagMs < FRESH_MS ? 0 : lagMs,
-      contactAgeMs,
-      abortedTransactions: typeof this.#sealing === 'object' ? [...this.#sealing] : [],
+      lagMs: isCaughtUp ? 0 : lagMs,
+      contactAgeMs: contactMs === undefined ? UNKNOWN : ageOf(contactMs),
+      abortedTransactions: this.#seal.state === 'sealed' ? [...this.#seal.openTransactions] : [],
     });
     return { ...status, ...this.#describeState() };
   }
 
   #describeState(): { readonly state: PartitionState; readonly reason: string | null } {
     const { stop, step, contactMs } = this.copy;
+    const route = this.#route;
     const reason = this.problem ?? null;
-    if (this.#sealing !== undefined)
-      return { state: typeof this.#sealing === 'object' ? 'closed' : 'closing', reason };
+    if (this.#seal.state === 'sealed') return { state: 'closed', reason };
+    if (this.#seal.state !== 'open') return { state: 'closing', reason };
     if (stop !== undefined) return { state: stop.reason, reason: stop.message };
-    if (this.#route !== undefined && 'reason' in this.#route) return this.#route;
+    if (route?.state === 'deleted' || route?.state === 'recreated')
+      return { state: route.state, reason: route.reason };
+    if (route !== undefined && route.state !== 'routed') return { state: 'stalled', reason: route.reason };
     if (reason !== null) return { state: 'stalled', reason };
-    return { state: contactMs === undefined || step === 'comparing' ? 'starting' : 'running', reason };
+    if (contactMs === undefined || step === 'comparing') return { state: 'starting', reason };
+    return { state: 'running', reason };
   }
 
+  /** Deletes the records that the source has deleted. */
   async #followStart(): Promise<void> {
     const { log, sourceStart } = this.copy;
     this.#isDeleting = true;

@@ -1,7 +1,7 @@
 // Copies the entries of the source that belong to no topic: ACLs, SCRAM users, client quotas and group
 // configs. All kinds follow one rule, which uses the claims in `MirrorImage.mirroredEntries`.
 //
-//   source      this cluster   claimed   action
+//   source      target         claimed   action
 //   has it      lacks it       any       claim it, and create it
 //   has it      has the same   no        claim it
 //   has it      differs        no        keep it, and report that
@@ -11,6 +11,7 @@
 // Invariant: an entry is claimed before it is written, so a crash cannot leave a copy that is never revoked.
 import { KafkaError } from '@moldau/client';
 import type { Acl, CallOptions, QuotaEntity } from '@moldau/client/admin';
+import { invariant } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import type {
   DescribeMirrorsResponse,
@@ -55,6 +56,28 @@ interface Change<Entry> {
   readonly after: Entry | undefined;
 }
 
+/** One row of the table in the header that needs an action. */
+type Step<Entry> =
+  | { readonly action: 'claim' | 'drop-claim'; readonly key: string }
+  | { readonly action: 'write' | 'claim-and-write'; readonly key: string; readonly change: Change<Entry> };
+
+/** The entries of one kind on both clusters, by key, and the mirror that has claimed each key. */
+interface Inventory<Entry> {
+  readonly source: ReadonlyMap<string, Entry>;
+  readonly target: ReadonlyMap<string, Entry>;
+  readonly owners: ReadonlyMap<string, string>;
+}
+
+interface Quota {
+  readonly entity: QuotaEntity;
+  readonly values: Readonly<Record<string, number>>;
+}
+
+interface GroupConfig {
+  readonly name: string;
+  readonly values: Readonly<Record<string, string>>;
+}
+
 const listAdded = <Entry>(changes: readonly Change<Entry>[]): Entry[] =>
   changes.flatMap(({ after }) => (after === undefined ? [] : [after]));
 const listRemoved = <Entry>(changes: readonly Change<Entry>[]): Entry[] =>
@@ -83,14 +106,14 @@ const ACLS: EntryKind<Required<Acl>> = {
     permission === 'deny' && principal === 'User:*' && operation === 'write' && resourceType === 'topic'
       ? 'Such an ACL fences the source for a promotion, and would deny all writes here.'
       : undefined,
-  async write({ local, call }, changes) {
+  async write({ targetSite, call }, changes) {
     // A new ACL can be a denial, which must exist before an old one is removed.
-    const created = await local.admin.acls.create(listAdded(changes), call);
-    return [...created.errors, ...(await local.admin.acls.delete(listRemoved(changes), call)).errors];
+    const created = await targetSite.admin.acls.create(listAdded(changes), call);
+    return [...created.errors, ...(await targetSite.admin.acls.delete(listRemoved(changes), call)).errors];
   },
 };
 
-/** All credentials of a user are one entry. The source could otherwise add a password to a local user. */
+/** A user's credentials are one entry, so that the source cannot add a password to a user of the target. */
 const USERS: EntryKind<User> = {
   name: 'user',
   key: ({ name }) => name,
@@ -117,52 +140,50 @@ const USERS: EntryKind<User> = {
   },
 };
 
-const QUOTAS: EntryKind<{ readonly entity: QuotaEntity; readonly values: Readonly<Record<string, number>> }> =
-  {
-    name: 'quota',
-    key: ({ entity }) => JSON.stringify(entity),
-    read: async (site, call) => ({
-      entries: (await site.admin.quotas.describe({}, call)).map(({ entity, values }) => ({
-        entity: sortKeys(Object.entries(entity)),
-        values: sortKeys(Object.entries(values)),
-      })),
-    }),
-    async write({ local, call }, changes) {
-      const requests = changes.map(({ before, after }) => ({
-        entity: (after ?? before)!.entity,
-        set: after?.values ?? {},
-        remove: listStaleKeys(before?.values, after?.values),
-      }));
-      return (await local.admin.quotas.alter(requests, call)).errors;
-    },
-  };
+const QUOTAS: EntryKind<Quota> = {
+  name: 'quota',
+  key: ({ entity }) => JSON.stringify(entity),
+  read: async (site, call) => ({
+    entries: (await site.admin.quotas.describe({}, call)).map(({ entity, values }) => ({
+      entity: sortKeys(Object.entries(entity)),
+      values: sortKeys(Object.entries(values)),
+    })),
+  }),
+  async write({ targetSite, call }, changes) {
+    const requests = changes.map(({ before, after }) => ({
+      entity: (after ?? before)!.entity,
+      set: after?.values ?? {},
+      remove: listStaleKeys(before?.values, after?.values),
+    }));
+    return (await targetSite.admin.quotas.alter(requests, call)).errors;
+  },
+};
 
-const GROUP_CONFIGS: EntryKind<{ readonly name: string; readonly values: Readonly<Record<string, string>> }> =
-  {
-    name: 'group config',
-    key: ({ name }) => name,
-    async read({ admin }, call) {
-      const resources = await admin.configs.listResources({ ...call, types: ['group'] });
-      const described = (await admin.configs.describe(resources, call)).orThrow();
-      const entries = described.flatMap((configs, index) => {
-        const own = [...configs.values()].filter(
-          ({ source, value, readOnly }) => source === 'group' && value !== null && !readOnly,
-        );
-        const values = sortKeys(own.map(({ name, value }) => [name, value!]));
-        return own.length === 0 ? [] : [{ name: resources[index]!.name, values }];
-      });
-      return { entries };
-    },
-    async write({ local, call }, changes) {
-      const requests = changes.map(({ before, after }) => ({
-        type: 'group' as const,
-        name: (after ?? before)!.name,
-        set: after?.values ?? {},
-        remove: listStaleKeys(before?.values, after?.values),
-      }));
-      return (await local.admin.configs.alter(requests, call)).errors;
-    },
-  };
+const GROUP_CONFIGS: EntryKind<GroupConfig> = {
+  name: 'group config',
+  key: ({ name }) => name,
+  async read({ admin }, call) {
+    const resources = await admin.configs.listResources({ ...call, types: ['group'] });
+    const described = (await admin.configs.describe(resources, call)).orThrow();
+    const entries = described.flatMap((configs, index) => {
+      const overrides = [...configs.values()].filter(
+        ({ source, value, readOnly }) => source === 'group' && value !== null && !readOnly,
+      );
+      const values = sortKeys(overrides.map(({ name, value }) => [name, value!]));
+      return overrides.length === 0 ? [] : [{ name: resources[index]!.name, values }];
+    });
+    return { entries };
+  },
+  async write({ targetSite, call }, changes) {
+    const requests = changes.map(({ before, after }) => ({
+      type: 'group' as const,
+      name: (after ?? before)!.name,
+      set: after?.values ?? {},
+      remove: listStaleKeys(before?.values, after?.values),
+    }));
+    return (await targetSite.admin.configs.alter(requests, call)).errors;
+  },
+};
 
 /** Copies the kinds of entry that the mirror's definition asks for. */
 export async function copyEntries(context: FollowContext): Promise<Finding[]> {
@@ -179,13 +200,13 @@ export async function copyEntries(context: FollowContext): Promise<Finding[]> {
 }
 
 /**
- * Lists the entries of this cluster that a former standby has removed or changed, with one finding for each.
+ * Lists the entries of the target that a former standby has removed or changed, with one finding for each.
  * A mirror in the reverse direction must claim them, or a failback would undo revocations.
  */
 export async function findDivergentEntries(
-  context: Pick<FollowContext, 'source' | 'local' | 'target' | 'mirror' | 'call'>,
+  context: Pick<FollowContext, 'source' | 'targetSite' | 'target' | 'mirror' | 'call'>,
 ): Promise<Map<string, Finding>> {
-  const { source, local, target, mirror, call } = context;
+  const { source, targetSite, target, mirror, call } = context;
   const divergent = new Map<string, Finding>();
   for (const kind of listKinds(mirror)) {
     const read = (site: Site): Promise<Listing<unknown>> =>
@@ -197,12 +218,12 @@ export async function findDivergentEntries(
         );
       });
     const wanted = indexEntries(kind, await read(source));
-    for (const [key, entry] of indexEntries(kind, await read(local))) {
+    for (const [key, entry] of indexEntries(kind, await read(targetSite))) {
       const isKept =
         target.image.mirroredEntries.has(key) ||
         kind.exclude?.(entry) !== undefined ||
         (kind === USERS && target.image.startupUsers.has((entry as User).name));
-      if (isKept || JSON.stringify(entry) === JSON.stringify(wanted.get(key))) continue;
+      if (isKept || isSame(entry, wanted.get(key))) continue;
       const difference = wanted.has(key) ? 'differs from the one in' : 'is not in';
       divergent.set(
         key,
@@ -216,81 +237,107 @@ export async function findDivergentEntries(
   return divergent;
 }
 
-const listKinds = ({ definition: { acls, standby } }: Mirror): readonly EntryKind<unknown>[] =>
-  standby ? [ACLS, USERS, QUOTAS, GROUP_CONFIGS] : acls ? [ACLS] : [];
+function listKinds({ definition }: Mirror): readonly EntryKind<unknown>[] {
+  if (definition.standby) return [ACLS, USERS, QUOTAS, GROUP_CONFIGS];
+  return definition.acls ? [ACLS] : [];
+}
+
+/** `read` sorts the fields of an entry, so equal entries have equal JSON. */
+const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
 
 /** A standby of a cluster without an authorizer has no ACLs to copy. */
 const hasNoAcls = ({ definition }: Mirror, kind: EntryKind<unknown>, error: unknown): boolean =>
   kind === ACLS && !definition.acls && error instanceof KafkaError && error.code === 'SECURITY_DISABLED';
 
+/** The keys are stored in the metadata, as the claims. */
 const indexEntries = <Entry>(kind: EntryKind<Entry>, { entries }: Listing<Entry>): Map<string, Entry> =>
   new Map(entries.map((entry) => [`${kind.name} ${kind.key(entry)}`, entry]));
 
-const describeEntry = <Entry>(kind: EntryKind<Entry>, entry: Entry): string =>
-  `${kind.name} ${kind.describe?.(entry) ?? kind.key(entry)}`;
+const describeEntry = <Entry>(
+  kind: Pick<EntryKind<Entry>, 'name' | 'key' | 'describe'>,
+  entry: Entry,
+): string => `${kind.name} ${kind.describe?.(entry) ?? kind.key(entry)}`;
 
+/** Adds to `findings` as it goes, so that they survive an error. */
 async function copyKind<Entry>(
   context: FollowContext,
   kind: EntryKind<Entry>,
   findings: Finding[],
 ): Promise<void> {
-  const { source, local, target, mirror, call } = context;
-  const prefix = `${kind.name} `;
-
-  const listing = await kind.read(source, call);
-  const wanted = indexEntries(kind, listing);
-  const current = indexEntries(
-    kind,
-    await kind.read(local, call).catch((error: unknown) => {
-      throw new MirrorError(
-        ErrorCode.INVALID_CONFIG,
-        `This cluster cannot store them. ${describeError(error)}`,
-      );
-    }),
-  );
+  const { source, targetSite, target, mirror, call } = context;
+  const inSource = await kind.read(source, call);
+  const inTarget = await kind.read(targetSite, call).catch((error: unknown) => {
+    throw new MirrorError(
+      ErrorCode.INVALID_CONFIG,
+      `This cluster cannot store them. ${describeError(error)}`,
+    );
+  });
   const owners = target.image.mirroredEntries;
-  const work: {
-    readonly key: string;
-    readonly change: Change<Entry> | undefined;
-    readonly isKept: boolean;
-  }[] = [];
-  for (const [key, after] of wanted) {
-    const [before, owner] = [current.get(key), owners.get(key)];
-    const isEqual = JSON.stringify(before) === JSON.stringify(after);
-    const isOwn = owner === mirror.name || (owner === undefined && (before === undefined || isEqual));
-    const reason =
-      kind.exclude?.(after) ?? (isOwn || isEqual ? undefined : 'This cluster has its own, which differs.');
-    if (reason !== undefined)
-      findings.push(finding('entry-skipped', `The ${describeEntry(kind, after)} is not copied. ${reason}`));
-    else if (isOwn && (!isEqual || owner === undefined))
-      work.push({ key, change: isEqual ? undefined : { before, after }, isKept: true });
-  }
-  for (const [key, owner] of owners) {
-    if (owner !== mirror.name || !key.startsWith(prefix) || wanted.has(key)) continue;
-    const before = current.get(key);
-    work.push({ key, change: before && { before, after: undefined }, isKept: false });
-  }
-  for (let from = 0; from < work.length; from += ENTRIES_PER_CHANGE) {
-    const part = work.slice(from, from + ENTRIES_PER_CHANGE);
-    const added = part.filter(({ key, isKept }) => isKept && !owners.has(key)).map(({ key }) => key);
+  const inventory = { source: indexEntries(kind, inSource), target: indexEntries(kind, inTarget), owners };
+  const { steps, skipped } = planEntries(mirror.name, kind, inventory);
+  for (const each of skipped) findings.push(each);
+  for (let from = 0; from < steps.length; from += ENTRIES_PER_CHANGE) {
+    const part = steps.slice(from, from + ENTRIES_PER_CHANGE);
+    const keysOf = (...actions: Step<Entry>['action'][]): string[] =>
+      part.filter(({ action }) => actions.includes(action)).map(({ key }) => key);
+    const added = keysOf('claim', 'claim-and-write');
     if (added.length > 0) await target.apply(mirror.name, { kind: 'claim', added, removed: [] });
-    const changes = part.flatMap(({ change }) => change ?? []);
+    invariant(
+      keysOf('write').every((key) => owners.get(key) === mirror.name),
+      'an entry is written without a claim',
+    );
+    const changes = part.flatMap((step) => ('change' in step ? [step.change] : []));
     const errors = changes.length === 0 ? [] : await kind.write(context, changes);
     for (const error of errors)
       findings.push(
         finding('entry-failed', `One of the ${kind.name}s cannot be copied: ${describeError(error)}`),
       );
-    // A claim is dropped once its entry is seen to be gone, so a failed removal is retried.
-    const removed = part
-      .filter(({ change, isKept }) => !isKept && change === undefined)
-      .map(({ key }) => key);
+    const removed = keysOf('drop-claim');
     if (removed.length > 0) await target.apply(mirror.name, { kind: 'claim', added: [], removed });
   }
-  await listing.finish?.(context);
+  await inSource.finish?.(context);
+}
+
+/** Applies the table in the header. The removals come last. */
+export function planEntries<Entry>(
+  mirror: string,
+  kind: Pick<EntryKind<Entry>, 'name' | 'key' | 'describe' | 'exclude'>,
+  { source, target, owners }: Inventory<Entry>,
+): { readonly steps: Step<Entry>[]; readonly skipped: Finding[] } {
+  const steps: Step<Entry>[] = [];
+  const skipped: Finding[] = [];
+  const skip = (entry: Entry, reason: string): void => {
+    skipped.push(finding('entry-skipped', `The ${describeEntry(kind, entry)} is not copied. ${reason}`));
+  };
+  for (const [key, after] of source) {
+    const before = target.get(key);
+    const owner = owners.get(key);
+    const exclusion = kind.exclude?.(after);
+    if (exclusion !== undefined) {
+      skip(after, exclusion);
+    } else if (isSame(before, after)) {
+      if (owner === undefined) steps.push({ action: 'claim', key });
+    } else if (owner === mirror) {
+      steps.push({ action: 'write', key, change: { before, after } });
+    } else if (owner === undefined && before === undefined) {
+      steps.push({ action: 'claim-and-write', key, change: { before, after } });
+    } else {
+      skip(after, 'This cluster has its own, which differs.');
+    }
+  }
+  for (const [key, owner] of owners) {
+    const isOfKind = key.startsWith(`${kind.name} `);
+    if (owner !== mirror || !isOfKind || source.has(key)) continue;
+    const before = target.get(key);
+    // A claim is dropped once its entry is seen to be gone, so a failed removal is retried.
+    if (before === undefined) steps.push({ action: 'drop-claim', key });
+    else steps.push({ action: 'write', key, change: { before, after: undefined } });
+  }
+  return { steps, skipped };
 }
 
 async function exportUsers(site: Site, call: CallOptions): Promise<DescribeMirrorsResponse> {
-  const response = await site.describeMoldau(true, call);
+  const response = await site.describeMoldau({ includeUsers: true }, call);
   if (response?.errorCode === ErrorCode.NONE) return response;
   const errorCode = response?.errorCode ?? ErrorCode.UNSUPPORTED_VERSION;
   const message = `${errorName(errorCode)}. The mirror's user needs CLUSTER_ACTION on a Moldau source.`;
@@ -299,18 +346,17 @@ async function exportUsers(site: Site, call: CallOptions): Promise<DescribeMirro
 
 /**
  * Copies the revocations of passwords in `sasl.jaas.config`. They are never undone, so they need no claims.
- * The users that this cluster creates at startup keep their own passwords.
+ * The users that the target creates at startup keep their own passwords.
  */
 async function copyOverrides(
   { target, mirror }: FollowContext,
   overriddenUsers: readonly OverriddenUser[],
 ): Promise<void> {
   const { staticOverrides, startupUsers } = target.image;
-  const missing = overriddenUsers.filter(
-    ({ user, isRemoved }) =>
-      !startupUsers.has(user) &&
-      (isRemoved ? staticOverrides.get(user) !== 'removed' : !staticOverrides.has(user)),
-  );
+  const missing = overriddenUsers.filter(({ user, isRemoved }) => {
+    const isCopied = isRemoved ? staticOverrides.get(user) === 'removed' : staticOverrides.has(user);
+    return !isCopied && !startupUsers.has(user);
+  });
   for (let from = 0; from < missing.length; from += ENTRIES_PER_CHANGE)
     await target.apply(mirror.name, {
       kind: 'override-passwords',

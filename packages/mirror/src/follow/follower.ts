@@ -5,9 +5,10 @@
 // Invariants:
 // - Nothing is copied from another cluster than the one that the mirror was created for.
 // - A source that has lost all mirrored topics causes no deletion of offsets, users or ACLs.
+import { invariant } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { MirrorError } from '@moldau/protocol/mirror';
-import { otherClusterMessage } from '../copy/copier.ts';
+import { describeOtherCluster } from '../copy/route.ts';
 import { finding, type Finding } from '../finding.ts';
 import type { SiteMetadata } from '../site/site.ts';
 import { copyEntries } from './entries.ts';
@@ -42,7 +43,7 @@ export class Follower {
     if (metadata.clusterId !== mirror.sourceClusterId)
       throw new MirrorError(
         ErrorCode.INCONSISTENT_CLUSTER_ID,
-        otherClusterMessage(metadata.clusterId, mirror.sourceClusterId),
+        describeOtherCluster(metadata.clusterId, mirror.sourceClusterId),
       );
     const isMoldau = moldau !== undefined;
     if (isMoldau)
@@ -61,14 +62,15 @@ export class Follower {
 
   /**
    * Copies group offsets, share groups and entries.
-   * @param isStable true to report the offsets that an open transaction holds
+   * @param requireStable true to report the offsets that an open transaction holds
    * @throws KafkaError or MirrorError if the source cannot be used
    */
   async followState(
     context: FollowContext,
-    { topics, isReplaced }: Pick<SourceView, 'topics' | 'isReplaced'>,
-    isStable: boolean,
+    { metadata, topics, isReplaced }: SourceView,
+    { requireStable }: { readonly requireStable: boolean },
   ): Promise<{ readonly findings: Finding[]; readonly offsets: GroupOffsets }> {
+    invariant(metadata.clusterId === context.mirror.sourceClusterId, 'state is copied from another cluster');
     if (isReplaced) {
       const message =
         'The source has none of the mirrored topics. Offsets, users and ACLs are left as they are.';
@@ -76,7 +78,7 @@ export class Follower {
     }
     const entries = await copyEntries(context);
     const copying = [
-      copyGroupOffsets(context, topics, isStable),
+      copyGroupOffsets(context, topics, { requireStable }),
       this.#shares.follow(context, topics),
     ] as const;
     // No work of a failed round may overlap the next one.

@@ -4,36 +4,37 @@
 //
 // Invariant: a topic becomes writable only after the current leader of each partition has sealed its log.
 import type { Logger } from '@moldau/client';
-import { sleep } from '@moldau/primitives';
+import { invariant, sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { MirrorError } from '@moldau/protocol/mirror';
 import { describeMirroredTopics, type TopicStatus } from '../admin.ts';
 import { describeError, finding, type Finding } from '../finding.ts';
-import { listMirroredTopics, type LocalContext } from './follow-context.ts';
+import { listMirroredTopics, TARGET_STATUS_TIMEOUT_MS, type TargetContext } from './follow-context.ts';
 import { renewGroupOffsets } from './group-offsets.ts';
 
 const POLL_MS = 50;
 /** After this time, the caller reports what the release is waiting for. */
 const MAX_WAIT_MS = 30_000;
+const MAX_LOGGED_FINDINGS = 100;
 
 /**
- * Makes the closing topics of the mirror writable. Resolves to their last status, and to the findings about
- * aborted transactions and clamped offsets.
+ * Makes the closing topics of the mirror writable. Resolves to the findings about aborted transactions and
+ * clamped offsets.
  *
  * @param renewed the topics whose group offsets the caller has just renewed and clamped
  * @throws MirrorError if the topics are still closing
  */
 export async function releaseClosingTopics(
-  context: LocalContext,
+  context: TargetContext,
   logger: Logger,
   renewed: ReadonlySet<string> = new Set(),
-): Promise<{ readonly topics: readonly TopicStatus[]; readonly findings: readonly Finding[] }> {
+): Promise<Finding[]> {
   const { target, mirror, clock, call } = context;
   const closing = new Set(
     listMirroredTopics(context).filter((topic) => target.image.mirroredTopics.get(topic)!.isClosing),
   );
-  if (closing.size === 0 && mirror.state !== 'promoting' && mirror.state !== 'failing-over')
-    return { topics: [], findings: [] };
+  const isEnding = mirror.state === 'promoting' || mirror.state === 'failing-over';
+  if (closing.size === 0 && !isEnding) return [];
   const deadlineMs = clock.monotonic() + MAX_WAIT_MS;
   let obstacle = 'The brokers have not responded.';
   const isAborted = (): boolean => call.signal?.aborted === true;
@@ -47,11 +48,17 @@ export async function releaseClosingTopics(
         ...topics.flatMap(listAborted),
         ...offsets.filter(({ kind }) => kind === 'offsets-clamped'),
       ];
+      const isSealed = ({ partitions }: TopicStatus) => partitions.every(({ state }) => state === 'closed');
+      invariant(topics.every(isSealed), 'a topic is released before all its partitions are sealed');
       await target.apply(mirror.name, { kind: 'release', topics: [...closing] });
       // The log is the only record of the findings if the operator's command has ended.
-      const fields = { mirror: mirror.name, topicCount: closing.size, findings: findings.slice(0, 100) };
+      const fields = {
+        mirror: mirror.name,
+        topicCount: closing.size,
+        findings: findings.slice(0, MAX_LOGGED_FINDINGS),
+      };
       logger.info({ event: 'mirror.topics_released', ...fields }, 'mirrored topics are writable');
-      return { topics, findings };
+      return findings;
     } catch (error) {
       if (!isAborted()) obstacle = describeError(error);
     }
@@ -66,26 +73,32 @@ export async function releaseClosingTopics(
 
 /** @throws MirrorError if a partition is not sealed */
 async function readSealedTopics(
-  { target, local, mirror, call }: LocalContext,
+  { target, targetSite, mirror, call }: TargetContext,
   closing: ReadonlySet<string>,
 ): Promise<TopicStatus[]> {
-  const topics = await describeMirroredTopics(local.cluster, mirror.name, { ...call, timeout: 2000 });
+  const topics = await describeMirroredTopics(targetSite.cluster, mirror.name, {
+    ...call,
+    timeout: TARGET_STATUS_TIMEOUT_MS,
+  });
   const reported = new Map(topics.map((topic) => [topic.name, topic]));
   // A topic can be deleted while it is closing.
-  return [...closing]
-    .filter((name) => target.image.mirroredTopics.has(name))
-    .map((name) => {
-      for (const [index, { leaderEpoch }] of target.image.topics.get(name)!.partitions.entries()) {
-        const partition = reported.get(name)?.partitions[index];
-        if (partition?.state === 'closed' && partition.leaderEpoch >= leaderEpoch) continue;
-        const reason = partition?.reason ?? 'Its leader has not sealed it.';
-        throw new MirrorError(
-          ErrorCode.LEADER_NOT_AVAILABLE,
-          `The partition ${name}-${index} is not ready. ${reason}`,
-        );
-      }
-      return reported.get(name)!;
-    });
+  const names = [...closing].filter((name) => target.image.mirroredTopics.has(name));
+  for (const name of names) {
+    const current = target.image.topics.get(name)!.partitions;
+    const statuses = reported.get(name)?.partitions ?? [];
+    for (let partition = 0; partition < Math.max(current.length, statuses.length); partition++) {
+      const status = statuses[partition];
+      // The seal of a former leader does not count.
+      if (status?.state === 'closed' && status.leaderEpoch >= (current[partition]?.leaderEpoch ?? 0))
+        continue;
+      const reason = status?.reason ?? 'Its leader has not sealed it.';
+      throw new MirrorError(
+        ErrorCode.LEADER_NOT_AVAILABLE,
+        `The partition ${name}-${partition} is not ready. ${reason}`,
+      );
+    }
+  }
+  return names.map((name) => reported.get(name)!);
 }
 
 const listAborted = ({ name: topic, partitions }: TopicStatus): Finding[] =>

@@ -2,11 +2,12 @@
 // partition. A standby also gets the state of each later record: acknowledged, archived, or its deliveries.
 //
 // Invariants:
-// - A group that has members on this cluster is not changed, because AlterShareGroupOffsets rejects that.
+// - A group that has members on the target is not changed, because AlterShareGroupOffsets rejects that.
 // - A start offset never moves back, unless this object has written it.
 // - The copied state never describes an offset beyond the end of the copy.
+import { isDeepStrictEqual } from 'node:util';
 import { KafkaError } from '@moldau/client';
-import { forEachConcurrent, partitionKey } from '@moldau/primitives';
+import { forEachConcurrent, invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode, uuidFromString } from '@moldau/protocol';
 import {
   type PartitionResult,
@@ -21,12 +22,14 @@ import {
 import { describeError, finding, type Finding } from '../finding.ts';
 import type { Offsets, Site } from '../site/site.ts';
 import type { FollowContext } from './follow-context.ts';
-import { readLocalEnds } from './group-offsets.ts';
+import { readTargetEnds } from './group-offsets.ts';
 
 const READ_STATE = { request: readShareGroupStateRequest, response: readShareGroupStateResponse };
 const WRITE_STATE = { request: writeShareGroupStateRequest, response: writeShareGroupStateResponse };
 /** The delivery state of a record that still has to be delivered. */
 const AVAILABLE = 0;
+/** This leader epoch accesses the state without fencing the partition's leader. */
+const ANY_EPOCH = -1;
 const CONCURRENT_GROUPS = 8;
 
 interface SharePartition {
@@ -51,74 +54,89 @@ export class ShareFollower {
       .map(({ group }) => group);
     this.#written = new Map(groups.map((group) => [group, this.#written.get(group) ?? new Map()]));
     if (groups.length === 0) return [];
-    const ends = await readLocalEnds(context, topics);
+    const ends = await readTargetEnds(context, topics);
     const findings: Finding[] = [];
     await forEachConcurrent(groups, CONCURRENT_GROUPS, async (group) => {
+      const reportKept = (reason: string): void => {
+        const message = `The share group ${reason} on this cluster, so the source's state is not copied.`;
+        findings.push(finding('offsets-kept', message, { group }));
+      };
       try {
-        const isKept = await this.#followGroup(context, group, ends);
-        const message =
-          "The share group is further ahead on this cluster, so the source's state is not copied.";
-        if (isKept) findings.push(finding('offsets-kept', message, { group }));
+        const outcome = await this.#followGroup(context, group, ends);
+        if (outcome === 'target-ahead') reportKept('is further ahead');
       } catch (error) {
-        const isActive = error instanceof KafkaError && error.code === 'NON_EMPTY_GROUP';
-        findings.push(
-          isActive
-            ? finding(
-                'offsets-kept',
-                "The share group has members on this cluster, so the source's state is not copied.",
-                { group },
-              )
-            : finding('offsets-failed', `The share group cannot be copied: ${describeError(error)}`, {
-                group,
-              }),
-        );
+        if (error instanceof KafkaError && error.code === 'NON_EMPTY_GROUP') return reportKept('has members');
+        const message = `The share group cannot be copied: ${describeError(error)}`;
+        findings.push(finding('offsets-failed', message, { group }));
       }
     });
     return findings;
   }
 
-  /** Resolves to true if a partition was left as it is, because it is ahead of the source. */
-  async #followGroup(context: FollowContext, group: string, ends: Offsets): Promise<boolean> {
-    const { source, local, target, call } = context;
+  /** Resolves to `target-ahead` if a partition was left as it is, because it is ahead of the source. */
+  async #followGroup(
+    context: FollowContext,
+    group: string,
+    ends: Offsets,
+  ): Promise<'copied' | 'target-ahead'> {
+    const { targetSite, call } = context;
     const written = new Map(this.#written.get(group));
-    const changed = new Map<string, ShareState>();
-    for (const { topic, partition, startOffset } of await source.admin.shareGroups.offsets(group, call)) {
-      const key = partitionKey({ topic, partition });
-      const [end, mirrored] = [ends.get(key), target.image.mirroredTopics.get(topic)];
-      if (end === undefined || mirrored === undefined || partition in mirrored.stopped || startOffset < 0)
-        continue;
-      if (typeof end === 'string') throw new KafkaError('LEADER_NOT_AVAILABLE', { message: end });
-      const id = { group, topic, partition };
-      const state = context.mirror.definition.standby
-        ? await readState(context, source, id, mirrored.sourceId)
-        : { startOffset, stateBatches: [] };
-      const batches = state.stateBatches
-        .filter(({ firstOffset }) => firstOffset < end)
-        .map((batch) => ({ ...batch, lastOffset: Math.min(batch.lastOffset, end - 1) }));
-      const wanted = { ...id, startOffset: Math.min(state.startOffset, end), batches };
-      if (JSON.stringify(wanted) !== JSON.stringify(written.get(key))) changed.set(key, wanted);
-    }
-    if (changed.size === 0) return false;
-    const count = changed.size;
-    for (const { topic, partition, startOffset } of await readLocalStarts(context, group)) {
-      const key = partitionKey({ topic, partition });
-      const isAhead = startOffset > (changed.get(key)?.startOffset ?? Infinity);
-      if (isAhead && startOffset !== written.get(key)?.startOffset) changed.delete(key);
-    }
-    const offsets = Array.from(changed.values(), (state) => ({ ...state, offset: state.startOffset }));
-    if (offsets.length > 0) (await local.admin.shareGroups.alterOffsets(group, offsets, call)).orThrow();
-    for (const [key, state] of changed) {
+    const changed = (await readSourceStates(context, group, ends)).filter(
+      (state) => !isDeepStrictEqual(state, written.get(partitionKey(state))),
+    );
+    if (changed.length === 0) return 'copied';
+    const targetStarts = new Map(
+      (await readTargetStarts(context, group)).map((each) => [partitionKey(each), each.startOffset]),
+    );
+    const allowed = changed.filter((state) => {
+      const key = partitionKey(state);
+      const targetStart = targetStarts.get(key);
+      const movesBack = targetStart !== undefined && targetStart > state.startOffset;
+      return !movesBack || targetStart === written.get(key)?.startOffset;
+    });
+    const offsets = allowed.map((state) => ({ ...state, offset: state.startOffset }));
+    if (offsets.length > 0) (await targetSite.admin.shareGroups.alterOffsets(group, offsets, call)).orThrow();
+    for (const state of allowed) {
+      const end = ends.get(partitionKey(state));
+      invariant(
+        end?.ok === true &&
+          state.startOffset <= end.offset &&
+          state.batches.every(({ lastOffset }) => lastOffset < end.offset),
+        'the state of a share partition is beyond the end of the copy',
+      );
       if (state.batches.length > 0) await writeBatches(context, state);
-      written.set(key, state);
+      written.set(partitionKey(state), state);
     }
     this.#written.set(group, written);
-    return changed.size < count;
+    return allowed.length < changed.length ? 'target-ahead' : 'copied';
   }
 }
 
-async function readLocalStarts({ local, call }: FollowContext, group: string) {
+/** Reads a group's state in the copied partitions, clamped to the ends of the copies. */
+async function readSourceStates(context: FollowContext, group: string, ends: Offsets): Promise<ShareState[]> {
+  const { source, target, mirror, call } = context;
+  const states: ShareState[] = [];
+  for (const { topic, partition, startOffset } of await source.admin.shareGroups.offsets(group, call)) {
+    const end = ends.get(partitionKey({ topic, partition }));
+    const mirrored = target.image.mirroredTopics.get(topic);
+    const isCopied = end !== undefined && mirrored !== undefined && mirrored.stopped[partition] === undefined;
+    if (!isCopied || startOffset < 0) continue;
+    if (!end.ok) throw new KafkaError('LEADER_NOT_AVAILABLE', { message: end.message });
+    const id = { group, topic, partition };
+    const state = mirror.definition.standby
+      ? await readState(context, source, id, mirrored.sourceId)
+      : { startOffset, stateBatches: [] };
+    const batches = state.stateBatches
+      .filter(({ firstOffset }) => firstOffset < end.offset)
+      .map((batch) => ({ ...batch, lastOffset: Math.min(batch.lastOffset, end.offset - 1) }));
+    states.push({ ...id, startOffset: Math.min(state.startOffset, end.offset), batches });
+  }
+  return states;
+}
+
+async function readTargetStarts({ targetSite, call }: FollowContext, group: string) {
   try {
-    return await local.admin.shareGroups.offsets(group, call);
+    return await targetSite.admin.shareGroups.offsets(group, call);
   } catch (error) {
     if (error instanceof KafkaError && error.code === 'GROUP_ID_NOT_FOUND') return [];
     throw error;
@@ -131,7 +149,6 @@ const coordinatorOf = ({ group, partition }: SharePartition, topicId: string) =>
 const firstError = ({ results }: { readonly results: { partitions: { errorCode: number }[] }[] }): number =>
   results[0]?.partitions[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
 
-/** The leader epoch -1 reads the state without fencing the partition's leader. */
 async function readState(
   { call }: FollowContext,
   site: Site,
@@ -139,7 +156,7 @@ async function readState(
   topicId: string,
 ): Promise<PartitionResult> {
   const topics = [
-    { topicId: uuidFromString(topicId), partitions: [{ partition: id.partition, leaderEpoch: -1 }] },
+    { topicId: uuidFromString(topicId), partitions: [{ partition: id.partition, leaderEpoch: ANY_EPOCH }] },
   ];
   const { results } = await site.request(
     coordinatorOf(id, topicId),
@@ -152,27 +169,25 @@ async function readState(
 }
 
 async function writeBatches(context: FollowContext, state: ShareState): Promise<void> {
-  const { local, target, call } = context;
+  const { targetSite, target, call } = context;
   const { group, topic, partition, startOffset, batches } = state;
   const topicId = target.image.topics.get(topic)!.id;
-  const { stateEpoch } = await readState(context, local, state, topicId);
-  const deliveryCompleteCount = batches
-    .filter(({ deliveryState }) => deliveryState !== AVAILABLE)
-    .reduce(
-      (sum, { firstOffset, lastOffset }) =>
-        sum + Math.max(0, lastOffset - Math.max(firstOffset, startOffset) + 1),
-      0,
-    );
+  const { stateEpoch } = await readState(context, targetSite, state, topicId);
+  let deliveryCompleteCount = 0;
+  for (const { firstOffset, lastOffset, deliveryState } of batches) {
+    const countFromStart = lastOffset - Math.max(firstOffset, startOffset) + 1;
+    if (deliveryState !== AVAILABLE && countFromStart > 0) deliveryCompleteCount += countFromStart;
+  }
   const partitions = [
     {
       partition,
       stateEpoch,
-      leaderEpoch: -1,
+      leaderEpoch: ANY_EPOCH,
       startOffset,
       deliveryCompleteCount,
       stateBatches: [...batches],
     },
   ];
   const request = { groupId: group, topics: [{ topicId: uuidFromString(topicId), partitions }] };
-  await local.request(coordinatorOf(state, topicId), WRITE_STATE, request, firstError, call);
+  await targetSite.request(coordinatorOf(state, topicId), WRITE_STATE, request, firstError, call);
 }

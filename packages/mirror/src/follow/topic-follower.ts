@@ -1,13 +1,15 @@
-// Creates the selected topics of the source on this cluster, and keeps their partitions and configs equal.
+// Creates the selected topics of the source on the target, and keeps their partitions and configs equal.
 //
 // Invariant: a topic that has not changed causes no metadata change.
+import { isDeepStrictEqual } from 'node:util';
+import type { KafkaError } from '@moldau/client';
 import type { ConfigEntry } from '@moldau/client/admin';
-import { partitionKey } from '@moldau/primitives';
+import { invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import type { SourceTopic } from '@moldau/protocol/mirror';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
-import { describeError, finding, type Finding } from '../finding.ts';
-import type { SiteMetadata, TopicMetadata } from '../site/site.ts';
+import { describeError, finding, type Finding, isBlocked } from '../finding.ts';
+import type { Offsets, SiteMetadata, TopicMetadata } from '../site/site.ts';
 import type { FollowContext } from './follow-context.ts';
 
 /** The configs of all topics are read this often, because that costs the source more than its metadata. */
@@ -19,17 +21,25 @@ const TOPICS_PER_REQUEST = 500;
 const EPOCH_STEP = 1000;
 const COPY_EPOCHS_INTERVAL_MS = 3_600_000;
 
-interface FollowedTopic {
-  /** The topic's state on both clusters after the last change. */
-  readonly shape: string;
-  readonly configs: string;
-  readonly findings: readonly Finding[];
+type FollowedTopic =
+  | { readonly state: 'skipped'; readonly findings: readonly Finding[] }
+  | {
+      readonly state: 'applied';
+      /** The result of `describeShape` after the last change. */
+      readonly shape: string;
+      readonly configs: SourceTopic['configs'];
+      readonly findings: readonly Finding[];
+    };
+
+interface ChangedTopic {
+  readonly metadata: TopicMetadata;
+  readonly wanted: SourceTopic;
 }
 
 export interface FollowOptions {
   /** If true, the configs of all topics are read now. */
   readonly readsConfigs?: boolean;
-  /** What to do with the writable topics of this cluster that the source also has. */
+  /** What to do with the writable topics of the target that the source also has. */
   readonly existing?: ReadonlyMap<string, SourceTopic['existing']>;
 }
 
@@ -48,85 +58,85 @@ export class TopicFollower {
     const selected = selectTopics(context, metadata);
     const nowMs = context.clock.monotonic();
     const readsConfigs = options.readsConfigs === true || nowMs - this.#configsReadMs >= CONFIGS_INTERVAL_MS;
-    const due = selected.filter(
-      (topic) =>
-        readsConfigs || this.#followed.get(topic.name)?.shape !== describeShape(context, topic, options),
-    );
-    for (let from = 0; from < due.length; from += TOPICS_PER_REQUEST)
-      await this.#followSome(context, due.slice(from, from + TOPICS_PER_REQUEST), options);
+    const due = selected.filter((topic) => readsConfigs || !this.#hasSameShape(context, topic, options));
+    for (let from = 0; from < due.length; from += TOPICS_PER_REQUEST) {
+      const changed = await this.#readChanged(context, due.slice(from, from + TOPICS_PER_REQUEST), options);
+      for (let at = 0; at < changed.length; at += TOPICS_PER_CHANGE)
+        await this.#apply(context, changed.slice(at, at + TOPICS_PER_CHANGE), options);
+    }
     if (readsConfigs) this.#configsReadMs = nowMs;
-    this.#followed = new Map(selected.map(({ name }) => [name, this.#followed.get(name)!]));
-    return [...this.#followed.values()].flatMap(({ findings }) => findings);
+    const followed = new Map<string, FollowedTopic>();
+    for (const { name } of selected) {
+      const topic = this.#followed.get(name);
+      invariant(topic !== undefined, 'a selected topic was neither applied nor skipped');
+      followed.set(name, topic);
+    }
+    this.#followed = followed;
+    return [...followed.values()].flatMap(({ findings }) => findings);
   }
 
-  async #followSome(
+  #hasSameShape(context: FollowContext, topic: TopicMetadata, options: Options): boolean {
+    const followed = this.#followed.get(topic.name);
+    return followed?.state === 'applied' && followed.shape === describeShape(context, topic, options);
+  }
+
+  /** Returns the topics that need a metadata change, and marks those that cannot be copied as skipped. */
+  async #readChanged(
     context: FollowContext,
     topics: readonly TopicMetadata[],
     options: Options,
-  ): Promise<void> {
-    const { existing, isMoldau } = options;
-    const { source, target, mirror, call } = context;
+  ): Promise<ChangedTopic[]> {
+    const { source, target, call } = context;
     const resources = topics.map(({ name }) => ({ type: 'topic' as const, name }));
-    const added = topics.filter(({ name }) => !target.image.mirroredTopics.has(name));
+    const newPartitions = topics
+      .filter(({ name }) => !target.image.mirroredTopics.has(name))
+      .flatMap(({ partitions }) => partitions);
     const [described, ends] = await Promise.all([
       source.admin.configs.describe(resources, call),
-      source.offsets(
-        added.flatMap(({ partitions }) => partitions),
-        'end',
-        call,
-      ),
+      source.offsets(newPartitions, 'end', call),
     ]);
-    const changed: (readonly [TopicMetadata, SourceTopic])[] = [];
+    const changed: ChangedTopic[] = [];
     for (const [index, { value, error }] of [...described].entries()) {
       const topic = topics[index]!;
-      const { name, id, errorCode, partitions } = topic;
-      const endOffsets = partitions.flatMap(
-        ({ partition }) => ends.get(partitionKey({ topic: name, partition })) ?? [],
-      );
-      const problem =
-        (errorCode === ErrorCode.NONE
-          ? undefined
-          : `The source reports ${errorName(errorCode)} for the topic.`) ??
-        (error && `The topic's configs cannot be read: ${describeError(error)}`) ??
-        (isMoldau ? checkCircular(context, name, options) : checkSchedules(context, name)) ??
-        endOffsets.find((end) => typeof end === 'string');
+      const { name, id, partitions } = topic;
+      const problem = findProblem(context, topic, error, ends, options);
       if (problem !== undefined) {
-        this.#followed.set(name, {
-          shape: '',
-          configs: '',
-          findings: [finding('topic-skipped', problem, { topic: name })],
-        });
+        const findings = [finding('topic-skipped', problem, { topic: name })];
+        this.#followed.set(name, { state: 'skipped', findings });
         continue;
       }
       const configs = toConfigs(value!);
       const before = this.#followed.get(name);
       const isUnchanged =
-        before?.shape === describeShape(context, topic, options) &&
-        before.configs === JSON.stringify(configs);
-      // A topic that was skipped is retried, because a limit of this cluster may have changed.
-      if (isUnchanged && !before.findings.some(({ isBlocking }) => isBlocking)) continue;
+        before?.state === 'applied' &&
+        this.#hasSameShape(context, topic, options) &&
+        isDeepStrictEqual(before.configs, configs);
+      // A topic that the target has rejected is retried, because a limit of the target may have changed.
+      if (isUnchanged && !isBlocked(before.findings)) continue;
       const leaderEpochs = partitions.map(({ leaderEpoch }) => leaderEpoch);
-      const numbers = endOffsets.filter((end) => typeof end === 'number');
-      changed.push([
-        topic,
-        { name, id, leaderEpochs, endOffsets: numbers, configs, existing: existing?.get(name) },
-      ]);
-    }
-    for (let from = 0; from < changed.length; from += TOPICS_PER_CHANGE) {
-      const part = changed.slice(from, from + TOPICS_PER_CHANGE);
-      const notices = await target.apply(mirror.name, {
-        kind: 'follow',
-        topics: part.map(([, each]) => each),
+      const endOffsets = partitions.flatMap((partition) => {
+        const end = ends.get(partitionKey(partition));
+        return end?.ok === true ? [end.offset] : [];
       });
-      for (const [topic, { name, configs }] of part)
-        this.#followed.set(name, {
-          shape: describeShape(context, topic, options),
-          configs: JSON.stringify(configs),
-          findings: notices.flatMap((each) =>
-            each.topic === name ? [finding(each.kind, each.message, each)] : [],
-          ),
-        });
+      const existing = options.existing?.get(name);
+      changed.push({ metadata: topic, wanted: { name, id, leaderEpochs, endOffsets, configs, existing } });
     }
+    return changed;
+  }
+
+  async #apply(context: FollowContext, changed: readonly ChangedTopic[], options: Options): Promise<void> {
+    const { target, mirror } = context;
+    const topics = changed.map(({ wanted }) => wanted);
+    const notices = await target.apply(mirror.name, { kind: 'follow', topics });
+    for (const { metadata, wanted } of changed)
+      this.#followed.set(wanted.name, {
+        state: 'applied',
+        shape: describeShape(context, metadata, options),
+        configs: wanted.configs,
+        findings: notices
+          .filter(({ topic }) => topic === wanted.name)
+          .map(({ kind, message, topic }) => finding(kind, message, { topic })),
+      });
   }
 }
 
@@ -143,10 +153,31 @@ export function selectTopics(
   });
 }
 
+/** Returns a sentence that says why a topic cannot be copied now, or undefined if it can. */
+function findProblem(
+  context: FollowContext,
+  { name, errorCode, partitions }: TopicMetadata,
+  configsError: KafkaError | undefined,
+  ends: Offsets,
+  options: Options,
+): string | undefined {
+  if (errorCode !== ErrorCode.NONE) return `The source reports ${errorName(errorCode)} for the topic.`;
+  if (configsError !== undefined) return `The topic's configs cannot be read: ${describeError(configsError)}`;
+  const problem = options.isMoldau
+    ? findCycleProblem(context, name, options)
+    : findScheduleProblem(context, name);
+  if (problem !== undefined) return problem;
+  for (const partition of partitions) {
+    const end = ends.get(partitionKey(partition));
+    if (end?.ok === false) return end.message;
+  }
+  return undefined;
+}
+
 /**
- * In Kafka, a user without access to `T` can fill `_schedules.T`. This cluster would deliver those records.
+ * In Kafka, a user without access to `T` can fill `_schedules.T`. The target would deliver those records.
  */
-function checkSchedules({ selection, target }: FollowContext, name: string): string | undefined {
+function findScheduleProblem({ selection, target }: FollowContext, name: string): string | undefined {
   const topic = scheduleTargetOf(name);
   if (topic === undefined || selection.namesSchedules(name) || target.image.mirroredTopics.has(name))
     return undefined;
@@ -156,8 +187,8 @@ function checkSchedules({ selection, target }: FollowContext, name: string): str
   );
 }
 
-/** After a deletion here, a topic that the source mirrors from this cluster would return as a copy. */
-function checkCircular(
+/** After a deletion on the target, a topic that the source mirrors from the target would return as a copy. */
+function findCycleProblem(
   { target, mirror }: FollowContext,
   name: string,
   { copies }: Options,
@@ -169,6 +200,7 @@ function checkCircular(
   return 'The source\'s topic is a copy of this cluster\'s. Exclude it with "moldau mirror update --exclude".';
 }
 
+/** Returns a text that changes when the topic's id, partitions or leader epochs need a metadata change. */
 function describeShape(
   { target, clock }: FollowContext,
   { name, id, partitions }: TopicMetadata,

@@ -3,14 +3,14 @@
 import type { Logger } from '@moldau/client';
 import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
 import { finding, type Finding, listSome } from '../finding.ts';
-import type { LocalContext } from '../follow/follow-context.ts';
+import type { TargetContext } from '../follow/follow-context.ts';
 import type { RunningMirror } from '../running-mirror.ts';
 
 export interface CutOver {
   readonly request: AlterMirrorRequest;
   readonly running: RunningMirror;
   /** Returns the context with the current state of the mirror. */
-  readonly context: () => LocalContext;
+  readonly context: () => TargetContext;
   readonly logger: Logger;
   /** Whether the operation applies to a topic. */
   readonly isSelected: (topic: string) => boolean;
@@ -35,21 +35,27 @@ export async function closeTopics(
   });
 }
 
-/** Lists what running clients would notice when they move to this cluster. */
-export function listTakeOverNotes(
-  { target: { image }, mirror }: LocalContext,
+/** Lists what running clients would notice when they move to the target. */
+export function listClientNotes(
+  { target: { image }, mirror }: TargetContext,
   topics: readonly string[],
 ): Finding[] {
-  const renamed = topics.filter(
+  const notes: string[] = [];
+  if (image.clusterId !== mirror.sourceClusterId)
+    notes.push(
+      `This cluster's id is ${image.clusterId}, and the source's is ${mirror.sourceClusterId}. Restart the clients when you move them.`,
+    );
+  const withOtherId = topics.filter(
     (name) => image.topics.get(name)?.id !== image.mirroredTopics.get(name)?.sourceId,
   );
-  return [
-    image.clusterId !== mirror.sourceClusterId &&
-      `This cluster's id is ${image.clusterId}, and the source's is ${mirror.sourceClusterId}. Restart the clients when you move them.`,
-    renamed.length > 0 &&
-      `These topics have another id than in the source: ${listSome(renamed)}. Restart their clients when you move them.`,
-    image.sharedProducerIdsBelow > 0 &&
+  if (withOtherId.length > 0)
+    notes.push(
+      `These topics have another id than in the source: ${listSome(withOtherId)}. Restart their clients when you move them.`,
+    );
+  if (image.sharedProducerIdsBelow > 0)
+    notes.push(
       'A producer that has been connected to this cluster since before its first mirror can have the producer ' +
         'id of one in the source. Restart it before it writes to these topics.',
-  ].flatMap((message) => (message === false ? [] : [finding('note', message)]));
+    );
+  return notes.map((message) => finding('note', message));
 }

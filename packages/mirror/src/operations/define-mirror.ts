@@ -4,13 +4,14 @@
 // Invariant: nothing is stored or deleted here, so a rejected request leaves no trace.
 import { ErrorCode } from '@moldau/protocol';
 import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
-import { type Mirror, MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
+import { type Mirror, MirrorError, type MirrorTarget, type SourceTopic } from '@moldau/protocol/mirror';
 import { describeError, finding, type Finding, invalidRequest } from '../finding.ts';
 import { findDivergentEntries } from '../follow/entries.ts';
-import { identifySource, listSourceCopies } from '../follow/follow-context.ts';
+import { type FollowContext, identifySource, listSourceCopies } from '../follow/follow-context.ts';
 import { Selection } from '../follow/selection.ts';
 import { selectTopics } from '../follow/topic-follower.ts';
 import { canceledError, connectSource, type MirrorEnvironment } from '../running-mirror.ts';
+import type { SiteMetadata, TopicMetadata } from '../site/site.ts';
 import {
   describeSecurity,
   listSecurityNotes,
@@ -22,7 +23,7 @@ import { findDivergence } from './divergence.ts';
 const ONLY_HERE =
   'The source lacks the topic, so it stays writable on this cluster and has no copy. Move its records, or delete it.';
 
-const NAME = /^[A-Za-z0-9][\w.-]{0,63}$/;
+const VALID_NAME = /^[A-Za-z0-9][\w.-]{0,63}$/;
 /** An unreachable source is reported after this time, even if the operation may take longer. */
 const CONNECT_TIMEOUT_MS = 10_000;
 
@@ -71,22 +72,17 @@ async function planMirror(
   before: Mirror | undefined,
   signal: AbortSignal,
 ): Promise<MirrorPlan> {
-  const { target, local, clock } = environment;
+  const { target, targetSite, clock } = environment;
   const { name, definition, timeoutMs } = request;
-  if (!NAME.test(name))
+  if (!VALID_NAME.test(name))
     throw invalidRequest('The name of a mirror has 1 to 64 letters, digits, dots, dashes or underscores.');
-  if (definition === null || (request.source === null && before === undefined))
-    throw invalidRequest('The request needs a definition and a source.');
+  if (definition === null) throw invalidRequest('The request needs a definition.');
   if (definition.maxBytesPerSecond < 0) throw invalidRequest('The rate limit must not be negative.');
   const selection = new Selection(definition, target);
-  // A request replaces the whole source, so that stored credentials are never sent to another address.
-  const config =
-    request.source === null
-      ? (JSON.parse(await target.decrypt(name, before!.encryptedSource)) as SourceConfig)
-      : toSourceConfig(request.source);
+  const config = await readSourceConfig(target, request, before);
   const source = connectSource(name, config, environment);
   try {
-    const context = { source, local, clock, call: { timeout: timeoutMs, signal } };
+    const context = { source, targetSite, clock, call: { timeout: timeoutMs, signal } };
     const metadata = await source
       .metadata('all', { timeout: Math.min(timeoutMs, CONNECT_TIMEOUT_MS) })
       .catch((cause: unknown) => {
@@ -117,38 +113,71 @@ async function planMirror(
       releasedTopics: before?.releasedTopics ?? [],
     };
     const selected = selectTopics({ mirror, selection, target }, metadata);
-    const { topics: localTopics, mirroredTopics } = target.image;
-    const writable = selected.filter(
-      (topic) => localTopics.has(topic.name) && !mirroredTopics.has(topic.name),
-    );
-    const readOnly = listSourceCopies(moldau);
-    const circular = writable.find((topic) => readOnly.has(topic.name));
-    if (circular !== undefined)
-      throw invalidRequest(
-        `The source's topic ${circular.name} is itself a read-only copy, so no cluster could write to it. Run ` +
-          '"moldau mirror failover" or "moldau mirror promote" on the source first.',
-      );
-    const { existing, isRelated, findings } = await findDivergence(context, writable);
-    const entries = isRelated
-      ? await findDivergentEntries({ ...context, target, mirror })
-      : new Map<string, Finding>();
-    for (const each of entries.values()) findings.push(each);
-    if (isRelated)
-      for (const { name: topic, isInternal } of (await local.metadata('all', context.call)).topics.values()) {
-        const isOwn = !metadata.topics.has(topic) && !mirroredTopics.has(topic) && !isInternal;
-        if (isOwn && selection.hasTopic(topic)) findings.push(finding('only-here', ONLY_HERE, { topic }));
+    const comparison = { ...context, target, mirror, selection };
+    const writable = listWritableTopics(target, selected, listSourceCopies(moldau));
+    const { existing, isRelated, findings } = await findDivergence(comparison, writable);
+    const claims: string[] = [];
+    if (isRelated) {
+      for (const [key, divergent] of await findDivergentEntries(comparison)) {
+        claims.push(key);
+        findings.push(divergent);
       }
-    findings.push(...listSecurityNotes(config, definition.standby));
+      findings.push(...(await findTargetOnlyTopics(comparison, metadata)));
+    }
+    findings.push(...listSecurityNotes(config, definition));
     if (selected.length === 0)
       findings.push(finding('note', "No topic that the mirror's user may describe matches yet."));
     return {
       mirror,
       topics: selected.map((topic) => topic.name).sort(),
       existing,
-      claims: [...entries.keys()],
+      claims,
       findings,
     };
   } finally {
     await source.close();
   }
+}
+
+/** A request replaces the whole source, so that stored credentials are never sent to another address. */
+async function readSourceConfig(
+  target: MirrorTarget,
+  { name, source }: AlterMirrorRequest,
+  before: Mirror | undefined,
+): Promise<SourceConfig> {
+  if (source !== null) return toSourceConfig(source);
+  if (before === undefined) throw invalidRequest('The request needs a source.');
+  return JSON.parse(await target.decrypt(name, before.encryptedSource)) as SourceConfig;
+}
+
+/**
+ * Lists the selected topics that are writable on the target.
+ *
+ * @param sourceCopies the topics that are read-only in the source
+ * @throws MirrorError if such a topic would be read-only on both clusters
+ */
+function listWritableTopics(
+  { image }: MirrorTarget,
+  selected: readonly TopicMetadata[],
+  sourceCopies: ReadonlyMap<string, string>,
+): TopicMetadata[] {
+  const writable = selected.filter(({ name }) => image.topics.has(name) && !image.mirroredTopics.has(name));
+  const circular = writable.find(({ name }) => sourceCopies.has(name));
+  if (circular === undefined) return writable;
+  throw invalidRequest(
+    `The source's topic ${circular.name} is itself a read-only copy, so no cluster could write to it. Run ` +
+      '"moldau mirror failover" or "moldau mirror promote" on the source first.',
+  );
+}
+
+/** Reports the writable topics of the target that the patterns select, and that the source lacks. */
+async function findTargetOnlyTopics(
+  { target, targetSite, selection, call }: FollowContext,
+  source: SiteMetadata,
+): Promise<Finding[]> {
+  const { topics } = await targetSite.metadata('all', call);
+  return [...topics.values()]
+    .filter(({ name, isInternal }) => !isInternal && selection.hasTopic(name))
+    .filter(({ name }) => !source.topics.has(name) && !target.image.mirroredTopics.has(name))
+    .map(({ name: topic }) => finding('only-here', ONLY_HERE, { topic }));
 }

@@ -1,15 +1,15 @@
-// Compares the writable topics of this cluster with the source's topics of the same name, before a mirror
+// Compares the writable topics of the target with the source's topics of the same name, before a mirror
 // takes them over. After a failover, the former source has records that the new one never received:
 //
-//   this cluster   [ epoch 0: 0..99 ][ epoch 0: 100..104 ]        100..104 are divergent
-//   source         [ epoch 0: 0..99 ][ epoch 20000: 100..180 ]
+//   target   [ epoch 0: 0..99 ][ epoch 0: 100..104 ]        100..104 are divergent
+//   source   [ epoch 0: 0..99 ][ epoch 20000: 100..180 ]
 //
 // The leader epochs give the end of the common prefix (KIP-279). A LogComparer then checks that prefix,
 // because unrelated and restored topics have equal epochs too. If compaction has left no batch in both logs,
 // only an equal topic id shows that the topics are related.
 //
 // Invariant: records count as common only with evidence. Without it, they are reported as divergent.
-import { forEachConcurrent, partitionKey } from '@moldau/primitives';
+import { forEachConcurrent, invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import { MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
 import { batchLeaderEpoch, batchMaxTimestamp } from '@moldau/protocol/records';
@@ -21,8 +21,10 @@ import type { PartitionLeader, Site, TopicMetadata } from '../site/site.ts';
 const CONCURRENT_PARTITIONS = 32;
 /** Each round of the epoch search lowers the epoch, and a real log needs few. */
 const MAX_EPOCH_ROUNDS = 100;
+/** The end of an empty common prefix. */
+const NOTHING_IN_COMMON = 0;
 
-type CompareContext = Pick<FollowContext, 'source' | 'local' | 'clock' | 'call'>;
+type CompareContext = Pick<FollowContext, 'source' | 'targetSite' | 'clock' | 'call'>;
 
 /** A partition on one cluster. */
 interface Log {
@@ -33,97 +35,94 @@ interface Log {
 }
 
 interface Search extends Pick<CompareContext, 'call'>, Pick<LogPair, 'tombstonesSinceMs'> {
-  /** The leader epoch of the own log's last batch. */
+  /** The leader epoch of the target's last batch. */
   readonly lastEpoch: number;
+  /** True if the topic has the same id on both clusters. */
   readonly isSameTopic: boolean;
   readonly comparer: LogComparer;
 }
 
-/**
- * Returns what to do with each of the source's `topics`, which must all exist on this cluster, and one
- * finding for each partition with divergent records.
- */
-export async function findDivergence(
-  context: CompareContext,
-  topics: readonly TopicMetadata[],
-): Promise<{
+interface Divergence {
+  /** What to do with each topic of the target. */
   readonly existing: Map<string, SourceTopic['existing']>;
+  /** One finding for each partition with divergent records. */
   readonly findings: Finding[];
   /** True if one cluster has had a copy of a topic of the other. */
   readonly isRelated: boolean;
-}> {
-  const { source, local, call } = context;
-  const own = [
-    ...(
-      await local.metadata(
-        topics.map(({ name }) => name),
-        call,
-      )
-    ).topics.values(),
-  ];
-  const [tombstoneTimes, ownLogs, sourceLogs] = await Promise.all([
-    readTombstoneTimes(context, own),
-    readLogs(local, own, context),
-    readLogs(source, topics, context),
-  ]);
-  const sourceIds = new Map(topics.map(({ name, id }) => [name, id]));
-  const ownIds = new Map(own.map(({ name, id }) => [name, id]));
-  const findings: Finding[] = [];
-  const comparer = new LogComparer(context.clock);
-  const timestamps = new Map<string, Record<number, number>>(own.map(({ name }) => [name, {}]));
-  let isRelated = false;
-  await forEachConcurrent(ownLogs, CONCURRENT_PARTITIONS, async ([key, log]) => {
-    const other = sourceLogs.get(key);
-    const isSameTopic = sourceIds.get(log.at.topic) === ownIds.get(log.at.topic);
-    const [last] = log.start < log.end ? (await local.reader(log.at, call)(log.end - 1, 1)).batches : [];
-    if (last !== undefined)
-      timestamps.get(log.at.topic)![log.at.partition] = Math.min(
-        batchMaxTimestamp(last, 0),
-        Math.floor(context.clock.now()),
-      );
-    const lastEpoch = last === undefined ? log.at.leaderEpoch : batchLeaderEpoch(last, 0);
-    const common =
-      other === undefined
-        ? 0
-        : await findCommonEnd(log, other, {
-            lastEpoch,
-            isSameTopic,
-            tombstonesSinceMs: tombstoneTimes.get(log.at.topic)!,
-            comparer,
-            call,
-          });
-    isRelated ||= isSameTopic || common > log.start;
-    if (other !== undefined && common >= log.end) return;
-    const from = Math.max(common, log.start);
-    const message =
-      from < log.end
-        ? `The offsets ${from} to ${log.end - 1} of this cluster are not in the source.`
-        : 'The partition has no records, but the source lacks the partition or its offsets.';
-    findings.push(finding('divergent-records', message, log.at));
-  });
-  const divergent = new Set(findings.map(({ topic }) => topic));
-  const existing = new Map<string, SourceTopic['existing']>(
-    own.map(({ name, id }) => [
-      name,
-      divergent.has(name)
-        ? { action: 'replace', id }
-        : { action: 'attach', id, timestamps: timestamps.get(name)! },
-    ]),
-  );
-  return {
-    existing,
-    isRelated,
-    findings: findings.sort((a, b) => a.topic!.localeCompare(b.topic!) || a.partition - b.partition),
-  };
 }
 
-/** Returns the time since which each topic of this cluster has kept its tombstones. */
+/** Compares the source's `topics`, which must all exist on the target. */
+export async function findDivergence(
+  context: CompareContext,
+  topics: readonly TopicMetadata[],
+): Promise<Divergence> {
+  const { source, targetSite, clock, call } = context;
+  const sourceIds = new Map(topics.map(({ name, id }) => [name, id]));
+  const targetMetadata = await targetSite.metadata([...sourceIds.keys()], call);
+  const targetTopics = [...targetMetadata.topics.values()];
+  const [tombstoneTimes, targetLogs, sourceLogs] = await Promise.all([
+    readTombstoneTimes(context, targetTopics),
+    readLogs(targetSite, targetTopics, context),
+    readLogs(source, topics, context),
+  ]);
+  const findings: Finding[] = [];
+  const comparer = new LogComparer(clock);
+  const timestamps = new Map<string, Record<number, number>>(targetTopics.map(({ name }) => [name, {}]));
+  /** The partitions of the target that are a prefix of the source's. */
+  const common = new Set<string>();
+  let isRelated = false;
+  await forEachConcurrent(targetLogs, CONCURRENT_PARTITIONS, async ([key, targetLog]) => {
+    const { topic, partition, leaderEpoch } = targetLog.at;
+    const lastBatch = await readLastBatch(targetLog, context);
+    if (lastBatch !== undefined)
+      timestamps.get(topic)![partition] = Math.min(batchMaxTimestamp(lastBatch, 0), Math.floor(clock.now()));
+    const search: Search = {
+      lastEpoch: lastBatch === undefined ? leaderEpoch : batchLeaderEpoch(lastBatch, 0),
+      isSameTopic: sourceIds.get(topic) === targetMetadata.topics.get(topic)!.id,
+      tombstonesSinceMs: tombstoneTimes.get(topic)!,
+      comparer,
+      call,
+    };
+    const sourceLog = sourceLogs.get(key);
+    const commonEnd =
+      sourceLog === undefined ? NOTHING_IN_COMMON : await findCommonEnd(targetLog, sourceLog, search);
+    isRelated ||= search.isSameTopic || commonEnd > targetLog.start;
+    if (sourceLog !== undefined && commonEnd >= targetLog.end) common.add(key);
+    else findings.push(describeDivergence(targetLog, commonEnd));
+  });
+  const divergent = new Set(findings.map(({ topic }) => topic));
+  const existing: Divergence['existing'] = new Map();
+  for (const { name, id, partitions } of targetTopics) {
+    if (divergent.has(name)) {
+      existing.set(name, { action: 'replace', id });
+      continue;
+    }
+    invariant(
+      partitions.every((at) => common.has(partitionKey(at))),
+      'a topic is attached although one of its partitions was not found to be a prefix',
+    );
+    existing.set(name, { action: 'attach', id, timestamps: timestamps.get(name)! });
+  }
+  findings.sort((a, b) => a.topic!.localeCompare(b.topic!) || a.partition - b.partition);
+  return { existing, isRelated, findings };
+}
+
+function describeDivergence({ at, start, end }: Log, commonEnd: number): Finding {
+  const from = Math.max(commonEnd, start);
+  const message =
+    from < end
+      ? `The offsets ${from} to ${end - 1} of this cluster are not in the source.`
+      : 'The partition has no records, but the source lacks the partition or its offsets.';
+  return finding('divergent-records', message, at);
+}
+
+/** Returns the time since which each topic of the target has kept its tombstones. */
 async function readTombstoneTimes(
-  { local, clock, call }: CompareContext,
+  { targetSite, clock, call }: CompareContext,
   topics: readonly TopicMetadata[],
 ): Promise<Map<string, number>> {
   const resources = topics.map(({ name }) => ({ type: 'topic' as const, name }));
-  const described = (await local.admin.configs.describe(resources, call)).orThrow();
+  const described = (await targetSite.admin.configs.describe(resources, call)).orThrow();
   return new Map(
     described.map((configs, index) => [
       topics[index]!.name,
@@ -132,6 +131,7 @@ async function readTombstoneTimes(
   );
 }
 
+/** Returns the partitions of the topics, by `partitionKey`. */
 async function readLogs(
   site: Site,
   topics: readonly TopicMetadata[],
@@ -146,50 +146,61 @@ async function readLogs(
   if (failed !== undefined)
     throw unavailable(failed.name, `Metadata reports ${errorName(failed.errorCode)}.`);
   const partitions = topics.flatMap((topic) => topic.partitions);
-  const [starts, ends] = await Promise.all([
-    site.offsets(partitions, 'start', call),
-    site.offsets(partitions, 'end', call),
-  ]);
-  return new Map(
-    partitions.map((at) => {
-      const key = partitionKey(at);
-      const [start, end] = [starts.get(key)!, ends.get(key)!];
-      if (typeof start === 'number' && typeof end === 'number') return [key, { site, at, start, end }];
-      throw unavailable(`${at.topic}-${at.partition}`, typeof start === 'string' ? start : String(end));
-    }),
-  );
+  const ranges = await site.ranges(partitions, call);
+  const logs = new Map<string, Log>();
+  for (const at of partitions) {
+    const range = ranges.get(partitionKey(at))!;
+    if (!range.ok) throw unavailable(`${at.topic}-${at.partition}`, range.message);
+    logs.set(partitionKey(at), { site, at, start: range.start, end: range.end });
+  }
+  return logs;
+}
+
+async function readLastBatch(
+  { site, at, start, end }: Log,
+  { call }: CompareContext,
+): Promise<Uint8Array | undefined> {
+  if (start >= end) return undefined;
+  return (await site.reader(at, call)(end - 1, 1)).batches[0];
 }
 
 /** Returns the offset before which both logs are the same. */
-async function findCommonEnd(
-  own: Log,
-  other: Log,
-  { lastEpoch, isSameTopic, tombstonesSinceMs, comparer, call }: Search,
-): Promise<number> {
-  let common = Math.min(own.end, other.end);
-  if (own.start === own.end) return common;
-  for (let epoch = lastEpoch, round = 0; ; round++) {
-    const theirs = await other.site.epochEnd(other.at, epoch, call);
-    if (theirs.endOffset < 0 || round === MAX_EPOCH_ROUNDS) return 0;
-    const ours = await own.site.epochEnd(own.at, theirs.leaderEpoch, call);
-    common = Math.min(common, theirs.endOffset, ours.endOffset);
-    if (ours.leaderEpoch === theirs.leaderEpoch || common <= own.start) break;
-    epoch = ours.leaderEpoch;
-  }
-  if (common <= own.start) return 0;
+async function findCommonEnd(target: Log, source: Log, search: Search): Promise<number> {
+  const { isSameTopic, tombstonesSinceMs, comparer, call } = search;
+  if (target.start === target.end) return Math.min(target.end, source.end);
+  const epochsEnd = await findCommonEpochsEnd(target, source, search);
+  if (epochsEnd <= target.start) return NOTHING_IN_COMMON;
   // A source that has deleted the epoch reports its log start offset instead, which proves nothing.
-  if (common <= other.start)
-    return isSameTopic && other.start === own.end && other.start === other.end ? common : 0;
-  const start = Math.max(own.start, other.start);
+  if (epochsEnd <= source.start) {
+    const hasDeletedExactlyTheCopy = source.start === target.end && source.start === source.end;
+    return isSameTopic && hasDeletedExactlyTheCopy ? epochsEnd : NOTHING_IN_COMMON;
+  }
   const { commonEnd, difference } = await comparer.compare({
-    own: own.site.reader(own.at, call),
-    source: other.site.reader(other.at, call),
-    start,
-    end: common,
+    target: target.site.reader(target.at, call),
+    source: source.site.reader(source.at, call),
+    start: Math.max(target.start, source.start),
+    end: epochsEnd,
     tombstonesSinceMs,
   });
-  if (difference?.kind === 'batch' || (commonEnd === undefined && !isSameTopic)) return 0;
-  // A divergent record after `common` can have replaced one that the source still has.
-  const isExplained = difference === undefined || (difference.kind === 'source' && common < own.end);
-  return isExplained ? common : (commonEnd ?? 0);
+  const hasEvidence = commonEnd !== undefined || isSameTopic;
+  if (difference?.kind === 'other-batch' || !hasEvidence) return NOTHING_IN_COMMON;
+  if (difference === undefined) return epochsEnd;
+  // A divergent record after `epochsEnd` can have replaced one that the source still has.
+  if (difference.kind === 'only-in-source' && epochsEnd < target.end) return epochsEnd;
+  return commonEnd ?? NOTHING_IN_COMMON;
+}
+
+/** Returns the end of the latest leader epoch that both logs have, in the log where it ends first. */
+async function findCommonEpochsEnd(target: Log, source: Log, { lastEpoch, call }: Search): Promise<number> {
+  let end = Math.min(target.end, source.end);
+  let epoch = lastEpoch;
+  for (let round = 0; round < MAX_EPOCH_ROUNDS; round++) {
+    const inSource = await source.site.epochEnd(source.at, epoch, call);
+    if (inSource.endOffset < 0) break;
+    const inTarget = await target.site.epochEnd(target.at, inSource.leaderEpoch, call);
+    end = Math.min(end, inSource.endOffset, inTarget.endOffset);
+    if (inTarget.leaderEpoch === inSource.leaderEpoch || end <= target.start) return end;
+    epoch = inTarget.leaderEpoch;
+  }
+  return NOTHING_IN_COMMON;
 }

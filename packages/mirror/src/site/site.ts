@@ -3,7 +3,7 @@
 // Topic metadata is read from the brokers each time. The client's cache never accepts a lower leader epoch,
 // so it would hide a source that was restored from a backup.
 //
-// Invariant: no request of this module changes a cluster, or creates a topic.
+// Invariant: reading the metadata of a topic never creates it.
 import type { Admin, ConnectOptions } from '@moldau/client';
 import { AdminContext, type CallOptions, createAdmin, executeOne } from '@moldau/client/admin';
 import { type ApiCodecs, type OpenCluster, openCluster, type Target } from '@moldau/client/cluster';
@@ -47,6 +47,11 @@ const EPOCH_END = { request: offsetForLeaderEpochRequest, response: offsetForLea
 /** After this time without a response, the caller looks for another broker. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
 
+const READ_WAIT_MS = 2000;
+const EARLIEST_TIMESTAMP = -2;
+const LATEST_TIMESTAMP = -1;
+const READ_UNCOMMITTED = 0;
+const READ_COMMITTED = 1;
 const OFFSETS_RETRY = { intervalMs: 100, totalMs: 2000 };
 
 type OffsetKind = 'start' | 'end' | 'stable';
@@ -73,8 +78,19 @@ export interface SiteMetadata {
   readonly topics: ReadonlyMap<string, TopicMetadata>;
 }
 
-/** An offset, or the reason why it is unknown, for each `partitionKey`. */
-export type Offsets = ReadonlyMap<string, number | string>;
+/** Why the offsets of a partition are unknown, as a sentence for the operator. */
+interface Unknown {
+  readonly ok: false;
+  readonly message: string;
+}
+
+export type OffsetResult = { readonly ok: true; readonly offset: number } | Unknown;
+
+/** The log start offset and the high watermark of a partition. */
+export type RangeResult = { readonly ok: true; readonly start: number; readonly end: number } | Unknown;
+
+/** The result for each requested partition, by `partitionKey`. */
+export type Offsets = ReadonlyMap<string, OffsetResult>;
 
 /**
  * Reads from the batch that contains `offset`, or else from the next one. The offset must be in the log. The
@@ -110,7 +126,7 @@ export class Site {
       api.request.name,
       target,
       async (to, options) => {
-        const { message } = await this.cluster.request(to, api, request, { ...call, ...attempt(options) });
+        const { message } = await this.cluster.request(to, api, request, { ...call, ...toAttempt(options) });
         const errorCode = readError(message) ?? ErrorCode.NONE;
         return errorCode === ErrorCode.NONE ? { value: message } : { errorCode };
       },
@@ -140,14 +156,13 @@ export class Site {
       // A broker that has just learned of a topic can omit partitions.
       const isComplete =
         partitions.length > 0 && partitions.every(({ partition }, index) => partition === index);
-      const error = errorCode === ErrorCode.NONE && !isComplete ? ErrorCode.LEADER_NOT_AVAILABLE : errorCode;
-      const id = uuidToString(topicId);
+      const isOutdated = errorCode === ErrorCode.NONE && !isComplete;
       topics.set(name, {
         name,
-        id,
+        id: uuidToString(topicId),
         isInternal,
-        errorCode: error,
-        partitions: error === ErrorCode.NONE ? partitions : [],
+        errorCode: isOutdated ? ErrorCode.LEADER_NOT_AVAILABLE : errorCode,
+        partitions: errorCode === ErrorCode.NONE && isComplete ? partitions : [],
       });
     }
     return { clusterId: response.clusterId ?? '', topics };
@@ -166,7 +181,7 @@ export class Site {
     const deadlineMs = clock.monotonic() + OFFSETS_RETRY.totalMs;
     const offsets = await this.#askLeaders(partitions, which, call);
     for (;;) {
-      const failed = partitions.filter((each) => typeof offsets.get(partitionKey(each)) === 'string');
+      const failed = partitions.filter((each) => !offsets.get(partitionKey(each))!.ok);
       if (failed.length === 0 || clock.monotonic() >= deadlineMs || call.signal?.aborted === true)
         return offsets;
       await sleep(clock, OFFSETS_RETRY.intervalMs, call.signal);
@@ -181,56 +196,44 @@ export class Site {
     }
   }
 
+  /** Lists the start and the end of each partition, by `partitionKey`. */
+  async ranges(partitions: readonly PartitionLeader[], call: CallOptions): Promise<Map<string, RangeResult>> {
+    const [starts, ends] = await Promise.all([
+      this.offsets(partitions, 'start', call),
+      this.offsets(partitions, 'end', call),
+    ]);
+    const toRange = (key: string): RangeResult => {
+      const start = starts.get(key)!;
+      const end = ends.get(key)!;
+      if (!start.ok) return start;
+      if (!end.ok) return end;
+      return { ok: true, start: start.offset, end: end.offset };
+    };
+    return new Map(partitions.map(partitionKey).map((key) => [key, toRange(key)]));
+  }
+
   async #askLeaders(
     partitions: readonly PartitionLeader[],
     which: OffsetKind,
     call: CallOptions,
-  ): Promise<Map<string, number | string>> {
-    const offsets = new Map<string, number | string>();
-    const setAll = (items: readonly PartitionLeader[], reason: string): void => {
-      for (const { topic, partition } of items) offsets.set(partitionKey({ topic, partition }), reason);
-    };
-    setAll(partitions, 'The partition has no leader.');
-    const timestamp = which === 'start' ? -2 : -1;
-    const byLeader = Map.groupBy(
-      partitions.filter(({ leader }) => leader >= 0),
-      ({ leader }) => leader,
-    );
+  ): Promise<Map<string, OffsetResult>> {
+    const offsets = new Map<string, OffsetResult>();
+    const byLeader = Map.groupBy(partitions, ({ leader }) => leader);
     await Promise.all(
       Array.from(byLeader, async ([leader, led]) => {
-        const topics = Array.from(
-          Map.groupBy(led, ({ topic }) => topic),
-          ([name, ofTopic]) => ({
-            name,
-            partitions: ofTopic.map(({ partition, leaderEpoch }) =>
-              newListOffsetsPartition({
-                partitionIndex: partition,
-                currentLeaderEpoch: leaderEpoch,
-                timestamp,
-              }),
-            ),
-          }),
-        );
-        const isolationLevel = Number(which === 'stable');
-        const request = newListOffsetsRequest({
-          replicaId: -1,
-          isolationLevel,
-          topics,
-          timeoutMs: ATTEMPT_TIMEOUT_MS,
-        });
+        const setUnknown = (message: string): void => {
+          for (const each of led) offsets.set(partitionKey(each), { ok: false, message });
+        };
+        if (leader < 0) return setUnknown('The partition has no leader.');
+        setUnknown("The leader's response omits the partition.");
         try {
-          const { message } = await this.cluster.request(leader, LIST_OFFSETS, request, attempt(call));
-          for (const { name, partitions: results } of message.topics)
-            for (const { partitionIndex, errorCode, offset } of results) {
-              const isKnown = errorCode === ErrorCode.NONE && offset >= 0;
-              const reason = `ListOffsets failed with ${errorName(errorCode)}.`;
-              offsets.set(
-                partitionKey({ topic: name, partition: partitionIndex }),
-                isKnown ? offset : reason,
-              );
-            }
+          const request = toListOffsetsRequest(led, which);
+          const { message } = await this.cluster.request(leader, LIST_OFFSETS, request, toAttempt(call));
+          for (const { name: topic, partitions: results } of message.topics)
+            for (const result of results)
+              offsets.set(partitionKey({ topic, partition: result.partitionIndex }), toOffsetResult(result));
         } catch (error) {
-          setAll(led, describeError(error));
+          setUnknown(describeError(error));
         }
       }),
     );
@@ -243,7 +246,7 @@ export class Site {
       const partitions = [newFetchPartition({ partition, fetchOffset: offset, partitionMaxBytes: maxBytes })];
       const request = newFetchRequest({
         minBytes: 1,
-        maxWaitMs: 2000,
+        maxWaitMs: READ_WAIT_MS,
         topics: [{ topic, topicId: ZERO_UUID, partitions }],
       });
       const { responses } = await this.request(
@@ -291,10 +294,11 @@ export class Site {
 
   /** Sends DescribeMirrors to one broker. Resolves to undefined if the cluster is not Moldau. */
   async describeMoldau(
-    includeUsers: boolean,
+    { includeUsers }: { readonly includeUsers: boolean },
     call: CallOptions,
   ): Promise<DescribeMirrorsResponse | undefined> {
-    if ((await this.cluster.version('any', DESCRIBE_MIRRORS, attempt(call))) === undefined) return undefined;
+    if ((await this.cluster.version('any', DESCRIBE_MIRRORS, toAttempt(call))) === undefined)
+      return undefined;
     const request = newDescribeMirrorsRequest({ includeUsers });
     return await this.request('any', DESCRIBE_MIRRORS, request, () => ErrorCode.NONE, call);
   }
@@ -304,7 +308,30 @@ export class Site {
   }
 }
 
-const attempt = ({ signal, timeout = Infinity }: CallOptions) => ({
+function toListOffsetsRequest(partitions: readonly PartitionLeader[], which: OffsetKind) {
+  const timestamp = which === 'start' ? EARLIEST_TIMESTAMP : LATEST_TIMESTAMP;
+  const byTopic = Map.groupBy(partitions, ({ topic }) => topic);
+  return newListOffsetsRequest({
+    replicaId: -1,
+    isolationLevel: which === 'stable' ? READ_COMMITTED : READ_UNCOMMITTED,
+    topics: Array.from(byTopic, ([name, ofTopic]) => ({
+      name,
+      partitions: ofTopic.map(({ partition, leaderEpoch }) =>
+        newListOffsetsPartition({ partitionIndex: partition, currentLeaderEpoch: leaderEpoch, timestamp }),
+      ),
+    })),
+    timeoutMs: ATTEMPT_TIMEOUT_MS,
+  });
+}
+
+function toOffsetResult({ errorCode, offset }: { errorCode: number; offset: number }): OffsetResult {
+  if (errorCode !== ErrorCode.NONE)
+    return { ok: false, message: `ListOffsets failed with ${errorName(errorCode)}.` };
+  return offset < 0 ? { ok: false, message: 'ListOffsets returned no offset.' } : { ok: true, offset };
+}
+
+/** Returns the options of one request within a call. */
+const toAttempt = ({ signal, timeout = Infinity }: CallOptions) => ({
   signal,
   timeout: Math.min(timeout, ATTEMPT_TIMEOUT_MS),
   // A short deadline of the caller does not show that the connection is dead.

@@ -39,32 +39,11 @@ export function sourceOptions({ brokers, tls, sasl }: SourceConfig, clock: Clock
 export function toSourceConfig({ brokers, tls, sasl }: MirrorSource): SourceConfig {
   if (brokers.length > MAX_BROKERS)
     throw invalidRequest(`A source can have at most ${MAX_BROKERS} addresses.`);
-  if (sasl !== null) {
-    const mechanisms: readonly string[] = [...PASSWORD_MECHANISMS, 'OAUTHBEARER'];
-    if (!mechanisms.includes(sasl.mechanism))
-      throw invalidRequest(`The SASL mechanism must be one of ${mechanisms.join(', ')}.`);
-    if (sasl.tokenUrl !== null && sasl.mechanism !== 'OAUTHBEARER')
-      throw invalidRequest('A token URL needs the SASL mechanism OAUTHBEARER.');
-    const url = sasl.tokenUrl === null ? undefined : URL.parse(sasl.tokenUrl);
-    if (
-      url === null ||
-      (url !== undefined && (!/^https?:$/.test(url.protocol) || url.username + url.password !== ''))
-    )
-      throw invalidRequest('The token URL must be an HTTP or HTTPS URL without a user name or a password.');
-  }
-  const pem = (name: 'ca' | 'cert' | 'key') => tls?.[name] && { [name]: new TextDecoder().decode(tls[name]) };
+  if (sasl !== null) validateSasl(sasl);
   const config: SourceConfig = {
     brokers,
-    ...(tls && {
-      tls: {
-        ...pem('ca'),
-        ...pem('cert'),
-        ...pem('key'),
-        ...(tls.serverName !== null && { servername: tls.serverName }),
-        rejectUnauthorized: !tls.insecure,
-      },
-    }),
-    ...(sasl && { sasl }),
+    ...(tls !== null && { tls: toTlsConfig(tls) }),
+    ...(sasl !== null && { sasl }),
   };
   if (JSON.stringify(config).length > MAX_STORED_LENGTH)
     throw invalidRequest(`The connection config of the source exceeds ${MAX_STORED_LENGTH} characters.`);
@@ -72,25 +51,52 @@ export function toSourceConfig({ brokers, tls, sasl }: MirrorSource): SourceConf
 }
 
 export function describeSecurity({ tls, sasl }: SourceConfig): string {
-  const transport =
-    tls === undefined ? 'plaintext' : tls.rejectUnauthorized ? 'TLS' : 'TLS without verification';
+  let transport = 'plaintext';
+  if (tls !== undefined) transport = tls.rejectUnauthorized ? 'TLS' : 'TLS without verification';
   return sasl === undefined ? transport : `${transport}, ${sasl.mechanism}`;
 }
 
 /** Warns about secrets that would cross the network unprotected. */
-export function listSecurityNotes({ tls, sasl }: SourceConfig, copiesUsers: boolean): Finding[] {
-  const exposed = [
-    sasl?.mechanism === 'PLAIN' && "the mirror's password",
-    sasl?.mechanism === 'OAUTHBEARER' && "the mirror's token",
-    sasl !== undefined && copiesUsers && 'the SCRAM credentials of all users',
-  ].filter((secret) => secret !== false);
-  return [
-    tls?.rejectUnauthorized !== true &&
-      exposed.length > 0 &&
-      `Without verified TLS, anyone on the network can read ${exposed.join(' and ')}. Pass --from-tls.`,
-    URL.parse(sasl?.tokenUrl ?? '')?.protocol === 'http:' &&
-      'The token URL uses HTTP, so anyone on the network can read the client secret. Use HTTPS.',
-  ].flatMap((message) => (message === false ? [] : finding('unencrypted', message)));
+export function listSecurityNotes(
+  { tls, sasl }: SourceConfig,
+  { standby }: { readonly standby: boolean },
+): Finding[] {
+  if (sasl === undefined) return [];
+  const secrets: string[] = [];
+  if (sasl.mechanism === 'PLAIN') secrets.push("the mirror's password");
+  if (sasl.mechanism === 'OAUTHBEARER') secrets.push("the mirror's token");
+  if (standby) secrets.push('the SCRAM credentials of all users');
+  const messages: string[] = [];
+  if (tls?.rejectUnauthorized !== true && secrets.length > 0)
+    messages.push(
+      `Without verified TLS, anyone on the network can read ${secrets.join(' and ')}. Pass --from-tls.`,
+    );
+  if (sasl.tokenUrl !== null && URL.parse(sasl.tokenUrl)?.protocol === 'http:')
+    messages.push('The token URL uses HTTP, so anyone on the network can read the client secret. Use HTTPS.');
+  return messages.map((message) => finding('unencrypted', message));
+}
+
+function validateSasl({ mechanism, tokenUrl }: MirrorSasl): void {
+  const mechanisms: readonly string[] = [...PASSWORD_MECHANISMS, 'OAUTHBEARER'];
+  if (!mechanisms.includes(mechanism))
+    throw invalidRequest(`The SASL mechanism must be one of ${mechanisms.join(', ')}.`);
+  if (tokenUrl === null) return;
+  if (mechanism !== 'OAUTHBEARER') throw invalidRequest('A token URL needs the SASL mechanism OAUTHBEARER.');
+  const url = URL.parse(tokenUrl);
+  const isHttp = url?.protocol === 'http:' || url?.protocol === 'https:';
+  if (!isHttp || url.username !== '' || url.password !== '')
+    throw invalidRequest('The token URL must be an HTTP or HTTPS URL without a user name or a password.');
+}
+
+function toTlsConfig(tls: NonNullable<MirrorSource['tls']>): NonNullable<SourceConfig['tls']> {
+  const decoder = new TextDecoder();
+  return {
+    ...(tls.ca !== null && { ca: decoder.decode(tls.ca) }),
+    ...(tls.cert !== null && { cert: decoder.decode(tls.cert) }),
+    ...(tls.key !== null && { key: decoder.decode(tls.key) }),
+    ...(tls.serverName !== null && { servername: tls.serverName }),
+    rejectUnauthorized: !tls.insecure,
+  };
 }
 
 /**
@@ -116,7 +122,8 @@ async function requestToken(
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of response.body ?? []) {
-    if ((length += chunk.length) > MAX_TOKEN_RESPONSE_BYTES) break;
+    length += chunk.length;
+    if (length > MAX_TOKEN_RESPONSE_BYTES) break;
     chunks.push(chunk);
   }
   // The body is never quoted, because the URL can lead to a service that the operator may not read.

@@ -1,7 +1,7 @@
 // Shows the mirrors and their lag. A cluster that is not Moldau has none.
 import { createRoute, z } from '@hono/zod-openapi';
 import {
-  askBrokers,
+  describeOnBrokers,
   describeMirrors,
   measureProgress,
   type MirrorStatus,
@@ -62,7 +62,10 @@ export function mirrorEndpoints(): Endpoints {
     }),
     async (c) => {
       const { topic } = c.req.valid('param');
-      const [response] = (await ifAvailable(askBrokers(c.var.kafka.cluster, false, c.var.call))) ?? [];
+      const [response] =
+        (await ifAvailable(
+          describeOnBrokers(c.var.kafka.cluster, { includePartitions: false }, c.var.call),
+        )) ?? [];
       const mirror = response?.mirrors.find(({ topics }) => topics.some(({ name }) => name === topic));
       return c.json({ mirror: mirror?.name ?? null }, 200);
     },

@@ -1,0 +1,48 @@
+// Finds the source's leader for a copied partition, or the reason why it cannot be fetched.
+//
+// Invariant: a partition is routed only to the cluster and the topic id that its copy came from.
+import { ErrorCode, errorName, uuidFromString } from '@moldau/protocol';
+import type { PartitionLeader, SiteMetadata } from '../site/site.ts';
+
+export interface SourcePartition extends PartitionLeader {
+  readonly topicId: Uint8Array;
+}
+
+export type Route =
+  | { readonly state: 'routed'; readonly source: SourcePartition }
+  | { readonly state: 'leaderless' | 'unavailable' | 'deleted' | 'recreated'; readonly reason: string };
+
+/** Where a copy came from. The ids are undefined once the mirror or the topic is deleted on the target. */
+interface Origin {
+  readonly clusterId: string | undefined;
+  readonly topicId: string | undefined;
+  readonly topic: string;
+  readonly partition: number;
+}
+
+export function findRoute(origin: Origin, { clusterId, topics }: SiteMetadata): Route {
+  if (clusterId !== origin.clusterId)
+    return { state: 'unavailable', reason: describeOtherCluster(clusterId, origin.clusterId) };
+  const topic = topics.get(origin.topic);
+  if (topic === undefined || topic.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    return { state: 'deleted', reason: 'The source has deleted the topic. The copy is kept.' };
+  if (topic.errorCode !== ErrorCode.NONE)
+    return {
+      state: 'unavailable',
+      reason: `The source reports ${errorName(topic.errorCode)} for the topic.`,
+    };
+  if (topic.id !== origin.topicId)
+    return {
+      state: 'recreated',
+      reason:
+        'The source has recreated the topic. To copy the new topic, delete the old one on this cluster.',
+    };
+  const partition = topic.partitions[origin.partition];
+  if (partition === undefined) return { state: 'deleted', reason: 'The source has no such partition.' };
+  if (partition.leader < 0)
+    return { state: 'leaderless', reason: 'The partition has no leader in the source.' };
+  return { state: 'routed', source: { ...partition, topicId: uuidFromString(topic.id) } };
+}
+
+export const describeOtherCluster = (found: string, expected: string | undefined): string =>
+  `The source's address leads to the cluster ${found}, but the mirror copies the cluster ${expected}.`;
