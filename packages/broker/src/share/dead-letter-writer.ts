@@ -1,5 +1,5 @@
 // Writes the records that a share group has archived to the group's dead-letter topic (KIP-1191, Kafka 4.4).
-// Each dead letter has context headers (`__dlq.errors.*`) that identify the source record and the reason.
+// Each dead letter has Kafka's `__dlq.errors.*` headers, which identify the source record and the reason.
 //   rejected or delivery limit reached --> copy from the log (optional) --> produce --> store as archived
 //
 // Invariants:
@@ -16,12 +16,15 @@ import {
   batchIsControl,
   batchNextOffset,
   batchSizeInBytes,
-  MAX_RECORD_HEADERS,
   RECORD_BATCH_OVERHEAD,
   RecordCursor,
   RecordError,
-  type RecordHeader,
 } from '@moldau/protocol/records';
+import {
+  DeadLetterDraft,
+  type FailedRecord,
+  type FailureDescription,
+} from '@moldau/protocol/records/dead-letter';
 import type { Clock, Random } from '@moldau/runtime';
 import { errorOutcome, type Outcome, SUCCESS } from '../config/outcome.ts';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
@@ -123,12 +126,12 @@ export class DeadLetterWriter {
   ): Promise<string | undefined> {
     const targetBytes = Math.min(BATCH_BYTES, topic.maxBatchBytes / 2);
     for (const range of archived) {
-      const headers = contextHeaders(groupId, source, range);
+      const failure = describeFailure(groupId, range);
       for (let from = range.firstOffset; from <= range.lastOffset;) {
         let next = from;
         let outcome = SUCCESS;
         for (const kind of BATCH_KINDS) {
-          const batch = new DeadLetterBatch(this.#options.clock.now(), headers, targetBytes);
+          const batch = new DeadLetterBatch(this.#options.clock.now(), source.id, failure, targetBytes);
           const part = kind === 'records' ? range : { ...range, lastOffset: from };
           next =
             topic.copiesRecords && kind !== 'one without content'
@@ -205,9 +208,7 @@ export class DeadLetterWriter {
       while (cursor.next()) {
         if (cursor.offset < from || cursor.offset > range.lastOffset) continue;
         if (batch.isFull) return cursor.offset;
-        // Drop the original headers if adding the context headers could exceed MAX_RECORD_HEADERS.
-        const headers = cursor.headerCount > MAX_RECORD_HEADERS - 16 ? [] : cursor.headers;
-        batch.add(cursor.offset, { key: cursor.key, value: cursor.value, headers });
+        batch.add(cursor.offset, contentOf(cursor));
       }
       return end;
     });
@@ -239,39 +240,39 @@ export class DeadLetterWriter {
 const isTooLarge = ({ errorCode }: Outcome): boolean =>
   errorCode === ErrorCode.MESSAGE_TOO_LARGE || errorCode === ErrorCode.RECORD_LIST_TOO_LARGE;
 
-type Content = Pick<RecordCursor, 'key' | 'value' | 'headers'>;
-const NO_CONTENT: Content = { key: null, value: null, headers: [] };
+type Content = Pick<FailedRecord, 'key' | 'value' | 'headers'>;
+const NO_CONTENT: Content = { key: null, value: null, headers: new Map() };
 
-const header = (name: string, value: string | number): RecordHeader => ({
-  key: `__dlq.errors.${name}`,
-  value: Buffer.from(String(value)),
+const contentOf = (cursor: RecordCursor): Content => ({
+  key: cursor.key,
+  value: cursor.value,
+  headers: {
+    size: cursor.headerCount,
+    [Symbol.iterator]: () => cursor.headers.map(({ key, value }) => [key, value] as const).values(),
+  },
 });
 
-/** Builds the headers shared by all dead letters of the range. */
-const contextHeaders = (
-  groupId: string,
-  { id }: Partition,
-  range: ArchivedRange,
-): readonly RecordHeader[] => [
-  header('topic', id.topic),
-  header('partition', id.partition),
-  header('group', groupId),
-  header('delivery.count', range.deliveryCount),
-  header('message', REASONS[range.reason]),
-];
+const describeFailure = (groupId: string, range: ArchivedRange): FailureDescription => ({
+  format: 'share-group',
+  consumer: groupId,
+  reason: REASONS[range.reason],
+  details: { 'delivery.count': String(range.deliveryCount) },
+});
 
 /** Builds one batch of dead letters. */
 class DeadLetterBatch {
   readonly #timestamp: number;
-  readonly #context: readonly RecordHeader[];
+  readonly #source: Partition['id'];
+  readonly #failure: FailureDescription;
   readonly #targetBytes: number;
   readonly #builder = new BatchBuilder();
   #built: Uint8Array | undefined;
 
-  constructor(timestamp: number, context: readonly RecordHeader[], targetBytes: number) {
+  constructor(timestamp: number, source: Partition['id'], failure: FailureDescription, targetBytes: number) {
     this.#targetBytes = targetBytes;
     this.#timestamp = timestamp;
-    this.#context = context;
+    this.#source = source;
+    this.#failure = failure;
   }
 
   get recordCount(): number {
@@ -282,11 +283,15 @@ class DeadLetterBatch {
     return this.recordCount > 0 && this.#builder.sizeInBytes >= this.#targetBytes;
   }
 
-  add(offset: number, { key, value, headers }: Content): void {
-    const context = [...this.#context, header('offset', offset)];
-    // If the record is itself a dead letter, replace its old context headers.
-    const original = headers.filter((existing) => !context.some((added) => added.key === existing.key));
-    this.#builder.append(this.#timestamp, key, value, [...original, ...context]);
+  add(offset: number, content: Content): void {
+    const { topic, partition } = this.#source;
+    const draft = new DeadLetterDraft({ topic, partition, offset, ...content }, this.#failure);
+    const letter = draft.build();
+    const headers = letter.headers.map(([key, value]) => ({
+      key,
+      value: typeof value === 'string' ? Buffer.from(value) : value,
+    }));
+    this.#builder.append(this.#timestamp, letter.key, letter.value, headers);
   }
 
   /** Adds dead letters without the original content. Returns the next offset to process. */

@@ -16,9 +16,9 @@ import {
   LineError,
   parseJsonLine,
   type RecordInput,
-  toRedriven,
   tryDecodeUtf8,
 } from '@moldau/client/record-lines';
+import { redrive } from '@moldau/protocol/records/dead-letter';
 import { usageFailure } from '../command/command-failure.ts';
 import { createTextLineParser, splitLines } from '../record-lines/text-line.ts';
 
@@ -215,6 +215,23 @@ function withEncoder(
       value: encoder.encodeText('value', record.value),
     };
   };
+}
+
+/**
+ * Returns the record that a dead letter was made from, addressed to its original partition.
+ *
+ * @throws LineError if the record is not a dead letter, or is not a complete copy
+ */
+function toRedriven(deadLetter: RecordInput): RecordInput {
+  const result = redrive(deadLetter);
+  if (result.state === 'not-a-dead-letter')
+    throw new LineError('it has no dead-letter headers that name its origin');
+  const { topic, partition, offset } = result.origin;
+  if (result.state === 'incomplete')
+    throw new LineError(
+      `it is not a complete copy of the record at offset ${offset} of ${topic}-${partition}`,
+    );
+  return { ...result.record, topic, partition, timestamp: undefined };
 }
 
 function withHeaders(record: RecordInput, headers: readonly HeaderBytes[]): RecordInput {

@@ -1,6 +1,5 @@
-// The JSON lines format, filters and dead-letter headers, for the CLI and the console. Not a public API.
+// The JSON lines format and filters, for the CLI and the console. Not a public API.
 
-export { type DeadLetterOrigin, findOrigin, toRedriven } from '../record-lines/dead-letter-origin.ts';
 export { allOf, type Filter, FilterError, parseFilter } from '../record-lines/filter.ts';
 export {
   fieldAt,

@@ -12,7 +12,13 @@ export { isInHandler, runInHandlerScope, runOutsideHandlers } from '../consumer/
 export type { GroupMetadata, Membership } from '../consumer/membership.ts';
 export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
 export type { RawRecord } from '../consumer/record-source.ts';
-export { deadLetterRecord } from '../consumer/run/dead-letter.ts';
+export {
+  DeadLetterDraft,
+  type FailureDescription,
+  findOrigin,
+  redrive,
+} from '@moldau/protocol/records/dead-letter';
+export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts';
 export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
 export { BaseService } from '../diagnostics/service.ts';
 export { mostSevereStatus } from '../diagnostics/status.ts';

@@ -106,11 +106,11 @@ describe('exactlyOnce with onFailure', () => {
   test('stops before the record if its dead letter fails permanently', async () => {
     const b = failingAt(4);
     b.start({ ...ONE_ATTEMPT, onFailure: deadLetter('dlt') });
-    b.sendErrors = [new KafkaError('MESSAGE_TOO_LARGE')];
+    b.sendErrors = [new KafkaError('TOPIC_AUTHORIZATION_FAILED')];
     await b.push(new FakePartition(0), 4);
     await b.advance(10);
     const error = (await b.result) as KafkaError;
-    assert.equal(error.code, 'MESSAGE_TOO_LARGE');
+    assert.equal(error.code, 'TOPIC_AUTHORIZATION_FAILED');
     assert.match(error.message, /dead letter cannot be sent to dlt.*in-0 at offset 4/);
     assert.deepEqual(b.log, ['abort', 'abort', 'rewind 0 4']);
   });

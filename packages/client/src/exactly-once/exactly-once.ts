@@ -23,13 +23,13 @@ import { cancellableSleep } from '../cluster/wait.ts';
 import { SLOW_PROCESSING_MS } from '../consumer/consumer-status.ts';
 import { runInHandlerScope } from '../consumer/handler-scope.ts';
 import type { FetchedRecords, OwnedPartition, RawRecord, SkippedRecord } from '../consumer/record-source.ts';
-import { type DeadLetter, deadLetterRecord } from '../consumer/run/dead-letter.ts';
+import { type DeadLetter, draftDeadLetter } from '../consumer/run/dead-letter.ts';
 import { isScheduledRetry, type RetryOptions, RetryPolicy } from '../consumer/run/retry-policy.ts';
 import { processingChannel, type ProcessingMessage } from '../diagnostics/channels.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { isTransactionRetriable } from '../producer/transaction/transaction-errors.ts';
 import type { Transaction } from '../producer/transaction/transactional-producer.ts';
-import type { ConsumerRecord, RecordToSend } from '../record.ts';
+import type { ConsumerRecord } from '../record.ts';
 import type {
   ExactlyOnceConsumer,
   ExactlyOnceContext,
@@ -74,11 +74,6 @@ class FailedRecord {
   }
 }
 
-interface DeadLetterToSend {
-  readonly topic: string;
-  readonly message: RecordToSend<Uint8Array | null, Uint8Array | null>;
-}
-
 /** Applies the `onFailure` policy of `exactlyOnce()`. */
 class FailurePolicy {
   readonly #onFailure: DeadLetter | 'skip' | 'stop';
@@ -107,12 +102,11 @@ class FailurePolicy {
   }
 
   /** Builds the record's dead letter, or returns undefined if the policy sends none. */
-  buildDeadLetter({ raw, error, attempts }: FailedRecord): DeadLetterToSend | undefined {
+  buildDeadLetter({ raw, error, attempts }: FailedRecord): ReturnType<typeof draftDeadLetter> | undefined {
     const policy = this.#onFailure;
     if (typeof policy === 'string') return undefined;
-    const topic = typeof policy.topic === 'string' ? policy.topic : policy.topic(raw);
     const group = this.#consumer.groupMetadata?.groupId;
-    return { topic, message: deadLetterRecord(policy, raw, { error, attempts, group }) };
+    return draftDeadLetter(policy, raw, { error, attempts, group });
   }
 
   publishRecovered({ raw, error, attempts }: FailedRecord): void {
@@ -424,13 +418,16 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     positions: readonly RangePosition[],
   ): Promise<Failure | undefined> {
     const deadLetter = this.#failurePolicy.buildDeadLetter(failedRecord);
-    const failure = await this.#transaction(async (tx) => {
-      if (deadLetter !== undefined) await tx.send(deadLetter.topic, deadLetter.message);
-    }, positions);
-    if (failure === undefined) this.#failurePolicy.publishRecovered(failedRecord);
-    else if (failure.causedByHandler && deadLetter !== undefined)
-      throw deadLetterError(deadLetter.topic, failedRecord.raw, failure.error);
-    return failure;
+    for (;;) {
+      const failure = await this.#transaction(async (tx) => {
+        if (deadLetter !== undefined) await tx.send(deadLetter.topic, deadLetter.draft.build());
+      }, positions);
+      if (failure === undefined) this.#failurePolicy.publishRecovered(failedRecord);
+      if (failure?.causedByHandler !== true || deadLetter === undefined) return failure;
+      // A rejected record aborts its transaction, so each form of the dead letter needs a new one.
+      if (!(failure.error instanceof KafkaError && deadLetter.draft.adaptTo(failure.error.code)))
+        throw deadLetterError(deadLetter.topic, failedRecord.raw, failure.error);
+    }
   }
 
   /** Runs one transaction. Returns undefined if it committed. */

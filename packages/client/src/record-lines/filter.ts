@@ -15,7 +15,7 @@
 // - Numbers are compared exactly, however many digits they have.
 // - A condition on data that cannot be read is neither true nor false, so the caller can report the record.
 
-import { findOrigin } from './dead-letter-origin.ts';
+import { findOrigin } from '@moldau/protocol/records/dead-letter';
 import { fieldAt, numberText, tryParseJsonValue } from './json-line.ts';
 import { tryDecodeUtf8, type RecordBytes } from './record-bytes.ts';
 

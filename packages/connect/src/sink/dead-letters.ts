@@ -1,15 +1,17 @@
 // Applies errors.tolerance to rejected records: fails the task, skips the record, or stores it in the
 // dead-letter queue.
 //
-// A dead letter has the key, value and headers of the original record, byte for byte, plus Kafka Connect's
-// `__connect.errors.*` headers (KIP-298). If the dead-letter topic rejects a dead letter because of its
-// content, the dead letter is altered and resent: it is truncated, loses its timestamp, or gets a key. The
-// header `__connect.errors.truncated` lists the changes.
+// A dead letter has Kafka Connect's `__connect.errors.*` headers (KIP-298), and the record's timestamp.
 //
 // Invariant: a rejected record is considered handled only after its dead letter has been acknowledged.
 
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/service';
+import {
+  DeadLetterDraft,
+  type FailureDescription,
+  type RawRecord,
+  sendDeadLetter,
+} from '@moldau/client/service';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { isRetriableKafkaError, errorMessage, type RetryOptions, asSentence, retry } from './retry.ts';
 import type { SinkConfig } from './sink-config.ts';
@@ -35,36 +37,11 @@ export interface DeadLettersOptions {
   readonly logger: ConnectorLogger;
 }
 
-type Header = readonly [string, Uint8Array | string | null];
-
-/** The changes that are made to a dead letter after the dead-letter topic has rejected an earlier attempt. */
-interface Alterations {
-  /**
-   * The size limit, in bytes. It applies separately to the key, the value, the original headers as a whole,
-   * the error message and the stack trace.
-   */
-  readonly maxBytes: number;
-  readonly dropTimestamp: boolean;
-  readonly addKey: boolean;
-}
-
-const UNCHANGED: Alterations = { maxBytes: Infinity, dropTimestamp: false, addKey: false };
-const TOO_LARGE: ReadonlySet<string> = new Set([
-  'RECORD_TOO_LARGE',
-  'MESSAGE_TOO_LARGE',
-  'RECORD_LIST_TOO_LARGE',
-]);
 /**
  * The maximum length of an error message. Messages often quote the record, which can already be at the
  * topic's size limit.
  */
 const MAX_MESSAGE_LENGTH = 2000;
-const MAX_STACK_LENGTH = 4000;
-/**
- * The maximum number of original headers that a dead letter can keep. If a record has more, all are dropped.
- * The client and the broker allow 65,536 headers, and the `__connect.errors.*` headers need some of those.
- */
-const MAX_HEADERS = 65_500;
 
 export class DeadLetters {
   readonly #options: DeadLettersOptions;
@@ -167,91 +144,26 @@ export class DeadLetters {
   }
 
   async #send(topic: string, rejected: RejectedRecord): Promise<void> {
-    for (let alterations = UNCHANGED; ;) {
-      try {
-        await this.#producer.send(topic, this.#buildDeadLetter(rejected, alterations));
-        return;
-      } catch (error) {
-        const next = nextAlterations(alterations, rejected.record, error);
-        if (next === undefined) throw toSendError(topic, rejected, error);
-        alterations = next;
-      }
-    }
+    const { record } = rejected;
+    const hasContext = this.#options.config['errors.deadletterqueue.context.headers.enable'];
+    const failure = hasContext ? this.#describeFailure(rejected) : undefined;
+    const draft = new DeadLetterDraft(record, failure, { timestamp: Math.max(0, record.timestamp) });
+    await sendDeadLetter(this.#producer, topic, draft).catch((error: unknown) => {
+      throw toSendError(topic, rejected, error);
+    });
   }
 
-  #buildDeadLetter(
-    { record, reason, stage }: RejectedRecord,
-    { maxBytes, dropTimestamp, addKey }: Alterations,
-  ) {
+  #describeFailure({ reason, stage }: RejectedRecord): FailureDescription {
     const { name, task, config, maskValues } = this.#options;
-    const changes: string[] = [];
-    const truncate = (part: 'key' | 'value'): Uint8Array | null => {
-      const bytes = record[part];
-      if (bytes === null || bytes.length <= maxBytes) return bytes;
-      changes.push(`${part}: kept ${maxBytes} of ${bytes.length} bytes`);
-      return bytes.subarray(0, maxBytes);
+    const details = {
+      'task.id': String(task),
+      stage,
+      'class.name': config['connector.class'],
+      'exception.class.name': reason instanceof Error ? reason.name : typeof reason,
+      'exception.stacktrace': maskValues(reason instanceof Error ? (reason.stack ?? '') : ''),
     };
-    const key = addKey
-      ? Buffer.from(`${record.topic}+${record.partition}+${record.offset}`)
-      : truncate('key');
-    if (addKey) changes.push('key: was null');
-    const value = truncate('value');
-    if (dropTimestamp) changes.push(`timestamp: was ${record.timestamp}`);
-    const original = copyableHeaders(record);
-    let headerBytes = 0;
-    const headers = original.filter((header) => (headerBytes += headerSize(header)) <= maxBytes);
-    if (headers.length < record.headers.size)
-      changes.push(`headers: kept ${headers.length} of ${record.headers.size}`);
-    if (config['errors.deadletterqueue.context.headers.enable']) {
-      const stack = maskValues(reason instanceof Error ? (reason.stack ?? '') : '');
-      const context = {
-        topic: record.topic,
-        partition: String(record.partition),
-        offset: String(record.offset),
-        'connector.name': name,
-        'task.id': String(task),
-        stage,
-        'class.name': config['connector.class'],
-        'exception.class.name': reason instanceof Error ? reason.name : typeof reason,
-        'exception.message': maskValues(errorMessage(reason)).slice(
-          0,
-          Math.min(maxBytes, MAX_MESSAGE_LENGTH),
-        ),
-        'exception.stacktrace': stack.slice(0, Math.min(maxBytes, MAX_STACK_LENGTH)),
-      };
-      for (const [header, text] of Object.entries(context))
-        headers.push([`__connect.errors.${header}`, text]);
-    }
-    if (changes.length > 0) headers.push(['__connect.errors.truncated', changes.join('; ')]);
-    return { key, value, headers, ...(dropTimestamp ? {} : { timestamp: Math.max(0, record.timestamp) }) };
+    return { format: 'kafka-connect', consumer: name, reason: maskValues(errorMessage(reason)), details };
   }
-}
-
-/**
- * Returns the changes to make to the dead letter for the next attempt. Returns undefined if no further change
- * can fix the error.
- */
-function nextAlterations(current: Alterations, record: RawRecord, error: unknown): Alterations | undefined {
-  if (!(error instanceof KafkaError)) return undefined;
-  const { code } = error;
-  if (code === 'INVALID_TIMESTAMP' || code === 'INVALID_ARGUMENT')
-    return current.dropTimestamp ? undefined : { ...current, dropTimestamp: true };
-  // INVALID_RECORD can mean that a compacted topic requires a key, so add a key first. It can also mean too
-  // many headers, which the truncation below fixes.
-  if (code === 'INVALID_RECORD' && record.key === null && !current.addKey)
-    return { ...current, addKey: true };
-  if ((!TOO_LARGE.has(code) && code !== 'INVALID_RECORD') || current.maxBytes === 0) return undefined;
-  const headerBytes = copyableHeaders(record).reduce((sum, header) => sum + headerSize(header), 0);
-  const largest = Math.max(record.key?.length ?? 0, record.value?.length ?? 0, headerBytes, MAX_STACK_LENGTH);
-  return { ...current, maxBytes: Math.floor(Math.min(current.maxBytes, largest) / 2) };
-}
-
-function copyableHeaders({ headers }: RawRecord): Header[] {
-  return headers.size > MAX_HEADERS ? [] : [...headers];
-}
-
-function headerSize([name, value]: Header): number {
-  return 2 + name.length + (value?.length ?? 0);
 }
 
 function toSendError(topic: string, { record, reason }: RejectedRecord, error: unknown): Error {

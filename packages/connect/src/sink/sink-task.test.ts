@@ -151,12 +151,12 @@ void test('a record is not committed if it is rejected too late for a dead lette
   assert.deepEqual([running.status[0]!.state, await committed(kafka)], ['failed', undefined]);
 });
 
-for (const [config, change] of [
-  [{ 'max.message.bytes': '20000' }, /^value: kept 12500 of 100000 bytes$/],
-  [{ 'cleanup.policy': 'compact' }, /^key: was null$/],
-  [{ 'message.timestamp.before.max.ms': '60000' }, /^timestamp: was 1000$/],
+for (const [config, dropped] of [
+  [{ 'max.message.bytes': '20000' }, 'value'],
+  [{ 'cleanup.policy': 'compact' }, 'key'],
+  [{ 'message.timestamp.before.max.ms': '60000' }, undefined],
 ] as const)
-  void test(`a dead letter is reduced for a topic with ${Object.keys(config)[0]}`, async () => {
+  void test(`a dead letter is changed for a topic with ${Object.keys(config)[0]}`, async () => {
     await using broker = await startBroker({ topics: { clicks: 1 } });
     await using kafka = connect({ brokers: broker.brokers });
     await kafka.admin.topics.create([{ topic: 'letters', partitions: 1, configs: config }]);
@@ -165,7 +165,7 @@ for (const [config, change] of [
     await using running = await run(kafka, { write }, TOLERANT);
     await waitUntil(() => running.status[0]!.skipped === 1 || running.status[0]!.state === 'failed');
     assert.equal(running.status[0]!.lastError, undefined);
-    assert.match((await firstDeadLetter(kafka)).headers.text('__connect.errors.truncated')!, change);
+    assert.equal((await firstDeadLetter(kafka)).headers.text('moldau.dlt.dropped'), dropped);
   });
 
 void test('the dead-letter topic is created although automatic creation is off', async () => {

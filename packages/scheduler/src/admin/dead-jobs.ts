@@ -11,12 +11,13 @@
 import { type ConsumerRecord, type Kafka, KafkaError, type Producer } from '@moldau/client';
 import {
   defaultDeadLetterTopic,
+  LazyHeaders,
   MAX_FAILED_RECORD_BYTES,
+  redrive,
   restoreRetry,
   retryHeaders,
   retryTopic,
 } from '@moldau/client/service';
-import { findOrigin, toRedriven } from '@moldau/client/record-lines';
 import { readsRetryTopic, topicsOf } from './queues.ts';
 import type { CallOptions } from './schedules.ts';
 
@@ -86,7 +87,7 @@ export async function redriveDeadJobs(
         })
         .finally(() => timer.cancel());
       const letters = polled?.records.filter(({ offset }) => offset < end) ?? [];
-      const outcomes = await Promise.all(letters.map((letter) => redrive(producer, letter, destination)));
+      const outcomes = await Promise.all(letters.map((letter) => redriveJob(producer, letter, destination)));
       for (const outcome of outcomes) result[outcome]++;
       position = Math.min(end, polled?.nextOffset ?? end);
       if (polled !== undefined) consumer.source.done(polled.partition, polled.nextOffset);
@@ -96,7 +97,7 @@ export async function redriveDeadJobs(
   return result;
 }
 
-async function redrive(
+async function redriveJob(
   producer: Producer,
   letter: DeadLetter,
   { group, topics, readsRetries }: Destination,
@@ -106,16 +107,16 @@ async function redrive(
     await producer.send(letter.topic, { ...content, partition: letter.partition });
     return 'kept';
   };
-  const origin = findOrigin(content);
-  if (origin?.isComplete !== true || origin.consumer !== group) return await keep();
-  const timestamp =
-    Number(letter.headers.text('moldau.dlt.timestamp') ?? letter.timestamp) || letter.timestamp;
-  const failed = { ...origin, timestamp, headers: letter.headers };
+  const result = redrive(content);
+  if (result.state !== 'complete' || result.origin.consumer !== group) return await keep();
+  const { origin, record, timestamp = letter.timestamp } = result;
+  const failed = { ...origin, timestamp, headers: LazyHeaders.of(record.headers) };
   // The broker's dead letter of a retry names the retry topic. The retry's headers have the job's origin.
   const job = readsRetries && origin.topic === retryTopic(group) ? restoreRetry(failed).record : failed;
   // A worker checks the origin of a retry against its own subscription.
   if (topics.length > 0 && !topics.includes(job.topic)) return await keep();
-  const { key, value, headers } = toRedriven({ ...content, headers: [...job.headers] });
+  const { key, value } = record;
+  const headers = [...job.headers];
   if (readsRetries) {
     const added = retryHeaders(job, 0, undefined);
     await producer.send(retryTopic(group), { key, value, headers: [...headers, ...added] });

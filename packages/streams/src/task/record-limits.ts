@@ -74,28 +74,6 @@ export function checkSize(target: string, output: Output, limits: RecordLimits, 
     );
 }
 
-/** Removes parts of a dead letter until its topic accepts it. The header `moldau.dlt.dropped` names them. */
-export function fitDeadLetter(letter: Output, { maxBytes, needsKey }: RecordLimits): Output {
-  const key = letter.key ?? (needsKey ? '' : null);
-  if (sizeOf(letter) <= maxBytes) return { ...letter, key };
-  // Only the last header of a name is ours.
-  const ours = [...new Map(letter.headers)].filter(([name]) =>
-    /^moldau\.dlt\.(?:topic|partition|offset|error\.message)$/.test(name),
-  );
-  const stages = [
-    { dropped: 'headers', key, value: letter.value, headers: ours },
-    { dropped: 'headers,value', key, value: '', headers: ours },
-    { dropped: 'headers,value,key', key: '', value: '', headers: ours },
-    { dropped: 'headers,value,key', key: '', value: '', headers: [] },
-  ];
-  let reduced = letter;
-  for (const { dropped, headers, ...rest } of stages) {
-    reduced = { ...rest, headers: [...headers, ['moldau.dlt.dropped', dropped]] };
-    if (sizeOf(reduced) <= maxBytes) break;
-  }
-  return reduced;
-}
-
 export function memoryOf({ key, value, headers }: Output): number {
   let bytes = RECORD_BYTES + (key?.length ?? 0) + (value?.length ?? 0);
   if (headers !== undefined)

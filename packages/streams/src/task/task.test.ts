@@ -91,8 +91,8 @@ it('counts headers in the size of an output, and shortens the dead letter', asyn
   const [letter] = await driver.read(letters);
   assert.equal(letter!.value, '1');
   assert.deepEqual(
-    Array.from(letter!.headers, ([name]) => name.replace('moldau.dlt.', '')),
-    ['topic', 'partition', 'offset', 'error.message', 'dropped'],
+    [letter!.headers.has('large'), letter!.headers.text('moldau.dlt.dropped')],
+    [false, 'headers'],
   );
 });
 

@@ -14,7 +14,7 @@
 //   would otherwise get ahead of them.
 
 import { type DeadLetter, SerdeNotReadyError } from '@moldau/client';
-import { deadLetterRecord, NO_HEADERS, type RawRecord } from '@moldau/client/service';
+import { draftDeadLetter, NO_HEADERS, type RawRecord } from '@moldau/client/service';
 import { toTimestamp } from '../operators/callbacks.ts';
 import { type Encoded, encodeValue } from '../state/encoding.ts';
 import type { Store, Undoable } from '../state/store.ts';
@@ -35,7 +35,6 @@ import type { Partitioning } from './partitioning.ts';
 import {
   checkOutput,
   checkSize,
-  fitDeadLetter,
   memoryOf,
   RECORD_BYTES,
   type RecordLimits,
@@ -398,12 +397,10 @@ export class Task implements TaskContext {
         cause,
       );
     if (onFailure !== 'skip') {
-      const topic = typeof onFailure.topic === 'string' ? onFailure.topic : onFailure.topic(record);
       const failure = { error: cause, attempts, group: topology.id };
-      const letter = fitDeadLetter(
-        deadLetterRecord(onFailure, record, failure) as Output,
-        this.#limitsOf(topic),
-      );
+      const { topic, draft } = draftDeadLetter(onFailure, record, failure);
+      draft.fit(this.#limitsOf(topic));
+      const letter = draft.build();
       this.#append(topic, letter);
       this.uncommittedBytes += memoryOf(letter);
     }

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import type { Headers } from '../../record.ts';
-import { clientError } from '../../errors/kafka-error.ts';
+import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { RawRecord } from '../record-source.ts';
-import { deadLetter, deadLetterRecord } from './dead-letter.ts';
+import { deadLetter, type DeadLetterProducer, draftDeadLetter, sendDeadLetter } from './dead-letter.ts';
 
 const record: RawRecord = {
   topic: 'orders',
@@ -16,6 +16,9 @@ const record: RawRecord = {
   value: null,
   headers: Object.assign([['trace', new Uint8Array([9])]], { size: 1 }) as unknown as Headers,
 };
+
+const deadLetterRecord = (...args: Parameters<typeof draftDeadLetter>) =>
+  draftDeadLetter(...args).draft.build();
 
 function headersByName(headers: unknown): Record<string, unknown> {
   return Object.fromEntries(headers as [string, unknown][]);
@@ -76,13 +79,6 @@ test('plain adds no failure headers', () => {
   assert.deepEqual(sent.headers, [['trace', new Uint8Array([9])]]);
 });
 
-test('replaces an oversized header list with a count', () => {
-  const oversized = { ...record, headers: { size: 70_000 } as Headers };
-  const failure = { error: new Error('x'), attempts: 1, group: undefined };
-  const sent = deadLetterRecord(deadLetter('dlt', { plain: true }), oversized, failure);
-  assert.deepEqual(sent.headers, [['moldau.dlt.dropped.headers', '70000']]);
-});
-
 test('adds the headers that the policy returns as a Map or another iterable', () => {
   const map = new Map([['team', 'a']]);
   for (const headers of [map, { [Symbol.iterator]: () => map.entries() }]) {
@@ -90,4 +86,20 @@ test('adds the headers that the policy returns as a Map or another iterable', ()
     const sent = deadLetterRecord(policy, record, { error: 'x', attempts: 1, group: undefined });
     assert.deepEqual(sent.headers, [...record.headers, ['team', 'a']]);
   }
+});
+
+test('sends a dead letter again unchanged if another record has failed its batch', async () => {
+  const invalid = new KafkaError('INVALID_RECORD');
+  const errors = [new KafkaError('INVALID_RECORD', { cause: invalid }), invalid];
+  const keys: unknown[] = [];
+  const producer: DeadLetterProducer = {
+    send: (_topic, { key }) => {
+      keys.push(key);
+      return Promise.reject(errors.shift() ?? invalid);
+    },
+  };
+  const failure = { error: 'x', attempts: 1, group: undefined };
+  const { topic, draft } = draftDeadLetter(deadLetter('dlt'), { ...record, key: null }, failure);
+  await assert.rejects(sendDeadLetter(producer, topic, draft), invalid);
+  assert.deepEqual(keys, [null, null, new TextEncoder().encode('orders+2+41')]);
 });

@@ -1,8 +1,7 @@
-// Dead letters: an unprocessable record is sent to another topic with details of the failure, so that its
-// partition can continue.
+// The `deadLetter()` policy: an unprocessable record is sent to another topic with details of the failure, so
+// that its partition can continue. `@moldau/protocol/records/dead-letter` defines the format.
 //
-// The key, value and headers are copied byte for byte. The added `moldau.dlt.*` headers are all text, so any
-// console consumer can show them. Their equivalents:
+// The equivalents of the added headers:
 //   here                          Spring                             Kafka Connect
 //   moldau.dlt.topic              kafka_dlt-original-topic           __connect.errors.topic
 //   moldau.dlt.partition          kafka_dlt-original-partition       __connect.errors.partition
@@ -16,12 +15,10 @@
 //   moldau.dlt.error.cause        kafka_dlt-exception-cause-fqcn     -
 //   moldau.dlt.attempts           -                                  -
 //
-// A replayed dead letter that fails again keeps its earlier headers. The last header of each name is the
-// newest.
-//
-// Invariants: a record counts as processed only after its dead letter is acknowledged.
+// Invariant: a record counts as processed only after its dead letter is acknowledged.
 
-import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
+import { DeadLetterDraft, type FailureDescription } from '@moldau/protocol/records/dead-letter';
+import { KafkaError } from '../../errors/kafka-error.ts';
 import type { HeadersToSend, HeaderValue, RecordToSend, StoredRecord } from '../../record.ts';
 import type { RawRecord } from '../record-source.ts';
 
@@ -58,6 +55,10 @@ export interface DeadLetter extends DeadLetterOptions {
  * Creates a dead-letter policy for the `onFailure` option. A record that fails all attempts or cannot be
  * deserialized is sent to `topic`. The record counts as processed once the broker acknowledges the dead
  * letter. The dead letter's partition is chosen by key, not copied from the original.
+ *
+ * A dead letter that is too large for the topic loses the details of the failure, and then the largest parts
+ * of the record. The header `moldau.dlt.dropped` names those parts, and such a dead letter cannot be
+ * redriven.
  */
 export function deadLetter(
   topic: string | { readonly name: string } | ((record: RawRecord) => string),
@@ -66,50 +67,58 @@ export function deadLetter(
   return { ...options, kind: 'dead-letter', topic: typeof topic === 'object' ? topic.name : topic };
 }
 
-/**
- * Maximum lengths of the error message and the stack trace in a dead letter, in characters. Longer text is
- * truncated.
- */
-const MAX_MESSAGE_LENGTH = 1_000;
-const MAX_STACK_LENGTH = 4_000;
-/**
- * Maximum number of headers copied from the original record. The limit leaves space for the added headers, so
- * that the dead letter itself is not rejected. If the record exceeds the limit, none of its headers are
- * copied.
- */
-const MAX_COPIED_HEADERS = MAX_RECORD_HEADERS - 1024;
-
-/** Builds the dead letter for `record`. */
-export function deadLetterRecord(
+/** Returns the dead letter of `record`, and the topic for it. */
+export function draftDeadLetter(
   policy: DeadLetter,
   record: RawRecord,
   failure: ProcessingFailure,
-): RecordToSend<Uint8Array | null, Uint8Array | null> {
-  const headers: (readonly [string, HeaderValue])[] =
-    record.headers.size <= MAX_COPIED_HEADERS
-      ? [...record.headers]
-      : [['moldau.dlt.dropped.headers', String(record.headers.size)]];
-  if (policy.plain !== true) headers.push(...failureHeaders(record, failure));
-  if (policy.headers !== undefined) headers.push(...toHeaderPairs(policy.headers(record, failure)));
-  return { key: record.key, value: record.value, headers };
+): { readonly topic: string; readonly draft: DeadLetterDraft } {
+  const topic = typeof policy.topic === 'string' ? policy.topic : policy.topic(record);
+  const description = policy.plain === true ? undefined : describeFailure(record, failure);
+  const headers = policy.headers && toHeaderPairs(policy.headers(record, failure));
+  return { topic, draft: new DeadLetterDraft(record, description, { headers }) };
 }
 
-function failureHeaders(record: RawRecord, failure: ProcessingFailure): (readonly [string, HeaderValue])[] {
+/**
+ * Sends a dead letter. While the topic rejects its content, changes the draft and sends it again.
+ *
+ * @throws KafkaError if no change can help
+ */
+export async function sendDeadLetter(
+  producer: DeadLetterProducer,
+  topic: string,
+  draft: DeadLetterDraft,
+): Promise<void> {
+  for (;;) {
+    try {
+      await producer.send(topic, draft.build());
+      return;
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error;
+      if (!isCausedByAnotherRecord(error) && !draft.adaptTo(error.code)) throw error;
+    }
+  }
+}
+
+/**
+ * One invalid record fails its whole batch. The other records get an error that has its error as the cause.
+ */
+function isCausedByAnotherRecord({ code, cause }: KafkaError): boolean {
+  const isAboutRecord = code === 'INVALID_RECORD' || code === 'INVALID_TIMESTAMP';
+  return isAboutRecord && cause instanceof KafkaError && cause.code === code;
+}
+
+function describeFailure(record: RawRecord, failure: ProcessingFailure): FailureDescription {
   const { name, code, message, stack, cause } = describeError(failure.error);
-  const all: (readonly [string, string | undefined])[] = [
-    ['topic', record.topic],
-    ['partition', String(record.partition)],
-    ['offset', String(record.offset)],
-    ['timestamp', String(record.timestamp)],
-    ['group', failure.group],
-    ['error.code', code],
-    ['error.name', name],
-    ['error.message', truncate(message, MAX_MESSAGE_LENGTH)],
-    ['error.stack', truncate(stack, MAX_STACK_LENGTH)],
-    ['error.cause', truncate(cause, MAX_MESSAGE_LENGTH)],
-    ['attempts', String(failure.attempts)],
-  ];
-  return all.flatMap(([key, value]) => (value === undefined ? [] : [[`moldau.dlt.${key}`, value] as const]));
+  const details = {
+    timestamp: String(record.timestamp),
+    'error.code': code,
+    'error.name': name,
+    'error.stack': stack,
+    'error.cause': cause,
+    attempts: String(failure.attempts),
+  };
+  return { format: 'moldau', consumer: failure.group, reason: message, details };
 }
 
 /** Extracts the values of the `moldau.dlt.error.*` headers from any thrown value. */
@@ -138,10 +147,6 @@ function safeString(value: unknown): string {
   } catch {
     return 'the thrown value cannot be converted to a string';
   }
-}
-
-function truncate(text: string | undefined, max: number): string | undefined {
-  return text === undefined || text.length <= max ? text : `${text.slice(0, max)}…`;
 }
 
 function toHeaderPairs(headers: HeadersToSend): (readonly [string, HeaderValue])[] {

@@ -13,8 +13,9 @@ import type { retryHeaders } from '../retry-topic.ts';
 import {
   type DeadLetter,
   type DeadLetterProducer,
-  deadLetterRecord,
+  draftDeadLetter,
   type ProcessingFailure,
+  sendDeadLetter,
 } from './dead-letter.ts';
 import type { RetryPolicy } from './retry-policy.ts';
 
@@ -115,9 +116,8 @@ export class FailureWriter {
     failure: ProcessingFailure,
     owner: WriteOwner,
   ): Promise<boolean> {
-    const topic = typeof policy.topic === 'string' ? policy.topic : policy.topic(raw);
-    const message = deadLetterRecord(policy, raw, failure);
-    const send = (): Promise<unknown> => (policy.producer ?? this.#getProducer()).send(topic, message);
+    const { topic, draft } = draftDeadLetter(policy, raw, failure);
+    const send = (): Promise<void> => sendDeadLetter(policy.producer ?? this.#getProducer(), topic, draft);
     try {
       return await this.#persist(
         send,

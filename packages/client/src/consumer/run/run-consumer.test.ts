@@ -267,12 +267,12 @@ describe('run', () => {
 
   test('stops before the record if its dead letter fails permanently', async () => {
     const run = new RunFixture({ retry: { attempts: 1 }, onFailure: deadLetter('dlt') });
-    run.sendErrors = [new KafkaError('MESSAGE_TOO_LARGE', {})];
+    run.sendErrors = [new KafkaError('TOPIC_AUTHORIZATION_FAILED', {})];
     run.source.push(new FakePartition(0), [1, null]);
     await settled();
     await run.end('0:1', new Error('poison'));
     const error = (await run.result) as KafkaError;
-    assert.equal(error.code, 'MESSAGE_TOO_LARGE');
+    assert.equal(error.code, 'TOPIC_AUTHORIZATION_FAILED');
     assert.match(error.message, /t-0 at offset 1/);
     assert.deepEqual(run.source.calls, ['commit', 'unsubscribed']);
   });

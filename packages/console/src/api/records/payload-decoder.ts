@@ -9,7 +9,8 @@
 import { isUtf8 } from 'node:buffer';
 import { hash } from 'node:crypto';
 import { inflateRawSync } from 'node:zlib';
-import { findOrigin, type RecordBytes } from '@moldau/client/record-lines';
+import type { RecordBytes } from '@moldau/client/record-lines';
+import { findOrigin } from '@moldau/client/service';
 import type { RecordDecoder } from '@moldau/schemas/client/record-decoder';
 import { type RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
 import {

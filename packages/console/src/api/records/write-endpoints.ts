@@ -7,14 +7,13 @@
 import { createRoute } from '@hono/zod-openapi';
 import type { Kafka, Producer, ScheduleOptions } from '@moldau/client';
 import {
-  findOrigin,
   fromJsonRecord,
   LineError,
   parseExactJson,
   type RecordBytes,
   type RecordInput,
-  toRedriven,
 } from '@moldau/client/record-lines';
+import { redrive } from '@moldau/client/service';
 import { ApiError, toApiError } from '../api-error.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
 import type { ReadLimiter } from './read-limiter.ts';
@@ -76,17 +75,17 @@ export function writeEndpoints(limiter: ReadLimiter): Endpoints {
       const records: RecordInput[] = [];
       let bytes = 0;
       for (const { partition, offset } of positions) {
-        const deadLetter = await source.read(partition, offset);
-        const origin = findOrigin(deadLetter);
-        if (origin?.topic !== to)
+        const result = redrive(await source.read(partition, offset));
+        if (result.state === 'not-a-dead-letter' || result.origin.topic !== to)
           throw new ApiError(
             409,
             'NOT_A_DEAD_LETTER',
             `The record at offset ${offset} of ${topic}-${partition} is not a dead letter from ${to}.`,
           );
-        const record = origin.isComplete
-          ? toRedriven(deadLetter)
-          : { ...(await originals.read(origin.partition, origin.offset)), timestamp: undefined };
+        const { origin } = result;
+        const content =
+          result.state === 'complete' ? result.record : await originals.read(origin.partition, origin.offset);
+        const record = { ...content, topic: to, partition: origin.partition, timestamp: undefined };
         bytes += sizeOf(record);
         if (bytes > MAX_REQUEST_BYTES)
           throw new ApiError(
