@@ -33,6 +33,7 @@ import { buildWeb } from '../packages/console/gen/build-web.ts';
 import { bundlePackage, writeCommonJs } from './bundle-package.ts';
 import { collectTypes } from './collect-types.ts';
 import { collectLicenses, findPackageDirectories, findThirdPartyDependencies } from './third-party.ts';
+import { runNpm } from './run-npm.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
@@ -133,8 +134,11 @@ function emitTypes(emitted: string): void {
     exclude: ['cli', 'console', 'storage-tools', '**/*.test.ts'].map((pattern) => join(packages, pattern)),
   };
   writeFileSync(config, JSON.stringify(tsconfig));
-  const tsc = join(root, 'node_modules', '.bin', process.platform === 'win32' ? 'tsc.cmd' : 'tsc');
-  const { status, stdout } = spawnSync(tsc, ['-p', config], { cwd: root, encoding: 'utf8' });
+  const tsc = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
+  const { status, stdout } = spawnSync(process.execPath, [tsc, '-p', config], {
+    cwd: root,
+    encoding: 'utf8',
+  });
   if (status !== 0) throw new Error(`the packages do not compile:\n${stdout}`);
 }
 
@@ -250,14 +254,7 @@ async function buildCli(directory: string): Promise<object> {
 
 /** Packs each DIR/NAME into DIR/NAME.tgz and returns the paths. */
 export function packPackages(target: string, names: readonly string[]): readonly string[] {
-  const windows = process.platform === 'win32';
-  const args = ['pack', '--silent', ...names.map((name) => `./${name}`)];
-  const { status, stdout, stderr } = spawnSync(windows ? 'npm.cmd' : 'npm', args, {
-    cwd: target,
-    encoding: 'utf8',
-    shell: windows,
-  });
-  if (status !== 0) throw new Error(`npm pack failed: ${stderr}`);
+  const stdout = runNpm(target, ['pack', '--loglevel=error', ...names.map((name) => `./${name}`)]);
   // Drop the version from npm's file names, so that the documentation can refer to them.
   const packed = stdout.trim().split(/\s+/);
   return names.map((name, index) => {

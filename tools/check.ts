@@ -1,6 +1,6 @@
 // `npm run check`: runs all static checks. Prints one line per check and the output of failed ones.
 import { execFile } from 'node:child_process';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { print, Suite } from '../test/harness/suite.ts';
 import {
@@ -11,7 +11,10 @@ import {
 } from './layers.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const bin = join(root, 'node_modules', '.bin');
+// The links in node_modules/.bin would need a shell on Windows.
+const OXFMT = 'node_modules/oxfmt/bin/oxfmt';
+const OXLINT = 'node_modules/oxlint/bin/oxlint';
+const TSC = 'node_modules/typescript/bin/tsc';
 
 const suite = new Suite('check', {});
 
@@ -21,10 +24,11 @@ interface Check {
   readonly run: () => Promise<string | undefined> | string | undefined;
 }
 
-function program(command: string, ...args: string[]): Check['run'] {
+/** Returns a check that runs Node.js with these arguments. */
+function program(...args: string[]): Check['run'] {
   return () =>
     new Promise((resolve) =>
-      execFile(command, args, { cwd: root, maxBuffer: 64 << 20 }, (error, stdout, stderr) =>
+      execFile(process.execPath, args, { cwd: root, maxBuffer: 64 << 20 }, (error, stdout, stderr) =>
         resolve(error === null ? undefined : `${stdout}${stderr}` || error.message),
       ),
     );
@@ -33,42 +37,33 @@ function program(command: string, ...args: string[]): Check['run'] {
 const imports = readImportGraph();
 
 const checks: readonly Check[] = [
-  { name: 'format (fix with npm run format)', run: program(join(bin, 'oxfmt'), '--check', '.') },
+  { name: 'format (fix with npm run format)', run: program(OXFMT, '--check', '.') },
   {
     name: 'lint',
-    run: program(
-      join(bin, 'oxlint'),
-      '--type-aware',
-      '--deny-warnings',
-      'packages',
-      'tools',
-      'bench',
-      'test',
-      'examples',
-    ),
+    run: program(OXLINT, '--type-aware', '--deny-warnings', 'packages', 'tools', 'bench', 'test', 'examples'),
   },
-  { name: 'types', run: program(join(bin, 'tsc'), '-p', 'tsconfig.json') },
+  { name: 'types', run: program(TSC, '-p', 'tsconfig.json') },
   {
     name: "types of the example's web pages",
-    run: program(join(bin, 'tsc'), '-p', 'examples/shop/page'),
+    run: program(TSC, '-p', 'examples/shop/page'),
   },
-  { name: "types of the console's page", run: program(join(bin, 'tsc'), '-p', 'packages/console/web') },
+  { name: "types of the console's page", run: program(TSC, '-p', 'packages/console/web') },
   { name: 'layers', run: () => findLayerViolations(imports).join('\n') || undefined },
   { name: 'import cycles', run: () => findImportCycles(imports).join('\n') || undefined },
   { name: 'directory sizes', run: () => findOversizedDirectories(imports.keys()).join('\n') || undefined },
-  { name: 'headers and main exports', run: program(process.execPath, 'tools/file-layout.ts') },
-  { name: 'vocabulary and line width', run: program(process.execPath, 'tools/vocabulary.ts') },
+  { name: 'headers and main exports', run: program('tools/file-layout.ts') },
+  { name: 'vocabulary and line width', run: program('tools/vocabulary.ts') },
   {
     name: 'unused files, exports and dependencies',
-    run: program(process.execPath, 'node_modules/knip/bin/knip.js', '--no-config-hints'),
+    run: program('node_modules/knip/bin/knip.js', '--no-config-hints'),
   },
   {
     name: 'generated code (fix with npm run gen)',
-    run: program(process.execPath, 'packages/protocol/gen/main.ts', '--check'),
+    run: program('packages/protocol/gen/main.ts', '--check'),
   },
   {
     name: 'generated pages (fix with npm run gen)',
-    run: program(process.execPath, 'tools/generated-pages.ts', '--check'),
+    run: program('tools/generated-pages.ts', '--check'),
   },
 ];
 

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
-import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { collectTypes } from './collect-types.ts';
+import { findFiles } from './find-files.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'moldau-types-'));
 const emitted = join(directory, 'emitted');
@@ -36,7 +37,7 @@ test('copies only the @moldau declarations that are needed and leaves third-part
   write('protocol/src/generated/b.d.ts', 'export declare const b: 1;');
   const target = join(directory, 'types');
   collectTypes(emitted, 'client', target, ['@opentelemetry/api']);
-  const files = globSync('**/*.d.ts', { cwd: target }).toSorted();
+  const files = findFiles(target, '**/*.d.ts');
   assert.deepEqual(files, [
     'client/a/a.d.ts',
     'client/a/c.d.ts',

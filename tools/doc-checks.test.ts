@@ -1,21 +1,16 @@
 import assert from 'node:assert/strict';
-import { globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { findBrokenLinks } from './doc-checks.ts';
+import { findFiles } from './find-files.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const IGNORED_DIRECTORIES = ['node_modules', '.cache', 'data'];
 
 test('every relative link in the documentation resolves', () => {
-  const pages = globSync('**/*.md', {
-    cwd: root,
-    exclude: (name) =>
-      IGNORED_DIRECTORIES.includes(name) ||
-      IGNORED_DIRECTORIES.some((directory) => name.endsWith(`/${directory}`)),
-  });
+  const pages = findFiles(root, '**/*.md').filter((page) => !page.startsWith('data/'));
   assert.ok(pages.includes('README.md') && pages.includes('docs/README.md'), 'the documents were found');
   assert.deepEqual(findBrokenLinks(root, pages), []);
 });

@@ -6,9 +6,10 @@
 //   console and sh code blocks, inline code ──> lines ──(split at | ; && <( )──> words ──> the CLI's parser
 //
 // No command is executed. Upper-case words (COMMAND, FILE) are placeholders.
-import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import type { Command, Option } from 'commander';
+import { findFiles } from './find-files.ts';
 
 export const EXTERNAL_LINK = /^[a-z][a-z0-9+.-]*:/i;
 
@@ -82,10 +83,7 @@ const PLACEHOLDER = /(?:^|\/)(?:x|hello|[A-Z]+)(?:\.test)?\.\w+$/;
  * must exist, so that moves and renames are reflected in the documentation.
  */
 export function findMissingFiles(root: string, pages: readonly string[]): string[] {
-  const files = globSync('{packages,tools,bench,test}/**/*.{ts,mjs}', {
-    cwd: root,
-    exclude: (name) => name === 'node_modules' || name.endsWith('/node_modules'),
-  }).map((file) => `/${file}`);
+  const files = findFiles(root, '{packages,tools,bench,test}/**/*.{ts,mjs}').map((file) => `/${file}`);
   return pages.flatMap((page) =>
     [...new Set(readFileSync(join(root, page), 'utf8').match(FILE_MENTION))]
       .filter((name) => !PLACEHOLDER.test(name) && !files.some((file) => file.endsWith(`/${name}`)))

@@ -6,9 +6,10 @@
 // - Product code never imports tests or `test-support/`.
 // - There are no import cycles. Type-only and dynamic imports count.
 // - A directory has at most MAX_FILES_PER_DIRECTORY source files, not counting tests and generated code.
-import { globSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { dirname, join, posix, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { findFiles } from './find-files.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
@@ -146,16 +147,8 @@ export type ImportGraph = ReadonlyMap<string, readonly Import[]>;
 
 /** Reads the imports of all TypeScript files in packages/, test/, bench/ and tools/. */
 export function readImportGraph(): ImportGraph {
-  const files = globSync('{packages,test,bench,tools}/**/*.{ts,tsx}', {
-    cwd: root,
-    exclude: ['**/node_modules'],
-  });
-  return new Map(
-    files
-      .map((file) => file.replaceAll(sep, '/'))
-      .sort()
-      .map((file) => [file, parseImports(file, readFileSync(join(root, file), 'utf8'))]),
-  );
+  const files = findFiles(root, '{packages,test,bench,tools}/**/*.{ts,tsx}');
+  return new Map(files.map((file) => [file, parseImports(file, readFileSync(join(root, file), 'utf8'))]));
 }
 
 /** Returns the static, type-only and dynamic imports and the re-exports in the text of `file`. */

@@ -1,13 +1,24 @@
 // Tier: ci, because it is slow.
-// Tests run.mjs and the `serve` script in a temporary project, with a fake npm that records its calls.
+// Tests run.mjs and the `start` script in a temporary project, with a fake npm that records its calls.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
-import { test, type TestContext } from 'node:test';
+import { delimiter, dirname, join } from 'node:path';
+import { describe, test, type TestContext } from 'node:test';
+import manifest from '../package.json' with { type: 'json' };
 
 const CLI = 'packages/cli/src/main.ts';
+const PINNED_NODE = `node_modules/node-${process.platform}-${process.arch}/bin/node`;
 
 /** On its first call, the fake npm starts a second run.mjs and exits once that one has written to stderr. */
 const FAKE_NPM = `#!/usr/bin/env node
@@ -27,12 +38,12 @@ if (readFileSync('calls', 'utf8') === 'npm ci\\n') {
 
 /** Creates a fresh clone, and an environment whose PATH has Node.js and the fake `npm`. */
 function createProject(t: TestContext, npm: string): { root: string; env: NodeJS.ProcessEnv } {
-  const root = mkdtempSync(join(tmpdir(), 'moldau-run-'));
+  const root = mkdtempSync(join(tmpdir(), 'moldau 실행-'));
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const bin = join(root, 'bin');
   for (const directory of ['bin', 'node_modules/.bin', 'node_modules/a', 'tools', 'packages/cli/src'])
     mkdirSync(join(root, directory), { recursive: true });
-  for (const file of ['run.mjs', 'own-imports.ts', 'serve'])
+  for (const file of ['run.mjs', 'own-imports.ts'])
     cpSync(join(import.meta.dirname, file), join(root, 'tools', file));
   symlinkSync(process.execPath, join(bin, 'node'));
   writeFileSync(join(bin, 'npm'), npm, { mode: 0o755 });
@@ -71,33 +82,76 @@ test(
   },
 );
 
-test(
-  'the serve script installs a fresh clone, and then replaces itself with the broker',
-  { skip: process.platform === 'win32' },
-  (t) => {
-    // Like npm 10, this one does not leave the link in node_modules/.bin.
-    const bin = `node_modules/node-${process.platform}-${process.arch}/bin`;
-    const { root, env } = createProject(
-      t,
-      `#!/bin/sh\nmkdir -p ${bin}\nln -s '${process.execPath}' ${bin}/node\n`,
-    );
+describe('the start script', { skip: process.platform === 'win32' }, () => {
+  /** Runs the script as npm does, on a fresh clone. The system's Node.js claims to be version `major`. */
+  function start(t: TestContext, major: number, pinnedNode: string | undefined) {
+    // Like npm 10, this one leaves no link in node_modules/.bin.
+    const install = `mkdir -p ${dirname(PINNED_NODE)} && cp pinned ${PINNED_NODE}`;
+    const { root, env } = createProject(t, `#!/bin/sh\n${pinnedNode === undefined ? '' : install}\n`);
+    const path = (file: string): string => join(root, file);
+    writeFileSync(path('pinned'), pinnedNode ?? '', { mode: 0o755 });
     writeFileSync(
-      join(root, CLI),
-      'console.log(JSON.stringify({ pid: process.pid, args: process.argv.slice(2) }));',
+      path('version.cjs'),
+      `Object.defineProperty(process.versions, 'node', { value: '${major}.0.0' });`,
     );
+    rmSync(path('bin/node'));
+    writeFileSync(path('bin/node'), '#!/bin/sh\nexec "$REAL_NODE" -r ./version.cjs "$@"\n', { mode: 0o755 });
+    writeFileSync(
+      path(CLI),
+      'console.log(process.versions.node, process.execArgv.at(-1), process.argv.slice(2));',
+    );
+    const result = spawnSync('sh', ['-c', `${manifest.scripts.start} --data 'a b'`], {
+      cwd: root,
+      env: { ...env, REAL_NODE: process.execPath, PATH: `${path('node_modules/.bin')}:${env['PATH']}` },
+      encoding: 'utf8',
+    });
+    return { ...result, path };
+  }
+  const expectedOutput = (version: string): string =>
+    `${version} --v8-pool-size=0 [ 'serve', '--data', 'a b' ]\n`;
+  /** Linux fails to start this program in the same way as a glibc program on musl. */
+  const WITHOUT_LOADER = '#!/lib/missing-loader\n';
 
-    const serve = join(root, 'tools', 'serve');
-    const { pid, stdout } = spawnSync(serve, ['--data', 'a b'], { cwd: root, env, encoding: 'utf8' });
+  test('installs the pinned Node.js, and starts the broker on it', (t) => {
+    const { stdout } = start(t, 20, '#!/bin/sh\nexec "$REAL_NODE" "$@"\n');
+    assert.equal(stdout, expectedOutput(process.versions.node));
+  });
 
-    assert.deepEqual(JSON.parse(stdout), { pid, args: ['serve', '--data', 'a b'] });
-  },
-);
+  for (const [condition, pinnedNode, reason] of [
+    ['needs another C library', WITHOUT_LOADER, /it needs glibc/],
+    ['lacks a library', '#!/bin/sh\necho no libatomic >&2; exit 127\n', /no libatomic/],
+    ['does not exist for the platform', undefined, /is not installed/],
+  ] as const) {
+    test(`uses a recent system Node.js if the pinned one ${condition}`, (t) => {
+      const { stdout, stderr } = start(t, 24, pinnedNode);
+      assert.equal(stdout, expectedOutput('24.0.0'));
+      assert.match(stderr, reason);
+    });
+  }
+
+  test('says what to install if the system Node.js is too old to replace the pinned one', (t) => {
+    const { status, stdout, stderr } = start(t, 22, WITHOUT_LOADER);
+    assert.deepEqual({ status, stdout }, { status: 1, stdout: '' });
+    assert.match(stderr, /version 22\.0\.0.*Install Node\.js 24 or later/);
+  });
+
+  test('removes the link to a pinned Node.js that cannot run', (t) => {
+    const { path } = start(t, 24, WITHOUT_LOADER);
+    symlinkSync(path(PINNED_NODE), path('node_modules/.bin/node'));
+    execFileSync(path('bin/node'), ['tools/run.mjs', '--install'], {
+      cwd: path('.'),
+      env: { REAL_NODE: process.execPath },
+    });
+    assert.deepEqual(readdirSync(path('node_modules/.bin')), []);
+  });
+});
 
 /** Creates a project with an installation for the CLI. `run` returns the calls of npm that it causes. */
 function createCliProject(t: TestContext) {
   const { root, env } = createProject(t, '#!/bin/sh\necho "$1 $2" >>calls\n');
   // This replacement for the pinned Node.js makes the warm-ups free.
-  writeFileSync(join(root, 'node_modules/.bin/node'), '#!/bin/sh\n', { mode: 0o755 });
+  mkdirSync(join(root, dirname(PINNED_NODE)), { recursive: true });
+  writeFileSync(join(root, PINNED_NODE), '#!/bin/sh\n', { mode: 0o755 });
   const write = (file: string, text: string): void => writeFileSync(join(root, file), text);
   const run = (program: string): string => {
     write(program, '');

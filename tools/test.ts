@@ -5,12 +5,13 @@
 // Without arguments, the quick tier runs. A pattern selects files of every tier.
 //
 // The tests get their own TMPDIR, which is deleted at exit, also after a signal.
-import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { SuiteReport } from '../test/harness/suite.ts';
+import { findFiles } from './find-files.ts';
 import { runTestFiles } from './test-files.ts';
 
 const FILE_TIMEOUT_MS = 240_000;
@@ -35,7 +36,8 @@ function parseCommandLine() {
 }
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const { values, positionals: patterns } = parseCommandLine();
+const { values, positionals } = parseCommandLine();
+const patterns = positionals.map((pattern) => pattern.replaceAll(sep, '/'));
 if (values.help === true) {
   process.stdout.write(USAGE);
   process.exit(0);
@@ -43,18 +45,11 @@ if (values.help === true) {
 const tier = values.tier ?? (patterns.length === 0 ? 'quick' : undefined);
 const tierOf = (file: string): string =>
   /^\/\/ Tier: (ci|nightly)\b/.exec(readFileSync(join(root, file), 'utf8'))?.[1] ?? 'quick';
-const all = globSync(
-  [
-    'packages/*/{src,gen,test-support}/**/*.test.ts',
-    'tools/**/*.test.ts',
-    'bench/**/*.test.ts',
-    'test/**/*.test.ts',
-    'examples/**/*.test.ts',
-  ],
-  { cwd: root },
-)
-  .filter((file) => !file.includes('node_modules'))
-  .sort();
+const all = findFiles(
+  root,
+  'packages/*/{src,gen,test-support}/**/*.test.ts',
+  '{tools,bench,test,examples}/**/*.test.ts',
+);
 const files = all
   .filter((file) => patterns.length === 0 || patterns.some((pattern) => file.includes(pattern)))
   .filter((file) => tier === undefined || tierOf(file) === tier);
@@ -65,7 +60,8 @@ if (files.length === 0 || unmatched !== undefined)
 const scratch = mkdtempSync(join(tmpdir(), 'moldau-tests-'));
 // The mode of /tmp, because PostgreSQL runs as another user.
 chmodSync(scratch, 0o1777);
-process.env['TMPDIR'] = scratch;
+// Windows reads TEMP.
+for (const name of ['TMPDIR', 'TEMP']) process.env[name] = scratch;
 process.once('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1));
 

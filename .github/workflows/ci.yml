@@ -82,3 +82,38 @@ jobs:
         with:
           name: logs-${{ inputs.shard || 1 }}
           path: logs.tar.gz
+
+  # Runs the README's two commands on a fresh checkout, in a path with a space and Korean letters.
+  readme:
+    name: readme (${{ matrix.os }})
+    # The nightly workflow calls this one for each shard.
+    if: ${{ (inputs.shard || 1) == 1 }}
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04, macos-15, windows-2025]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    defaults:
+      run:
+        shell: bash
+        working-directory: 내 프로젝트
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          path: 내 프로젝트
+          persist-credentials: false
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: 20
+          package-manager-cache: false
+      - name: Start a broker, and produce and consume a record
+        timeout-minutes: 15
+        run: |
+          npm start -- --data "$RUNNER_TEMP/data" > start.log 2>&1 &
+          trap 'cat start.log' EXIT
+          until grep -q '^READY' start.log; do kill -0 $!; sleep 1; done
+          echo hello | npm run -s moldau -- produce greetings
+          npm run -s moldau -- consume greetings --from earliest --exit | grep hello
+          kill $!
+      - run: npm test

@@ -1,6 +1,5 @@
 // Runs a benchmark on one broker with an HTTP listener, and measures produce latency during it.
 import { get } from 'node:http';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { eventually, freePort } from '@moldau/runtime/test-support';
 import { flag } from '../../test/harness/flags.ts';
@@ -15,7 +14,7 @@ import { startMoldauServer } from '../systems/moldau.ts';
 import { LOAD_CORE, type Server } from '../systems/system.ts';
 import { produce } from './populate.ts';
 
-export const STALL_PROBE_FLAGS = ['--import', join(import.meta.dirname, 'stall-probe.ts')];
+export const STALL_PROBE_FLAGS = ['--import', import.meta.resolve('./stall-probe.ts')];
 const VALUE = [new Uint8Array(1024)];
 
 interface Benchmark {

@@ -10,7 +10,7 @@ import { test } from 'node:test';
 void test('the broker exits when its parent process is killed', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'moldau-own-broker-'));
   const program = `
-    import { startBroker } from ${JSON.stringify(join(import.meta.dirname, 'local-broker.ts'))};
+    import { startBroker } from ${JSON.stringify(import.meta.resolve('./local-broker.ts'))};
     process.stdout.write((await startBroker(${JSON.stringify(directory)})).address);`;
   const owner = spawn(process.execPath, ['--input-type=module', '--eval', program], {
     stdio: ['ignore', 'pipe', 'inherit'],

@@ -8,8 +8,8 @@ import { serveCommand } from './serve-command.ts';
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
 
 export interface BrokerProcessOptions {
-  /** A shell command to run instead of Moldau, with `{port}` and `{data}` placeholders. */
-  readonly command?: string | undefined;
+  /** Runs instead of Moldau, with `{port}` and `{data}` placeholders. A string is a shell command. */
+  readonly command?: string | readonly string[] | undefined;
   /** Added to the environment of this process. */
   readonly env?: Readonly<Record<string, string>>;
   /** A file that receives the broker's stderr, across restarts. */
@@ -66,13 +66,12 @@ export class BrokerProcess {
   /** Starts the process and resolves when it is ready. */
   async start(): Promise<void> {
     const { command, env, logFile } = this.#options;
-    const script = command?.replaceAll('{port}', String(this.#port)).replaceAll('{data}', this.#data);
     const flags = ['--listen', `127.0.0.1:${this.#port}`, '--data', this.#data, ...this.#flags];
     this.#program = new ProgramProcess({
       name: 'the broker',
-      ...(script === undefined
+      ...(command === undefined
         ? { command: [...serveCommand(root), ...flags], cwd: root }
-        : { command: ['sh', '-c', `exec ${script}`], group: true }),
+        : { command: this.#expand(command), group: true }),
       env: { ...process.env, ...env },
       logFile,
       signalAtExit: 'SIGKILL',
@@ -108,5 +107,15 @@ export class BrokerProcess {
 
   resume(): void {
     this.#program?.signal('SIGCONT');
+  }
+
+  #expand(command: string | readonly string[]): string[] {
+    const words =
+      typeof command === 'string'
+        ? ['sh', '-c', `exec ${command.replaceAll('{data}', '"$0"')}`, '{data}']
+        : command;
+    return words.map((word) =>
+      word.replaceAll('{port}', String(this.#port)).replaceAll('{data}', this.#data),
+    );
   }
 }

@@ -13,9 +13,9 @@ function runSuite(body: string, args: readonly string[] = [], ci = '') {
   const [program, reportPath] = [join(directory.path, 'main.mjs'), join(directory.path, 'report.json')];
   writeFileSync(
     program,
-    `import { flag } from '${import.meta.resolve('./flags.ts')}';
-     import { MissingToolError } from '${import.meta.resolve('./missing-tool.ts')}';
-     import { Suite } from '${import.meta.resolve('./suite.ts')}';
+    `import { flag } from ${JSON.stringify(import.meta.resolve('./flags.ts'))};
+     import { MissingToolError } from ${JSON.stringify(import.meta.resolve('./missing-tool.ts'))};
+     import { Suite } from ${JSON.stringify(import.meta.resolve('./suite.ts'))};
      const suite = new Suite('demo', { only: flag.texts('the cases'), seed: flag.seed(7) });
      await suite.run(async () => { ${body} });`,
   );

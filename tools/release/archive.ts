@@ -13,7 +13,6 @@
 // - Every third-party file comes from a package in package-lock.json, and npm verifies its checksum.
 // - No install script runs, so any platform can build the archive of any other.
 // - The archive's bytes do not depend on the time, the user, the umask or the directory of the build.
-import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
   cpSync,
@@ -30,6 +29,7 @@ import {
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { createSync as createTar } from 'tar';
 import { BUNDLED_PACKAGES_FILE } from '../build-packages.ts';
+import { runNpm } from '../run-npm.ts';
 import { collectLicenses } from '../third-party.ts';
 import { createSbom, type PackageManifest } from './sbom.ts';
 
@@ -147,15 +147,10 @@ function installDependencies(root: string, cli: Manifest, platform: Platform, li
     join(lib, 'package-lock.json'),
     JSON.stringify({ ...lock, packages: Object.fromEntries(entries) }),
   );
-  const windows = process.platform === 'win32';
   const target = [`--os=${os}`, `--cpu=${cpu}`, ...(os === 'linux' ? ['--libc=glibc'] : [])];
   const quiet = ['--no-audit', '--no-fund', '--loglevel=error'];
   const options = ['--include=optional', '--ignore-scripts', '--no-bin-links', '--prefer-offline'];
-  execFileSync(windows ? 'npm.cmd' : 'npm', ['ci', ...target, ...options, ...quiet], {
-    cwd: lib,
-    stdio: ['ignore', 'ignore', 'inherit'],
-    shell: windows,
-  });
+  runNpm(lib, ['ci', ...target, ...options, ...quiet]);
   for (const file of ['package-lock.json', 'node_modules/.package-lock.json']) rmSync(join(lib, file));
 
   // npm ignores a failed download of an optional dependency, which would make the broker slower unnoticed.

@@ -2,7 +2,7 @@
 //
 // Invariant: no file is written unless all checks have passed.
 import { execFileSync } from 'node:child_process';
-import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   readChangelogSection,
@@ -11,6 +11,7 @@ import {
   VERSION_PATTERN,
   VERSIONED_FILES,
 } from './versions.ts';
+import { findFiles } from '../find-files.ts';
 
 const USAGE = `usage: npm run release:version -- COMMAND
 
@@ -35,7 +36,7 @@ function setVersion(version: string): void {
       `${current} is not recorded as the previous release. Run: npm run release:version -- --record v${current}`,
     );
   const changes = new Map<string, string>();
-  for (const file of globSync([...VERSIONED_FILES], { cwd: root }))
+  for (const file of findFiles(root, ...VERSIONED_FILES))
     changes.set(file, replaceVersion(file, read(file), current, version));
   // A prerelease leaves the entries under "Unreleased", so that the final release lists all of them.
   if (!isPrerelease(version)) {

@@ -3,6 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { readChangelogSection, releaseChangelog, replaceVersion, VERSIONED_FILES } from './versions.ts';
+import { findFiles } from '../find-files.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
@@ -14,7 +15,7 @@ void test('all manifests have the version of the root package', () => {
 });
 
 void test('a new version leaves no trace of the old one in the code and the deploy files', () => {
-  const files = globSync([...VERSIONED_FILES], { cwd: root }).filter((file) =>
+  const files = findFiles(root, ...VERSIONED_FILES).filter((file) =>
     /^(?:packages|deploy).*(?<!\.test\.ts|\.md|\.json)$/.test(file),
   );
   const old = new RegExp(`(?<![\\d.])${version.replaceAll('.', '\\.')}(?!\\.?\\d)`);

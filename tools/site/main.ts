@@ -14,6 +14,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } fr
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { PUBLISHED } from '../build-packages.ts';
+import { runNpm } from '../run-npm.ts';
 import { buildSidebar } from './sidebar.ts';
 import { collectSiteFiles, type SiteFiles } from './site-files.ts';
 
@@ -23,8 +24,8 @@ const work = join(site, '.cache');
 const output = join(root, '.cache', 'site');
 const VITEPRESS = join('node_modules', 'vitepress', 'bin', 'vitepress.js');
 
-function run(command: string, args: readonly string[], shell = false): void {
-  const { status, error } = spawnSync(command, args, { cwd: site, stdio: 'inherit', shell });
+function runNode(args: readonly string[]): void {
+  const { status, error } = spawnSync(process.execPath, args, { cwd: site, stdio: 'inherit' });
   if (status !== 0) throw new Error(`${args[0]} failed: ${error?.message ?? 'see the output above'}.`);
 }
 
@@ -32,7 +33,7 @@ function installTools(): void {
   const lock = readFileSync(join(site, 'package-lock.json'), 'utf8');
   const stamp = join(site, 'node_modules', '.moldau-installed');
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === lock) return;
-  run('npm', ['ci', '--ignore-scripts', '--loglevel=error'], process.platform === 'win32');
+  runNpm(site, ['ci', '--ignore-scripts', '--loglevel=error']);
   writeFileSync(stamp, lock);
 }
 
@@ -56,11 +57,11 @@ try {
   const files = collectSiteFiles(root);
   installTools();
   writePages(files, `/${values.base}/`.replaceAll(/\/+/g, '/'));
-  run(process.execPath, ['api-reference.mjs']);
-  run(process.execPath, [VITEPRESS, 'build']);
+  runNode(['api-reference.mjs']);
+  runNode([VITEPRESS, 'build']);
   cpSync(join(work, 'api'), join(output, 'api', 'reference'), { recursive: true });
   process.stdout.write(`Built ${files.pages.length} pages and the API reference in ${output}\n`);
-  if (values.serve) run(process.execPath, [VITEPRESS, 'preview']);
+  if (values.serve) runNode([VITEPRESS, 'preview']);
 } catch (error) {
   process.stderr.write(`docs: ${error instanceof Error ? error.message : String(error)}\n`);
   process.exitCode = 1;

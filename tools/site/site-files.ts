@@ -7,9 +7,10 @@
 //   tools/layers.ts           public/repository/tools/layers.ts.txt (so that a browser displays it)
 //
 // Invariant: the repository's Markdown needs no front matter or other syntax that GitHub does not render.
-import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { EXTERNAL_LINK, findBrokenLinks } from '../doc-checks.ts';
+import { findFiles } from '../find-files.ts';
 
 export interface Page {
   /** The path in the repository. */
@@ -34,11 +35,7 @@ const SYNTAX =
 
 /** @throws Error that lists the links to missing files and headings */
 export function collectSiteFiles(root: string): SiteFiles {
-  const sources = new Set(
-    globSync('docs/**/*.md', { cwd: root })
-      .map((path) => path.replaceAll('\\', '/'))
-      .sort(),
-  );
+  const sources = new Set(findFiles(root, 'docs/**/*.md'));
   const pages: Page[] = [];
   const assets = new Map<string, string>();
   const brokenLinks: string[] = [];

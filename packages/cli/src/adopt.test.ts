@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { buildBatch } from '@moldau/protocol/records';
 
-const MAIN = new URL('main.ts', import.meta.url).pathname;
+const MAIN = join(import.meta.dirname, 'main.ts');
 const SEGMENT = '00000000000000000000.log';
 
 function moldau(...args: string[]): { status: number | null; out: string; err: string } {

@@ -4,6 +4,7 @@
 // Exit codes: 0 success (including a successful --dry-run), 1 failure with nothing adopted, 2 invalid
 // arguments.
 import { resolve } from 'node:path';
+import { shellQuote } from '@moldau/primitives/shell-quote';
 import type { AdoptProgress, AdoptReport } from '@moldau/storage-tools/adopt';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk } from '@moldau/runtime/node/files';
@@ -123,7 +124,7 @@ function reportText(report: AdoptReport, data: string, dryRun: boolean): string 
   const security = `${acls} ACLs, ${users} SCRAM users, ${quotas} quota entities\n`;
   const closingText = dryRun
     ? 'This was a dry run: nothing was written.\n'
-    : `Adopted into ${data}. Start the broker with "moldau serve --data ${data}". Pass Kafka's ` +
+    : `Adopted into ${data}. Start the broker with "moldau serve --data ${shellQuote(data)}". Pass Kafka's ` +
       'server.properties with --config to keep its retention configs; otherwise the defaults apply.\n';
   return `${table}${groups}${security}${notices}${closingText}`;
 }

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'node:test';
 
-const MAIN = new URL('main.ts', import.meta.url).pathname;
+const MAIN = join(import.meta.dirname, 'main.ts');
 
 test('rejects a mistyped URL without creating a directory or printing the password', (t) => {
   const cwd = mkdtempSync(join(tmpdir(), 'moldau-migrate-'));

@@ -1,6 +1,7 @@
 // Tier: ci, because it is slow.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { MINUTE, SECOND, SimulatedConnect } from '../test-support/simulated-connect.ts';
@@ -31,7 +32,7 @@ function status(worker: ConnectWorker): string {
 
 // node:test fails a test on any unhandled error, so these connectors need a process of their own.
 test('an unhandled error fails only its task, and one outside every task ends the process', async () => {
-  const program = new URL('../test-support/unhandled-errors.ts', import.meta.url).pathname;
+  const program = join(import.meta.dirname, '../test-support/unhandled-errors.ts');
   const exit = await promisify(execFile)(process.execPath, [program]).catch((error: unknown) => error);
   const { stdout, stderr, code } = exit as { stdout: string; stderr: string; code: number };
   const failures = {

@@ -1,5 +1,5 @@
 // Builds the CLI equivalents that the page shows and users paste into a POSIX shell. The page imports this
-// module, so it imports nothing.
+// module, so it imports nothing from Node.js.
 //
 // Any client can choose the name of a group or the headers of a record, so every argument is hostile.
 //
@@ -7,22 +7,7 @@
 // - A command contains no control character. A terminal would act on it before the shell sees the quotes.
 // - The CLI never takes an operand for an option, such as `-bHOST`, which would send the user's credentials
 //   to HOST.
-
-const CONTROL_CHARACTER = /\p{Cc}/u;
-
-const toOctalEscapes = (character: string): string =>
-  Array.from(new TextEncoder().encode(character), (byte) => `\\${byte.toString(8).padStart(3, '0')}`).join(
-    '',
-  );
-
-/** Quotes one argument. */
-export function shellQuote(argument: string): string {
-  // zsh expands a word that starts with `=`.
-  if (/^(?!=)[\w@%+=:,./-]+$/.test(argument)) return argument;
-  // A shell that lacks `$'...'` would end the string at `\'`, so the quote is also written in octal.
-  if (CONTROL_CHARACTER.test(argument)) return `$'${argument.replaceAll(/[\p{Cc}'\\]/gu, toOctalEscapes)}'`;
-  return `'${argument.replaceAll("'", "'\\''")}'`;
-}
+import { shellQuote } from '@moldau/primitives/shell-quote';
 
 type Argument = string | number | false | undefined | readonly Argument[];
 

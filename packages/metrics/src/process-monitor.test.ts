@@ -35,7 +35,7 @@ const linuxOnly = { skip: process.platform !== 'linux' };
 test('reports the open files and their limit when no file descriptor is left', linuxOnly, () => {
   const script = `
     import { openSync, writeSync } from 'node:fs';
-    import { monitorProcess } from '${new URL('process-monitor.ts', import.meta.url).href}';
+    import { monitorProcess } from ${JSON.stringify(import.meta.resolve('./process-monitor.ts'))};
     let collect;
     const clock = { monotonic: () => 0, setTimer() {} };
     monitorProcess({ register: (collector) => (collect = collector) }, { clock, version: '1' });

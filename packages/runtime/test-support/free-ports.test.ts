@@ -18,8 +18,11 @@ test('two suites get different ports even before their servers listen', async ()
 
 test('no outgoing connection can occupy the default port of a service', () => {
   const firstEphemeralPort = 32_768;
-  const ports = globSync(join(import.meta.dirname, '../../../test/services/*.sh')).flatMap((script) =>
-    [...readFileSync(script, 'utf8').matchAll(/_PORT:-(\d+)/g)].map(([, port]) => Number(port)),
+  const services = join(import.meta.dirname, '../../../test/services');
+  const ports = globSync('*.sh', { cwd: services }).flatMap((script) =>
+    [...readFileSync(join(services, script), 'utf8').matchAll(/_PORT:-(\d+)/g)].map(([, port]) =>
+      Number(port),
+    ),
   );
   assert.ok(ports.length > 0);
   assert.deepEqual(

@@ -38,8 +38,6 @@ const RECONNECT_BACKOFF_MS = 1200;
 
 let databases = 0;
 
-const quoted = (word: string): string => `'${word.replaceAll("'", String.raw`'\''`)}'`;
-
 export class TestBrokers {
   readonly #options: TestBrokersOptions;
   readonly #database = `test_${++databases}`;
@@ -124,6 +122,6 @@ export class TestBrokers {
       '{data}',
       ...flags,
     ];
-    return new BrokerProcess(data, firstPort, [], { command: kafka.map(quoted).join(' '), logFile });
+    return new BrokerProcess(data, firstPort, [], { command: kafka, logFile });
   }
 }

@@ -20,7 +20,7 @@ export type DeploymentName = 'cluster' | 'local' | 'small-disk' | 'low-limits';
 
 const SMALL_DISK_SIZE = '768m';
 const SMALL_HEAP = ['--max-old-space-size=256', '--max-semi-space-size=1', '--expose-gc'];
-const MEMORY_LEAK = `--import=${join(import.meta.dirname, 'memory-leak.ts')}`;
+const MEMORY_LEAK = `--import=${import.meta.resolve('./memory-leak.ts')}`;
 const CONFIGS = [
   'group.initial.rebalance.delay.ms=0',
   'offsets.topic.num.partitions=3',
@@ -100,7 +100,7 @@ async function customCommand(
   name: DeploymentName,
   data: string,
   flags: readonly string[],
-): Promise<string | undefined> {
+): Promise<string[] | undefined> {
   if (name === 'small-disk') return smallDiskCommand(data, flags);
   if (name !== 'low-limits') return undefined;
   await writeCertificate(data, 90);
@@ -111,7 +111,7 @@ async function customCommand(
     'moldau.metrics.max.series=2000',
   ]);
   const serve = [...serveCommand(root, [...SMALL_HEAP, MEMORY_LEAK]), ...flags, ...configs, '--data', data];
-  return ['env', '-C', root, ...serve].map((word) => `'${word}'`).join(' ');
+  return ['env', '-C', root, ...serve];
 }
 
 function clusterFlags(services: Services | undefined): string[] {
@@ -125,11 +125,10 @@ function clusterFlags(services: Services | undefined): string[] {
  * Returns a command that runs the broker with a tmpfs as its data directory. The mount is in a private
  * namespace, so it needs no root and disappears with the process.
  */
-function smallDiskCommand(data: string, flags: readonly string[]): string {
+function smallDiskCommand(data: string, flags: readonly string[]): string[] {
   requireCommand(['unshare'], 'give a broker a small disk');
   mkdirSync(data);
-  const serve = [...serveCommand(root), ...flags, '--data', data].map((word) => `'${word}'`).join(' ');
-  const mount = `mount -t tmpfs -o size=${SMALL_DISK_SIZE} tmpfs '${data}'`;
-  writeFileSync(`${data}.sh`, `cd '${root}' && ${mount} && exec ${serve} --listen "127.0.0.1:$1"\n`);
-  return `unshare --map-root-user --mount sh '${data}.sh' {port}`;
+  const serve = [...serveCommand(root), ...flags, '--data', data, '--listen', '127.0.0.1:{port}'];
+  const script = `mount -t tmpfs -o size=${SMALL_DISK_SIZE} tmpfs "$0" && exec "$@"`;
+  return ['unshare', '--map-root-user', '--mount', 'sh', '-c', script, data, 'env', '-C', root, ...serve];
 }

@@ -7,6 +7,7 @@ import { createCa, issueCertificate } from '@moldau/broker/certificates';
 import { maxResidentBytes } from '@moldau/broker/test-support/internals';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { threadSeconds } from '../../harness/process-tree.ts';
+import { configFlags } from '../../harness/serve-command.ts';
 
 export interface BrokerOptions {
   /** Root directory of the checkout that provides the broker. */
@@ -117,18 +118,27 @@ export class BrokerUnderAttack {
       process.execPath,
       `--max-old-space-size=${heapMb}`,
       '--disable-warning=ExperimentalWarning',
-      `--import=${join(import.meta.dirname, 'load-type-stripper.mjs')}`,
+      `--import=${import.meta.resolve('./load-type-stripper.mjs')}`,
       join(root, 'tools', 'run.mjs'),
-      'packages/cli/src/main.ts serve --listen 127.0.0.1:{port} --data {data} --set group.initial.rebalance.delay.ms=0',
-      `--set listeners=PLAINTEXT://127.0.0.1:{port},LOGIN://127.0.0.1:${port + SASL_PORT_OFFSET},TLS://127.0.0.1:${port + TLS_PORT_OFFSET}`,
-      '--set listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT,TLS:SSL',
-      `--set ssl.keystore.type=PEM --set ssl.keystore.location=${join(data, CERTIFICATE)}`,
-      '--set sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256',
-      `--set 'listener.name.login.plain.sasl.jaas.config=PlainLoginModule required user_guest="guest";'`,
-      '--set "super.users=User:ANONYMOUS;User:alice;User:mallory"',
-      '--set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-      `--http 127.0.0.1:${port + HTTP_PORT_OFFSET} --http-tls off --set moldau.console.niceness=0`,
-    ].join(' ');
+      'packages/cli/src/main.ts',
+      'serve',
+      '--listen=127.0.0.1:{port}',
+      `--data=${data}`,
+      `--http=127.0.0.1:${port + HTTP_PORT_OFFSET}`,
+      '--http-tls=off',
+      ...configFlags([
+        'group.initial.rebalance.delay.ms=0',
+        `listeners=PLAINTEXT://127.0.0.1:{port},LOGIN://127.0.0.1:${port + SASL_PORT_OFFSET},TLS://127.0.0.1:${port + TLS_PORT_OFFSET}`,
+        'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT,TLS:SSL',
+        'ssl.keystore.type=PEM',
+        `ssl.keystore.location=${join(data, CERTIFICATE)}`,
+        'sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256',
+        'listener.name.login.plain.sasl.jaas.config=PlainLoginModule required user_guest="guest";',
+        'super.users=User:ANONYMOUS;User:alice;User:mallory',
+        'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+        'moldau.console.niceness=0',
+      ]),
+    ];
     return new BrokerProcess(data, port, [], { command });
   }
 }

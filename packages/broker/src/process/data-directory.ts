@@ -9,6 +9,7 @@
 //   <data>/adopting/    staging area of `moldau adopt`; leftovers are removed on open
 //
 // Invariants: no data is read or written before the lock is held and the version has been checked.
+import { shellQuote } from '@moldau/primitives/shell-quote';
 import {
   type Disk,
   DiskError,
@@ -96,7 +97,7 @@ async function checkVersion(disk: Disk, directory: string): Promise<void> {
         'UNSUPPORTED_FORMAT',
         `the data directory ${directory} contains Apache Kafka data (meta.properties), which Moldau ` +
           'cannot use directly. Nothing was changed. Stop Kafka and import its topics with "moldau adopt ' +
-          `--from ${directory} --data <dir>", or use another directory.`,
+          `--from ${shellQuote(directory)} --data <dir>", or use another directory.`,
       );
     }
     await writeVersion(disk, directory, path);
@@ -127,7 +128,7 @@ async function checkEngine(disk: Disk, directory: string, isCluster: boolean): P
     isCluster
       ? `the data directory ${directory} contains topics of a standalone broker, which would not be ` +
           'served in cluster mode. Nothing was changed. Choose another directory with --data, or copy ' +
-          `the topics into a new cluster with "moldau migrate --from ${directory} --to <postgres://...> ` +
+          `the topics into a new cluster with "moldau migrate --from ${shellQuote(directory)} --to <postgres://...> ` +
           '--bucket <s3://...>".'
       : `the data directory ${directory} belongs to a cluster member, but no cluster was specified. ` +
           'Nothing was changed. Start with --cluster and --bucket (or MOLDAU_CLUSTER and MOLDAU_BUCKET), ' +

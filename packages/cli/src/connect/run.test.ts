@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
 import { test } from 'node:test';
 
-const MAIN = new URL('../main.ts', import.meta.url).pathname;
+const MAIN = join(import.meta.dirname, '../main.ts');
 
 void test('prints each config error on its own line', () => {
   const input = 'connectors: { a: { connector.class: file }, b: { connector.class: files, topics: clicks } }';

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { join } from 'node:path';
 import { test } from 'node:test';
 
 const hasGnuTail = ((): boolean => {
@@ -17,13 +16,13 @@ test(
   { skip: !hasGnuTail },
   async () => {
     const program = `
-    import { watchStdoutPipe } from ${JSON.stringify(join(import.meta.dirname, 'pipe-watch.ts'))};
+    import { watchStdoutPipe } from ${JSON.stringify(import.meta.resolve('./pipe-watch.ts'))};
 const reader = watchStdoutPipe();
     const wait = setInterval(() => {}, 1000);
     reader.signal.addEventListener('abort', () => { clearInterval(wait); process.stderr.write('gone'); });
     process.stdout.write('waits\\n');`;
-    const run = `"${process.execPath}" --input-type=module --eval "$PROGRAM" | head -1`;
-    const shell = spawn('sh', ['-c', run], {
+    const run = '"$0" --input-type=module --eval "$PROGRAM" | head -1';
+    const shell = spawn('sh', ['-c', run, process.execPath], {
       env: { ...process.env, PROGRAM: program },
       stdio: ['ignore', 'pipe', 'pipe'],
     });

@@ -1,5 +1,6 @@
 // Checks and optionally repairs the data directory of a stopped broker, and converts the result to findings.
 import { resolve } from 'node:path';
+import { shellQuote } from '@moldau/primitives/shell-quote';
 import type { CorruptPartition } from '@moldau/storage-tools/repair/local';
 import { NodeClock } from '@moldau/runtime/node';
 import { NodeDisk } from '@moldau/runtime/node/files';
@@ -68,6 +69,6 @@ function toPartitionFinding(corruptPartition: CorruptPartition, data: string): F
     partition,
     `${losses}; cause: ${reason}`,
     'Restore its files from a backup if you have one. Then bring the partition back online with ' +
-      `its intact records: moldau doctor --data ${data} --repair ${partition} --accept-data-loss`,
+      `its intact records: moldau doctor --data ${shellQuote(data)} --repair ${partition} --accept-data-loss`,
   );
 }

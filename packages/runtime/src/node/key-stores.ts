@@ -2,6 +2,7 @@
 // Invariants: errors contain no keys or passwords. A truststore without certificates is an error.
 import crypto, { X509Certificate, type KeyObject } from 'node:crypto';
 import type { SecureContextOptions } from 'node:tls';
+import { shellQuote } from '@moldau/primitives/shell-quote';
 
 /** Thrown if a keystore or truststore cannot be used. */
 export class CertificateError extends Error {
@@ -191,7 +192,7 @@ export function toCertificateError(store: StoreConfig, error: unknown): Certific
     return new CertificateError(`${storeLabel(store)} cannot be used: ${message}`);
   return new CertificateError(
     `${storeLabel(store)} is a legacy PKCS12 file (RC2 encryption), which OpenSSL 3 does not load. Convert it with ` +
-      `"openssl pkcs12 -legacy -in ${store.location} -out keystore.pem", then set ` +
+      `"openssl pkcs12 -legacy -in ${shellQuote(storeLabel(store))} -out keystore.pem", then set ` +
       'ssl.keystore.location=keystore.pem and ssl.key.password to the new pass phrase.',
   );
 }

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { it } from 'node:test';
 
 it('returns the file descriptor limit of the process', { skip: process.platform === 'win32' }, () => {
-  const script = `import { openFileLimit } from '${new URL('open-file-limit.ts', import.meta.url).href}'; console.log(openFileLimit());`;
+  const script = `import { openFileLimit } from ${JSON.stringify(import.meta.resolve('./open-file-limit.ts'))}; console.log(openFileLimit());`;
   const command = `ulimit -n 213 && exec "$0" --input-type=module -e "$1"`;
   assert.equal(execFileSync('sh', ['-c', command, process.execPath, script], { encoding: 'utf8' }), '213\n');
 });

@@ -15,9 +15,9 @@ const OWN_ADDRESS = `--set 'bindAddress=$(POD_IP)'`;
 async function startKubernetes({ host }: Site): Promise<void> {
   await installPrograms();
   const program = join(import.meta.dirname, '..', 'fixture', 'serve-kubernetes.ts');
-  await host.start(`mkdir /srv/kubernetes && ${process.execPath} ${program} /srv/kubernetes`);
+  await host.start(`mkdir /srv/kubernetes && "${process.execPath}" "${program}" /srv/kubernetes`);
   await host.sh(`cat /etc/hosts >>/srv/kubernetes/hosts && mount --bind /srv/kubernetes/hosts /etc/hosts
-    export KUBECONFIG=/srv/kubernetes/kubeconfig PATH=$PATH:${dirname(condaProgram('helm'))}; cd /opt/moldau`);
+    export KUBECONFIG=/srv/kubernetes/kubeconfig PATH="$PATH:${dirname(condaProgram('helm'))}"; cd /opt/moldau`);
 }
 
 const oneBroker = defineProcedure({

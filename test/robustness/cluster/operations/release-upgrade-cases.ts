@@ -64,7 +64,7 @@ class UpgradableBroker implements AsyncDisposable {
         ...versionFlags,
       ];
       return new BrokerProcess(join(deployment.directory, name), port, [], {
-        command: words.map((word) => `'${word}'`).join(' '),
+        command: words,
         env: deployment.shared.credentials,
         logFile: join(deployment.directory, `${name}.log`),
       });

@@ -39,9 +39,9 @@ async function checkOutOld(directory: string): Promise<string> {
 
 async function rollingUpgrade(deployment: Deployment): Promise<void> {
   const cli = await checkOutOld(join(deployment.directory, 'old'));
-  const flags = deployment.clusterFlags().join(' ');
+  const flags = deployment.clusterFlags();
   const old = new BrokerProcess(join(deployment.directory, 'a'), await freePort(), [], {
-    command: `'${process.execPath}' '${cli}' serve --listen 127.0.0.1:{port} --data {data} ${flags}`,
+    command: [process.execPath, cli, 'serve', '--listen', '127.0.0.1:{port}', '--data', '{data}', ...flags],
     env: deployment.shared.credentials,
   });
   const values = numberedValues(0, 3, OBJECT_BYTES);

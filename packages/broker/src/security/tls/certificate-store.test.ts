@@ -29,7 +29,7 @@ describe('keystores and truststores', { skip: !hasOpenssl3 && 'needs OpenSSL 3' 
 
   // root -> issuing -> server, client, sibling;  root -> other -> stranger
   before(() => {
-    directory = mkdtempSync(join(tmpdir(), 'moldau-stores-'));
+    directory = mkdtempSync(join(tmpdir(), 'moldau stores-'));
     const request = (name: string): string =>
       `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=${name} -keyout ${name}.key -out ${name}.pem`;
     const issue = (name: string, by: string, isCa = false): void =>
@@ -154,9 +154,10 @@ describe('keystores and truststores', { skip: !hasOpenssl3 && 'needs OpenSSL 3' 
       () => '',
       (error: Error) => error.message,
     );
-    const command = /"openssl (.*) -out keystore\.pem"/.exec(message)?.[1];
+    const command = /"(openssl .*) -out keystore\.pem"/.exec(message)?.[1];
     assert.ok(command !== undefined, message);
-    openssl(`${command} -out converted.pem -passin pass:secret -passout pass:changed`);
+    const script = `${command} -out converted.pem -passin pass:secret -passout pass:changed`;
+    execFileSync('sh', ['-c', script], { cwd: directory, stdio: 'ignore' });
     assert.ok(
       await handshake([`ssl.keystore.location=${path('converted.pem')}`, 'ssl.key.password=changed']),
     );

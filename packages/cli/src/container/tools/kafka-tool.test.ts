@@ -103,7 +103,8 @@ ssl.keystore.password=store
   const run = (line: string, file = anyHost) =>
     promisify(execFile)(process.execPath, [
       fileURLToPath(new URL('../../main.ts', import.meta.url)),
-      ...`kafka-tool ${line} --bootstrap-server SASL_SSL://${address} --command-config ${file}`.split(' '),
+      ...`kafka-tool ${line} --bootstrap-server SASL_SSL://${address}`.split(' '),
+      `--command-config=${file}`,
     ]);
   const ready = run('cub kafka-ready 1 120');
   serveFromEnvironment(t, {

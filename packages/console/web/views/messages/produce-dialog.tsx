@@ -17,9 +17,10 @@ import {
 import { useDebouncedValue } from '@mantine/hooks';
 import { Plus, X } from 'lucide-react';
 import { lazy, Suspense, useState } from 'react';
+import { shellQuote } from '@moldau/primitives/shell-quote';
 import type { ExactRecord, StoredRecords } from '../../../src/api/records/record-contract.ts';
 import type { TopicSchemas } from '../../../src/api/schemas/schema-contract.ts';
-import { moldauCommand, operands, shellQuote } from '../../../src/command-line.ts';
+import { moldauCommand, operands } from '../../../src/command-line.ts';
 import { ActionDialog } from '../../components/action.tsx';
 import { LoadingState } from '../../components/states.tsx';
 import { path, request, useApi } from '../../data/api.ts';

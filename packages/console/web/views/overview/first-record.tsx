@@ -1,6 +1,6 @@
 // Shows how to send the first record to an empty cluster.
 import { Alert, Tabs, Text } from '@mantine/core';
-import { shellQuote } from '../../../src/command-line.ts';
+import { shellQuote } from '@moldau/primitives/shell-quote';
 import { CodeBlock, WithInlineCode } from '../../components/code-block.tsx';
 import { Section } from '../../components/page.tsx';
 import { API_PREFIX } from '../../data/api.ts';
