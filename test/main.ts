@@ -273,6 +273,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     short: '--clicks 6000 --targets table,bucket',
     runs: [
       ['ci', 45, '--clicks 6000 --targets table,bucket'],
+      ['nightly', 180, '--rewinds'],
       ['nightly', 600, ''],
     ],
   },

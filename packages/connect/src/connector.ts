@@ -34,6 +34,11 @@ export interface SinkRecord extends TopicPartition {
   /** The topic that the record was read from, if a transform has changed `topic`. */
   readonly originalTopic?: string | undefined;
   readonly offset: number;
+  /**
+   * Distinguishes records that have the same offset, because the log was rewound or recreated between them.
+   * Only a sink that stores its history gets it. Default: 0. See `uniqueOffset`.
+   */
+  readonly generation?: number | undefined;
   /** Milliseconds since the Unix epoch, or -1 if the record has no timestamp. */
   readonly timestamp: number;
   /** The key after conversion: a JSON value, a string or bytes. The same applies to `value`. */
@@ -60,7 +65,32 @@ export interface SinkWriter {
    * Writes records of one partition, in offset order. Calls for different partitions can run concurrently.
    */
   write(records: readonly SinkRecord[], context: WriteContext): Promise<void>;
+  /** Provide it if ids or versions in the destination come from offsets, and use `uniqueOffset` for them. */
+  readonly histories?: HistoryStore | undefined;
   close?(): Promise<void> | void;
+}
+
+/** Keeps one text for each partition in the destination. The runtime stores it before it writes records. */
+export interface HistoryStore {
+  /** Resolves to undefined if nothing is stored. */
+  read(partition: TopicPartition, signal: AbortSignal): Promise<string | undefined>;
+  write(partition: TopicPartition, history: StoredHistory, signal: AbortSignal): Promise<void>;
+}
+
+export interface StoredHistory {
+  readonly text: string;
+  /** Is higher for a later history, so that a former owner of the partition can be ignored. */
+  readonly version: bigint;
+}
+
+/** Where a `PartitionWriter` continues, after the runtime has checked its history against the log. */
+export interface WriterStart {
+  /** The writer's new `position`. It is lower than the stored one if the log was rewound. */
+  readonly position: number;
+  /** The number of rewinds that the destination has seen. See `uniqueOffset`. */
+  readonly generation: number;
+  /** Returns the text to store atomically with an offset. It covers all records passed to put() so far. */
+  readonly history: () => string;
 }
 
 /** A sink that buffers records before they become durable, for example in a file. */
@@ -77,6 +107,13 @@ export interface PartitionWriter {
    * records. The runtime skips earlier records.
    */
   readonly position: number;
+  /** The text of `WriterStart.history` that was stored with `position`, if any. */
+  readonly history?: string | undefined;
+  /**
+   * Called once before the first put(). If a writer that has a `position` lacks this method, its task fails
+   * when the log ends before that position.
+   */
+  start?(start: WriterStart): void;
   /**
    * Buffers records. If this method throws, the writer is discarded. After a RetriableError, a new writer
    * receives all records starting at the last durable offset.
@@ -399,6 +436,14 @@ export function defineSource<const S extends ConfigDef>(
   definition: { readonly configDef: S } & Omit<SourceDefinition<NoInfer<S>>, 'kind' | 'configDef'>,
 ): SourceDefinition<S> {
   return { ...definition, kind: 'source' };
+}
+
+/**
+ * Returns a number that identifies a record within its partition, and is higher for later records, even if
+ * the log was rewound. It is `generation * 10^15 + offset`, so it equals the offset until the first rewind.
+ */
+export function uniqueOffset({ generation = 0, offset }: Pick<SinkRecord, 'generation' | 'offset'>): bigint {
+  return BigInt(generation) * 1_000_000_000_000_000n + BigInt(offset);
 }
 
 /**

@@ -37,6 +37,7 @@ export {
   type PartitionWriter,
   type SinkContext,
   type SinkWriter,
+  type HistoryStore,
   type RetryPolicy,
   type RejectRecord,
   type RunningSource,
@@ -50,7 +51,10 @@ export {
   type SourceRecord,
   type SourceTransaction,
   type SourceTransactions,
+  type StoredHistory,
+  uniqueOffset,
   type WriteContext,
+  type WriterStart,
 } from './connector.ts';
 export { conform } from '@moldau/schemas/data/conform';
 export { DataError } from '@moldau/schemas/data/data-error';

@@ -36,6 +36,8 @@ export interface ConnectorStatus {
   readonly state: 'running' | 'retrying' | 'stalled' | 'failed' | 'stopped';
   /** The reason for the `retrying`, `stalled` or `failed` state. */
   readonly lastError?: string;
+  /** How the destination differs from the topics, for example after a log was rewound. */
+  readonly warning?: string;
   /** Number of records written (sink) or produced (source) since the connector started. */
   readonly records: number;
   /** Number of records that a sink skipped because they were rejected. */
@@ -221,12 +223,19 @@ async function openSink(
         retrying: tasks.find((task) => task.lastError !== undefined)?.lastError,
         stalled: restoreError ?? tasks.find((task) => task.stallReason !== undefined)?.stallReason,
       }),
+      ...describeRewinds(tasks.flatMap((task) => task.logRewinds)),
       records: sum((task) => task.counts.records),
       skipped: sum((task) => task.counts.skipped),
       deadLetters: sum((task) => task.counts.deadLetters),
       lag: sum((task) => task.lag),
     }),
   };
+}
+
+function describeRewinds(rewinds: readonly string[]): Pick<ConnectorStatus, 'warning'> {
+  if (rewinds.length === 0) return {};
+  const others = rewinds.length === 1 ? '' : ` ${rewinds.length - 1} more partitions were rewound too.`;
+  return { warning: `${rewinds[0]}${others}` };
 }
 
 /** Makes each call of a sink's writers run in `scope`. */
@@ -239,6 +248,8 @@ function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): Buffering
         get position() {
           return opened.position;
         },
+        history: opened.history,
+        ...(opened.start && { start: (start) => opened.start!(start) }),
         put: (records, nextOffset, reject, flushDeadLetters) =>
           scope.call(writing, () =>
             opened.put(records, nextOffset, reject, () => scope.callRuntime(flushDeadLetters)),

@@ -2,6 +2,7 @@
 
 import { connect, type Kafka } from '@moldau/client';
 import { SimulatedCluster } from '@moldau/broker/test-support';
+import type { Disk } from '@moldau/runtime';
 import { workerAccess } from '../src/connector-access.ts';
 import type { ConnectorLogEvent } from '../src/connector-log.ts';
 import type { ConnectorDefinition } from '../src/connector.ts';
@@ -76,6 +77,28 @@ export class SimulatedConnect {
     await this.sleep(MINUTE + 10 * SECOND);
   }
 
+  /** Cuts a host off from the broker. Returns a function that reconnects it. */
+  isolate(host: string): () => void {
+    const { network } = this.cluster;
+    const broker = this.cluster.address(0).host;
+    network.partition(host, broker);
+    return () => network.heal(host, broker);
+  }
+
+  /** Copies the data directory while the broker is stopped. Returns a function that restores the copy. */
+  async backUp(): Promise<() => Promise<void>> {
+    const { cluster } = this;
+    await cluster.stop();
+    await copyTree(cluster.disk, '/data', '/backup');
+    await cluster.start();
+    return async () => {
+      await cluster.stop();
+      await cluster.disk.removeTree('/data');
+      await copyTree(cluster.disk, '/backup', '/data');
+      await cluster.start();
+    };
+  }
+
   /** Creates a topic that keeps its records forever. */
   async createTopic(topic: string): Promise<void> {
     await this.kafka.admin.topics.create({ topic, partitions: 1, configs: { 'retention.ms': '-1' } });
@@ -84,5 +107,21 @@ export class SimulatedConnect {
   async produce(topic: string, ...values: readonly number[]): Promise<void> {
     await using producer = this.kafka.producer();
     for (const value of values) await producer.send(topic, { value: String(value) });
+  }
+}
+
+async function copyTree(disk: Disk, from: string, to: string): Promise<void> {
+  await disk.makeDirectory(to);
+  for (const { name, kind } of await disk.list(from)) {
+    if (kind === 'directory') {
+      await copyTree(disk, `${from}/${name}`, `${to}/${name}`);
+      continue;
+    }
+    const source = await disk.open(`${from}/${name}`, { mode: 'read' });
+    const target = await disk.open(`${to}/${name}`, { mode: 'create' });
+    const content = new Uint8Array(await source.size());
+    await source.read(content, 0);
+    await target.write([content], 0);
+    await Promise.all([source.close(), target.close()]);
   }
 }

@@ -10,6 +10,8 @@ interface State {
   readonly trace?: string;
   /** Why a task that has not failed makes no progress: `retrying` or `stalled`. */
   readonly condition?: string;
+  /** How a sink's destination differs from its topics. */
+  readonly warning?: string;
 }
 
 interface Status {
@@ -53,4 +55,4 @@ export function addConnectStatus(parent: Command): void {
 const stateText = ({ state, condition }: State): string =>
   condition === undefined ? state : `${state} (${condition})`;
 
-const firstLine = ({ trace = '' }: State): string => trace.split('\n', 1)[0]!;
+const firstLine = ({ warning = '', trace = warning }: State): string => trace.split('\n', 1)[0]!;

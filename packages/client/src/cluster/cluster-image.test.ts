@@ -42,6 +42,11 @@ it('ignores older leader epochs and fills partition gaps', () => {
   assert.deepEqual(leaders(mergeResponse(first, 1, 6, -1)), [-1, -1, 6], 'a broker without epochs');
 });
 
+it('accepts a lower epoch of the same leader, which can have been restored', () => {
+  const image = mergeResponse(mergeResponse(EMPTY_IMAGE, 1, 5, 7), 1, 5, 3);
+  assert.equal(image.topics.get('t')!.partitions[2]!.leaderEpoch, 3);
+});
+
 it('resets leader epochs when the topic id changes', () => {
   assert.deepEqual(leaders(mergeResponse(mergeResponse(EMPTY_IMAGE, 1, 5, 7), 2, 6, 0)), [-1, -1, 6]);
 });

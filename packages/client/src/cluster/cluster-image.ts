@@ -2,8 +2,8 @@
 // partition leader that a Produce or Fetch response names (KIP-951).
 //
 // Invariants:
-// - A partition's leader epoch never decreases for the same topic id, even if a lagging broker reports an old
-//   leader (KIP-320).
+// - A lagging broker that reports a former leader of a partition is ignored (KIP-320). The epoch of the same
+//   leader can decrease, because that leader can have been restored from a backup.
 // - A topic with the same name but a new id is a new topic, and its epochs start over (KIP-516).
 // - A bogus partition index in a response cannot cause a large allocation.
 
@@ -148,9 +148,8 @@ export function sameEndpoint(first: BrokerInfo | undefined, other: BrokerInfo): 
 }
 
 function pickNewer(cached: PartitionInfo | undefined, received: PartitionInfo): PartitionInfo {
-  const isStale =
-    cached !== undefined && received.leaderEpoch >= 0 && received.leaderEpoch < cached.leaderEpoch;
-  return isStale ? cached : received;
+  if (cached === undefined || cached.leader === received.leader) return received;
+  return received.leaderEpoch >= 0 && received.leaderEpoch < cached.leaderEpoch ? cached : received;
 }
 
 function toPartitionInfo(received: MetadataResponsePartition): PartitionInfo {

@@ -80,6 +80,8 @@ export interface BrokerResponse<Response> {
   readonly version: number;
   /** Id of the broker that responded. */
   readonly broker: number;
+  /** Identifies the connection. Responses with the same value come from the same broker process. */
+  readonly connection: symbol;
 }
 
 export interface PartitionInfo {

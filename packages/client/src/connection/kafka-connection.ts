@@ -67,6 +67,7 @@ export class KafkaConnection implements ConnectionHandler {
   /** Called once on close, with the error that pending requests were rejected with. */
   onClosed: ((error: KafkaError) => void) | undefined;
 
+  readonly #id = Symbol('connection');
   readonly #socket: Connection;
   readonly #frames: FrameReader;
   readonly #queue = new Fifo<PendingRequest>();
@@ -282,7 +283,13 @@ export class KafkaConnection implements ConnectionHandler {
   #writeWithoutResponse(request: PendingRequest): void {
     this.#socket.write(this.#outgoing.splice(0), () => {
       if (this.#closeError !== undefined) request.reject(this.#closeError);
-      else request.resolve({ message: undefined, version: request.version, broker: this.broker });
+      else
+        request.resolve({
+          message: undefined,
+          version: request.version,
+          broker: this.broker,
+          connection: this.#id,
+        });
       this.#trace?.end(request, 0, undefined);
     });
   }
@@ -326,7 +333,7 @@ export class KafkaConnection implements ConnectionHandler {
     if (throttle !== undefined && throttle > 0) this.#throttle(throttle);
     if (this.versions !== undefined) this.#responseCount++;
     this.#trace?.end(request, frame.length, undefined);
-    if (!request.settled) request.resolve({ message, version, broker: this.broker });
+    if (!request.settled) request.resolve({ message, version, broker: this.broker, connection: this.#id });
     if (this.#queue.length > 0) this.#sendQueued();
   };
 

@@ -31,6 +31,7 @@ import type { OffsetResetMessage } from '../diagnostics/channels.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { ByteBudget } from './fetch/byte-budget.ts';
 import { PartitionBuffer, type ReadRecords, type RecordSerdes } from './fetch/partition-buffer.ts';
+import { type BatchMark, type LogHistory, type LogPosition, topicIdText } from './position/log-position.ts';
 import type { OwnedPartition } from './record-source.ts';
 import type { Renewal } from './renewal.ts';
 
@@ -52,7 +53,7 @@ export type PositionPhase =
       readonly outOfRangeOffset?: number;
       readonly end?: number;
     }
-  /** The position is being validated against the leader's log to detect log truncation (KIP-320). */
+  /** The position is being validated against the leader's log to detect log truncation. */
   | { readonly phase: 'validating' }
   | { readonly phase: 'ready' };
 
@@ -106,6 +107,14 @@ export class AssignedPartition {
   offsetEpoch = -1;
   /** Id of the topic that the position refers to. Undefined if unknown or unsupported by the brokers. */
   topicId: Uint8Array | undefined;
+  /** The batches by which a validation recognizes the log that was read. */
+  marks: readonly BatchMark[] = [];
+  /** The topic id of a stored position that has not been validated yet. */
+  storedTopicId: string | undefined;
+  /** The connection of the last fetch. Another connection can lead to a restored log, or to a standby. */
+  connection: symbol | undefined;
+  /** The number of validations that have completed. */
+  validations = 0;
   /** Leader epoch at the last position validation, or -1 if unknown. */
   leaderEpoch = -1;
   highWatermark = -1;
@@ -237,6 +246,9 @@ export class AssignedPartition {
    */
   startAt(offset: number, offsetEpoch: number, isCommitted: boolean): void {
     this.#invalidatePosition();
+    const isInHistory =
+      offset >= (this.marks[0]?.offset ?? Infinity) && offset <= this.marks.at(-1)!.nextOffset;
+    if (!isInHistory) this.#forgetHistory();
     this.fetchOffset = offset;
     this.offsetEpoch = offsetEpoch;
     this.offsetEpochAtStart = offsetEpoch;
@@ -249,6 +261,19 @@ export class AssignedPartition {
     this.emptyFetchesSince = undefined;
     this.retryAt = 0;
     this.preferredReplica = -1;
+  }
+
+  /** Moves to a stored position, which is validated when the first fetch returns. */
+  startAtStored({ offset, topicId, marks }: LogPosition, isCommitted: boolean): void {
+    this.startAt(offset, -1, isCommitted);
+    this.marks = marks;
+    this.storedTopicId = topicId;
+    this.connection = undefined;
+    this.state = { phase: 'ready' };
+  }
+
+  get history(): LogHistory {
+    return { topicId: this.storedTopicId ?? topicIdText(this.topicId), marks: this.marks };
   }
 
   /**
@@ -287,6 +312,7 @@ export class AssignedPartition {
    */
   resetTo(to: StartPoint | undefined, outOfRangeOffset?: number): void {
     this.#invalidatePosition();
+    this.#forgetHistory();
     this.fetchOffset = -1;
     this.buffer.reset(-1);
     // As in the Java client, nothing is committed until the new position is known.
@@ -437,6 +463,11 @@ export class AssignedPartition {
     );
   }
 
+  #forgetHistory(): void {
+    this.marks = [];
+    this.storedTopicId = undefined;
+  }
+
   #onDelivered(end: number): void {
     this.deliveredEnd = end;
     this.renewal?.cancel();
@@ -472,6 +503,14 @@ export class OwnedPosition implements OwnedPartition {
 
   get topicId(): Uint8Array | undefined {
     return this.assigned.topicId;
+  }
+
+  get history(): LogHistory {
+    return this.assigned.history;
+  }
+
+  get validations(): number {
+    return this.assigned.validations;
   }
 
   /** Whether this handle is still current. */

@@ -106,6 +106,7 @@ export class ConsumerCore {
         partition.resetTo(undefined, partition.fetchOffset);
         this.#offsetFetcher.wake();
       },
+      onValidationNeeded: () => this.#offsetFetcher.wake(),
       onFatalError: (error) => this.fail(error),
       hasWaitingReader: (partition) => this.source.hasWaitingReader(partition),
     });

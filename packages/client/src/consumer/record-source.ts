@@ -12,6 +12,7 @@
 
 import { KafkaError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, Headers, TopicPartition } from '../record.ts';
+import type { LogHistory, LogPosition } from './position/log-position.ts';
 
 /**
  * A handle to an assigned partition. It becomes invalid on revocation, seek, rewind, log truncation or topic
@@ -25,6 +26,10 @@ export interface OwnedPartition extends TopicPartition {
   readonly signal: AbortSignal;
   /** The id of the topic that is being read, if known. */
   readonly topicId?: Uint8Array | undefined;
+  /** Identifies the log that the records come from. Read it before `signal` is aborted. */
+  readonly history?: LogHistory;
+  /** Increases whenever the log may have changed, after the consumer has validated its own position. */
+  readonly validations?: number;
 }
 
 /** Consecutive records of one partition. */
@@ -95,6 +100,11 @@ export interface RecordSource<R = ConsumerRecord> {
   redeliver(partition: OwnedPartition): void;
   /** Seeks to `offset`. Discards buffered and polled records and aborts `partition.signal`. */
   rewind(partition: OwnedPartition, offset: number): void;
+  /**
+   * Seeks to a position that was stored with its history. If the log has lost records before that position,
+   * the consumer continues where the log diverges, and reports an offset reset.
+   */
+  seekToStored(partition: TopicPartition, position: LogPosition): void;
   /**
    * Adds a listener that runs before partitions are revoked. The listener must resolve once their records are
    * no longer being processed. `deadline` is aborted when the revocation times out. Returns a function that

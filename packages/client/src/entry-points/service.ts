@@ -4,12 +4,24 @@ export { CONNECT_ASSIGNOR, GROUP_STALLED_AFTER_MS, uuidToString } from '@moldau/
 export { EXTERNAL_OFFSETS_METADATA } from '../admin/groups/external-offsets.ts';
 export { acquireConnectionKey } from '../cluster/connection-keys.ts';
 export type { ScramOptions } from '../connection/sasl/scram.ts';
+export { hasMoved } from '../consumer/assigned-partition.ts';
 export type { CommonConsumerOptions } from '../consumer/consumer-options.ts';
 export { LazyHeaders, NO_HEADERS } from '../consumer/fetch/fetched-record.ts';
 export { AbortedTransactions } from '../consumer/fetch/partition-buffer.ts';
 export { createMembership, createOffsetStore } from '../consumer/group/group-membership.ts';
 export { isInHandler, runInHandlerScope, runOutsideHandlers } from '../consumer/handler-scope.ts';
 export type { GroupMetadata, Membership } from '../consumer/membership.ts';
+export {
+  checkPosition,
+  formatPosition,
+  joinMarks,
+  type LogHistory,
+  type LogPosition,
+  type LogReader,
+  parsePosition,
+  toCommitMetadata,
+} from '../consumer/position/log-position.ts';
+export { openLogReader } from '../consumer/position/log-reader.ts';
 export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
 export type { RawRecord } from '../consumer/record-source.ts';
 export {

@@ -4,6 +4,8 @@
 //     _moldau/clicks/0/00000000000000005000.json   { next: 9300, files: [...] }
 //                      ^ the `next` of the previous link
 //
+// A link also has the history of the log. After a rewind, `next` can decrease, so a name is a unique offset.
+//
 // A worker uploads its files as drafts, which readers do not see. The worker then creates the link, which
 // commits the drafts, and renames the drafts to their final paths. If the worker dies before the renames, the
 // partition's next owner completes them.
@@ -14,7 +16,7 @@
 // - A link that is read from the FileStore is untrusted, because anything that can write into the archive can
 //   forge one. A link is rejected if one of its paths could point outside the archive.
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure, RewindError } from '../connector.ts';
+import { ConnectorFailure, RewindError, uniqueOffset } from '../connector.ts';
 import type { FileStore } from './file-store.ts';
 
 /** An uploaded file and its final path. */
@@ -23,9 +25,15 @@ export interface Draft {
   readonly to: string;
 }
 
-interface Link {
+export interface ArchiveEnd {
   /** The offset after the last record in the archive. */
   readonly next: number;
+  /** These are absent from the links of older versions. See WriterStart. */
+  readonly generation?: number | undefined;
+  readonly history?: string | undefined;
+}
+
+interface Link extends ArchiveEnd {
   /**
    * The id that was passed to `add()`. A worker that retries uses it to distinguish its own link from another
    * worker's.
@@ -44,16 +52,15 @@ const PARENT = /(?:^|[/\\])\.\.(?:[/\\]|$)/;
 export class ArchiveChain {
   readonly #store: FileStore;
   readonly #directory: string;
-  #position = 0;
+  #end: ArchiveEnd = { next: 0 };
 
   constructor(store: FileStore, { topic, partition }: TopicPartition) {
     this.#store = store;
     this.#directory = `_moldau/${topic}/${partition}`;
   }
 
-  /** The offset after the last record in the archive, or 0 if the archive is empty. */
-  get position(): number {
-    return this.#position;
+  get end(): ArchiveEnd {
+    return this.#end;
   }
 
   /** Finds the newest link and completes its renames. */
@@ -66,28 +73,28 @@ export class ArchiveChain {
     // guaranteed to show the link's drafts.
     const names = await this.#store.list(this.#directory);
     await this.#rename(link, names);
-    this.#position = link.next;
+    this.#end = link;
     await this.#clean(names, newest);
   }
 
   /** Returns the draft path to which a file is uploaded. */
   draft(id: string, fileIndex: number): string {
-    return `${this.#directory}/${offsetName(this.#position)}-${id}-${fileIndex}`;
+    return `${this.#directory}/${linkName(this.#end)}-${id}-${fileIndex}`;
   }
 
   /**
-   * Commits uploaded drafts as the records up to `next`, and renames them. After a failure, call it again
+   * Commits uploaded drafts as the records up to `end`, and renames them. After a failure, call it again
    * with the same arguments.
    *
    * @throws RewindError if another worker has committed these offsets
    */
-  async add(id: string, next: number, files: readonly Draft[]): Promise<void> {
-    const name = `${offsetName(this.#position)}.json`;
+  async add(id: string, end: ArchiveEnd, files: readonly Draft[]): Promise<void> {
+    const name = `${linkName(this.#end)}.json`;
     const names = await this.#store.list(this.#directory);
     const newest = newestLink(names);
     if (newest !== undefined && newest > name)
       throw new RewindError('another worker has written later records');
-    const link: Link = { next, by: id, files };
+    const link: Link = { ...end, by: id, files };
     const missing = files.find((file) => !this.#isListed(file, names));
     if (newest !== name && missing !== undefined)
       throw new RewindError(`the draft ${missing.from} has disappeared`);
@@ -99,7 +106,7 @@ export class ArchiveChain {
     // it makes it durable.
     for (const { from, to } of files) await this.#store.move(from, to);
     await this.#clean(names, name);
-    this.#position = next;
+    this.#end = end;
   }
 
   async #read(name: string): Promise<Link> {
@@ -109,6 +116,8 @@ export class ArchiveChain {
       const link = JSON.parse(text) as Link;
       const isValid =
         Number.isSafeInteger(link.next) &&
+        Number.isSafeInteger(link.generation ?? 0) &&
+        typeof (link.history ?? '') === 'string' &&
         link.files.every(
           ({ from, to }) => from.startsWith(`${this.#directory}/`) && !PARENT.test(`${from}/${to}`),
         );
@@ -152,6 +161,6 @@ function newestLink(names: readonly string[]): string | undefined {
     .at(-1);
 }
 
-function offsetName(offset: number): string {
-  return String(offset).padStart(20, '0');
+function linkName({ next, generation }: ArchiveEnd): string {
+  return String(uniqueOffset({ offset: next, generation })).padStart(20, '0');
 }

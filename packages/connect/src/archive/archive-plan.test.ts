@@ -42,7 +42,7 @@ void test("Confluent's class names select Confluent's defaults", async () => {
   );
   const described = async (config: object): Promise<string> => {
     const { partitioner, fileName, getFormat, nulls, rotation } = await plan(config);
-    return `${partitioner(sample)}/${fileName(sample, 5, 9)}${getFormat(sample).extension} ${nulls} ${rotation.ageMs}`;
+    return `${partitioner(sample)}/${fileName(sample, 5n, 9n)}${getFormat(sample).extension} ${nulls} ${rotation.ageMs}`;
   };
   const typed = { 'value.converter.schemas.enable': true };
   assert.equal(await described(S3), 'partition=0/clicks+0+0000000005.json fail Infinity');

@@ -217,7 +217,7 @@ function createPartitioner(config: ArchiveConfig, zone: TimeZone, extract: Times
  * conventions of Confluent's S3 sink, which uses only the first.
  */
 function createFileName(config: ArchiveConfig): ArchivePlan['fileName'] {
-  const pad = (offset: number): string =>
+  const pad = (offset: bigint): string =>
     String(offset).padStart(config['filename.offset.zero.pad.width'], '0');
   const includesLastOffset = config['file.conventions'] !== 'confluent-s3';
   return ({ topic, partition }, first, last) =>

@@ -13,7 +13,14 @@
 import type { TopicPartition } from '@moldau/client';
 import { type Clock, type Disk, DiskError } from '@moldau/runtime';
 import { DataError, describeValue } from '@moldau/schemas/data/data-error';
-import { type PartitionWriter, type RejectRecord, RewindError, type SinkRecord } from '../connector.ts';
+import {
+  type PartitionWriter,
+  type RejectRecord,
+  RewindError,
+  type SinkRecord,
+  uniqueOffset,
+  type WriterStart,
+} from '../connector.ts';
 import { ArchiveChain, type Draft } from './archive-chain.ts';
 import type { FileFormat } from './file-format.ts';
 import { classify, type FileStore, IncompleteFile, rethrowClassified } from './file-store.ts';
@@ -57,8 +64,8 @@ export interface ArchiveOptions {
   /** Returns a globally unique id. */
   readonly newId: () => string;
   readonly partitioner: Partitioner;
-  /** Returns a file name without its extension, from the offsets of the file's first and last record. */
-  readonly fileName: (partition: TopicPartition, first: number, last: number) => string;
+  /** Returns a file name without its extension, from the unique offsets of its first and last record. */
+  readonly fileName: (partition: TopicPartition, first: bigint, last: bigint) => string;
   readonly rotation: Rotation;
   /** Returns how much heap this writer is allowed to use, in bytes. */
   readonly memoryLimit: () => number;
@@ -108,6 +115,8 @@ export class ArchiveWriter implements PartitionWriter {
   #next = 0;
   /** Records before this offset are in the archive, or were rejected or ignored. */
   #durableOffset = 0;
+  #position = 0;
+  #start: WriterStart | undefined;
   #failure: { readonly error: unknown } | undefined;
 
   constructor(options: ArchiveOptions, partition: TopicPartition) {
@@ -118,12 +127,21 @@ export class ArchiveWriter implements PartitionWriter {
 
   async open(): Promise<this> {
     await this.#chain.open();
-    this.#next = this.#durableOffset = this.#chain.position;
+    this.#next = this.#durableOffset = this.#position = this.#chain.end.next;
     return this;
   }
 
   get position(): number {
-    return this.#chain.position;
+    return this.#position;
+  }
+
+  get history(): string | undefined {
+    return this.#chain.end.history;
+  }
+
+  start(start: WriterStart): void {
+    this.#start = start;
+    this.#next = this.#durableOffset = this.#position = start.position;
   }
 
   put(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<void> {
@@ -161,7 +179,7 @@ export class ArchiveWriter implements PartitionWriter {
     });
     for (let sealed; (sealed = this.#sealed[0]) !== undefined; this.#sealed.shift()) {
       await this.#publish(sealed).catch(rethrowClassified);
-      this.#durableOffset = sealed.next;
+      this.#durableOffset = this.#position = sealed.next;
       await this.#removeStaged(sealed.files);
     }
     if (this.#records === 0) this.#durableOffset = this.#next;
@@ -228,7 +246,9 @@ export class ArchiveWriter implements PartitionWriter {
     first,
     last,
   }: Pick<StagedFile, 'directory' | 'format' | 'first' | 'last'>): string {
-    return `${directory}/${this.#options.fileName(this.#partition, first, last)}${format.extension}`;
+    const unique = (offset: number): bigint => uniqueOffset({ offset, generation: this.#start?.generation });
+    const name = this.#options.fileName(this.#partition, unique(first), unique(last));
+    return `${directory}/${name}${format.extension}`;
   }
 
   async #write(mode: 'ready' | 'all'): Promise<void> {
@@ -266,7 +286,11 @@ export class ArchiveWriter implements PartitionWriter {
       });
       drafts.push({ from, to: this.#path(file) });
     }
-    await this.#chain.add(id, next, drafts);
+    await this.#chain.add(
+      id,
+      { next, generation: this.#start?.generation, history: this.#start?.history() },
+      drafts,
+    );
   }
 
   /** Removes staged files. A file that cannot be removed now is removed later with the staging directory. */

@@ -14,6 +14,7 @@ import { sinkRecord } from '../../test-support/open-sink.ts';
 import { RewindError } from '../connector.ts';
 import { BucketStore } from '../connectors/s3.ts';
 import type { DeadLetters } from '../sink/dead-letters.ts';
+import { DestinationHistory } from '../sink/destination-history.ts';
 import { PartitionPipeline } from '../sink/partition-pipeline.ts';
 import { Archive } from './archive.ts';
 import { avro } from './avro-format.ts';
@@ -163,7 +164,10 @@ class Scenario {
     return new PartitionPipeline({
       partition,
       startOffset,
-      open: (signal) => archive.openPartition(partition, signal),
+      open: async (signal) => ({
+        writer: await archive.openPartition(partition, signal),
+        history: await DestinationHistory.check({ position: 0 }, undefined as never),
+      }),
       deadLetters: { canSkip: true } as DeadLetters,
       retryOptions: {
         clock,

@@ -1,7 +1,7 @@
 // Tests the `files` sink against a real broker. It must store each record once and in order across worker
 // restarts.
 import assert from 'node:assert/strict';
-import { globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -10,6 +10,7 @@ import { startBroker, type TestBroker } from '@moldau/testing';
 import { parquetReadObjects } from 'hyparquet';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { openSink } from '../../test-support/open-sink.ts';
+import { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from '../../test-support/rewound-log.ts';
 import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<{ n: number }>() });
@@ -85,22 +86,33 @@ void test("resumes after the archive's last record even if the group has no comm
   );
 });
 
-void test('fails if the topic was deleted and recreated, instead of skipping the new records', async (t) => {
+void test('continues in the same directory after the log was rewound or recreated', async (t) => {
+  const directory = createTempDirectory(t);
+  await deliverAcrossRewinds({ 'connector.class': 'files', directory });
+  assert.deepEqual(read(directory), {
+    numbers: DELIVERED_ACROSS_REWINDS.map(([n]) => n),
+    names: [
+      'clicks/clicks+0+0000000000+0000000003.jsonl',
+      'clicks/clicks+0+1000000000000002+1000000000000004.jsonl',
+      'clicks/clicks+0+2000000000000000+2000000000000001.jsonl',
+    ],
+  });
+});
+
+void test('continues after the commit file of an older version, which has no history', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const directory = createTempDirectory(t);
-  await send(broker, 0, 20);
-  const first = await archive(broker, directory);
-  await waitUntil(() => first.status[0]!.records === 20);
-  await first.close();
-  await using another = await startBroker({ topics: { clicks: 1 } });
-  await send(another, 0, 5);
-  const second = await archive(another, directory);
-  await second.ended();
-  assert.match(
-    second.status[0]!.lastError!,
-    /has clicks-0 up to offset 20, but the partition ends at offset 5. The topic was probably deleted and recreated/,
-  );
-  await second.close();
+  mkdirSync(join(directory, '_moldau/clicks/0'), { recursive: true });
+  const link = JSON.stringify({ next: 3, by: 'old', files: [] });
+  writeFileSync(join(directory, '_moldau/clicks/0/00000000000000000000.json'), link);
+  await send(broker, 0, 5);
+  const running = await archive(broker, directory);
+  await waitUntil(() => running.status[0]!.records === 5);
+  await running.close();
+  assert.deepEqual(read(directory), {
+    numbers: [3, 4],
+    names: ['clicks/clicks+0+0000000003+0000000004.jsonl'],
+  });
 });
 
 void test('a number that Parquet cannot hold rejects one record, not the whole file', async (t) => {

@@ -12,6 +12,7 @@ import { testBucket, waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import { runConnectors } from '../run-connectors.ts';
 import { writeAndFlush, openSink, sinkRecord } from '../../test-support/open-sink.ts';
+import { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from '../../test-support/rewound-log.ts';
 
 const testStore = await testBucket('sink');
 const staging = mkdtempSync(join(tmpdir(), 'moldau-s3-'));
@@ -69,6 +70,33 @@ void test(
     ]);
     assert.match(Buffer.from(await store.get(keys[1]!)).toString(), /^"other 0"\n[^]*"other 6"\n$/);
     store.close();
+  },
+);
+
+void test(
+  'continues in the same bucket after the log was rewound',
+  { skip: testStore.missing },
+  async (t) => {
+    const { bucket, endpoint, credentials } = testStore.options;
+    const [, name, prefix] = /^s3:\/\/([^/]+)\/(.*)$/.exec(bucket)!;
+    await deliverAcrossRewinds({
+      'connector.class': 's3',
+      's3.bucket.name': name,
+      'topics.dir': `${prefix}/rewound`,
+      'store.url': endpoint,
+      'aws.access.key.id': credentials!.accessKeyId,
+      'aws.secret.access.key': credentials!.secretAccessKey,
+      'staging.dir': staging,
+    });
+    const store = await openBucket({
+      ...testStore.options,
+      clock: new NodeClock(),
+      random: new NodeRandom(),
+    });
+    t.after(() => store.close());
+    const files = await Promise.all((await store.list('rewound/clicks/')).map(({ key }) => store.get(key)));
+    const expected = DELIVERED_ACROSS_REWINDS.map(([n]) => `{"n":${n}}\n`);
+    assert.equal(Buffer.concat(files).toString(), expected.join(''));
   },
 );
 

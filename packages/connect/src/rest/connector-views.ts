@@ -96,6 +96,13 @@ export class ConnectorViews {
   }
 }
 
-function stateView({ state, worker_id, trace, condition }: StoredState): object {
-  return { state, worker_id, version: KAFKA_VERSION, ...(trace === null ? {} : { trace }), condition };
+function stateView({ state, worker_id, trace, condition, warning }: StoredState): object {
+  return {
+    state,
+    worker_id,
+    version: KAFKA_VERSION,
+    ...(trace === null ? {} : { trace }),
+    condition,
+    warning,
+  };
 }

@@ -2,35 +2,51 @@
 // one buffering writer per partition). The runtime then needs only one code path for all sinks.
 
 import type { TopicPartition } from '@moldau/client';
-import type {
-  BufferingSinkWriter,
-  PartitionWriter,
-  SinkWriter,
-  RejectRecord,
-  SinkRecord,
+import {
+  type BufferingSinkWriter,
+  type PartitionWriter,
+  type RejectRecord,
+  type SinkRecord,
+  type SinkWriter,
+  uniqueOffset,
+  type WriterStart,
 } from '../connector.ts';
 import { bisectBatch } from './bisect-batch.ts';
 
 export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): BufferingSinkWriter {
   if ('openPartition' in writer) return writer;
   return {
-    openPartition: (_partition: TopicPartition, signal: AbortSignal) =>
-      Promise.resolve(new DirectWriter(writer, signal)),
+    openPartition: async (partition, signal) =>
+      new DirectWriter(writer, partition, await writer.histories?.read(partition, signal), signal),
     close: () => writer.close?.(),
   };
 }
 
 class DirectWriter implements PartitionWriter {
   readonly position = 0;
+  history: string | undefined;
   readonly #writer: SinkWriter;
+  readonly #partition: TopicPartition;
   readonly #signal: AbortSignal;
+  #start: WriterStart | undefined;
   #records: readonly SinkRecord[] = [];
   #next = 0;
   #reject: RejectRecord = () => {};
 
-  constructor(writer: SinkWriter, signal: AbortSignal) {
+  constructor(
+    writer: SinkWriter,
+    partition: TopicPartition,
+    history: string | undefined,
+    signal: AbortSignal,
+  ) {
     this.#writer = writer;
+    this.#partition = partition;
+    this.history = history;
     this.#signal = signal;
+  }
+
+  start(start: WriterStart): void {
+    this.#start = start;
   }
 
   put(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<void> {
@@ -42,6 +58,7 @@ class DirectWriter implements PartitionWriter {
 
   async flush(): Promise<number> {
     if (this.#records.length > 0) {
+      await this.#storeHistory();
       // Rejections are reported only after a successful attempt. Otherwise a retry would report them twice.
       const rejected = new Map<SinkRecord, unknown>();
       const attempt = async (records: readonly SinkRecord[]): Promise<void> => {
@@ -55,6 +72,17 @@ class DirectWriter implements PartitionWriter {
       this.#records = [];
     }
     return this.#next;
+  }
+
+  /** The history is stored first, so that it covers every record that the destination can have. */
+  async #storeHistory(): Promise<void> {
+    const { histories } = this.#writer;
+    if (histories === undefined || this.#start === undefined) return;
+    const text = this.#start.history();
+    if (text === this.history) return;
+    const version = uniqueOffset({ generation: this.#start.generation, offset: this.#next });
+    await histories.write(this.#partition, { text, version }, this.#signal);
+    this.history = text;
   }
 
   discard(): Promise<void> {

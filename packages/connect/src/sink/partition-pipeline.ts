@@ -10,8 +10,10 @@
 //   record was skipped and its dead letter, if any, is stored.
 // - After an operation has failed permanently, the writer is never used again. Its buffers might be partly
 //   consumed, so flushing it could publish incomplete data.
+// - A record is skipped as already stored only if the destination's history matches the record's log.
 
 import type { OwnedPartition } from '@moldau/client';
+import type { LogHistory, LogPosition } from '@moldau/client/service';
 import { Mutex } from '@moldau/primitives';
 import {
   type PartitionWriter,
@@ -21,15 +23,21 @@ import {
   type SinkRecord,
 } from '../connector.ts';
 import type { DeadLetters, RejectedRecord } from './dead-letters.ts';
+import type { DestinationHistory } from './destination-history.ts';
 import { type RetryOptions, retry } from './retry.ts';
 
 export interface PartitionPipelineOptions {
   readonly partition: OwnedPartition;
   /** Offset of the first record that was read from the partition. */
   readonly startOffset: number;
-  readonly open: (signal: AbortSignal) => Promise<PartitionWriter>;
+  readonly open: (signal: AbortSignal) => Promise<OpenedWriter>;
   readonly retryOptions: RetryOptions;
   readonly deadLetters: DeadLetters;
+}
+
+export interface OpenedWriter {
+  readonly writer: PartitionWriter;
+  readonly history: DestinationHistory;
 }
 
 export interface ConvertedBatch {
@@ -47,7 +55,12 @@ export class PartitionPipeline {
   readonly #retryOptions: RetryOptions;
   readonly #abortController = new AbortController();
   readonly #signal: AbortSignal;
-  #writer: PartitionWriter | undefined;
+  #opened: OpenedWriter | undefined;
+  /** The history of the log when the last batch was read. */
+  #read: LogHistory = { topicId: undefined, marks: [] };
+  #readOffset: number;
+  /** The consumer's validations before the destination's history was checked. */
+  readonly #validations: number | undefined;
   readonly #operations = new Mutex();
   /** Number of operations that are running or queued. */
   #pending = 0;
@@ -59,7 +72,9 @@ export class PartitionPipeline {
   constructor(options: PartitionPipelineOptions) {
     this.partition = options.partition;
     this.durable = options.startOffset;
+    this.#readOffset = options.startOffset;
     this.#options = options;
+    this.#validations = options.partition.validations;
     this.#signal = AbortSignal.any([this.#abortController.signal, options.partition.signal]);
     this.#retryOptions = {
       ...options.retryOptions,
@@ -79,6 +94,11 @@ export class PartitionPipeline {
     return this.#signal.aborted;
   }
 
+  /** The durable offset, with the history of its log. */
+  get position(): LogPosition {
+    return { ...this.#read, offset: this.durable };
+  }
+
   /**
    * Delivers one batch. The first call opens the writer.
    *
@@ -91,8 +111,16 @@ export class PartitionPipeline {
     convert: (from: number) => Promise<ConvertedBatch>,
     raw: (record: SinkRecord) => RejectedRecord['record'],
   ): Promise<void> {
+    const { history: read = this.#read, validations } = this.partition;
     const fatal = await this.#withWriter(async () => {
-      const writer = (this.#writer ??= await this.#retry(() => this.#options.open(this.#signal)));
+      const { writer, history } = (this.#opened ??= await this.#retry(() =>
+        this.#options.open(this.#signal),
+      ));
+      // The consumer validates only what it has read, and the destination can be ahead of that.
+      if (validations !== this.#validations && this.#readOffset < history.checkedOffset)
+        throw new RewindError('The log can have changed since the destination was checked.');
+      this.#read = read;
+      this.#readOffset = next;
       const { records, rejected } = await this.#retry(() => convert(writer.position));
       // If a record that failed conversion must fail the task, the records before it are still delivered and
       // committed. An operator can then skip exactly that record.
@@ -103,8 +131,9 @@ export class PartitionPipeline {
       const reject: RejectRecord = (record, reason) =>
         void this.#rejected.push({ record: raw(record), reason, stage: 'TASK_PUT' });
       const accepted = firstFatal === undefined ? records : records.filter(({ offset }) => offset < end);
+      history.advance(end, read);
       try {
-        await writer.put(accepted, end, reject, () => this.#flushDeadLetters());
+        await writer.put(history.withGenerations(accepted), end, reject, () => this.#flushDeadLetters());
       } catch (error) {
         // The writer might already hold a part of the batch, so the retry needs a new writer. A RewindError
         // discards the writer and reads the partition again.
@@ -123,7 +152,7 @@ export class PartitionPipeline {
    * operation runs, because that operation flushes too.
    */
   async tick(): Promise<void> {
-    const writer = this.#writer;
+    const writer = this.#opened?.writer;
     if (this.#pending > 0 || writer === undefined || this.isClosed) return;
     await this.#withWriter(async () => this.#advanceDurable(await this.#retry(() => writer.flush(false))));
   }
@@ -138,7 +167,7 @@ export class PartitionPipeline {
     if (this.#retrying) this.#abortController.abort(new Error('the partition is being revoked'));
     if (this.#failure !== undefined) return;
     const flush = this.#withWriter(async () => {
-      if (this.#writer !== undefined) await this.#advanceDurable(await this.#writer.flush(true));
+      if (this.#opened !== undefined) await this.#advanceDurable(await this.#opened.writer.flush(true));
     });
     await Promise.race([flush, whenAborted(deadline)]);
   }
@@ -148,15 +177,16 @@ export class PartitionPipeline {
     if (!this.#abortController.signal.aborted)
       this.#abortController.abort(new Error('the partition was revoked'));
     await this.#enqueue(async () => {
-      const writer = this.#writer;
-      this.#writer = undefined;
+      const writer = this.#opened?.writer;
+      this.#opened = undefined;
       await writer?.discard();
     }).catch(() => {});
   }
 
   async #advanceDurable(durable: number): Promise<void> {
     await this.#flushDeadLetters();
-    if (durable > this.durable) this.durable = durable;
+    // The destination can be ahead, but a commit needs the history of the log up to its offset.
+    this.durable = Math.max(this.durable, Math.min(durable, this.#readOffset));
   }
 
   async #flushDeadLetters(): Promise<void> {

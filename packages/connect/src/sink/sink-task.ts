@@ -18,17 +18,16 @@ import {
   type Consumer,
   type FetchedRecords,
   type Kafka,
-  KafkaError,
   type OwnedPartition,
   type TopicPartition,
 } from '@moldau/client';
-import { EXTERNAL_OFFSETS_METADATA } from '@moldau/client/service';
+import type { OffsetResetMessage as OffsetReset } from '@moldau/client/diagnostics';
+import { EXTERNAL_OFFSETS_METADATA, hasMoved, toCommitMetadata } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import {
   ConnectorFailure,
   type BufferingSinkWriter,
-  type PartitionWriter,
   RewindError,
   RetriableError,
   type SinkRecord,
@@ -37,7 +36,8 @@ import {
 import type { Conversion } from '../conversion.ts';
 import { DeadLetters, type DeadLettersOptions, type RejectedRecord } from './dead-letters.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
-import { Backoff, isRetriableKafkaError, errorMessage, type RetryOptions } from './retry.ts';
+import { Backoff, errorMessage, retry, type RetryOptions } from './retry.ts';
+import { RewoundLogs } from './rewound-logs.ts';
 import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
 import { type SinkConfig, sinkGroupId } from './sink-config.ts';
 import type { ConnectorLogger } from '../connector-log.ts';
@@ -87,6 +87,8 @@ interface Rewind {
 }
 
 const TICK_MS = 1000;
+/** A broker stores a commit as one batch, which must stay below message.max.bytes. */
+const MAX_COMMIT_PARTITIONS = 1000;
 /** The lowest value of offsets.retention.minutes. */
 const MIN_RETENTION_MS = 60_000;
 /** Interval at which a persistent error is logged again. */
@@ -102,6 +104,7 @@ export class SinkTask {
   readonly #consumer: RawConsumer;
   readonly #pipelines = new Map<string, PartitionPipeline>();
   readonly #deadLetters: DeadLetters;
+  readonly #rewoundLogs: RewoundLogs;
   readonly #abortController = new AbortController();
   readonly #inFlight = new Set<Promise<void>>();
   #failure: unknown;
@@ -124,11 +127,8 @@ export class SinkTask {
   #isCommitting = false;
   /** The start and the last error of a series of periodic commits of which none has succeeded. */
   #failingCommits: { readonly since: number; error?: string } | undefined;
-  /**
-   * The partitions that have delivered a batch to this task, or whose start position it has committed. The
-   * position of any other partition is not ahead of the destination.
-   */
-  readonly #started = new Set<string>();
+  /** The partitions that were reset, and have neither delivered a batch nor committed their start since. */
+  readonly #unstarted = new Set<string>();
   readonly #createdAt: number;
   #hasRestored = false;
   /** Whether the task has restored an offset, and has not yet ruled out a reset. */
@@ -138,6 +138,7 @@ export class SinkTask {
   constructor(options: SinkTaskOptions) {
     const { kafka, config, name, task, logger, sessionTimeout = 10_000 } = options;
     this.#options = options;
+    this.#rewoundLogs = new RewoundLogs(options);
     this.#createdAt = kafka.cluster.clock.now();
     const pattern = config['topics.regex'];
     const topics: readonly (string | RegExp)[] =
@@ -153,20 +154,7 @@ export class SinkTask {
       // Use the classic protocol, because with KIP-848 only the broker can set the session timeout.
       protocol: 'classic',
       onRebalance: { assigned: options.backup.onAssigned },
-      onOffsetReset: ({ topic, partition, offset, reason, message }) => {
-        if (reason === 'no-committed-offset' && this.#restore({ topic, partition })) return;
-        const fields = { topic, partition, offset, reason: message };
-        if (reason === 'no-committed-offset' && options.topicsWithLostOffsets?.has(topic) !== true)
-          logger.info(
-            { event: 'sink.no_committed_offset', ...fields },
-            'no committed offset, using auto.offset.reset',
-          );
-        else
-          logger.warn(
-            { event: 'sink.offset_reset', ...fields },
-            'offset reset, records are skipped or repeated',
-          );
-      },
+      onOffsetReset: (reset) => this.#onOffsetReset(reset),
     });
     this.#deadLetters = new DeadLetters({
       name,
@@ -188,6 +176,11 @@ export class SinkTask {
   get lastError(): string | undefined {
     const rewind = this.#rewinds.values().find(({ error }) => error !== undefined);
     return this.#errors.values().next().value ?? rewind?.error;
+  }
+
+  /** Describes each partition whose log was found to be rewound. */
+  get logRewinds(): readonly string[] {
+    return this.#rewoundLogs.descriptions;
   }
 
   /** Why the task is waiting for Kafka, if it is. */
@@ -259,7 +252,7 @@ export class SinkTask {
       }
       if (batch === undefined) return;
       source.hold(batch.partition);
-      this.#started.add(partitionKey(batch.partition));
+      this.#unstarted.delete(partitionKey(batch.partition));
       const work = this.#deliver(batch)
         .catch((error: unknown) => this.#fail(error))
         .finally(() => {
@@ -350,7 +343,7 @@ export class SinkTask {
     const pipeline = new PartitionPipeline({
       partition,
       startOffset,
-      open: (signal) => this.#open({ topic, partition: number }, signal),
+      open: (signal) => this.#rewoundLogs.open({ topic, partition: number }, signal),
       retryOptions: this.#retryOptions(name),
       deadLetters: this.#deadLetters,
     });
@@ -359,21 +352,53 @@ export class SinkTask {
     return pipeline;
   }
 
-  async #open(partition: TopicPartition, signal: AbortSignal): Promise<PartitionWriter> {
-    const writer = await this.#options.writer.openPartition(partition, signal);
-    if (writer.position === 0) return writer;
-    const [end] = await this.#consumer.endOffsets([partition], { signal }).catch((error: unknown) => {
-      throw isRetriableKafkaError(error) ? new RetriableError(errorMessage(error), { cause: error }) : error;
-    });
-    // If the destination's offset is beyond the partition's end offset, fail the task. Otherwise new records
-    // would be skipped as duplicates.
-    if (end !== undefined && end.offset < writer.position)
-      throw new ConnectorFailure(
-        `The destination has ${partition.topic}-${partition.partition} up to offset ${writer.position}, ` +
-          `but the partition ends at offset ${end.offset}. The topic was probably deleted and recreated. ` +
-          'Configure another destination.',
+  #onOffsetReset({ topic, partition: index, offset, previousOffset, reason, message }: OffsetReset): void {
+    const { logger, config, topicsWithLostOffsets } = this.#options;
+    const partition = { topic, partition: index };
+    const pipeline = this.#pipelines.get(partitionKey(partition));
+    const wasReading = pipeline !== undefined && hasMoved(pipeline.partition);
+    if (reason === 'topic-recreated' && wasReading && pipeline.position.marks.length > 0) {
+      // After a failback, the topic has another id but the same records.
+      this.#pipelines.delete(partitionKey(partition));
+      void pipeline.discard();
+      return this.#consumer.source.seekToStored(partition, pipeline.position);
+    }
+    if (reason === 'log-truncated') {
+      this.#rewoundLogs.report(partition, { offset, previousOffset: previousOffset ?? offset });
+      // The writer's buffered records are discarded.
+      if (wasReading && pipeline.durable < offset) this.#consumer.seek(partition, pipeline.durable);
+      return;
+    }
+    this.#unstarted.add(partitionKey(partition));
+    if (reason === 'no-committed-offset' && this.#restore(partition)) return;
+    const fields = { ...partition, offset, reason: message };
+    if (reason === 'no-committed-offset' && topicsWithLostOffsets?.has(topic) !== true)
+      logger.info(
+        { event: 'sink.no_committed_offset', ...fields },
+        'no committed offset, using auto.offset.reset',
       );
-    return writer;
+    else
+      logger.warn({ event: 'sink.offset_reset', ...fields }, 'offset reset, records are skipped or repeated');
+    if (config['auto.offset.reset'] === 'latest')
+      this.#continueAtRewind(partition).catch((error: unknown) => {
+        if (!this.#abortController.signal.aborted) this.#fail(error);
+      });
+  }
+
+  /** Keeps `auto.offset.reset=latest` from skipping the records that follow a rewind of the log. */
+  async #continueAtRewind(partition: TopicPartition): Promise<void> {
+    const name = partitionKey(partition);
+    const done = new AbortController();
+    const signal = AbortSignal.any([done.signal, this.#abortController.signal]);
+    this.#consumer.pause([partition]);
+    const { writer, history } = await retry(this.#retryOptions(name), signal, () =>
+      this.#rewoundLogs.open(partition, signal),
+    );
+    await writer.discard();
+    done.abort();
+    if (!this.#consumer.paused.some((paused) => partitionKey(paused) === name)) return;
+    if (history.rewind !== undefined) this.#consumer.seek(partition, history.rewind.offset);
+    this.#consumer.resume([partition]);
   }
 
   #retryOptions(partition: string): RetryOptions {
@@ -424,11 +449,8 @@ export class SinkTask {
    */
   #forgetStaleErrors(): void {
     for (const [name, { partition }] of this.#pipelines) {
-      const { aborted, reason } = partition.signal;
-      if (!aborted) continue;
-      this.#errors.delete(name);
-      const hasMoved = reason instanceof KafkaError && reason.code === 'POSITION_MOVED';
-      if (!hasMoved) this.#rewinds.delete(name);
+      if (partition.signal.aborted) this.#errors.delete(name);
+      if (partition.signal.aborted && !hasMoved(partition)) this.#rewinds.delete(name);
     }
   }
 
@@ -513,24 +535,25 @@ export class SinkTask {
     const advanced = pipelines.filter(
       ({ partition, durable, committed }) => !partition.signal.aborted && durable > committed,
     );
-    const durable = advanced.map(({ partition: { topic, partition }, durable: offset }) => ({
+    const prefix = this.#options.storesOffsets === true ? EXTERNAL_OFFSETS_METADATA : '';
+    const durable = advanced.map(({ partition: { topic, partition }, position }) => ({
       topic,
       partition,
-      offset,
+      offset: position.offset,
+      metadata: `${prefix} ${toCommitMetadata(position)}`.trimStart(),
     }));
     const starts = this.#uncommittedStarts();
     if (durable.length + starts.length === 0) return;
-    const metadata = this.#options.storesOffsets === true ? EXTERNAL_OFFSETS_METADATA : '';
-    const offsets = [...durable, ...starts].map((offset) => ({ ...offset, metadata }));
-    await this.#consumer.commit(offsets, signal === undefined ? {} : { signal });
+    const offsets = [...durable, ...starts.map((start) => ({ ...start, metadata: prefix }))];
+    for (let index = 0; index < offsets.length; index += MAX_COMMIT_PARTITIONS)
+      await this.#consumer.commit(offsets.slice(index, index + MAX_COMMIT_PARTITIONS), signal && { signal });
     this.#options.backup.onCommit();
     advanced.forEach((pipeline, index) => (pipeline.committed = durable[index]!.offset));
-    for (const start of starts) this.#started.add(partitionKey(start));
+    for (const start of starts) this.#unstarted.delete(partitionKey(start));
   }
 
   /** Moves a partition that has no committed offset to its expired one. Returns false if there is none. */
   #restore(partition: TopicPartition): boolean {
-    this.#started.delete(partitionKey(partition));
     // Expired offsets were restored before the task started, so an operator has deleted this one.
     if (this.#options.kafka.cluster.clock.now() - this.#createdAt < MIN_RETENTION_MS) return false;
     const offset = this.#options.backup.expiredOffset(partition);
@@ -551,10 +574,11 @@ export class SinkTask {
 
   #uncommittedStarts(): readonly (TopicPartition & { readonly offset: number })[] {
     if (!this.#commitsStarts) return [];
+    const paused = new Set(this.#consumer.paused.map(partitionKey));
     return this.#consumer.assignment.flatMap((partition) => {
-      const offset = this.#started.has(partitionKey(partition))
-        ? undefined
-        : this.#consumer.position(partition);
+      const name = partitionKey(partition);
+      const offset =
+        this.#unstarted.has(name) && !paused.has(name) ? this.#consumer.position(partition) : undefined;
       return offset === undefined ? [] : { ...partition, offset };
     });
   }

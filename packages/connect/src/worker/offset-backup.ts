@@ -14,7 +14,7 @@
 // - A restore commits as a member of the group. A reset needs an empty group, so it fences a late restore.
 
 import { type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
-import { createOffsetStore, uuidToString } from '@moldau/client/service';
+import { createOffsetStore, EXTERNAL_OFFSETS_METADATA, uuidToString } from '@moldau/client/service';
 import { Mutex, sleep } from '@moldau/primitives';
 import { isObject } from '@moldau/schemas/data/json';
 import { type ConnectorLogEvent, type ConnectorLogger, createConnectorLogger } from '../connector-log.ts';
@@ -302,7 +302,8 @@ export class OffsetBackup {
       topic,
       partition,
       offset,
-      metadata,
+      // The positions of all partitions would not fit in one record.
+      metadata: metadata.startsWith(EXTERNAL_OFFSETS_METADATA) ? EXTERNAL_OFFSETS_METADATA : '',
     }));
   }
 

@@ -25,6 +25,8 @@ export interface StoredState {
   readonly trace: string | null;
   /** Moldau only. Kafka Connect's workers ignore it. */
   readonly condition?: TaskCondition | undefined;
+  /** Moldau only. See ConnectorStatus.warning. */
+  readonly warning?: string | undefined;
   /** The worker's address, as host:port. */
   readonly worker_id: string;
   /** The group generation. Moldau does not use it, but Kafka Connect's workers require a number. */

@@ -402,8 +402,16 @@ export class ConnectWorker {
         this.#reportStatus(topicRecord(topic, connector, number, this.clock.now()));
   }
 
-  #liveState({ state, lastError, condition }: WorkerTask): StoredState {
-    return { state, trace: lastError ?? null, worker_id: this.options.worker, generation: 0, condition };
+  #liveState({ state, lastError, condition, status }: WorkerTask): StoredState {
+    const { worker } = this.options;
+    return {
+      state,
+      trace: lastError ?? null,
+      worker_id: worker,
+      generation: 0,
+      condition,
+      warning: status?.warning,
+    };
   }
 
   #stateRecord({ connector, task }: TaskSpec, state: State): TopicEntry {

@@ -1,5 +1,7 @@
 // `npm run suite -- pipeline`: streams clicks into a search engine, HDFS, a bucket and a database, and kills
 // each component once. See README.md.
+import assert from 'node:assert/strict';
+import { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from '@moldau/connect/test-support';
 import { startBrokerUnderTest } from '../../../harness/broker-under-test.ts';
 import { KillableService } from '../../../harness/killable-service.ts';
 import { flag } from '../../../harness/flags.ts';
@@ -10,9 +12,10 @@ import { TARGETS } from './targets.ts';
 const suite = new Suite('pipeline', {
   clicks: flag.integer('the number of clicks', 200_000),
   foreign: flag.boolean('writes Avro and Parquet, and reads them back with Python'),
+  rewinds: flag.boolean('rewinds and recreates a short log, instead of killing the components'),
   targets: flag.choices('the destinations', Object.keys(TARGETS)),
 });
-const { clicks, foreign, targets } = suite.flags;
+const { clicks, foreign, rewinds, targets } = suite.flags;
 
 /**
  * A short session timeout, so that a killed worker's partitions are reassigned quickly. Kafka's default
@@ -37,4 +40,30 @@ async function run(): Promise<{ violations: readonly string[] }> {
   return { violations: await runPipeline({ broker, services, clicks, binaryFormats: foreign, print }) };
 }
 
-await suite.run(() => suite.test(`clicks reach ${targets.join(', ')}`, run));
+async function runRewinds(name: string): Promise<void> {
+  const target = TARGETS[name]!;
+  const service = await KillableService.start(target.service);
+  try {
+    await deliverAcrossRewinds(target.config(service.port, suite.scratchDirectory()));
+    const stored = await target.read(service.port);
+    const numbers =
+      'numbers' in stored
+        ? stored.numbers
+        : Buffer.concat([...stored.files.values()])
+            .toString()
+            .match(/\d+/g)!
+            .map(Number);
+    assert.deepEqual(
+      numbers,
+      DELIVERED_ACROSS_REWINDS.map(([n]) => n),
+    );
+  } finally {
+    await service.stop();
+  }
+}
+
+await suite.run(async () => {
+  if (!rewinds) await suite.test(`clicks reach ${targets.join(', ')}`, run);
+  else
+    for (const name of targets) await suite.test(`${name} continues after rewinds`, () => runRewinds(name));
+});

@@ -87,7 +87,8 @@ export async function seekGroup(
   }
   const steps = await planSeek(context, partitions, target, committed, call);
   const isExternal = ({ topic, partition }: TopicPartition): boolean =>
-    committed.get(partitionKey({ topic, partition }))?.metadata === EXTERNAL_OFFSETS_METADATA;
+    committed.get(partitionKey({ topic, partition }))?.metadata?.startsWith(EXTERNAL_OFFSETS_METADATA) ===
+    true;
   if (steps.some((step) => isExternal(step) && step.to < step.from!))
     throw clientError(
       'INVALID_ARGUMENT',

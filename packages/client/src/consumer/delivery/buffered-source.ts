@@ -9,9 +9,10 @@
 
 import { Fifo, partitionKey } from '@moldau/primitives';
 import { abortedError, clientError, type KafkaError } from '../../errors/kafka-error.ts';
-import type { ConsumerRecord } from '../../record.ts';
+import type { ConsumerRecord, TopicPartition } from '../../record.ts';
 import { type AssignedPartition, OwnedPosition } from '../assigned-partition.ts';
 import type { ReadRecords } from '../fetch/partition-buffer.ts';
+import type { LogPosition } from '../position/log-position.ts';
 import {
   DeserializationError,
   type FetchedRecords,
@@ -179,6 +180,11 @@ export class BufferedSource implements RecordSource {
     if (assigned === undefined) return;
     assigned.startAt(offset, -1, false);
     assigned.state = { phase: 'ready' };
+    this.#hooks.onPositionChanged();
+  }
+
+  seekToStored(partition: TopicPartition, position: LogPosition): void {
+    this.#partitions.get(partitionKey(partition))?.startAtStored(position, false);
     this.#hooks.onPositionChanged();
   }
 

@@ -315,6 +315,8 @@ void describe('a preferred read replica', () => {
     partition.write('a');
     let lagging = false;
     cluster.broker(1).on(FETCH, (request, _, reply) => {
+      // A validation asks the leader for one batch, and must not be redirected.
+      if (request.maxBytes === 1 && request.rackId === '') return cluster.fetch(1, request);
       assert.equal(request.rackId, 'here');
       const response = cluster.fetch(1, request, (data) =>
         lagging ? data : { ...data, records: null, preferredReadReplica: 2 },

@@ -4,15 +4,17 @@
 // - Buffered bytes are charged to the consumer's byte budget before the next fetch is sent.
 // - A partition's part of a response (a chunk) is copied if it is a small fraction of the response. Otherwise
 //   one slowly read partition would keep the whole response in memory.
+// - Records from a new connection are accepted only after the position has been validated.
 
 import { backoff, fixedJitter, type JitterSource, partitionKey } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import type { FetchResponse, PartitionData } from '@moldau/protocol/messages/fetch';
 import { batchSizeInBytes, concatRecords, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
-import type { Cluster } from '../../cluster/cluster.ts';
+import type { BrokerResponse, Cluster } from '../../cluster/cluster.ts';
 import { fetchChannel } from '../../diagnostics/channels.ts';
 import { brokerError, clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
+import { addMarks } from '../position/log-position.ts';
 import { countRecords, scanCompleteBatches } from './batch-scan.ts';
 import { type ByteBudget, ResponseBuffer } from './byte-budget.ts';
 import { type BrokerPlan, MAX_RETENTION_RATIO } from './fetch-plan.ts';
@@ -24,6 +26,8 @@ export interface FetchEvents {
   onReceived(partition: AssignedPartition): void;
   /** Called when the fetch offset is out of range. */
   onOutOfRange(partition: AssignedPartition): void;
+  /** Called when the partition has entered the `validating` phase. */
+  onValidationNeeded(): void;
   /** Called on a fatal error. */
   onFatalError(error: KafkaError): void;
 }
@@ -78,7 +82,7 @@ export class FetchResponseHandler {
   handle(
     broker: number,
     plan: BrokerPlan,
-    message: FetchResponse,
+    { message, connection }: BrokerResponse<FetchResponse>,
     positionVersions: ReadonlyMap<string, number>,
     dueAt: number,
   ): void {
@@ -105,6 +109,7 @@ export class FetchResponseHandler {
         // Skip a partition whose position is being validated after a leader change. Its records are fetched
         // again from the new leader.
         if (partition.state.phase !== 'ready') continue;
+        if (this.#requireValidation(partition, data, connection)) continue;
         const bytes = data.records instanceof Uint8Array ? data.records.length : 0;
         if (bytes > plan.requested.get(key)!.maxBytes) oversizedBytes = bytes;
         this.#handlePartition(broker, partition, data, message, responseBuffer, responseBytes);
@@ -122,6 +127,18 @@ export class FetchResponseHandler {
       if (partition.state.phase === 'ready' && partition.retryAt <= now)
         partition.endConfirmedAt = Math.min(now, dueAt);
     }
+  }
+
+  /** Starts a validation and returns true if the data can come from another log than the earlier records. */
+  #requireValidation(partition: AssignedPartition, data: PartitionData, connection: symbol): boolean {
+    if (connection === partition.connection) return false;
+    const outcome = classifyPartitionData(data);
+    if (outcome !== 'records' && outcome !== 'out-of-range') return false;
+    partition.connection = connection;
+    if (partition.marks.length === 0) return false;
+    partition.state = { phase: 'validating' };
+    this.#events.onValidationNeeded();
+    return true;
   }
 
   /**
@@ -263,6 +280,7 @@ export class FetchResponseHandler {
       highWatermark: data.highWatermark,
     });
     partition.fetchOffset = next;
+    partition.marks = addMarks(partition.marks, bytes);
     // Use the last batch's leader epoch. If the response spans a leader change, the first batch's epoch ends
     // before the new fetch offset. Validating the position with that older epoch would wrongly detect log
     // truncation.

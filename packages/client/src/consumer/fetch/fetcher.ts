@@ -290,7 +290,7 @@ export class Fetcher {
     this.#budget.unreserve(reserved);
     if (this.#closing.signal.aborted) return;
     if (response === undefined) this.#handleFailure(broker, state, plan, failure);
-    else this.#handleResponse(broker, state, plan, response.message, positionVersions, dueAt);
+    else this.#handleResponse(broker, state, plan, response, positionVersions, dueAt);
     this.wake();
   }
 
@@ -315,10 +315,11 @@ export class Fetcher {
     broker: number,
     state: BrokerFetchState,
     plan: BrokerPlan,
-    message: FetchResponseMessage,
+    response: BrokerResponse<FetchResponseMessage>,
     positionVersions: ReadonlyMap<string, number>,
     dueAt: number,
   ): void {
+    const { message } = response;
     if (message.errorCode !== ErrorCode.NONE) {
       state.session.handleError(errorName(message.errorCode));
       const retrySoon = isSessionError(message.errorCode) && state.failures === 0;
@@ -336,7 +337,7 @@ export class Fetcher {
     const size = measureFetchResponse(message);
     state.sizer.update(size);
     this.#gcTrigger.onResponse(size);
-    this.#responseHandler.handle(broker, plan, message, positionVersions, dueAt);
+    this.#responseHandler.handle(broker, plan, response, positionVersions, dueAt);
   }
 
   #handleFailure(broker: number, state: BrokerFetchState, plan: BrokerPlan, failure: unknown): void {

@@ -3,12 +3,14 @@
 //
 //   finding ─────> one OffsetFetch for all partitions; only those with a pending transaction are retried
 //   resetting ───> one ListOffsets per leader; each partition proceeds when its leader responds
-//   validating ──> one OffsetForLeaderEpoch per partition
+//   validating ──> per partition, one OffsetForLeaderEpoch after a leader change, and checkPosition()
 //
 // Validation detects log truncation from the OffsetForLeaderEpoch response (KIP-320):
 //
 //   consumed     epoch 3 up to offset 50            position 50, epoch 3
 //   new leader   epoch 3 ends at 40, then epoch 5   offsets 40 to 49 were removed: truncated to 40
+//
+// That misses a restored log, which repeats its leader epochs. See log-position.ts for the second check.
 //
 // Invariants:
 // - A response is ignored if the partition's position changed after the request was sent.
@@ -28,6 +30,14 @@ import type { TopicPartition } from '../../record.ts';
 import type { AssignedPartition, ResetCause, StartPoint } from '../assigned-partition.ts';
 import type { CommittedOffsetsResult } from '../membership.ts';
 import { type FoundOffset, listOffsetsOnce, type OffsetQuery } from './list-offsets.ts';
+import {
+  checkPosition,
+  committedPosition,
+  type LogPosition,
+  type PositionCheck,
+  topicIdText,
+} from './log-position.ts';
+import { openLogReader } from './log-reader.ts';
 
 /** The first OffsetForLeaderEpoch version that consumers are allowed to use. */
 const MIN_CONSUMER_VERSION = 3;
@@ -183,6 +193,8 @@ export class OffsetFetcher {
         partition.startAt(found.offset, found.leaderEpoch, true);
         partition.lastCommit = { ...found, at: -Infinity };
         partition.state = { phase: found.leaderEpoch >= 0 ? 'validating' : 'ready' };
+        const stored = committedPosition(found);
+        if (stored !== undefined) partition.startAtStored(stored, true);
       }
     }
   }
@@ -290,23 +302,52 @@ export class OffsetFetcher {
       leaderEpoch: info.leaderEpoch,
       offsetEpoch,
     };
-    const isEpochUnknown = offsetEpoch < 0 || info.leaderEpoch < 0;
-    const end = isEpochUnknown
-      ? undefined
-      : await fetchEpochEnd(this.#cluster, info.leader, query, this.#closing.signal);
-    if (partition.positionVersion !== positionVersion || partition.state.phase !== 'validating') return;
+    const { signal } = this.#closing;
+    const isOutdated = (): boolean =>
+      partition.positionVersion !== positionVersion || partition.state.phase !== 'validating';
+    const hasNewEpoch =
+      offsetEpoch >= 0 && info.leaderEpoch >= 0 && info.leaderEpoch !== partition.leaderEpoch;
+    const end = hasNewEpoch ? await fetchEpochEnd(this.#cluster, info.leader, query, signal) : undefined;
+    if (isOutdated()) return;
     if (end instanceof KafkaError) {
       void this.#cluster.refreshMetadata().catch(() => {});
       throw end;
     }
+    const position = { ...partition.history, offset: fetchOffset };
+    const check: PositionCheck =
+      position.marks.length === 0
+        ? { outcome: 'intact', position }
+        : await checkPosition(openLogReader(this.#cluster, partition, signal), position);
+    if (isOutdated()) return;
+    partition.validations++;
+    partition.storedTopicId = undefined;
+    partition.marks = check.position.marks;
     const result = end === undefined ? undefined : detectTruncation(fetchOffset, offsetEpoch, end);
-    if (result?.kind === 'truncated') this.#handleTruncation(partition, result.offset, result.epoch);
+    if (check.outcome === 'rewound')
+      this.#handleTruncation(partition, check.position.offset, partition.marks.at(-1)!.leaderEpoch);
+    else if (result?.kind === 'truncated') this.#handleTruncation(partition, result.offset, result.epoch);
+    else if (check.outcome === 'replaced') this.#handleReplacement(partition, position, check.position);
     else {
       partition.leaderEpoch = info.leaderEpoch;
       partition.clearError();
       // If the leader changed again, validate against the new one too.
       if (this.#leaderEpoch(partition) <= info.leaderEpoch) partition.state = { phase: 'ready' };
     }
+  }
+
+  /**
+   * Handles a log that has none of the batches that were read. A consumer that did not start at the beginning
+   * continues at the time of its first batch, because the new records were written after that.
+   */
+  #handleReplacement(partition: AssignedPartition, lost: LogPosition, start: LogPosition): void {
+    const from = this.#options.from(partition);
+    const time = lost.marks[0]!.maxTimestamp;
+    const isSameTopic = lost.topicId === topicIdText(partition.topicId);
+    const isTimeUsable = time >= 0 && time <= this.#cluster.clock.now();
+    if (from === 'earliest' || from === 'error' || !isSameTopic || !isTimeUsable)
+      return this.#handleTruncation(partition, start.offset, -1);
+    partition.resetCause = { reason: 'log-truncated', previousOffset: partition.position };
+    partition.resetTo({ time });
   }
 
   #leaderEpoch({ topic, partition }: AssignedPartition): number {

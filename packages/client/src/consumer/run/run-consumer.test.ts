@@ -104,6 +104,9 @@ class FakeSource implements RecordSource<Rec> {
   rewind(): void {
     assert.fail('run() must not rewind');
   }
+  seekToStored(): void {
+    assert.fail('run() must not seek');
+  }
   redeliver(partition: OwnedPartition): void {
     this.redelivered.push(partition.partition);
   }

@@ -13,7 +13,7 @@ import {
   isPlainObject,
   memoizeBySchema,
 } from '@moldau/schemas/data/schema';
-import { RecordError, type SinkRecord } from '../../connector.ts';
+import { RecordError, type SinkRecord, uniqueOffset } from '../../connector.ts';
 import { findUnavailableFields } from '../unavailable-values.ts';
 import { checkIdentifier } from './table-definition.ts';
 
@@ -157,7 +157,10 @@ function keyFields(record: SinkRecord, rules: ChangeRules): readonly Field[] {
     return [
       [topic!, { schema: { type: 'string' }, value: record.originalTopic ?? record.topic }],
       [partition!, { schema: { type: 'int32' }, value: record.partition }],
-      [offset!, { schema: { type: 'int64' }, value: record.offset }],
+      [
+        offset!,
+        { schema: { type: 'int64' }, value: record.generation ? uniqueOffset(record) : record.offset },
+      ],
     ];
   }
   const [part, value, schema] =

@@ -19,10 +19,10 @@ import { ConnectorFailure, defineSink, RecordError, type SinkRecord } from '../.
 import { type Change, type ChangeRules, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
+import { resetStoredOffsets } from './offset-row.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import {
   COMMON_CONFIG_DEF,
-  deleteOffsets,
   openPostgresSink,
   timeZoneConfig,
   urlWarnings,
@@ -149,7 +149,7 @@ export const debeziumPostgres = defineSink({
   async resetOffsets({ name, config, allowedPaths }, partitions) {
     const database = await openDatabase(config, allowedPaths);
     try {
-      await deleteOffsets(database, config['offsets.table'], name, partitions);
+      await resetStoredOffsets(database, config['offsets.table'], name, partitions);
     } finally {
       await database.close();
     }

@@ -7,8 +7,8 @@
 //                        └──────── no DDL needed ──────────────┘          ^ only if it is still 5000
 //
 // Invariants:
-// - Rows and their offset become visible together. If two workers briefly own the same partition, only one of
-//   them can commit.
+// - Rows, their offset and its history become visible together. If two workers briefly own the same
+//   partition, only one of them can commit.
 // - Rows are encoded for the table definition in the catalog. The transaction commits only if that definition
 //   is unchanged.
 // - Every attempt encodes the rows again from the pending records.
@@ -33,15 +33,16 @@ import {
   RecordError,
   type RejectRecord,
   RetriableError,
-  RewindError,
   type SinkContext,
   type SinkRecord,
+  type WriterStart,
 } from '../../connector.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
 import { errorMessage, probeDestination } from '../../sink/retry.ts';
 import type { Change } from './changes.ts';
 import { parseTimeZone, type TimeZone } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
+import { OffsetRow, type StoredOffset } from './offset-row.ts';
 import {
   rethrowAsConnectorFailure,
   type PostgresDatabase,
@@ -57,7 +58,7 @@ import {
   TablePlan,
   writeStatement,
 } from './rows.ts';
-import { quoteTable, readTable } from './table-definition.ts';
+import { quoteTable, readTable, runDdl, tableExists } from './table-definition.ts';
 
 export interface WriterOptions extends RowOptions {
   readonly connector: string;
@@ -93,8 +94,6 @@ interface Batch {
   readonly rejected: Map<Pending, unknown>;
 }
 
-/** SQLSTATEs which mean that another session created the same table, type or column at the same time. */
-const CREATED_CONCURRENTLY = new Set(['23505', '42P07', '42701', '42710']);
 /**
  * SQLSTATEs which mean that a table or column was dropped, or a column's type was changed, after the table
  * definition was read.
@@ -108,8 +107,8 @@ const MAX_DDL_ROUNDS = 3;
 
 class PostgresWriter implements PartitionWriter {
   readonly #options: WriterOptions;
-  readonly #id: readonly [connector: string, topic: string, partition: number];
-  readonly #quotedOffsetsTable: string;
+  readonly #offset: OffsetRow;
+  #start: WriterStart | undefined;
   #position = 0;
   #next = 0;
   #pending: readonly Pending[] = [];
@@ -117,32 +116,30 @@ class PostgresWriter implements PartitionWriter {
   #reject: RejectRecord = () => {};
   #flushDeadLetters: () => Promise<void> = () => Promise.resolve();
 
-  constructor(options: WriterOptions, { topic, partition }: TopicPartition) {
+  constructor(options: WriterOptions, partition: TopicPartition) {
     this.#options = options;
-    this.#id = [options.connector, topic, partition];
-    this.#quotedOffsetsTable = quoteTable(options.offsetsTable);
+    this.#offset = new OffsetRow(options.offsetsTable, options.connector, partition);
   }
 
-  async open(): Promise<this> {
-    const { rows } = await this.#options.database
-      .use(async (query) => {
-        if (!(await tableExists(query, this.#quotedOffsetsTable)))
-          await runDdl(
-            query,
-            `create table if not exists ${this.#quotedOffsetsTable} (connector text, topic text, "partition" int, next bigint not null, primary key (connector, topic, "partition"))`,
-          );
-        return query<{ next: string }>(
-          `insert into ${this.#quotedOffsetsTable} as t values ($1, $2, $3, 0) on conflict (connector, topic, "partition") do update set next = t.next returning t.next`,
-          this.#id,
-        );
-      })
+  async open(onHistoryDisabled: (reason: string) => void): Promise<this> {
+    await this.#options.database
+      .use((query) => this.#offset.open(query, onHistoryDisabled))
       .catch(rethrowAsConnectorFailure);
-    this.#position = Number(rows[0]!.next);
+    this.#position = this.#offset.stored.next;
     return this;
   }
 
   get position(): number {
     return this.#position;
+  }
+
+  get history(): string | undefined {
+    return this.#offset.stored.history;
+  }
+
+  start(start: WriterStart): void {
+    this.#start = start;
+    this.#position = start.position;
   }
 
   async put(
@@ -170,9 +167,11 @@ class PostgresWriter implements PartitionWriter {
 
   async flush(): Promise<number> {
     if (this.#dirty) {
+      const stored = { next: this.#next, history: this.#start?.history() };
       await this.#options.database
-        .use(async (query) => this.#commit(query, await this.#prepare(query)))
+        .use(async (query) => this.#commit(query, await this.#prepare(query), stored))
         .catch(rethrowAsConnectorFailure);
+      this.#offset.onCommitted(stored);
       this.#position = this.#next;
       await this.discard();
     }
@@ -263,10 +262,10 @@ class PostgresWriter implements PartitionWriter {
     return { plans, rows, rejected };
   }
 
-  async #commit(query: Query, batch: Batch): Promise<void> {
+  async #commit(query: Query, batch: Batch, stored: StoredOffset): Promise<void> {
     // A deferred constraint would fail at commit, where the record that violates it cannot be identified.
     await query('begin; set constraints all immediate');
-    if (!(await this.#advanceOffset(query))) return;
+    if (!(await this.#offset.advance(query, stored))) return;
     await bisectBatch(
       batch.rows,
       (part) => this.#write(query, part, batch.plans),
@@ -281,28 +280,6 @@ class PostgresWriter implements PartitionWriter {
     this.#pending = this.#pending.filter((pending) => !batch.rejected.has(pending));
     await this.#flushDeadLetters();
     await query('commit');
-  }
-
-  /**
-   * Advances the partition's stored offset within the transaction, and returns true. If an earlier attempt
-   * was committed but its response was lost, rolls back and returns false.
-   *
-   * @throws RewindError if another worker has changed the stored offset
-   */
-  async #advanceOffset(query: Query): Promise<boolean> {
-    const where = 'where connector = $1 and topic = $2 and "partition" = $3';
-    const { rowCount } = await query(
-      `update ${this.#quotedOffsetsTable} set next = $4 ${where} and next = $5`,
-      [...this.#id, this.#next, this.#position],
-    );
-    if (rowCount !== 0) return true;
-    const { rows } = await query<{ next: string }>(
-      `select next from ${this.#quotedOffsetsTable} ${where}`,
-      this.#id,
-    );
-    await query('rollback');
-    if (Number(rows[0]?.next) === this.#next) return false;
-    throw new RewindError('Another worker has written records of this partition.');
   }
 
   /**
@@ -332,31 +309,6 @@ class PostgresWriter implements PartitionWriter {
     }
     await query('release part');
   }
-}
-
-/**
- * Deletes the connector's stored offsets for `partitions`. If `partitions` is undefined, deletes all of the
- * connector's offsets.
- */
-export async function deleteOffsets(
-  database: PostgresDatabase,
-  table: string,
-  connector: string,
-  partitions: readonly TopicPartition[] | undefined,
-): Promise<void> {
-  const quotedOffsetsTable = quoteTable(table);
-  await database.use(async (query) => {
-    if (!(await tableExists(query, quotedOffsetsTable))) return;
-    await query(
-      `delete from ${quotedOffsetsTable} where connector = $1 and ($2::json is null or (topic, "partition") in (select topic, "partition" from json_populate_recordset(null::${quotedOffsetsTable}, $2)))`,
-      [connector, partitions === undefined ? null : JSON.stringify(partitions)],
-    );
-  });
-}
-
-async function tableExists(query: Query, quotedTable: string): Promise<boolean> {
-  const { rows } = await query<{ found: string | null }>('select to_regclass($1) as found', [quotedTable]);
-  return rows[0]!.found !== null;
 }
 
 /**
@@ -390,12 +342,6 @@ async function requirePrivileges(
     throw new ConnectorFailure(
       `The table ${table} does not exist, and the user may not create it. Grant CREATE on its schema.`,
     );
-}
-
-async function runDdl(query: Query, text: string): Promise<void> {
-  await query(text).catch((error: unknown) => {
-    if (!CREATED_CONCURRENTLY.has(sqlState((error as Error).cause) ?? '')) throw error;
-  });
 }
 
 function definitionChangedError(table: string): RetriableError {
@@ -469,8 +415,17 @@ export async function openPostgresSink(
     await database.close();
     throw error;
   }
+  let hasWarned = false;
+  const onHistoryDisabled = (reason: string): void => {
+    if (hasWarned) return;
+    hasWarned = true;
+    context.logger.warn(
+      { event: 'sink.history_disabled', reason },
+      'the destination cannot store the history, so a rewound log can go unnoticed',
+    );
+  };
   return {
-    openPartition: (partition) => new PostgresWriter(options, partition).open(),
+    openPartition: (partition) => new PostgresWriter(options, partition).open(onHistoryDisabled),
     close: () => database.close(),
   };
 }

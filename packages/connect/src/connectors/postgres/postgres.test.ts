@@ -15,6 +15,7 @@ import {
 } from '../../connector.ts';
 import { startDisconnectingProxy } from '../../../test-support/disconnecting-proxy.ts';
 import { writeAndFlush, openSink, type TestSink, sinkRecord } from '../../../test-support/open-sink.ts';
+import { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from '../../../test-support/rewound-log.ts';
 
 const testDb = await testDatabase('sink');
 after(() => testDb.drop());
@@ -177,7 +178,45 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     await sinkWriter.close?.();
   });
 
-  void test('deletes the stored offsets of some or all partitions', async () => {
+  void test('continues in the same table after the log was rewound, and after a reset', async () => {
+    await rows(`create table rewound_offsets (connector text, topic text, "partition" int, next bigint not null,
+      primary key (connector, topic, "partition"))`);
+    const config = { ...CREATES, 'pk.mode': 'kafka', 'insert.mode': 'upsert' };
+    await deliverAcrossRewinds({
+      'connector.class': 'postgres',
+      'connection.url': testDb.url,
+      'table.name.format': 'rewound',
+      'offsets.table': 'rewound_offsets',
+      ...config,
+    });
+    const stored = await rows('select n::int, __connect_offset::text from rewound order by n');
+    assert.deepEqual(stored, DELIVERED_ACROSS_REWINDS);
+    const sinkWriter = await sink('rewound', config);
+    await sinkWriter.resetOffsets();
+    const { position, history } = await open(sinkWriter);
+    await sinkWriter.close?.();
+    assert.equal(position, 0);
+    assert.match(history!, / 2 0$/);
+  });
+
+  void test('uses an offsets table of an older version that the user may not alter', async (t) => {
+    const user = `limited_${process.pid}`;
+    await rows(`create role ${user} login; create table limited (n int);
+      create table limited_offsets (connector text, topic text, "partition" int, next bigint not null,
+        primary key (connector, topic, "partition"));
+      insert into limited_offsets values ('sink', 'clicks', 0, 4);
+      grant select, insert, update on limited, limited_offsets to ${user}`);
+    t.after(() => rows(`drop owned by ${user}; drop role ${user}`));
+    const sinkWriter = await sink('limited', { 'connection.user': user });
+    const writer = await open(sinkWriter);
+    assert.equal(writer.position, 4);
+    await writeAndFlush(writer, [sinkRecord(4, null, { n: 1 })]);
+    await sinkWriter.close?.();
+    assert.deepEqual(await rows('select next::int from limited_offsets'), [[5]]);
+    assert.match(sinkWriter.logged.join(), /add column if not exists history text/);
+  });
+
+  void test('resets the stored offsets of some or all partitions', async () => {
     const sinkWriter = await sink('forgotten');
     await sinkWriter.resetOffsets();
     const partitions = [0, 1].map((partition) => ({ topic: 'clicks', partition }));

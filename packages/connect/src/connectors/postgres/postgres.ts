@@ -20,10 +20,10 @@ import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
 import { type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
+import { resetStoredOffsets } from './offset-row.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import {
   COMMON_CONFIG_DEF,
-  deleteOffsets,
   openPostgresSink,
   timeZoneConfig,
   urlWarnings,
@@ -166,7 +166,7 @@ export const postgres = defineSink({
   async resetOffsets({ name, config, allowedPaths }, partitions) {
     const database = await openDatabase(config, allowedPaths);
     try {
-      await deleteOffsets(database, offsetsTable(config), name, partitions);
+      await resetStoredOffsets(database, offsetsTable(config), name, partitions);
     } finally {
       await database.close();
     }

@@ -1,7 +1,8 @@
-// Reads a table's columns from PostgreSQL's catalog, with domains resolved to their base types.
+// Reads a table's columns from PostgreSQL's catalog, with domains resolved to their base types. Also runs
+// the statements that change the catalog.
 
 import { RecordError } from '../../connector.ts';
-import type { Query } from './postgres-database.ts';
+import { type Query, sqlState } from './postgres-database.ts';
 
 /** The type of a column, or of the elements of an array column. */
 export interface ColumnType {
@@ -97,4 +98,19 @@ export function checkIdentifier(kind: 'column' | 'table', name: string): void {
     reason = `is longer than PostgreSQL's limit of ${MAX_IDENTIFIER_BYTES} bytes`;
   if (reason !== undefined)
     throw new RecordError(`The ${kind} name ${JSON.stringify(name.slice(0, 100))} ${reason}. Rename it.`);
+}
+
+export async function tableExists(query: Query, quotedTable: string): Promise<boolean> {
+  const { rows } = await query<{ found: string | null }>('select to_regclass($1) as found', [quotedTable]);
+  return rows[0]!.found !== null;
+}
+
+/** SQLSTATEs which mean that another session created the same table, type or column at the same time. */
+const CREATED_CONCURRENTLY = new Set(['23505', '42P07', '42701', '42710']);
+
+/** Runs a statement that creates something, and succeeds if another session has just created it. */
+export async function runDdl(query: Query, text: string): Promise<void> {
+  await query(text).catch((error: unknown) => {
+    if (!CREATED_CONCURRENTLY.has(sqlState((error as Error).cause) ?? '')) throw error;
+  });
 }

@@ -8,13 +8,20 @@
 // newer document.
 //
 // Invariants:
-// - An id that is derived from the offset is unique, even if several topics are routed to one index.
+// - An id that is derived from the offset is unique, even if several topics are routed to one index, or if
+//   the log was rewound.
 // - If any item fails with a temporary error, the whole request is retried.
 
 import { isNumeric } from '@moldau/schemas/data/exact-number';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
-import { ConnectorFailure, RecordError, RetriableError, type SinkRecord } from '../../connector.ts';
+import {
+  ConnectorFailure,
+  RecordError,
+  RetriableError,
+  type SinkRecord,
+  uniqueOffset,
+} from '../../connector.ts';
 import { findUnavailableFields } from '../unavailable-values.ts';
 
 export interface BulkOptions {
@@ -85,13 +92,7 @@ export function toAction(record: SinkRecord, options: BulkOptions): BulkAction |
       );
     idSource = 'offset';
   }
-  const { originalTopic = record.topic, partition, offset } = record;
-  const id =
-    idSource === 'generated'
-      ? undefined
-      : idSource === 'key'
-        ? keyId(record)
-        : `${originalTopic}+${partition}+${offset}`;
+  const id = idSource === 'generated' ? undefined : idSource === 'key' ? keyId(record) : offsetId(record);
   let type: BulkAction['type'] = options.method === 'upsert' ? 'update' : 'index';
   if (record.value === null) type = 'delete';
   else if (options.usesDataStreams) type = 'create';
@@ -113,18 +114,21 @@ export function toAction(record: SinkRecord, options: BulkOptions): BulkAction |
  * @throws RecordError if the action would replace the stored document
  */
 export function withoutUnavailableFields({ record, type, id }: BulkAction): unknown {
-  const { value, originalTopic = record.topic, partition, offset } = record;
+  const { value } = record;
   const operation = isPlainObject(value) && isPlainObject(value.after) ? value.op : undefined;
   const row = operation === undefined ? value : getField(value as object, 'after');
   const names = findUnavailableFields(record, row, operation);
-  if (names.length === 0 || id === undefined || id === `${originalTopic}+${partition}+${offset}`)
-    return value;
+  if (names.length === 0 || id === undefined || id === offsetId(record)) return value;
   if (type !== 'update')
     throw new RecordError(
       `The change event lacks the unchanged value of ${names.join(', ')}, which the document would lose. Set "write.method" to upsert.`,
     );
   const known = Object.fromEntries(Object.entries(row as object).filter(([name]) => !names.includes(name)));
   return operation === undefined ? known : { ...(value as object), after: known };
+}
+
+function offsetId(record: SinkRecord): string {
+  return `${record.originalTopic ?? record.topic}+${record.partition}+${uniqueOffset(record)}`;
 }
 
 function keyId({ key, keySchema }: SinkRecord): string {
@@ -153,9 +157,9 @@ function sortFields(value: unknown, schemaless: boolean): unknown {
   );
 }
 
-function getVersion({ offset, headers }: SinkRecord, { versionHeader }: BulkOptions): bigint {
-  if (versionHeader === undefined) return BigInt(offset);
-  const text = headers.text(versionHeader) ?? '';
+function getVersion(record: SinkRecord, { versionHeader }: BulkOptions): bigint {
+  if (versionHeader === undefined) return uniqueOffset(record);
+  const text = record.headers.text(versionHeader) ?? '';
   if (/^\d{1,19}$/.test(text) && BigInt(text) <= 9_200_000_000_000_000_000n) return BigInt(text);
   throw new RecordError(
     `The header "${versionHeader}" ("external.version.header") must hold a non-negative integer.`,

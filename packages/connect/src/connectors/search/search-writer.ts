@@ -8,6 +8,7 @@
 
 import { DataError } from '@moldau/schemas/data/data-error';
 import {
+  type HistoryStore,
   RecordError,
   type RejectRecord,
   type SinkRecord,
@@ -47,6 +48,7 @@ export type RejectionReason = 'null' | 'invalid' | 'malformed' | 'conflict';
 export interface SearchWriterOptions {
   readonly engine: SearchEngine;
   readonly catalog: IndexCatalog;
+  readonly histories: HistoryStore;
   readonly bulk: BulkOptions;
   readonly documentOptions: (topic: string) => DocumentOptions;
   readonly maxRequestBytes: number;
@@ -75,10 +77,12 @@ type RejectHandler = (kind: RejectionReason, record: SinkRecord, error: unknown)
 const MAX_COMPARED_DEPTH = 20;
 
 export class SearchWriter implements SinkWriter {
+  readonly histories: HistoryStore;
   readonly #options: SearchWriterOptions;
 
   constructor(options: SearchWriterOptions) {
     this.#options = options;
+    this.histories = options.histories;
   }
 
   async write(records: readonly SinkRecord[], { reject: rejectRecord, signal }: WriteContext): Promise<void> {

@@ -21,6 +21,7 @@ import type { SinkConfig } from '../../sink/sink-config.ts';
 import { basicAuthHeader, PROXY_UNSUPPORTED, TLS_UNSUPPORTED } from '../http-client.ts';
 import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
 import type { BulkOptions } from './bulk-request.ts';
+import { HistoryIndex } from './history-index.ts';
 import { IndexCatalog, SearchEngine } from './search-engine.ts';
 import { type RejectionReason, SearchWriter, type SearchWriterOptions } from './search-writer.ts';
 import type { ConnectorLogger } from '../../connector-log.ts';
@@ -33,6 +34,9 @@ const CONFIG_DEF = {
     default: 'PLAINTEXT',
   }),
   index: nonEmptyString('the index name; {topic}, {day} and {month} are replaced', { default: '{topic}' }),
+  'offsets.index': nonEmptyString('the hidden index in which the sink notes how far it has written', {
+    default: 'moldau-offsets',
+  }),
   'topic.to.external.resource.mapping': optional(
     list('the index name for individual topics, as topic:index pairs'),
   ),
@@ -232,6 +236,7 @@ export const search = defineSink({
     return new SearchWriter({
       engine,
       catalog: new IndexCatalog({ connector: name, engine, template, creates }),
+      histories: new HistoryIndex({ engine, index: config['offsets.index'], connector: name, logger }),
       bulk,
       documentOptions: (topic) => ({
         usesSchema: !config['schema.ignore'] && !schemaless.has(topic),

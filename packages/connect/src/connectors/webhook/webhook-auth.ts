@@ -3,7 +3,7 @@
 //
 // Signatures follow the Standard Webhooks specification, which has verification libraries in most languages:
 //
-//     webhook-id: clicks+0+17+42
+//     webhook-id: clicks+0+17+42+9f86d081884c
 //     webhook-timestamp: 1797768000
 //     webhook-signature: v1,BASE64(HMAC-SHA256(id.timestamp.body))
 //

@@ -12,6 +12,7 @@
 // - A request body preserves values exactly, including every digit of a number.
 // - Record data is percent-encoded in a URL, so it cannot change the host or escape the configured path.
 
+import { createHash } from 'node:crypto';
 import type { Clock } from '@moldau/runtime';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { READABLE, stringifyJson, toPayload } from '@moldau/schemas/data/payload';
@@ -162,15 +163,9 @@ export class WebhookWriter implements SinkWriter {
 
   async #send(batch: readonly Message[], refreshToken: boolean, signal: AbortSignal): Promise<HttpResponse> {
     const { config, requests, oauth, endpoint, clock } = this.#options;
-    const { record, method, url } = batch[0]!;
-    // The `webhook-id` is the same on every attempt for the same records. It has no dots, because dots
-    // separate the parts of the signed content.
-    const topic = record.originalTopic ?? record.topic;
-    const id = `${topic}+${record.partition}+${record.offset}+${batch.at(-1)!.record.offset}`.replaceAll(
-      '.',
-      '~',
-    );
+    const { method, url } = batch[0]!;
     const body = requests.body(batch);
+    const id = messageId(batch, body);
     const key = config['signature.secret'];
     const headers = {
       'webhook-id': id,
@@ -365,4 +360,21 @@ const MAX_RESPONSE_BYTES = 65_536;
 
 function isTransient(status: number): boolean {
   return status >= 500 || status === 408 || status === 425 || status === 429;
+}
+
+/**
+ * Returns the `webhook-id`, which is the same on every attempt for the same records. The digest distinguishes
+ * other records with the same offsets, after the log was rewound. The id has no dots, because dots separate
+ * the parts of the signed content.
+ */
+function messageId(batch: readonly Message[], body: string | Uint8Array | null): string {
+  const { record, url } = batch[0]!;
+  const last = batch.at(-1)!.record;
+  const hash = createHash('sha256').update(`${record.timestamp} ${last.timestamp} ${new URL(url).pathname} `);
+  const digest = hash
+    .update(body ?? '')
+    .digest('hex')
+    .slice(0, 12);
+  const topic = (record.originalTopic ?? record.topic).replaceAll('.', '~');
+  return `${topic}+${record.partition}+${record.offset}+${last.offset}+${digest}`;
 }

@@ -67,7 +67,7 @@ void test('posts records one by one, or in batches with the configured framing',
   );
   const { headers } = received[0]!;
   assert.deepEqual(
-    [headers.authorization, headers['x-shop'], headers['webhook-id']],
+    [headers.authorization, headers['x-shop'], String(headers['webhook-id']).replace(/\+[\da-f]{12}$/, '')],
     ['Bearer x', 'moonjar', 'clicks+0+1+1'],
   );
   received.length = 0;

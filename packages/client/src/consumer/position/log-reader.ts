@@ -1,0 +1,124 @@
+// Reads the batch headers of one partition from its leader, for checkPosition(). Nothing is decompressed.
+//
+// Invariants:
+// - The log end comes from ListOffsets, which a new leader never reports too low (KIP-207).
+// - An empty response before the log end is an error. It never counts as a missing batch.
+
+import { partitionKey } from '@moldau/primitives';
+import { ErrorCode } from '@moldau/protocol';
+import {
+  fetchRequest,
+  fetchResponse,
+  newFetchPartition,
+  newFetchRequest,
+  newFetchTopic,
+} from '@moldau/protocol/messages/fetch';
+import { batchPositions, concatRecords } from '@moldau/protocol/records';
+import type { Cluster, PartitionInfo } from '../../cluster/cluster.ts';
+import { brokerError, clientError } from '../../errors/kafka-error.ts';
+import type { TopicPartition } from '../../record.ts';
+import { scanCompleteBatches } from '../fetch/batch-scan.ts';
+import { listOffsets } from './list-offsets.ts';
+import {
+  type BatchMark,
+  canBeMarked,
+  type LogReader,
+  type LogState,
+  markOf,
+  topicIdText,
+} from './log-position.ts';
+
+const FETCH_API = { request: fetchRequest, response: fetchResponse };
+/** The last Fetch version that identifies topics by name. A copy of a topic can have another id. */
+const LAST_VERSION_WITH_NAMES = 12;
+/** A broker always returns the first batch in full (KIP-74). */
+const ONE_BATCH_BYTES = 1;
+const SCAN_BYTES = 1024 * 1024;
+
+/** Returns a reader whose methods throw KafkaError. After a retriable one, repeat the whole check. */
+export function openLogReader(cluster: Cluster, partition: TopicPartition, signal?: AbortSignal): LogReader {
+  return new LeaderLogReader(cluster, partition, signal);
+}
+
+class LeaderLogReader implements LogReader {
+  readonly #cluster: Cluster;
+  readonly #partition: TopicPartition;
+  readonly #signal: AbortSignal | undefined;
+
+  constructor(cluster: Cluster, { topic, partition }: TopicPartition, signal: AbortSignal | undefined) {
+    this.#cluster = cluster;
+    this.#partition = { topic, partition };
+    this.#signal = signal;
+  }
+
+  async describe(): Promise<LogState> {
+    const options = { isolation: 'read_uncommitted', signal: this.#signal } as const;
+    const list = async (at: 'earliest' | 'latest'): Promise<number> => {
+      const found = await listOffsets(this.#cluster, [{ ...this.#partition, at }], options);
+      return found.get(partitionKey(this.#partition))!.offset;
+    };
+    const [startOffset, endOffset] = await Promise.all([list('earliest'), list('latest')]);
+    const { leaderEpoch } = await this.#leader();
+    const topicId = topicIdText(this.#cluster.image.topics.get(this.#partition.topic)?.id);
+    return { topicId, leaderEpoch, startOffset, endOffset };
+  }
+
+  async batchAt(offset: number): Promise<BatchMark | undefined> {
+    const bytes = await this.#fetch(offset, ONE_BATCH_BYTES);
+    return bytes === undefined ? undefined : markOf(bytes, 0);
+  }
+
+  async *scan(from: number, to: number): AsyncIterable<BatchMark> {
+    for (let offset = from; offset < to;) {
+      const bytes = await this.#fetch(offset, SCAN_BYTES);
+      if (bytes === undefined) throw this.#error('the log changed while it was being compared', offset);
+      for (const at of batchPositions(bytes)) {
+        const batch = markOf(bytes, at);
+        if (batch.offset >= to) return;
+        if (batch.nextOffset > offset && canBeMarked(bytes, at)) yield batch;
+        offset = Math.max(offset, batch.nextOffset);
+      }
+    }
+  }
+
+  /** Returns at least one complete batch, or undefined if the offset is not in the log. */
+  async #fetch(offset: number, maxBytes: number): Promise<Uint8Array | undefined> {
+    const { topic, partition } = this.#partition;
+    const { leader, leaderEpoch } = await this.#leader();
+    const requested = newFetchPartition({
+      partition,
+      currentLeaderEpoch: leaderEpoch,
+      fetchOffset: offset,
+      partitionMaxBytes: maxBytes,
+    });
+    const topics = [newFetchTopic({ topic, partitions: [requested] })];
+    const request = newFetchRequest({ maxWaitMs: 0, minBytes: 0, maxBytes, topics });
+    const options = { signal: this.#signal, maxVersion: LAST_VERSION_WITH_NAMES };
+    const { message } = await this.#cluster.request(leader, FETCH_API, request, options);
+    const data = message.responses[0]?.partitions[0];
+    if (data?.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE) return undefined;
+    const errorCode = data?.errorCode ?? message.errorCode;
+    if (errorCode !== ErrorCode.NONE) {
+      void this.#cluster.refreshMetadata().catch(() => {});
+      throw brokerError(errorCode, { topic, partition, offset });
+    }
+    const bytes = concatRecords(data?.records ?? null);
+    const { end, nextOffset = offset } = scanCompleteBatches(bytes);
+    if (nextOffset > offset) return bytes.subarray(0, end);
+    if (data !== undefined && offset >= data.highWatermark) return undefined;
+    throw this.#error('the broker returned no valid batch, although the log ends later', offset);
+  }
+
+  async #leader(): Promise<PartitionInfo> {
+    const { topic, partition } = this.#partition;
+    const topics = await this.#cluster.topics([topic], { signal: this.#signal });
+    const info = topics.get(topic)?.partitions[partition];
+    if (info !== undefined && info.leader >= 0) return info;
+    void this.#cluster.refreshMetadata().catch(() => {});
+    throw brokerError(ErrorCode.LEADER_NOT_AVAILABLE, this.#partition);
+  }
+
+  #error(message: string, offset: number): Error {
+    return clientError('PROTOCOL_ERROR', message, { ...this.#partition, offset, retriable: true });
+  }
+}

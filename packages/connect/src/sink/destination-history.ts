@@ -1,0 +1,102 @@
+// The history of the log that a destination has received. The destination stores it as text:
+//
+//     POSITION BRANCH BRANCH ...      the position after the last record, and the offset of each rewind
+//
+// Each rewind of the log starts a generation. With the branches 100 and 80, the offsets before 80 belong to
+// generation 0 and the others to generation 2.
+//
+// Invariants:
+// - Two different records of a partition never have the same generation and offset.
+// - A record keeps its generation when it is delivered again, unless a rewind has reached back before it.
+
+import {
+  checkPosition,
+  formatPosition,
+  joinMarks,
+  type LogHistory,
+  type LogPosition,
+  type LogReader,
+  parsePosition,
+} from '@moldau/client/service';
+import { ConnectorFailure, type PartitionWriter, type SinkRecord } from '../connector.ts';
+
+/** The log no longer has the records that the sink has received from `offset` up to `previousOffset`. */
+export interface LogRewind {
+  readonly offset: number;
+  readonly previousOffset: number;
+}
+
+export class DestinationHistory {
+  /** Set if the check has found that the log was rewound. */
+  readonly rewind: LogRewind | undefined;
+  readonly #checked: LogPosition;
+  readonly #branches: readonly number[];
+  #current: LogPosition;
+
+  private constructor(position: LogPosition, branches: readonly number[], rewind?: LogRewind) {
+    this.#checked = position;
+    this.#current = position;
+    this.#branches = branches;
+    this.rewind = rewind;
+  }
+
+  /**
+   * Checks what a destination has stored against the log.
+   *
+   * @throws ConnectorFailure if the stored text is invalid, or the error of `log`
+   */
+  static async check(
+    { position: offset, history }: Pick<PartitionWriter, 'position' | 'history'>,
+    log: LogReader,
+  ): Promise<DestinationHistory> {
+    const stored = parseHistory(history ?? '0/');
+    const position = { ...stored.position, offset: Math.max(offset, stored.position.offset) };
+    if (position.offset === 0) return new DestinationHistory(position, stored.branches);
+    const checked = await checkPosition(log, position);
+    if (checked.outcome === 'intact') return new DestinationHistory(checked.position, stored.branches);
+    const rewind = { offset: checked.position.offset, previousOffset: position.offset };
+    return new DestinationHistory(checked.position, [...stored.branches, rewind.offset], rewind);
+  }
+
+  /** The offset up to which the destination had received this log when it was checked. */
+  get checkedOffset(): number {
+    return this.#checked.offset;
+  }
+
+  /** The number of rewinds. */
+  get generation(): number {
+    return this.#branches.length;
+  }
+
+  get text(): string {
+    return [formatPosition(this.#current), ...this.#branches].join(' ');
+  }
+
+  /** Notes that the records before `offset` have been read from the log that `read` describes. */
+  advance(offset: number, read: LogHistory): void {
+    if (offset <= this.#current.offset) return;
+    this.#current = { offset, topicId: read.topicId, marks: joinMarks(this.#checked, read.marks) };
+  }
+
+  withGenerations(records: readonly SinkRecord[]): readonly SinkRecord[] {
+    if (this.#branches.length === 0) return records;
+    return records.map((record) => ({
+      ...record,
+      generation: this.#branches.findLastIndex((branch) => branch <= record.offset) + 1,
+    }));
+  }
+}
+
+function parseHistory(text: string): {
+  readonly position: LogPosition;
+  readonly branches: readonly number[];
+} {
+  const [first = '', ...branches] = text.split(' ');
+  const position = parsePosition(first);
+  if (position !== undefined && branches.every((branch) => /^\d{1,15}$/.test(branch)))
+    return { position, branches: branches.map(Number) };
+  throw new ConnectorFailure(
+    `The destination's stored history ${JSON.stringify(text.slice(0, 100))} is invalid. Restore it, or ` +
+      'remove it to continue at the stored offset without a check.',
+  );
+}

@@ -1,0 +1,163 @@
+// Tier: ci, because it restores a broker eight times.
+// Tests running sinks while the broker is restored from a copy of its data directory, in simulated time.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
+import { defineSink, type PartitionWriter, type SinkDefinition, uniqueOffset } from '../connector.ts';
+import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
+
+/** A destination that stores its offset and history with the records, which are `value@uniqueOffset`. */
+class Destination {
+  readonly records: string[] = [];
+  /** While this is false, records stay in the writer's buffer. */
+  isFlushing = true;
+  stored: { next: number; history?: string } = { next: 0 };
+
+  get sink(): SinkDefinition {
+    const open = () => ({ openPartition: async () => this.#openWriter() });
+    return defineSink({ name: 'own', doc: '', configDef: {}, storesOffsets: true, open });
+  }
+
+  #openWriter(): PartitionWriter {
+    let buffer: string[] = [];
+    let next = 0;
+    let history: () => string;
+    const writer: PartitionWriter & { position: number } = {
+      position: this.stored.next,
+      history: this.stored.history,
+      start(start) {
+        writer.position = start.position;
+        history = start.history;
+      },
+      async put(records, end) {
+        buffer.push(...records.map((record) => `${String(record.value)}@${uniqueOffset(record)}`));
+        next = end;
+      },
+      flush: async () => {
+        if (!this.isFlushing || buffer.length === 0) return writer.position;
+        this.records.push(...buffer);
+        buffer = [];
+        this.stored = { next, history: history() };
+        return (writer.position = next);
+      },
+      discard: async () => {},
+    };
+    return writer;
+  }
+}
+
+function run(simulation: SimulatedConnect, sink: SinkDefinition, config = {}): Promise<RunningConnectors> {
+  return runConnectors({
+    kafka: simulation.connect('worker'),
+    plugins: [sink],
+    connectors: { shop: { 'connector.class': sink.name, topics: 'clicks', ...config } },
+    log: (event) => simulation.logged.push(event),
+  });
+}
+
+/** Restores the backup, and produces the values before the worker can reach the broker again. */
+async function restore(simulation: SimulatedConnect, backup: () => Promise<void>, ...values: number[]) {
+  const heal = simulation.isolate('worker');
+  await backup();
+  await simulation.produce('clicks', ...values);
+  heal();
+  await simulation.sleep(60 * SECOND);
+}
+
+const NEW = 1_000_000_000_000_000;
+
+for (const added of [[5], [5, 6], [5, 6, 7]])
+  void test(`a running sink continues after a restore that is followed by ${added.length} records`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const destination = new Destination();
+      await simulation.createTopic('clicks');
+      await simulation.produce('clicks', 1, 2);
+      const running = await run(simulation, destination.sink);
+      await simulation.sleep(20 * SECOND);
+      const backup = await simulation.backUp();
+      await simulation.produce('clicks', 3, 4);
+      await simulation.sleep(60 * SECOND);
+      assert.equal(running.status[0]!.warning, undefined);
+      await restore(simulation, backup, ...added);
+      const expected = added.map((value, index) => `${value}@${NEW + 2 + index}`);
+      assert.deepEqual(destination.records, ['1@0', '2@1', '3@2', '4@3', ...expected]);
+      assert.match(running.status[0]!.warning!, /clicks-0 was rewound.*offset 4, and continued at 2\./);
+      await running.close();
+    }));
+
+void test('a sink reads its buffered records again if the log is rewound to a later offset', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const destination = new Destination();
+    destination.isFlushing = false;
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1, 2);
+    const running = await run(simulation, destination.sink);
+    await simulation.sleep(20 * SECOND);
+    const backup = await simulation.backUp();
+    await simulation.produce('clicks', 3);
+    await simulation.sleep(3 * SECOND);
+    await restore(simulation, backup, 4);
+    destination.isFlushing = true;
+    await running.close();
+    assert.deepEqual(destination.records, ['1@0', '2@1', '4@2']);
+  }));
+
+void test('a sink that stores nothing notices a restore, even if it has read nothing since its start', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const values: unknown[] = [];
+    const sink = defineSink({
+      name: 'own',
+      doc: '',
+      configDef: {},
+      open: () => ({ write: async (records) => void values.push(...records.map(({ value }) => value)) }),
+    });
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1, 2);
+    const backup = await simulation.backUp();
+    await simulation.produce('clicks', 3);
+    const first = await run(simulation, sink);
+    await simulation.sleep(20 * SECOND);
+    await first.close();
+    // On Apache Kafka, a partition can lose records while the group keeps its offsets.
+    const committed = await simulation.kafka.admin.groups.committed('connect-shop');
+    await restore(simulation, backup, 4, 5);
+    (await simulation.kafka.admin.groups.alterOffsets('connect-shop', committed)).orThrow();
+    const second = await run(simulation, sink);
+    await simulation.sleep(20 * SECOND);
+    assert.deepEqual(values, [1, 2, 3, 4, 5]);
+    assert.match(second.status[0]!.warning!, /offset 3, and continued at 2\./);
+    await second.close();
+  }));
+
+for (const isRunning of [true, false])
+  void test(`a ${isRunning ? 'running' : 'stopped'} sink with latest reads all of a recreated topic`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const destination = new Destination();
+      const start = () => run(simulation, destination.sink, { 'auto.offset.reset': 'latest' });
+      await simulation.createTopic('clicks');
+      let running = await start();
+      await simulation.sleep(20 * SECOND);
+      await simulation.produce('clicks', 1, 2);
+      await simulation.sleep(20 * SECOND);
+      if (!isRunning) await running.close();
+      await simulation.kafka.admin.topics.delete('clicks');
+      await simulation.createTopic('clicks');
+      await simulation.produce('clicks', 3, 4, 5);
+      if (!isRunning) running = await start();
+      await simulation.sleep(60 * SECOND);
+      assert.deepEqual(destination.records, ['1@0', '2@1', `3@${NEW}`, `4@${NEW + 1}`, `5@${NEW + 2}`]);
+      assert.match(running.status[0]!.warning!, /continued at 0\./);
+      await running.close();
+    }));
+
+void test('a destination that has only an offset continues there', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const destination = new Destination();
+    destination.stored = { next: 2 };
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1, 2, 3);
+    const running = await run(simulation, destination.sink);
+    await simulation.sleep(20 * SECOND);
+    assert.deepEqual([destination.records, running.status[0]!.warning], [['3@2'], undefined]);
+    await running.close();
+  }));

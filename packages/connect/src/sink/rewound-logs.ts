@@ -1,0 +1,72 @@
+// Opens a sink's partition writers at the point where the destination and the log agree, and reports the
+// partitions whose logs have lost records that the sink had received.
+//
+// Invariant: a writer gets no record before its history has been checked against the log.
+
+import type { Kafka, TopicPartition } from '@moldau/client';
+import { openLogReader } from '@moldau/client/service';
+import { partitionKey } from '@moldau/primitives';
+import { type BufferingSinkWriter, ConnectorFailure, RetriableError } from '../connector.ts';
+import type { ConnectorLogger } from '../connector-log.ts';
+import { DestinationHistory, type LogRewind } from './destination-history.ts';
+import type { OpenedWriter } from './partition-pipeline.ts';
+import { errorMessage, isRetriableKafkaError } from './retry.ts';
+
+export interface RewoundLogsOptions {
+  readonly kafka: Kafka;
+  readonly writer: BufferingSinkWriter;
+  readonly logger: ConnectorLogger;
+}
+
+export class RewoundLogs {
+  readonly #options: RewoundLogsOptions;
+  /** The last rewind of each partition. */
+  readonly #rewinds = new Map<string, TopicPartition & LogRewind>();
+
+  constructor(options: RewoundLogsOptions) {
+    this.#options = options;
+  }
+
+  get descriptions(): readonly string[] {
+    return Array.from(
+      this.#rewinds.values(),
+      ({ topic, partition, offset, previousOffset }) =>
+        `The log of ${topic}-${partition} was rewound or recreated. The sink had reached offset ` +
+        `${previousOffset}, and continued at ${offset}. The destination keeps the records that the log has lost.`,
+    );
+  }
+
+  /** @throws RetriableError, ConnectorFailure, or the error of the sink */
+  async open(partition: TopicPartition, signal: AbortSignal): Promise<OpenedWriter> {
+    const writer = await this.#options.writer.openPartition(partition, signal);
+    try {
+      const log = openLogReader(this.#options.kafka.cluster, partition, signal);
+      const history = await DestinationHistory.check(writer, log);
+      const { rewind, generation } = history;
+      if (rewind !== undefined && writer.start === undefined)
+        throw new ConnectorFailure(
+          `The destination has ${partition.topic}-${partition.partition} up to offset ${writer.position}, ` +
+            'but the log was rewound or recreated, and the sink cannot continue. Configure another destination.',
+        );
+      if (rewind !== undefined) this.report(partition, rewind);
+      const position = Math.min(writer.position, history.checkedOffset);
+      writer.start?.({ position, generation, history: () => history.text });
+      return { writer, history };
+    } catch (error) {
+      await writer.discard();
+      throw isRetriableKafkaError(error) ? new RetriableError(errorMessage(error), { cause: error }) : error;
+    }
+  }
+
+  /** The consumer and the destination can find the same rewind, which is logged once. */
+  report({ topic, partition }: TopicPartition, rewind: LogRewind): void {
+    const fields = { topic, partition, ...rewind };
+    const known = this.#rewinds.get(partitionKey(fields));
+    if (known?.offset === rewind.offset && known.previousOffset >= rewind.previousOffset) return;
+    this.#rewinds.set(partitionKey(fields), fields);
+    this.#options.logger.warn(
+      { event: 'sink.log_rewound', ...fields },
+      'the log was rewound or recreated, continuing with its new records',
+    );
+  }
+}

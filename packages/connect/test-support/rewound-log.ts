@@ -1,0 +1,61 @@
+// Runs a sink across two rewinds of its log. A new broker that receives the same first records stands in for
+// a restored one, because it stores the same batches with the same leader epoch.
+
+import assert from 'node:assert/strict';
+import { connect } from '@moldau/client';
+import { waitUntil } from '@moldau/runtime/test-support';
+import { startBroker } from '@moldau/testing';
+import type { RawConfig } from '../src/config/parse-config.ts';
+import { runConnectors } from '../src/run-connectors.ts';
+
+/** The field `n` of the records in each log. A new log can be longer or shorter than the previous one. */
+const LOGS = [
+  [1, 2, 3, 4],
+  [1, 2, 5, 6, 7],
+  [1, 2, 5, 6, 7],
+  [8, 9],
+];
+const REWINDS = [undefined, [4, 2], undefined, [5, 0]];
+
+/** What the destination must have afterwards: each `n`, and its unique offset. */
+export const DELIVERED_ACROSS_REWINDS = [
+  [1, '0'],
+  [2, '1'],
+  [3, '2'],
+  [4, '3'],
+  [5, '1000000000000002'],
+  [6, '1000000000000003'],
+  [7, '1000000000000004'],
+  [8, '2000000000000000'],
+  [9, '2000000000000001'],
+] as const;
+
+/** Delivers each log of the topic `clicks`, and checks that the sink reports exactly the two rewinds. */
+export async function deliverAcrossRewinds(config: RawConfig): Promise<void> {
+  for (const [index, numbers] of LOGS.entries()) {
+    await using broker = await startBroker({
+      topics: { clicks: { partitions: 1, configs: { 'retention.ms': -1 } } },
+    });
+    await using kafka = connect({ brokers: broker.brokers });
+    const producer = kafka.producer();
+    for (const n of numbers) await producer.send('clicks', { value: JSON.stringify({ n }), timestamp: 1 });
+    const events: string[] = [];
+    const running = await runConnectors({
+      kafka,
+      connectors: { sink: { topics: 'clicks', ...config } },
+      log: ({ event }) => void events.push(event),
+    });
+    const isDone = (): boolean =>
+      running.status[0]!.records >= numbers.length || running.status[0]!.state === 'failed';
+    await waitUntil(isDone);
+    await running.close();
+    const { lastError, warning } = running.status[0]!;
+    assert.equal(lastError, undefined);
+    const reported = warning
+      ?.match(/reached offset (\d+), and continued at (\d+)/)
+      ?.slice(1)
+      .map(Number);
+    assert.deepEqual(reported, REWINDS[index]);
+    assert.equal(events.filter((event) => event === 'sink.log_rewound').length, reported ? 1 : 0);
+  }
+}
