@@ -1,5 +1,5 @@
-// Checks every log call of the broker, the storage tools, the CLI, the connectors, the registry and the
-// scheduler. A call must have the form
+// Checks every log call of the broker, the storage tools, the CLI, the client and the services that are
+// built on it. A call must have the form
 // `logger.warn({ event: 'area.what_happened', …fields }, 'constant message')`.
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
@@ -28,9 +28,12 @@ function findLogCalls(source: string): { level: string; text: string; event?: st
   });
 }
 
-const calls = globSync('packages/{broker,storage-tools,cli,connect,registry,scheduler,mirror}/src/**/*.ts', {
-  cwd: root,
-})
+const calls = globSync(
+  'packages/{broker,storage-tools,cli,client,connect,registry,scheduler,mirror,streams}/src/**/*.ts',
+  {
+    cwd: root,
+  },
+)
   .filter((file) => !file.endsWith('.test.ts'))
   .flatMap((file) => findLogCalls(readFileSync(join(root, file), 'utf8')).map((call) => ({ file, ...call })));
 

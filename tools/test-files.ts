@@ -44,8 +44,8 @@ async function runQueue(queue: string[], { timeoutMs, graceMs, onReport }: TestR
     '--import=./tools/own-imports.ts',
     '--import=./tools/test-tracking.ts',
     '--test-reporter=./tools/test-reporter.ts',
-    // Many tests truncate or recreate a topic under a consumer on purpose.
-    '--disable-warning=MOLDAU_OFFSET_RESET',
+    // Many tests cause failures on purpose.
+    '--disable-warning=MoldauWarning',
   ];
   const program = [join('tools', 'test-process.ts'), String(timeoutMs)];
   const child = spawn(process.execPath, [...options, '--test-reporter-destination=stdout', ...program], {

@@ -10,6 +10,7 @@ import { flushCompileCache } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import { getRequestListener } from '@hono/node-server';
+import { createLogger } from '@moldau/client/logger';
 import { createConsole, type SessionStore } from '@moldau/console';
 import { type Dialer, formatAddress } from '@moldau/runtime';
 import { ignoreStopSignals, sendToParent } from './child-program.ts';
@@ -71,6 +72,8 @@ async function serve({ access, options }: ConsoleSetup, token: Buffer): Promise<
     ...options,
     connection: {
       brokers: access.localBrokers.map(({ bound }) => formatAddress(bound)),
+      // Each request reports its own failure, and stderr is the broker's JSON log.
+      logger: createLogger(() => {}),
       runtime: {
         network: { connect: (...args: Parameters<Dialer['connect']>) => current!.dialer.connect(...args) },
       },

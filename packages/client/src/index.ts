@@ -88,17 +88,18 @@ export type {
   RecordsOf,
   Subscribable,
 } from './consumer/consumer-options.ts';
-export type { ConsumerStatus } from './consumer/consumer-status.ts';
 export type { OffsetResetMessage } from './diagnostics/channels.ts';
 export type { CustomAssignor, SubscribedMember } from './consumer/group/assignor/custom-assignor.ts';
 export { DeserializationError } from './consumer/record-source.ts';
 export type { RecordBatch } from './consumer/delivery/loops.ts';
 export type { OwnedPartition, RecordSource, FetchedRecords } from './consumer/record-source.ts';
 export { deadLetter, type DeadLetter, type DeadLetterOptions } from './consumer/run/dead-letter.ts';
+export type { OnFailure } from './consumer/run/on-failure.ts';
+export type { Run } from './consumer/run/run.ts';
 export type { RetryOptions, ScheduledRetryOptions } from './consumer/run/retry-policy.ts';
 export type { ProcessingContext, RunOptions, WatchdogOptions } from './consumer/run/run-options.ts';
 
-export type { ShareConsumer, ShareConsumerStatus } from './share/share-consumer.ts';
+export type { ShareConsumer } from './share/share-consumer.ts';
 export type { ShareConsumerOptions } from './share/share-options.ts';
 export type { Job, JobContext, ShareRunOptions } from './share/run/share-run-options.ts';
 export type { ShareRecord } from './share/share-record.ts';

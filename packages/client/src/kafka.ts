@@ -20,6 +20,7 @@ import { createMembership } from './consumer/group/group-membership.ts';
 import { isInHandler, runOutsideHandlers } from './consumer/handler-scope.ts';
 import { MAX_FAILED_RECORD_BYTES } from './consumer/run/failure-writer.ts';
 import { RETRY_RULES } from './consumer/run/retry-policy.ts';
+import { type Run, startRun } from './consumer/run/run.ts';
 import { checkOptions } from './errors/check-options.ts';
 import {
   exactlyOnce,
@@ -172,18 +173,33 @@ export class Kafka {
   }
 
   /**
-   * Runs a consume-transform-produce loop until `signal` is aborted. The records that the handler sends
+   * Runs a consume-transform-produce loop until it is closed. The records that the handler sends
    * through `tx` and the consumed offsets are committed in one transaction.
    *
    * @throws the handler's error after its last attempt, or a KafkaError for a fatal error such as
    *   PRODUCER_FENCED
    */
-  async exactlyOnce<R extends ConsumerRecord>(
+  exactlyOnce<R extends ConsumerRecord>(
+    consumer: ExactlyOnceConsumer<R> & Pick<Consumer, 'status'>,
+    options: ExactlyOnceRunOptions,
+    handler: ExactlyOnceHandler<R>,
+  ): Run {
+    const host = {
+      signal: options?.signal,
+      status: () => consumer.status,
+      isInHandler: () => isInHandler(consumer.source),
+    };
+    return startRun(host, async (signal) => {
+      checkOptions('exactlyOnce()', options, EXACTLY_ONCE_RULES);
+      await this.#exactlyOnce(consumer, { ...options, signal }, handler);
+    });
+  }
+
+  async #exactlyOnce<R extends ConsumerRecord>(
     consumer: ExactlyOnceConsumer<R>,
     options: ExactlyOnceRunOptions,
     handler: ExactlyOnceHandler<R>,
   ): Promise<void> {
-    checkOptions('exactlyOnce()', options, EXACTLY_ONCE_RULES);
     const { transactionalId, producer, ...rest } = options;
     if (producer !== undefined)
       return await exactlyOnce(consumer, { ...rest, producer }, handler, this.#cluster);

@@ -5,6 +5,7 @@ import type { ConnectionOptions } from 'node:tls';
 import type { ConnectOptions, OauthToken, SaslOptions } from '@moldau/client';
 import { TLS_OPTION_RULES } from '@moldau/runtime/node';
 
+import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { toAwsSasl, toCustomSasl, type Mechanism } from './authentication-provider.ts';
 import { KafkaJSNonRetriableError } from './errors.ts';
 import type { logCreator, Logger, logLevel } from './logger.ts';
@@ -128,6 +129,9 @@ export async function toConnectOptions(
     advertisedTimeout: totalRetryTimeMs(retry, connectionTimeout),
     retryBackoff: { initial: Math.min(backoff.initial, 100), max: backoff.max },
     reconnectBackoff: backoff,
+    logger: createLogger((level, fields, message) =>
+      options.logger[level === 'info' ? 'debug' : level](formatLogEvent(fields, message)),
+    ),
     ...(sasl === undefined ? {} : { sasl }),
     ...toTransportOptions(config),
     ...(options.metadataMaxAge === undefined ? {} : { metadataMaxAge: options.metadataMaxAge }),

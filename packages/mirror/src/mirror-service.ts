@@ -59,7 +59,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
     super();
     this.#environment = {
       ...environment,
-      targetSite: new Site({ ...connection, clientId: 'moldau-mirror' }),
+      targetSite: new Site({ ...connection, clientId: 'moldau-mirror', logger: environment.logger }),
     };
     this.update();
     this.closeWith(signal);

@@ -239,8 +239,8 @@ export const canceledError = (): MirrorError =>
 export function connectSource(
   name: string,
   config: SourceConfig,
-  { clock, sourceRuntime }: MirrorEnvironment,
+  { clock, logger, sourceRuntime }: MirrorEnvironment,
 ): Site {
   const runtime = sourceRuntime ?? { clock };
-  return new Site({ ...sourceOptions(config, clock), clientId: `moldau-mirror-${name}`, runtime });
+  return new Site({ ...sourceOptions(config, clock), clientId: `moldau-mirror-${name}`, logger, runtime });
 }

@@ -16,7 +16,17 @@ const COUNTERS = {
   failedCommits: ['commits.failed', '{commit}', 'Transactions that failed.'],
   rebalances: ['rebalances', '{rebalance}', 'Assignments that the instance received.'],
 } as const;
-const STATES = ['created', 'starting', 'rebalancing', 'restoring', 'running', 'stalled', 'closed', 'failed'];
+const STATES = [
+  'idle',
+  'starting',
+  'rebalancing',
+  'restoring',
+  'running',
+  'stalled',
+  'closing',
+  'closed',
+  'failed',
+];
 const TASK_STATES = ['restoring', 'running', 'standby'];
 
 const PREFIX = 'moldau.streams';

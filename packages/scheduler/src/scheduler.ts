@@ -54,7 +54,7 @@ export class Scheduler extends BaseService<CloseOptions> {
   constructor(options: SchedulerOptions) {
     super();
     this.#options = options;
-    this.kafka = connect({ clientId: 'moldau-scheduler', ...options.connection });
+    this.kafka = connect({ clientId: 'moldau-scheduler', ...options.connection, logger: options.logger });
     this.closeWith(options.signal);
   }
 

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { connect, json, nullable, string, topic } from '@moldau/client';
+import { createLogger } from '@moldau/client/logger';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import type { StreamsApplication, StreamsOptions } from './api/application.ts';
@@ -22,7 +23,7 @@ async function createFixture(partitions = 1) {
   const producer = kafka.producer();
   const apps: StreamsApplication[] = [];
   function create(options: Partial<StreamsOptions> = {}) {
-    const app = streams(kafka, { id: 'shop', stateDirectory: directory.path, onEvent() {}, ...options });
+    const app = streams(kafka, { id: 'shop', stateDirectory: directory.path, ...options });
     apps.push(app);
     return app;
   }
@@ -299,7 +300,9 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
       await using fixture = await createFixture();
       const warnings: string[] = [];
       const remaining = fixture.create({
-        onEvent: ({ event, message }) => event === 'streams.records_abandoned' && warnings.push(message),
+        logger: createLogger(
+          (_, { event, reason }) => event === 'streams.records_abandoned' && warnings.push(reason!),
+        ),
       });
       remaining.stream(users);
       const leaving = fixture.create();

@@ -1,20 +1,16 @@
-// The application object: its lifecycle, its status and its log events.
+// The application object: its lifecycle and its status.
 //
-//   created --start()--> running --close(), or the client closes--> closed
-//                           +----------------- an error ----------> failed
+//   idle --start()--> running --close(), or the client closes--> closed
+//                        +----------------- an error ----------> failed
 //
 // Invariant: an error that stops the application is reported exactly once: by `start()` if that has not
 // resolved yet, and otherwise by `stopped`.
 
 import { join } from 'node:path';
-import type { Kafka } from '@moldau/client';
-import type {
-  KafkaClient,
-  StreamsApplication,
-  StreamsEvent,
-  StreamsOptions,
-  StreamsStatus,
-} from './api/application.ts';
+import type { Kafka, Status } from '@moldau/client';
+import { withFields } from '@moldau/client/logger';
+import { failedStatus } from '@moldau/client/service';
+import type { KafkaClient, StreamsApplication, StreamsOptions, StreamsStatus } from './api/application.ts';
 import { checkInteger, checkOptions, invalidArgument } from './arguments.ts';
 import { type Config, resolveConfig } from './config.ts';
 import { Builder } from './dsl/builder.ts';
@@ -23,10 +19,8 @@ import { Instance } from './runtime/instance.ts';
 import { LocalReader } from './runtime/local-reader.ts';
 import { LocalState } from './state/local-state.ts';
 import { StateDatabase } from './state/state-database.ts';
-import { messageOf, StreamsError } from './streams-error.ts';
+import { StreamsError } from './streams-error.ts';
 import { createCounters } from './task/counters.ts';
-
-const WARNING_INTERVAL_MS = 60_000;
 
 export class Application extends Builder implements StreamsApplication {
   readonly id: string;
@@ -37,10 +31,8 @@ export class Application extends Builder implements StreamsApplication {
   readonly #openDatabase: (directory: string) => StateDatabase;
   readonly #counters = createCounters();
   readonly #stopped = Promise.withResolvers<void>();
-  /** The monotonic time of the last process warning for each event. */
-  readonly #warnedAtMs = new Map<string, number>();
   #started: Promise<void> | undefined;
-  #ended: Pick<StreamsStatus, 'state' | 'reason'> | undefined;
+  #ended: Status | undefined;
   #running: Promise<unknown> = Promise.resolve();
 
   /** @param openDatabase the simulation replaces it, to keep a killed process's state in memory */
@@ -75,7 +67,7 @@ export class Application extends Builder implements StreamsApplication {
     const { instance } = this.#reader;
     const counters = { ...this.#counters };
     if (instance === undefined)
-      return { state: 'created', ...this.#ended, tasks: [], counters, cacheBytes: 0 };
+      return { ...(this.#ended ?? { state: 'idle' }), tasks: [], counters, cacheBytes: 0 };
     return { ...instance.status, counters, cacheBytes: instance.env.state.bytes };
   }
 
@@ -134,7 +126,6 @@ export class Application extends Builder implements StreamsApplication {
     const database = this.#openDatabase(join(config.stateDirectory, config.id));
     try {
       const state = new LocalState(database, config.cacheBytes);
-      const log = (event: StreamsEvent): void => this.#log(event);
       return new Instance({
         kafka,
         clock: kafka.cluster.clock,
@@ -142,7 +133,7 @@ export class Application extends Builder implements StreamsApplication {
         topology,
         state,
         counters: this.#counters,
-        log,
+        logger: withFields(config.logger ?? kafka.cluster.logger, { application: config.id }),
       });
     } catch (error) {
       database.close();
@@ -153,27 +144,9 @@ export class Application extends Builder implements StreamsApplication {
   #end(failure: { readonly error: unknown } | undefined): void {
     this.#reader.instance = undefined;
     this.#config.signal?.removeEventListener('abort', this.#onAbort);
-    this.#ended ??= failure ? { state: 'failed', reason: messageOf(failure.error) } : { state: 'closed' };
+    this.#ended ??= failure ? failedStatus(failure.error) : { state: 'closed' };
     if (failure) this.#stopped.reject(failure.error);
     else this.#stopped.resolve();
-  }
-
-  #log(event: StreamsEvent): void {
-    const { onEvent } = this.#config;
-    try {
-      if (onEvent !== undefined) return onEvent(event);
-    } catch (error) {
-      // The caller can be in the middle of a step or a commit.
-      return this.#reader.instance?.env.fail(error);
-    }
-    const nowMs = this.#kafka.cluster.clock.monotonic();
-    if (
-      event.level !== 'warn' ||
-      nowMs - (this.#warnedAtMs.get(event.event) ?? -Infinity) < WARNING_INTERVAL_MS
-    )
-      return;
-    this.#warnedAtMs.set(event.event, nowMs);
-    process.emitWarning(`${this.id}: ${event.message}`, { code: event.event });
   }
 }
 
@@ -190,7 +163,7 @@ export class Application extends Builder implements StreamsApplication {
  * Outputs, state and offsets are committed together, so each record takes effect exactly once. It works with
  * Moldau, and with Apache Kafka 2.5 or later.
  *
- * @throws StreamsError INVALID_ARGUMENT if an option is invalid
+ * @throws MoldauError INVALID_ARGUMENT if an option is invalid
  */
 export function streams(kafka: KafkaClient, options: StreamsOptions): StreamsApplication {
   return new Application(kafka, options);

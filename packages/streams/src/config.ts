@@ -1,9 +1,16 @@
 // Validates the options of an application, and applies their defaults.
 
 import { hours, seconds } from '@moldau/client';
+import {
+  checkLogger,
+  checkOnFailure,
+  isScheduledRetry,
+  RETRY_RULES,
+  RetryPolicy,
+} from '@moldau/client/service';
 import type { OptionRules } from '@moldau/primitives';
 import type { StreamsOptions } from './api/application.ts';
-import { checkFunction, checkInteger, checkOptions, invalidArgument } from './arguments.ts';
+import { checkInteger, checkOptions, invalidArgument } from './arguments.ts';
 
 const DEFAULTS = {
   stateDirectory: '.moldau-state',
@@ -31,7 +38,8 @@ const RULES: OptionRules<StreamsOptions> = {
   compression: true,
   maxRecordBytes: true,
   maxTimestampLead: 'duration',
-  onEvent: true,
+  retry: RETRY_RULES,
+  logger: 'opaque',
   signal: true,
 };
 const MINIMUMS = {
@@ -47,7 +55,7 @@ const MAX_ENDPOINT_LENGTH = 256;
 
 export type Config = StreamsOptions & Required<Pick<StreamsOptions, keyof typeof DEFAULTS>>;
 
-/** @throws StreamsError INVALID_ARGUMENT */
+/** @throws MoldauError INVALID_ARGUMENT */
 export function resolveConfig(options: StreamsOptions): Config {
   checkOptions('streams()', options, RULES);
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
@@ -57,19 +65,23 @@ export function resolveConfig(options: StreamsOptions): Config {
     if (name === 'maxTimestampLead' && value === Infinity) continue;
     if (value !== undefined) checkInteger(name, value, min);
   }
-  const { from, onFailure, endpoint = '', stateDirectory, onEvent } = config;
+  const { from, endpoint = '', stateDirectory } = config;
   if (from !== 'earliest' && from !== 'latest')
     throw invalidArgument("`from` must be 'earliest' or 'latest'.");
-  if (
-    onFailure !== 'stop' &&
-    onFailure !== 'skip' &&
-    (onFailure?.kind !== 'dead-letter' || onFailure.producer)
-  )
-    throw invalidArgument("`onFailure` must be 'stop', 'skip' or deadLetter(topic) without a `producer`.");
   if (typeof endpoint !== 'string' || endpoint.length > MAX_ENDPOINT_LENGTH)
     throw invalidArgument(`\`endpoint\` must be a string of at most ${MAX_ENDPOINT_LENGTH} characters.`);
   if (typeof stateDirectory !== 'string' || stateDirectory === '')
     throw invalidArgument('`stateDirectory` must be a path.');
-  if (onEvent !== undefined) checkFunction('`onEvent`', onEvent);
+  checkSharedOptions(config);
   return config;
+}
+
+/** Checks the options that the client's runs also have. */
+function checkSharedOptions({ retry = {}, onFailure, logger }: Config): void {
+  if (isScheduledRetry(retry))
+    throw invalidArgument('`retry.backoff` cannot be a list of delays, because a stream keeps its order.');
+  checkOnFailure(onFailure, 'transaction');
+  checkLogger(logger);
+  // The constructor checks the ranges.
+  void new RetryPolicy(retry, { integer: () => 0 });
 }

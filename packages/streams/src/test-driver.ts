@@ -8,7 +8,13 @@ import {
   SerdeNotReadyError,
   type Topic,
 } from '@moldau/client';
-import { LazyHeaders, type RawRecord, serializeHeaders } from '@moldau/client/service';
+import {
+  LazyHeaders,
+  type RawRecord,
+  RETRY_RULES,
+  RetryPolicy,
+  serializeHeaders,
+} from '@moldau/client/service';
 import type { StreamsCounters, StreamsOptions } from './api/application.ts';
 import type { Row } from './api/queries.ts';
 import type { TopologyBuilder } from './api/streams-and-tables.ts';
@@ -28,7 +34,7 @@ import type { Topology } from './topology/topology.ts';
 
 export interface TestDriverOptions extends Pick<
   StreamsOptions,
-  'onFailure' | 'maxRecordBytes' | 'cacheBytes'
+  'retry' | 'onFailure' | 'maxRecordBytes' | 'cacheBytes'
 > {
   /** The wall clock at the start, as a Date or in ms since the Unix epoch. Default: 0. */
   readonly now?: number | Date;
@@ -74,6 +80,7 @@ export interface TestDriver extends TopologyBuilder {
 export function testDriver(options: TestDriverOptions = {}): TestDriver {
   checkOptions('testDriver()', options, {
     now: true,
+    retry: RETRY_RULES,
     onFailure: 'opaque',
     maxRecordBytes: true,
     cacheBytes: true,
@@ -153,6 +160,7 @@ class Driver {
   #start(): { readonly topology: Topology; readonly tasks: readonly Task[] } {
     if (this.#running !== undefined) return this.#running;
     const topology = this.graph.build();
+    const retries = new RetryPolicy(this.#config.retry ?? {}, { integer: () => 0 });
     const host = {
       ...this.#config,
       topology,
@@ -168,6 +176,9 @@ class Driver {
         const timer = setTimeout(callback, delayMs);
         return { cancel: () => clearTimeout(timer) };
       },
+      // A test does not wait for a backoff.
+      retryDelay: (error: unknown, attempt: number) =>
+        retries.nextDelay(error, attempt) === undefined ? undefined : 0,
       wake: () => this.#wake(),
       onFailed: () => {},
     };

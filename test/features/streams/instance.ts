@@ -1,6 +1,7 @@
 // One instance of the workload's application: `node instance.ts BOOTSTRAP STATE_DIRECTORY`.
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, deadLetter } from '@moldau/client';
+import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { streams } from '@moldau/streams';
 import { defineWorkload, Workload } from '@moldau/streams/test-support';
 
@@ -9,7 +10,9 @@ const app = streams(connect({ brokers: bootstrap.split(',') }), {
   id: 'shop',
   stateDirectory,
   onFailure: deadLetter(Workload.deadLetterTopic),
-  onEvent: ({ event, message }) => event === 'streams.record_failed' || console.error(message),
+  logger: createLogger((_, fields, message) => {
+    if (fields.event !== 'streams.record_failed') console.error(formatLogEvent(fields, message));
+  }),
 });
 defineWorkload(app, () => delay(1));
 await app.start();

@@ -23,7 +23,8 @@ function defineTopics() {
 }
 
 const { clicks, views } = defineTopics();
-const app = streams(kafka, { id: 'stats', onFailure: deadLetter('failed'), onEvent: () => {} });
+const logger = { info() {}, warn() {}, error() {} };
+const app = streams(kafka, { id: 'stats', onFailure: deadLetter('failed'), logger });
 instrumentStreams(app);
 const counts = app
   .stream(clicks)

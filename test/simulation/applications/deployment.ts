@@ -18,7 +18,7 @@ export interface Application {
   /** Rejects if the application fails. Undefined if it cannot end by itself. */
   readonly ended?: Promise<unknown>;
   close(): Promise<unknown>;
-  status?(): { readonly state: string; readonly reason?: string };
+  status?(): { readonly state: string; readonly reason?: string | undefined };
   /** The partitions of a share consumer. */
   assignment?(): readonly TopicPartition[];
   /** Pauses or resumes a reader through its API. */

@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Kafka } from '@moldau/client';
+import type { Kafka, Status } from '@moldau/client';
+import { createLogger } from '@moldau/client/logger';
 import { HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 const PARTITION = { topic: 'orders', partition: 0 };
@@ -13,27 +14,49 @@ interface Application {
   /** Drops all traffic between the application and the brokers, without closing connections. */
   readonly isolate: () => void;
   readonly heal: () => void;
+  /** The events that the client has logged, each with its group. */
+  readonly logged: string[];
 }
 
 /** Starts an application, and creates the topic `orders` with one record. */
 async function startApplication(world: World): Promise<Application> {
   const process = world.spawn();
-  const kafka = process.connect();
+  const logged: string[] = [];
+  const logger = createLogger((_, { event, group }) =>
+    logged.push(group === undefined ? event : `${event} ${group as string}`),
+  );
+  const kafka = process.connect({ logger });
   await kafka.admin.topics.create({ topic: 'orders', partitions: 1 });
   await kafka.producer().send('orders', { value: 'a' });
   const { hosts } = world.brokers;
   return {
     kafka,
+    logged,
     isolate: () => hosts.forEach((host) => world.network.partition(process.host, host)),
     heal: () => hosts.forEach((host) => world.network.heal(process.host, host)),
   };
 }
 
-const describeStatus = ({
-  status,
-}: {
-  readonly status: { readonly state: string; readonly reason?: string };
-}): string => (status.state === 'stalled' ? status.reason! : status.state);
+const describeStatus = ({ status }: { readonly status: Status }): string =>
+  status.state === 'stalled' ? status.reason : status.state;
+
+test('logs an outage and the stalls of the consumers once, and then their end', () =>
+  simulate({}, async (world) => {
+    const { kafka, isolate, heal, logged } = await startApplication(world);
+    const takeEvents = (): string[] => logged.splice(0).sort((a, b) => a.localeCompare(b));
+    kafka.consumer(SUBSCRIBED).start();
+    void kafka.shareConsumer({ group: 's', topics: ['orders'] }).run({ handler: () => {} });
+    await world.sleep(MINUTE);
+    assert.deepEqual(logged, []);
+    for (let outage = 0; outage < 2; outage++) {
+      isolate();
+      await world.sleep(5 * MINUTE);
+      assert.deepEqual(takeEvents(), ['client.unreachable', 'consumer.stalled g', 'consumer.stalled s']);
+      heal();
+      await world.sleep(MINUTE);
+      assert.deepEqual(takeEvents(), ['consumer.recovered g', 'consumer.recovered s']);
+    }
+  }));
 
 test('a producer is stalled while its broker is silent, and then delivers', () =>
   simulate({}, async (world) => {
@@ -42,7 +65,7 @@ test('a producer is stalled while its broker is silent, and then delivers', () =
     await producer.send('orders', { value: 'b' });
     isolate();
     await world.sleep(15 * SECOND);
-    assert.equal(describeStatus(producer), 'open');
+    assert.equal(describeStatus(producer), 'running');
     const sent = producer.send('orders', { value: 'c' });
     await world.sleep(15 * SECOND);
     assert.match(
@@ -51,7 +74,7 @@ test('a producer is stalled while its broker is silent, and then delivers', () =
     );
     heal();
     assert.equal((await sent).offset, 2);
-    assert.equal(describeStatus(producer), 'open');
+    assert.equal(describeStatus(producer), 'running');
   }));
 
 test('a producer is stalled while it waits for a topic', () =>
@@ -63,7 +86,7 @@ test('a producer is stalled while it waits for a topic', () =>
     assert.match(describeStatus(producer), /^late: the topic does not exist/);
     await kafka.admin.topics.create('late');
     await sent;
-    assert.equal(describeStatus(producer), 'open');
+    assert.equal(describeStatus(producer), 'running');
   }));
 
 test('a transactional producer is stalled while its commit gets no response', () =>
@@ -81,7 +104,7 @@ test('a transactional producer is stalled while its commit gets no response', ()
     );
     heal();
     await committed;
-    assert.equal(describeStatus(producer), 'open');
+    assert.equal(describeStatus(producer), 'running');
   }));
 
 test('a consumer is stalled while exactlyOnce() retries its transaction', () =>

@@ -18,7 +18,7 @@ for (const count of [1, 30_000])
       created.orThrow();
       const producer = kafka.producer();
       await producer.send(users, { key: 'a', value: 'Ada' });
-      const app = new Application(world.connect(), { id: 'shop', onEvent() {} }, () => new StateDatabase());
+      const app = new Application(world.connect(), { id: 'shop' }, () => new StateDatabase());
       let joined = 0;
       app
         .stream(clicks)

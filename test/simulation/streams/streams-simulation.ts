@@ -5,6 +5,7 @@
 import { DatabaseSync } from 'node:sqlite';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { deadLetter, type Kafka } from '@moldau/client';
+import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { Application, defineWorkload, StateDatabase, USERS, Workload } from '@moldau/streams/test-support';
 import { loadAdminModules } from '../admin-modules.ts';
 import type { ApplicationProcess } from '../application-process.ts';
@@ -102,8 +103,10 @@ class StreamsSystem {
         onFailure: deadLetter(Workload.deadLetterTopic),
         standbys: swarm.limit('standbys', 0, 1),
         cacheBytes: swarm.limit('cache-bytes', 32 * 2 ** 20, 1, 5000),
-        onEvent: ({ event, message }) =>
-          event === 'streams.record_failed' || journal.note(`${process.host}: ${message}`),
+        logger: createLogger((_, fields, message) => {
+          if (fields.event !== 'streams.record_failed')
+            journal.note(`${process.host}: ${formatLogEvent(fields, message)}`);
+        }),
       },
       () => new StateDatabase(slot.disk),
     );

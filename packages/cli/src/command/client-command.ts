@@ -246,7 +246,13 @@ class RunningCommand implements CommandContext {
     const { toConnectOptions } = await import('./client-options.ts');
     const { watchFirstConnections } = await import('./connection-watch.ts');
     this.#stopWatching ??= watchFirstConnections((text) => this.note(text), connection);
-    return open(toConnectOptions(connection));
+    const { createLogger, formatLogEvent } = await import('@moldau/client/logger');
+    const logger = createLogger((level, fields, message) => {
+      // The connection watch explains that event sooner.
+      if (level !== 'info' && fields.event !== 'client.unreachable')
+        this.note(formatLogEvent(fields, message));
+    });
+    return open({ ...toConnectOptions(connection), logger });
   }
 
   note(text: string): void {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ConsumerStatus } from '@moldau/client';
+import type { Status } from '@moldau/client';
 import { EndWatch } from './end-watch.ts';
 
 const END_OFFSETS = new Map([
@@ -9,7 +9,7 @@ const END_OFFSETS = new Map([
 ]);
 
 class FakeConsumer {
-  status: ConsumerStatus = { state: 'running' };
+  status: Status = { state: 'running' };
   readonly positions = new Map<number, number | undefined>();
 
   get assignment() {
@@ -46,7 +46,7 @@ test('a group member with a partial assignment waits for more partitions, then f
 
 test('does not finish while the member is still joining', () => {
   const consumer = new FakeConsumer();
-  consumer.status = { state: 'joining' };
+  consumer.status = { state: 'starting' };
   assert.equal(new EndWatch(consumer, END_OFFSETS, true).checkFinished(60_000), false);
 });
 

@@ -36,7 +36,7 @@ async function setUp() {
   }
 
   function createApp() {
-    const app = resources.use(streams(kafka, { id: 'stats', stateDirectory, onEvent: () => {} }));
+    const app = resources.use(streams(kafka, { id: 'stats', stateDirectory }));
     const counts = app
       .stream(clicks)
       .groupBy((page) => page)

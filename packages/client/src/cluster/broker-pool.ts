@@ -49,6 +49,8 @@ export interface BrokerPoolOptions {
   readonly advertisedTimeout: number;
   /** Opens a connection, and calls `onNegotiated` before authentication. Rejects with a KafkaError. */
   connect(broker: BrokerInfo, onNegotiated: () => void): Promise<KafkaConnection>;
+  /** Called after each failed connection attempt, also to a bootstrap address. */
+  onConnectFailed(): void;
   /** Called when connecting to a known broker fails, with the requests that were queued for the link. */
   onUnreachable(error: KafkaError, waiting: PendingRequest[]): void;
   /** Called when a broker with queued requests is removed or changes its address. */
@@ -319,6 +321,7 @@ export class BrokerPool {
       if (!error.retriable) for (const request of this.#waitingForAny.splice(0)) request.reject(error);
       if (this.#waitingForAny.length > 0) this.#connectToAny();
     }
+    this.#options.onConnectFailed();
     if (broker.info.id < 0) return;
     const now = this.#options.clock.monotonic();
     broker.failingSince = Math.min(broker.failingSince, now);

@@ -6,6 +6,7 @@ import type { Clock, Dialer, Random } from '@moldau/runtime';
 import { type NodeTlsOptions, TLS_OPTION_RULES } from '@moldau/runtime/node';
 
 import type { SaslOptions } from '../connection/sasl/sasl-options.ts';
+import type { Logger } from '../diagnostics/logger.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
 
@@ -79,6 +80,11 @@ export interface ClusterOptions {
    * shutdown signal.
    */
   readonly signal?: AbortSignal | undefined;
+  /**
+   * Receives the log events of this client, and of the stream applications and connectors that use it.
+   * Default: warnings and errors go to stderr as process warnings.
+   */
+  readonly logger?: Logger | undefined;
   /** Replaces the clock, random source or network. Intended for tests. */
   readonly runtime?: { readonly clock?: Clock; readonly random?: Random; readonly network?: Dialer };
 }
@@ -127,6 +133,7 @@ const CLUSTER_OPTION_RULES: OptionRules<ClusterOptions> = {
   metadataIdle: 'duration',
   rebootstrapAfter: 'duration',
   clusterCheck: true,
+  logger: 'opaque',
   closeTimeout: 'duration',
   connectionIdle: 'duration',
   maxResponseBytes: true,
@@ -155,6 +162,7 @@ export function resolveClusterConfig(options: ClusterOptions): ClusterConfig {
   const { clientId = 'moldau' } = options;
   if (typeof clientId !== 'string')
     throw clientError('INVALID_ARGUMENT', `\`clientId\` must be a string, got ${typeof clientId}`);
+  checkLogger(options.logger);
   return {
     bootstrap: options.brokers.map((address) => parseAddress(String(address))),
     clientId,
@@ -189,6 +197,13 @@ function rejectUnencryptedAddress({ brokers, tls = false, runtime }: ClusterOpti
     throw clientError('INVALID_ARGUMENT', `the address \`${address}\` needs TLS, but \`tls\` is not set`, {
       hint: 'Pass `tls: true`.',
     });
+}
+
+/** An incomplete logger would otherwise throw at its first warning, in the middle of a recovery. */
+export function checkLogger(logger: Logger | undefined): void {
+  const levels = ['info', 'warn', 'error'] as const;
+  if (logger !== undefined && levels.some((level) => typeof logger?.[level] !== 'function'))
+    throw clientError('INVALID_ARGUMENT', '`logger` must have the methods info(), warn() and error()');
 }
 
 /** Parses `host:port`, `host`, `[::1]:9092` or `PLAINTEXT://host:port`. */

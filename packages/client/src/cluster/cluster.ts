@@ -13,6 +13,7 @@
 import type { Codec } from '@moldau/protocol';
 import type { Clock, Random } from '@moldau/runtime';
 
+import type { Logger } from '../diagnostics/logger.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
 
 /** The generated codecs of one API, such as `{ request: produceRequest, response: produceResponse }`. */
@@ -125,6 +126,7 @@ export interface Cluster {
   readonly clientId: string;
   readonly clock: Clock;
   readonly random: Random;
+  readonly logger: Logger;
   /** The same object for all clients of a process. In a simulation, each process has its own clock. */
   readonly processKey: object;
   /** The default for `RequestOptions.timeout`, in ms. */

@@ -16,6 +16,7 @@ import type { KafkaConnection } from '../connection/kafka-connection.ts';
 import { openConnection } from '../connection/open-connection.ts';
 import { PendingRequest } from '../connection/pending-request.ts';
 import { Authenticator } from '../connection/sasl/authenticator.ts';
+import { createWarningLogger, type Logger } from '../diagnostics/logger.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import { BrokerPool } from './broker-pool.ts';
 import { EMPTY_IMAGE } from './cluster-image.ts';
@@ -41,6 +42,9 @@ import {
 import { MetadataCache, TopicLookup, type TopicLookupOptions } from './metadata-cache.ts';
 import { CoordinatorCache, RequestRouter } from './request-router.ts';
 import { closedError } from './wait.ts';
+
+/** A shorter outage is not logged, because a broker's restart causes one. */
+const REPORTED_OUTAGE_MS = 10_000;
 
 /** A `Cluster` with the status and lifecycle methods that its owner needs. */
 export interface OpenCluster extends Cluster {
@@ -70,6 +74,7 @@ class ConnectedCluster implements OpenCluster {
   readonly clientId: string;
   readonly clock: Clock;
   readonly random: Random;
+  readonly logger: Logger;
   readonly processKey: object;
   readonly requestTimeout: number;
   readonly retryBackoff: { readonly initial: number; readonly max: number };
@@ -90,6 +95,8 @@ class ConnectedCluster implements OpenCluster {
    * feature levels from it.
    */
   #newestBrokerVersions: BrokerVersions | undefined;
+  /** Set while no broker can be reached. `sinceMs` is in monotonic time. */
+  #outage: { readonly sinceMs: number; isReported: boolean } | undefined;
 
   constructor(config: ClusterConfig, options: ClusterOptions) {
     this.#config = config;
@@ -100,6 +107,7 @@ class ConnectedCluster implements OpenCluster {
     this.clock = options.runtime?.clock ?? new NodeClock({ keepAlive: true });
     this.processKey = options.runtime?.clock ?? globalThis;
     this.random = options.runtime?.random ?? new NodeClientRandom();
+    this.logger = options.logger ?? createWarningLogger(this.clock);
     this.#network = options.runtime?.network ?? createNodeDialer(options.tls);
     this.#authenticator =
       options.sasl === undefined
@@ -114,11 +122,15 @@ class ConnectedCluster implements OpenCluster {
       advertisedTimeout: config.advertisedTimeout,
       connect: (broker, onNegotiated) => this.#connect(broker, onNegotiated),
       onUnreachable: (error, waiting) => this.#router.onUnreachable(error, waiting),
+      onConnectFailed: () => this.#reportOutage(),
       onRetired: (error, waiting) => this.#router.onRetired(error, waiting),
       onDisconnected: () => {
         void this.refreshMetadata().catch(() => {});
       },
-      onConnected: (connection) => this.#updateFeatures(connection),
+      onConnected: (connection) => {
+        if (this.unreachable === undefined) this.#outage = undefined;
+        this.#updateFeatures(connection);
+      },
     });
     this.#metadata = new MetadataCache(EMPTY_IMAGE, {
       cluster: this,
@@ -303,6 +315,16 @@ class ConnectedCluster implements OpenCluster {
       onNegotiated,
       closed: this.closed,
     });
+  }
+
+  #reportOutage(): void {
+    const { unreachable: err, clientId, logger } = this;
+    if (err === undefined) return;
+    const nowMs = this.clock.monotonic();
+    const outage = (this.#outage ??= { sinceMs: nowMs, isReported: false });
+    if (outage.isReported || nowMs - outage.sinceMs < REPORTED_OUTAGE_MS) return;
+    outage.isReported = true;
+    logger.warn({ event: 'client.unreachable', clientId, err }, 'no broker can be reached, will retry');
   }
 
   #updateFeatures({ versions }: KafkaConnection): void {

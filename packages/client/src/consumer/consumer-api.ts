@@ -1,14 +1,15 @@
 // The public consumer interface.
 
 import type { CloseOptions } from '../cluster/close-options.ts';
+import type { Status } from '../diagnostics/status.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
 import type { StartPosition, RebalanceListener, Assignment } from './consumer-options.ts';
-import type { ConsumerStatus } from './consumer-status.ts';
 import type { RecordBatch } from './delivery/loops.ts';
 import type { GroupMetadata } from './membership.ts';
 import type { RecordSource } from './record-source.ts';
 import type { FoundOffset } from './position/list-offsets.ts';
 import type { RunOptions } from './run/run-options.ts';
+import type { Run } from './run/run.ts';
 
 /** Cancellation and timeout for a call. */
 export interface CallOptions {
@@ -97,10 +98,10 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
     readonly signal?: AbortSignal;
   }): AsyncIterableIterator<PartitionStream<R>, undefined>;
   /**
-   * Calls a handler for each record, with optional concurrency, retries and dead letters. Resolves once
-   * processing has stopped.
+   * Calls a handler for each record, with optional concurrency, retries and dead letters. The result
+   * resolves once processing has stopped. Closing it leaves the consumer open.
    */
-  run(options: RunOptions<R>): Promise<void>;
+  run(options: RunOptions<R>): Run;
   /** The low-level interface that `run()` uses, for custom processing loops. */
   readonly source: RecordSource<R>;
 
@@ -161,7 +162,7 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
     options?: CallOptions,
   ): Promise<readonly FoundOffset[]>;
 
-  readonly status: ConsumerStatus;
+  readonly status: Status;
   /** Adds a rebalance listener. Returns a function that removes it. */
   onRebalance(listener: RebalanceListener): () => void;
   /**

@@ -7,13 +7,14 @@
 import type { Timer } from '@moldau/runtime';
 import { waitAtMost, type CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { Status } from '../diagnostics/status.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AssignedPartition, ResetCause } from './assigned-partition.ts';
 import { SubscriptionState } from './subscription-state.ts';
 import { Committer } from './committer.ts';
 import type { CommonConsumerOptions, ConsumerConfig } from './consumer-options.ts';
-import { SLOW_PROCESSING_MS } from './consumer-status.ts';
+import { consumerStatus, SLOW_PROCESSING_MS } from './consumer-status.ts';
 import { createOffsetStore, type OffsetStore } from './group/offset-store.ts';
 import { BufferedSource } from './delivery/buffered-source.ts';
 import { Delivery } from './delivery/delivery.ts';
@@ -24,6 +25,7 @@ import { OffsetFetcher } from './position/offset-fetcher.ts';
 import { reportOffsetReset } from './position/offset-reset.ts';
 import type { Subscription } from './subscription.ts';
 import { TopicWatcher } from './topic-watcher.ts';
+import { watchStalls } from './watch-stalls.ts';
 
 export type MembershipFactory = (cluster: Cluster, options: GroupOptions) => Membership;
 
@@ -74,6 +76,7 @@ export class ConsumerCore {
   readonly #offsetFetcher: OffsetFetcher;
   readonly topicWatcher: TopicWatcher;
   #stopListening: () => void = () => {};
+  #stopWatchingStalls: () => void = () => {};
   #sampleTimer: Timer | undefined;
   #closing: Promise<void> | undefined;
 
@@ -177,11 +180,29 @@ export class ConsumerCore {
     if (this.membership !== undefined) this.membershipState = this.membership.state;
     this.committer.start();
     this.#sampleLoops();
+    this.#stopWatchingStalls = watchStalls(this.cluster, this.config.group?.groupId, () => this.status);
     this.#wake();
   }
 
+  get status(): Status {
+    const { started, closed, source, assignments } = this;
+    return consumerStatus({
+      started,
+      closed,
+      failure: source.failure,
+      unreachable: this.cluster.unreachable,
+      membership: this.membershipState,
+      stuckHandler: source.stallReason?.() ?? this.#stuckLoop,
+      stuckListener: assignments.listeners.stalled,
+      commitError: this.committer.lastError,
+      topicLookupError: this.topicWatcher.lastError,
+      partitions: assignments.partitions.values(),
+      now: this.cluster.clock.monotonic(),
+    });
+  }
+
   /** Describes a loop that has been processing one record or batch for too long, if there is one. */
-  get stuckLoop(): string | undefined {
+  get #stuckLoop(): string | undefined {
     const now = this.cluster.clock.monotonic();
     const reasons = this.deliveries.values().map((delivery) => delivery.stuckReason(now, SLOW_PROCESSING_MS));
     return reasons.find((reason) => reason !== undefined);
@@ -262,6 +283,7 @@ export class ConsumerCore {
     for (const watcher of this.watchers) watcher();
     this.committer.stop();
     this.#sampleTimer?.cancel();
+    this.#stopWatchingStalls();
     this.topicWatcher.close();
     this.#offsetFetcher.close();
     const fetcherClosed = this.#fetcher.close();
@@ -330,6 +352,7 @@ export class ConsumerCore {
         clientId: this.cluster.clientId,
         group: this.config.group?.groupId,
         listener: this.#options.onOffsetReset,
+        logger: this.cluster.logger,
       });
     } catch (error) {
       this.fail(error);

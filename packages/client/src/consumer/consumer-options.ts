@@ -117,7 +117,7 @@ export interface CommonConsumerOptions {
   readonly onRebalance?: RebalanceListener;
   /**
    * Called when the consumer moves a partition's position on its own, before it delivers records from there.
-   * If the function throws, the consumer fails. Default: emits a process warning if a position was lost.
+   * If the function throws, the consumer fails. Default: logs a warning if a position was lost.
    */
   readonly onOffsetReset?: (reset: OffsetResetMessage) => void;
   /** Closes the consumer when aborted. */

@@ -7,21 +7,10 @@
 // - a partition cannot be fetched, or is blocked by a failing serde load, a long transaction or a renewal;
 // - otherwise, running.
 
+import { failedStatus, type Status } from '../diagnostics/status.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
 import type { AssignedPartition } from './assigned-partition.ts';
 import type { MembershipState } from './membership.ts';
-
-export type ConsumerStatus =
-  /** The consumer has not been started. */
-  | { readonly state: 'idle' }
-  | { readonly state: 'joining' }
-  | { readonly state: 'running' }
-  | { readonly state: 'rebalancing' }
-  /** The consumer is retrying or waiting for the application. `reason` describes the cause. */
-  | { readonly state: 'stalled'; readonly reason: string; readonly error?: unknown }
-  /** The consumer has failed permanently. Every attempt to read records throws `error`. */
-  | { readonly state: 'failed'; readonly error: unknown }
-  | { readonly state: 'closed' };
 
 export interface StatusInputs {
   readonly started: boolean;
@@ -58,12 +47,12 @@ const LONG_TRANSACTION_MS = 60_000;
 /** How long a renewal must hold back records before the status becomes `stalled`, in ms. */
 const SLOW_RENEWAL_MS = 2_000;
 
-export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
+export function consumerStatus(inputs: StatusInputs): Status {
   if (inputs.closed) return { state: 'closed' };
-  if (inputs.failure !== undefined) return { state: 'failed', error: inputs.failure };
+  if (inputs.failure !== undefined) return failedStatus(inputs.failure);
   if (!inputs.started) return { state: 'idle' };
   const { membership, unreachable } = inputs;
-  if (membership?.state === 'failed') return membership;
+  if (membership?.state === 'failed') return failedStatus(membership.error);
   if (unreachable !== undefined) {
     return {
       state: 'stalled',
@@ -72,8 +61,8 @@ export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
     };
   }
   if (membership?.state === 'stalled') return membership;
-  if (membership?.state === 'joining' || membership?.state === 'rebalancing')
-    return { state: membership.state };
+  if (membership?.state === 'joining') return { state: 'starting' };
+  if (membership?.state === 'rebalancing') return { state: 'rebalancing' };
   if (inputs.stuckHandler !== undefined) return { state: 'stalled', reason: inputs.stuckHandler };
   if (inputs.stuckListener !== undefined) return { state: 'stalled', reason: inputs.stuckListener };
   if (inputs.commitError !== undefined) {

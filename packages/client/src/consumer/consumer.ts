@@ -4,6 +4,7 @@ import type { CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ensureTopic } from '../cluster/ensure-topic.ts';
 import { withTimeout } from '../cluster/wait.ts';
+import type { Status } from '../diagnostics/status.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
@@ -28,7 +29,6 @@ import {
   type Subscribable,
   toStartPoint,
 } from './consumer-options.ts';
-import { consumerStatus, type ConsumerStatus } from './consumer-status.ts';
 import { BatchLoop, type LoopOptions, type RecordBatch, RecordLoop } from './delivery/loops.ts';
 import { PartitionStreams } from './delivery/partition-streams.ts';
 import { createMembership } from './group/group-membership.ts';
@@ -38,9 +38,11 @@ import { type FoundOffset, listOffsets, type OffsetQuery } from './position/list
 import type { RecordSource } from './record-source.ts';
 import { retryTopic } from './retry-topic.ts';
 import { CREATE_TOPIC_TIMEOUT_MS, FAILURE_TOPIC_CONFIGS, type RetryTarget } from './run/failure-writer.ts';
+import { checkOnFailure } from './run/on-failure.ts';
 import { isScheduledRetry } from './run/retry-policy.ts';
 import { runConsumer } from './run/run-consumer.ts';
 import { RUN_OPTION_RULES, type RunContext, type RunOptions } from './run/run-options.ts';
+import { type Run, startRun } from './run/run.ts';
 import { StallTracker } from './run/stall-tracker.ts';
 import { Subscription } from './subscription.ts';
 
@@ -164,8 +166,18 @@ class ClusterConsumer implements Consumer {
     );
   }
 
-  async run(options: RunOptions<ConsumerRecord>): Promise<void> {
+  run(options: RunOptions<ConsumerRecord>): Run {
+    const host = {
+      signal: options?.signal,
+      status: () => this.status,
+      isInHandler: () => isInHandler(this.#core.source),
+    };
+    return startRun(host, (signal) => this.#run(options, signal));
+  }
+
+  async #run(options: RunOptions<ConsumerRecord>, signal: AbortSignal): Promise<void> {
     checkOptions('run()', options, RUN_OPTION_RULES);
+    checkOnFailure(options?.onFailure, 'producer');
     const retries = this.#subscribeToRetries(options);
     this.#acquireReader('`run`');
     const { cluster, source, config, membership } = this.#core;
@@ -173,17 +185,22 @@ class ClusterConsumer implements Consumer {
     const stallTracker = new StallTracker();
     source.stallReason = () => stallTracker.reason;
     try {
-      this.#running = runConsumer(source, options, {
-        clientId: cluster.clientId,
-        group: config.group?.groupId,
-        clock: cluster.clock,
-        random: cluster.random,
-        owner: cluster,
-        ...(deadLetters === undefined ? {} : { deadLetters }),
-        retries,
-        stallTracker,
-        ...(membership === undefined ? {} : { leave: () => membership.leave() }),
-      });
+      this.#running = runConsumer(
+        source,
+        { ...options, signal },
+        {
+          clientId: cluster.clientId,
+          group: config.group?.groupId,
+          clock: cluster.clock,
+          random: cluster.random,
+          logger: cluster.logger,
+          owner: cluster,
+          ...(deadLetters === undefined ? {} : { deadLetters }),
+          retries,
+          stallTracker,
+          ...(membership === undefined ? {} : { leave: () => membership.leave() }),
+        },
+      );
       await this.#running;
     } finally {
       this.#running = undefined;
@@ -374,21 +391,8 @@ class ClusterConsumer implements Consumer {
     return await this.#lookUpOffsets(queries, options);
   }
 
-  get status(): ConsumerStatus {
-    const { started, closed, source, membershipState, committer, topicWatcher } = this.#core;
-    return consumerStatus({
-      started,
-      closed,
-      failure: source.failure,
-      unreachable: this.#core.cluster.unreachable,
-      membership: membershipState,
-      stuckHandler: source.stallReason?.() ?? this.#core.stuckLoop,
-      stuckListener: this.#core.assignments.listeners.stalled,
-      commitError: committer.lastError,
-      topicLookupError: topicWatcher.lastError,
-      partitions: this.#partitions,
-      now: this.#core.cluster.clock.monotonic(),
-    });
+  get status(): Status {
+    return this.#core.status;
   }
 
   onRebalance(listener: RebalanceListener): () => void {

@@ -3,6 +3,7 @@
 export { CONNECT_ASSIGNOR, GROUP_STALLED_AFTER_MS, uuidToString } from '@moldau/protocol';
 export { EXTERNAL_OFFSETS_METADATA } from '../admin/groups/external-offsets.ts';
 export { acquireConnectionKey } from '../cluster/connection-keys.ts';
+export { checkLogger } from '../cluster/cluster-options.ts';
 export type { ScramOptions } from '../connection/sasl/scram.ts';
 export { hasMoved } from '../consumer/assigned-partition.ts';
 export type { CommonConsumerOptions } from '../consumer/consumer-options.ts';
@@ -32,8 +33,10 @@ export {
 } from '@moldau/protocol/records/dead-letter';
 export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts';
 export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
+export { checkOnFailure } from '../consumer/run/on-failure.ts';
+export { isScheduledRetry, RETRY_RULES, RetryPolicy } from '../consumer/run/retry-policy.ts';
 export { BaseService } from '../diagnostics/service.ts';
-export { mostSevereStatus } from '../diagnostics/status.ts';
+export { failedStatus, mostSevereStatus } from '../diagnostics/status.ts';
 export { OUTBOX_PREFIX, parseOutboxMessage } from '../outbox/outbox-message.ts';
 export { partitionForKey } from '../producer/partitioner.ts';
 export { serializeHeaders } from '../producer/record-serialization.ts';

@@ -4,8 +4,10 @@ import type { Clock, Random } from '@moldau/runtime';
 
 import type { GroupMetadata } from '../consumer/membership.ts';
 import type { RecordSource } from '../consumer/record-source.ts';
-import type { DeadLetter } from '../consumer/run/dead-letter.ts';
+import type { OnFailure } from '../consumer/run/on-failure.ts';
 import type { RetryOptions } from '../consumer/run/retry-policy.ts';
+import type { Logger } from '../diagnostics/logger.ts';
+import type { Status } from '../diagnostics/status.ts';
 import type { Transaction, TransactionOptions } from '../producer/transaction/transactional-producer.ts';
 
 /**
@@ -20,7 +22,7 @@ export interface ExactlyOnceConsumer<R> {
 /** The part of a transactional producer that `exactlyOnce()` uses. */
 interface ExactlyOnceProducer {
   readonly transactionTimeout?: number;
-  readonly status?: { readonly reason?: string };
+  readonly status?: Status;
   transaction<T>(body: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T>;
 }
 
@@ -48,7 +50,7 @@ export interface ExactlyOnceOptions {
    * or cannot be deserialized, is skipped or dead-lettered in the transaction that commits its offset. Do not
    * pass a `producer` to `deadLetter()`, because the transaction sends the dead letter.
    */
-  readonly onFailure?: DeadLetter | 'skip' | 'stop';
+  readonly onFailure?: OnFailure;
   /** Stops the loop after committing the open transaction. */
   readonly signal?: AbortSignal;
 }
@@ -56,6 +58,7 @@ export interface ExactlyOnceOptions {
 export interface ExactlyOnceContext {
   readonly clock: Clock;
   readonly random: Random;
+  readonly logger: Logger;
   /** Used in diagnostics events. */
   readonly clientId?: string;
 }

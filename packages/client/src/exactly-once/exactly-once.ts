@@ -23,9 +23,11 @@ import { cancellableSleep } from '../cluster/wait.ts';
 import { SLOW_PROCESSING_MS } from '../consumer/consumer-status.ts';
 import { runInHandlerScope } from '../consumer/handler-scope.ts';
 import type { FetchedRecords, OwnedPartition, RawRecord, SkippedRecord } from '../consumer/record-source.ts';
-import { type DeadLetter, draftDeadLetter } from '../consumer/run/dead-letter.ts';
+import { draftDeadLetter } from '../consumer/run/dead-letter.ts';
+import { checkOnFailure, type OnFailure } from '../consumer/run/on-failure.ts';
 import { isScheduledRetry, type RetryOptions, RetryPolicy } from '../consumer/run/retry-policy.ts';
-import { processingChannel, type ProcessingMessage } from '../diagnostics/channels.ts';
+import type { ProcessingMessage } from '../diagnostics/channels.ts';
+import { reportProcessing } from '../diagnostics/processing-events.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { isTransactionRetriable } from '../producer/transaction/transaction-errors.ts';
 import type { Transaction } from '../producer/transaction/transactional-producer.ts';
@@ -76,21 +78,17 @@ class FailedRecord {
 
 /** Applies the `onFailure` policy of `exactlyOnce()`. */
 class FailurePolicy {
-  readonly #onFailure: DeadLetter | 'skip' | 'stop';
+  readonly #onFailure: OnFailure;
   readonly #consumer: Pick<ExactlyOnceConsumer<ConsumerRecord>, 'groupMetadata'>;
   readonly #context: ExactlyOnceContext;
 
   /** @throws KafkaError INVALID_ARGUMENT if the dead-letter policy has its own producer */
   constructor(
-    onFailure: DeadLetter | 'skip' | 'stop',
+    onFailure: OnFailure,
     consumer: Pick<ExactlyOnceConsumer<ConsumerRecord>, 'groupMetadata'>,
     context: ExactlyOnceContext,
   ) {
-    if (typeof onFailure === 'object' && onFailure.producer !== undefined)
-      throw clientError(
-        'INVALID_ARGUMENT',
-        'exactlyOnce sends dead letters in its transaction; remove `producer` from deadLetter()',
-      );
+    checkOnFailure(onFailure, 'transaction');
     this.#onFailure = onFailure;
     this.#consumer = consumer;
     this.#context = context;
@@ -113,7 +111,7 @@ class FailurePolicy {
     this.publish(this.#onFailure === 'skip' ? 'skipped' : 'dead-lettered', raw, attempts, error);
   }
 
-  /** Publishes an event on the `moldau.processing` channel. */
+  /** Publishes an event on the `moldau.processing` channel, and logs it. */
   // oxlint-disable-next-line eslint/max-params -- the fields of one event
   publish(
     event: ProcessingMessage['event'],
@@ -122,11 +120,10 @@ class FailurePolicy {
     error: unknown,
     delay?: number,
   ): void {
-    if (!processingChannel.hasSubscribers) return;
-    const { clientId = '' } = this.#context;
+    const { clientId = '', logger } = this.#context;
     const group = this.#consumer.groupMetadata?.groupId;
     const details = delay === undefined ? {} : { delay };
-    processingChannel.publish({
+    reportProcessing(logger, {
       clientId,
       group,
       event,

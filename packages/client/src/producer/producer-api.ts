@@ -3,6 +3,7 @@
 import type { CloseOptions } from '../cluster/close-options.ts';
 import type { PartitionInfo } from '../cluster/cluster.ts';
 import { messageWithoutHint } from '../connection/connection-errors.ts';
+import type { Status } from '../diagnostics/status.ts';
 import { KafkaError } from '../errors/kafka-error.ts';
 import type { RecordFor, StoredRecord } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
@@ -18,14 +19,13 @@ export interface ProducerStall {
   readonly error: KafkaError | undefined;
 }
 
-/** A snapshot of a producer's state and counters, for dashboards and troubleshooting. */
-export interface ProducerStatus {
-  /** `stalled` means that records or a transaction have waited for 10 s. The producer keeps retrying. */
-  readonly state: 'open' | 'stalled' | 'closing' | 'closed';
-  /** The cause of the `stalled` state. */
-  readonly reason?: string;
-  /** The last error in the `stalled` state, if there was one. */
-  readonly error?: KafkaError | undefined;
+/**
+ * A snapshot of a producer's state and counters, for dashboards and troubleshooting. `stalled` means that
+ * records or a transaction have waited for 10 s. The producer keeps retrying.
+ */
+export type ProducerStatus = Status & ProducerCounters;
+
+interface ProducerCounters {
   /** Bytes of `bufferMemory` that unacknowledged batches use. */
   readonly bufferedBytes: number;
   readonly bufferMemory: number;

@@ -256,11 +256,10 @@ export class BatchingProducer implements Producer, RecordSink {
 
   get status(): ProducerStatus {
     const { counters, inFlight } = this.#sender;
-    const state = this.#stopped ? 'closed' : this.#closing !== undefined ? 'closing' : 'open';
-    const stall = state === 'open' ? this.#findStall() : undefined;
+    const state = this.#stopped ? 'closed' : this.#closing !== undefined ? 'closing' : 'running';
+    const stall = state === 'running' ? this.#findStall() : undefined;
     return {
-      state: stall === undefined ? state : 'stalled',
-      ...stall,
+      ...(stall === undefined ? { state } : { state: 'stalled', ...stall }),
       bufferedBytes: this.#pool.used,
       bufferMemory: this.#config.bufferMemory,
       waitingRecords: this.#waitQueue.length,

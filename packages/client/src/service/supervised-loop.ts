@@ -71,6 +71,26 @@ export class SupervisedLoop {
     }
   }
 
+  /**
+   * Calls `attempt` until it succeeds, and returns its result.
+   *
+   * @throws the first error that `retryIf` rejects, or the reason of the signal
+   */
+  async retry<T>(attempt: () => Promise<T>): Promise<T> {
+    const { signal } = this.#options;
+    for (;;) {
+      signal.throwIfAborted();
+      try {
+        const result = await attempt();
+        signal.throwIfAborted();
+        this.reportProgress();
+        return result;
+      } catch (error) {
+        if (!signal.aborted) await this.#backOff(error);
+      }
+    }
+  }
+
   /** Ends a stall. A step that does not return while it works calls this itself. */
   reportProgress(): void {
     if (this.#reportedReason !== undefined) this.#options.onRecovered?.();

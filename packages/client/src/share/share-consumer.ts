@@ -24,8 +24,11 @@ import { isInHandler } from '../consumer/handler-scope.ts';
 import { DeserializationError } from '../consumer/record-source.ts';
 import type { DeadLetterProducer } from '../consumer/run/dead-letter.ts';
 import { isScheduledRetry } from '../consumer/run/retry-policy.ts';
+import { type Run, startRun } from '../consumer/run/run.ts';
 import { Subscription } from '../consumer/subscription.ts';
+import { watchStalls } from '../consumer/watch-stalls.ts';
 import { processChannel, type ProcessContext } from '../diagnostics/channels.ts';
+import { failedStatus, type Status } from '../diagnostics/status.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import { createProducer } from '../producer/producer.ts';
 import type { TopicPartition } from '../record.ts';
@@ -47,15 +50,13 @@ import {
 } from './share-options.ts';
 import { AcquiredRecord } from './share-record.ts';
 
-export type ShareConsumerStatus =
-  | { readonly state: 'idle' | 'joining' | 'running' | 'closed' }
-  /** The consumer is retrying or waiting for the application. `reason` describes the cause. */
-  | { readonly state: 'stalled'; readonly reason: string; readonly error: KafkaError }
+type ConsumerState =
+  | { readonly state: 'idle' | 'starting' | 'running' | 'closed' }
   | { readonly state: 'failed'; readonly error: KafkaError };
 
 export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
   extends AsyncIterable<ShareRecordsOf<T>>, AsyncDisposable {
-  readonly status: ShareConsumerStatus;
+  readonly status: Status;
   readonly memberId: string;
   /** The partitions assigned to this member. The same partitions can also be assigned to other members. */
   readonly assignment: readonly TopicPartition[];
@@ -66,14 +67,14 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
   batches(): AsyncIterableIterator<readonly ShareRecordsOf<T>[], undefined>;
   /**
    * Runs a worker: calls a handler for each job, renews its lock meanwhile, and acknowledges the result.
-   * Resolves when `options.signal` is aborted or the consumer is closed. The consumer is closed afterwards.
+   * The result resolves when it or the consumer is closed. The consumer is closed afterwards.
    *
    *     await consumer.run({ handler: sendMail, concurrency: 8 });
    *
    * @throws KafkaError INVALID_ARGUMENT for an invalid option, INVALID_STATE if the consumer has already been
    *   read from, the consumer's fatal error, or the handler's error with `onFailure: 'stop'`
    */
-  run(options: ShareRunOptions<ShareRecordsOf<T>>): Promise<void>;
+  run(options: ShareRunOptions<ShareRecordsOf<T>>): Run;
   /**
    * Sends all pending acknowledgements now and resolves with their results. Even with implicit
    * acknowledgement, this call does not accept the current record. Call `accept()` on the record first to
@@ -182,7 +183,7 @@ interface Polled {
 }
 
 class ShareGroupConsumer {
-  #state: Exclude<ShareConsumerStatus, { readonly state: 'stalled' }> = { state: 'idle' };
+  #state: ConsumerState = { state: 'idle' };
   assignment: readonly TopicPartition[] = [];
   readonly #cluster: Cluster;
   readonly #config: ShareConsumerConfig;
@@ -197,6 +198,7 @@ class ShareGroupConsumer {
   #waiters: (() => void)[] = [];
   /** The load that the next record waits for, with its last retried error. */
   #serdeLoad: { readonly cancel: AbortController; error?: KafkaError } | undefined;
+  #stopWatchingStalls: () => void = () => {};
   #closing: Promise<void> | undefined;
   readonly #signal: AbortSignal | undefined;
 
@@ -228,7 +230,7 @@ class ShareGroupConsumer {
       {
         received: () => this.#wakeAll(),
         failed: (error) => this.#fail(error),
-        acknowledged: (results) => options.onAcknowledged?.(results),
+        acknowledged: options.onAcknowledged ?? ((results) => this.#logFailedAcknowledgements(results)),
       },
     );
     this.#signal = options.signal;
@@ -239,9 +241,10 @@ class ShareGroupConsumer {
 
   readonly #end = (): void => void this.close();
 
-  get status(): ShareConsumerStatus {
+  get status(): Status {
+    if (this.#state.state === 'failed') return failedStatus(this.#state.error);
     const { state } = this.#state;
-    if (state !== 'joining' && state !== 'running') return this.#state;
+    if (state === 'idle' || state === 'closed') return { state };
     const error =
       this.#cluster.unreachable ??
       this.#membership.stallError ??
@@ -250,7 +253,7 @@ class ShareGroupConsumer {
       this.#serdeLoad?.error ??
       this.#workerError() ??
       this.#overdueError();
-    return error === undefined ? this.#state : { state: 'stalled', reason: error.message, error };
+    return error === undefined ? { state } : { state: 'stalled', reason: error.message, error };
   }
 
   #workerError(): KafkaError | undefined {
@@ -291,7 +294,12 @@ class ShareGroupConsumer {
     return this.#iterate((_, records) => records, this.#config.maxRecords);
   }
 
-  async run(options: ShareRunOptions): Promise<void> {
+  run(options: ShareRunOptions): Run {
+    const host = { signal: options?.signal, status: () => this.status, isInHandler: () => isInHandler(this) };
+    return startRun(host, (signal) => this.#run(options, signal));
+  }
+
+  async #run(options: ShareRunOptions, signal: AbortSignal): Promise<void> {
     const [cluster, deadLetters] = [this.#cluster, this.#deadLetters];
     const { group } = this.#config;
     const limits = resolveShareRunLimits(options, this.#config);
@@ -303,9 +311,18 @@ class ShareGroupConsumer {
     const retries = isScheduledRetry(options.retry)
       ? new ShareRetryTarget(cluster, group, deadLetters, (topic) => this.#subscription.reads(topic))
       : undefined;
-    const { clientId, clock } = cluster;
-    const context = { deadLetters, cluster, clientId, clock, group, retries, owners: [this, cluster] };
-    const run = new ShareRun(this.#createJobSource(), options, limits, context);
+    const { clientId, clock, logger } = cluster;
+    const context = {
+      deadLetters,
+      cluster,
+      clientId,
+      clock,
+      logger,
+      group,
+      retries,
+      owners: [this, cluster],
+    };
+    const run = new ShareRun(this.#createJobSource(), { ...options, signal }, limits, context);
     if (retries !== undefined) this.#subscription.addRetryTopic(retries.topic);
     this.#fetcher.lockLimits = { maxProcessingTime: Infinity, maxBufferedTime: MAX_BUFFERED_JOB_MS };
     this.#resolver.includeAll();
@@ -387,6 +404,7 @@ class ShareGroupConsumer {
     if (this.#state.state !== 'failed') this.#state = { state: 'closed' };
     this.#worker?.run.stop(this.#state.state === 'failed' ? { error: this.#state.error } : undefined);
     this.#wakeAll();
+    this.#stopWatchingStalls();
     this.#resolver.close();
     this.#serdeLoad?.cancel.abort();
     this.#tracer.endAll();
@@ -520,13 +538,25 @@ class ShareGroupConsumer {
 
   #start(): void {
     if (this.#state.state !== 'idle') return;
-    this.#state = { state: 'joining' };
+    this.#state = { state: 'starting' };
+    this.#stopWatchingStalls = watchStalls(this.#cluster, this.#config.group, () => this.status);
     this.#membership.start();
+  }
+
+  #logFailedAcknowledgements(results: readonly AcknowledgeResult[]): void {
+    const { logger } = this.#cluster;
+    const { group } = this.#config;
+    for (const { topic, partition, offsets, error: err } of results)
+      if (err !== undefined)
+        logger.warn(
+          { event: 'consumer.acknowledgement_failed', group, topic, partition, records: offsets.length, err },
+          'acknowledgement failed, so the records can be delivered again',
+        );
   }
 
   #assigned(partitions: readonly NamedPartition[]): void {
     if (this.#closing !== undefined) return;
-    if (this.#state.state === 'joining') this.#state = { state: 'running' };
+    if (this.#state.state === 'starting') this.#state = { state: 'running' };
     this.assignment = partitions
       .filter(({ isExtra }) => isExtra !== true)
       .map(({ topic, partition }) => ({ topic, partition: partition.partition }));

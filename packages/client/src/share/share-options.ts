@@ -32,7 +32,7 @@ export interface ShareConsumerOptions<T extends AnyTopic | string = AnyTopic | s
    * - `explicit`: the application acknowledges each record, in any order, before its lock expires.
    */
   readonly acknowledge?: 'implicit' | 'explicit';
-  /** Called with the results of acknowledgements. Must not throw. */
+  /** Called with the results of acknowledgements. Must not throw. Default: logs each failure as a warning. */
   readonly onAcknowledged?: (results: readonly AcknowledgeResult[]) => void;
   /**
    * Maximum number of acquired, unacknowledged records. Fetching pauses at this limit. Below it, the consumer

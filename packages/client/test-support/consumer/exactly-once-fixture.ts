@@ -13,6 +13,7 @@ import type {
   SkippedRecord,
   FetchedRecords,
 } from '../../src/consumer/record-source.ts';
+import { createLogger } from '../../src/diagnostics/logger.ts';
 import type { ExactlyOnceOptions } from '../../src/exactly-once/exactly-once-options.ts';
 import { exactlyOnce } from '../../src/exactly-once/exactly-once.ts';
 import { KafkaError } from '../../src/errors/kafka-error.ts';
@@ -119,6 +120,7 @@ export class ExactlyOnceFixture {
       (records, tx) => this.handler(records, tx),
       {
         clock: this.clock,
+        logger: createLogger(() => {}),
         random: { integer: (bound) => bound / 2, bytes: (count) => new Uint8Array(count) },
       },
     ).then(

@@ -313,7 +313,7 @@ class KafkaJSConsumer {
       if (this.#activeRun !== running || state === 'failed' || state === 'closed') return;
       // A stalled consumer counts as joined only if it has a generation id.
       const notInGroup = state === 'stalled' && (groupMetadata?.generationId ?? -1) < 0;
-      if (running.joined || (state !== 'idle' && state !== 'joining' && !notInGroup)) break;
+      if (running.joined || (state !== 'idle' && state !== 'starting' && !notInGroup)) break;
       await sleep(this.#connection.clock, JOIN_POLL_INTERVAL_MS);
     }
     if (!running.joined) this.#emitJoined(running);

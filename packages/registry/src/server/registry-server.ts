@@ -84,6 +84,7 @@ export class RegistryServer extends BaseService {
       clientId: 'moldau-schema-registry',
       ...options.connection,
       requestTimeout: REQUEST_TIMEOUT_MS,
+      logger: options.logger,
     });
     this.#analyzer = options.analyzer ?? createWorkerAnalyzer({ clock: options.clock });
     this.closeWith(options.signal);

@@ -16,13 +16,13 @@ export interface SchemaValidatorOptions {
   readonly topic: string;
   /** The maximum number of shared threads that decode payloads. At least one is used. */
   readonly workerThreads: number;
-  readonly logger: Pick<Logger, 'warn'>;
+  readonly logger: Logger;
 }
 
 /** The validator reads the topic when it receives its first batch, and starts threads when it needs them. */
 export function createSchemaValidator(options: SchemaValidatorOptions): SchemaValidator {
   const { connection, topic, workerThreads, logger } = options;
-  const kafka = connect({ ...connection, clientId: 'moldau-schema-validation' });
+  const kafka = connect({ ...connection, clientId: 'moldau-schema-validation', logger });
   const { clock } = kafka.cluster;
   const validator = new RegistryValidator({
     clock,

@@ -1,6 +1,6 @@
 // The public types of a running application.
 
-import type { DeadLetter } from '@moldau/client';
+import type { Logger, OnFailure, RetryOptions, Service, Status } from '@moldau/client';
 import type { TopologyBuilder } from './streams-and-tables.ts';
 
 /** The result of `connect()` in @moldau/client. */
@@ -30,10 +30,15 @@ export interface StreamsOptions {
    */
   readonly from?: 'earliest' | 'latest';
   /**
+   * How a failed call of `mapAsync()` is retried. Default: 3 attempts. The other callbacks are not retried,
+   * because they are synchronous and would fail again.
+   */
+  readonly retry?: RetryOptions;
+  /**
    * What happens to a record that cannot be decoded, or for which a callback throws. The record changes no
    * state. With `deadLetter(topic)`, its dead letter is a part of the transaction. Default: `stop`.
    */
-  readonly onFailure?: DeadLetter | 'skip' | 'stop';
+  readonly onFailure?: OnFailure;
   /** The address at which other instances reach this one. `locate()` returns it. Default: none. */
   readonly endpoint?: string;
   /** How many other instances keep a copy of each task's state (`num.standby.replicas`). Default: 0. */
@@ -56,24 +61,14 @@ export interface StreamsOptions {
    * `message.timestamp.after.max.ms`.
    */
   readonly maxTimestampLead?: number;
-  /**
-   * Receives the log events. Default: warnings become process warnings, at most one of each kind per minute.
-   */
-  readonly onEvent?: (event: StreamsEvent) => void;
+  /** Receives the application's log events. Default: the client's logger. */
+  readonly logger?: Logger;
   /** Closes the application when it is aborted. */
   readonly signal?: AbortSignal;
 }
 
-export interface StreamsEvent {
-  readonly level: 'info' | 'warn';
-  /** A stable name, such as `streams.restoring`. */
-  readonly event: string;
-  readonly message: string;
-  readonly error?: unknown;
-}
-
 /** One instance of a stream processing application. */
-export interface StreamsApplication extends TopologyBuilder, AsyncDisposable {
+export interface StreamsApplication extends TopologyBuilder, Service {
   readonly id: string;
   /**
    * Creates the internal topics and joins the other instances. Resolves when this instance has restored its
@@ -101,18 +96,9 @@ export interface StreamsApplication extends TopologyBuilder, AsyncDisposable {
   close(options?: { readonly leave?: boolean; readonly timeout?: number }): Promise<void>;
 }
 
-export interface StreamsStatus {
-  /** `stalled` means that the instance has work but makes no progress. `reason` describes the cause. */
-  readonly state:
-    | 'created'
-    | 'starting'
-    | 'rebalancing'
-    | 'restoring'
-    | 'running'
-    | 'stalled'
-    | 'closed'
-    | 'failed';
-  readonly reason?: string;
+export type StreamsStatus = Status & StreamsProgress;
+
+export interface StreamsProgress {
   readonly tasks: readonly TaskStatus[];
   /** The totals since the start. A record that is processed again after a failed commit counts again. */
   readonly counters: StreamsCounters;

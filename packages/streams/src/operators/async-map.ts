@@ -6,12 +6,21 @@
 // Invariants:
 // - A call starts only after its record's step has succeeded, so an undone record causes no call.
 // - The concurrency limit holds for all tasks of an instance together.
+// - A record that waits for a retry holds back the later calls for its key, but holds no permit.
 
-import { Fifo, KeyedMutex } from '@moldau/primitives';
-import { decodeValue, encodeKey, encodeTime, encodeValue } from '../state/encoding.ts';
+import { Fifo, KeyedMutex, sleep } from '@moldau/primitives';
+import { decodeValue, type Encoded, encodeKey, encodeTime, encodeValue } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
-import { StreamsError } from '../streams-error.ts';
-import type { Backlog, Forward, Node, Operator, StoreDefinition, TaskContext } from '../topology/node.ts';
+import { messageOf, StreamsError } from '../streams-error.ts';
+import {
+  type Backlog,
+  CallFailure,
+  type Forward,
+  type Node,
+  type Operator,
+  type StoreDefinition,
+  type TaskContext,
+} from '../topology/node.ts';
 import { RESULTS_PER_STEP } from './time-queue.ts';
 import { discard } from './topics.ts';
 
@@ -24,9 +33,11 @@ export interface AsyncConfig {
 
 /** A task reads ahead this many records for each permitted call. */
 const BACKLOG_PER_CALL = 10;
+/** The failed attempts after which a call that is retried makes the instance `stalled`. */
+const STALL_THRESHOLD = 3;
 
 type Waiting = [key: unknown, value: unknown, headers: [string, Uint8Array | null][] | null, origin: number];
-type Outcome = { readonly result: unknown } | { readonly error: unknown };
+type Outcome = { readonly result: unknown } | { readonly failure: CallFailure };
 
 export function asyncMapNode(parent: Node, definition: StoreDefinition, config: AsyncConfig): Node {
   const permits = new Permits(config.concurrency);
@@ -50,6 +61,8 @@ class AsyncMap implements Operator, Backlog {
   readonly #keys = new KeyedMutex<string | number>();
   readonly #outcomes = new Map<number, Outcome>();
   readonly #running = new Set<AbortController>();
+  /** Why the calls that keep failing have failed, by sequence number. */
+  readonly #stalls = new Map<number, string>();
   /** The sequence number of the first record whose call has not been queued. */
   #started = 0;
 
@@ -75,6 +88,10 @@ class AsyncMap implements Operator, Backlog {
     return this.size === 0 ? Infinity : this.#read(this.#store.progress.head)[3];
   }
 
+  get stallReason(): string | undefined {
+    return this.#stalls.values().next().value;
+  }
+
   resume(): void {
     const [context, store] = [this.#context, this.#store];
     // An outcome is kept until its step has ended, because that step could be undone.
@@ -90,7 +107,7 @@ class AsyncMap implements Operator, Backlog {
       context.origin = origin;
       context.isolate(store, key, value, timestamp, () => {
         context.headers = headers ?? undefined;
-        if ('error' in outcome) throw outcome.error;
+        if ('failure' in outcome) throw outcome.failure;
         this.#forward(key, outcome.result ?? null, timestamp);
       });
     }
@@ -120,17 +137,54 @@ class AsyncMap implements Operator, Backlog {
   }
 
   #start(sequence: number): void {
-    const [key, value] = this.#read(sequence);
+    const [key] = this.#read(sequence);
+    const stored = this.#store.get(queueKey(sequence))!.value;
     void this.#keys.run(key === null ? sequence : encodeKey(key), async () => {
-      await this.#config.permits.acquire();
-      const outcome = await this.#call(key, value).then(
-        (result) => ({ result }),
-        (error: unknown) => ({ error }),
-      );
-      this.#config.permits.release();
-      this.#outcomes.set(sequence, outcome);
+      this.#outcomes.set(sequence, await this.#callWithRetries(sequence, stored));
+      this.#stalls.delete(sequence);
       this.#context.requestResume();
     });
+  }
+
+  async #callWithRetries(sequence: number, stored: Encoded): Promise<Outcome> {
+    const context = this.#context;
+    for (let attempt = 1; ; attempt++) {
+      // A failed attempt may have modified the value.
+      const [key, value] = decodeValue(stored) as Waiting;
+      try {
+        return { result: await this.#callWithPermit(key, value) };
+      } catch (error) {
+        const retry = this.#planRetry(error, attempt);
+        if ('failure' in retry) return retry;
+        if (attempt >= STALL_THRESHOLD)
+          this.#stalls.set(
+            sequence,
+            `a call of mapAsync() has failed ${attempt} times, and will be retried: ${messageOf(error)}`,
+          );
+        await sleep(context, retry.delayMs, context.signal);
+      }
+    }
+  }
+
+  #planRetry(
+    error: unknown,
+    attempt: number,
+  ): { readonly delayMs: number } | { readonly failure: CallFailure } {
+    try {
+      const delayMs = this.#context.signal.aborted ? undefined : this.#context.retryDelay(error, attempt);
+      return delayMs === undefined ? { failure: new CallFailure(error, attempt) } : { delayMs };
+    } catch (retryIfError) {
+      return { failure: new CallFailure(retryIfError, attempt) };
+    }
+  }
+
+  async #callWithPermit(key: unknown, value: unknown): Promise<unknown> {
+    await this.#config.permits.acquire();
+    try {
+      return await this.#call(key, value);
+    } finally {
+      this.#config.permits.release();
+    }
   }
 
   async #call(key: unknown, value: unknown): Promise<unknown> {

@@ -41,8 +41,8 @@ export async function reportAbandonedRecords(
   topics: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
-  for (const message of await retry(env, signal, () => findProblems(env, sources, topics, signal)))
-    env.log({ level: 'warn', event: 'streams.records_abandoned', message });
+  for (const reason of await retry(env, signal, () => findProblems(env, sources, topics, signal)))
+    env.logger.warn({ event: 'streams.records_abandoned', reason }, 'removed topic has unprocessed records');
 }
 
 /** Returns a message for each of `topics` that is a removed repartition topic with unprocessed offsets. */

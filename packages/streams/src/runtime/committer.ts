@@ -134,8 +134,10 @@ export class Committer {
       .catch((error: unknown) => {
         if (signal.aborted) return;
         for (const [key, target] of targets) if (!this.#purgeable.has(key)) this.#purgeable.set(key, target);
-        const message = `cannot delete the processed records of a repartition topic: ${messageOf(error)}`;
-        env.log({ level: 'warn', event: 'streams.purge_failed', message, error });
+        env.logger.warn(
+          { event: 'streams.purge_failed', err: error },
+          'cannot delete the processed records of a repartition topic',
+        );
       });
   }
 

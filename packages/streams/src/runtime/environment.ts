@@ -1,12 +1,10 @@
 // What all parts of a running instance share, and how they retry.
 
-import type { Kafka } from '@moldau/client';
-import { backoff, sleep } from '@moldau/primitives';
+import type { Kafka, Logger } from '@moldau/client';
+import { SupervisedLoop } from '@moldau/client/service';
 import type { Clock } from '@moldau/runtime';
-import type { StreamsEvent } from '../api/application.ts';
 import type { Config } from '../config.ts';
 import type { LocalState } from '../state/local-state.ts';
-import { messageOf } from '../streams-error.ts';
 import type { Counters } from '../task/counters.ts';
 import type { RecordLimits } from '../task/record-limits.ts';
 import type { Topology } from '../topology/topology.ts';
@@ -22,7 +20,7 @@ export interface Environment {
   readonly problems: Map<object, string>;
   /** The limits of the topics that the tasks write, as of the start. */
   readonly topicLimits: Map<string, RecordLimits>;
-  log(event: StreamsEvent): void;
+  readonly logger: Logger;
   /** Makes the instance look for work. */
   wake(): void;
   /** Stops the application. */
@@ -34,23 +32,17 @@ export interface TopicInfo {
   readonly partitions: number;
 }
 
-export const RETRY_BACKOFF = { initial: 100, max: 5000 };
-
 /** Repeats `work` while it fails with a retriable error. Rejects as soon as `signal` is aborted. */
 export async function retry<T>(env: Environment, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  const loop = new SupervisedLoop({
+    clock: env.clock,
+    random: env.kafka.cluster.random,
+    signal,
+    retryIf: (error) => (error as { retriable?: unknown } | undefined)?.retriable === true,
+    onStalled: (reason) => env.problems.set(work, reason),
+  });
   try {
-    for (let failures = 1; ; failures++) {
-      signal.throwIfAborted();
-      try {
-        const result = await work();
-        signal.throwIfAborted();
-        return result;
-      } catch (error) {
-        if (signal.aborted || (error as { retriable?: unknown } | undefined)?.retriable !== true) throw error;
-        env.problems.set(work, messageOf(error));
-        await sleep(env.clock, backoff(RETRY_BACKOFF, failures, env.kafka.cluster.random), signal);
-      }
-    }
+    return await loop.retry(work);
   } finally {
     env.problems.delete(work);
   }

@@ -175,7 +175,7 @@ export class GlobalTables {
       return true;
     }
     env.counters.failed++;
-    env.log({ level: 'warn', event: 'streams.record_failed', message: error.message, error });
+    env.logger.warn({ event: 'streams.record_failed', err: error }, 'record failed');
     return false;
   }
 }

@@ -3,7 +3,7 @@
 //
 // Invariant: a stall is logged once while it lasts, and dropped records are logged once.
 
-import type { StreamsStatus } from '../api/application.ts';
+import type { Status } from '@moldau/client';
 import { describeTopics, type Environment } from './environment.ts';
 import { requireInternalTopics } from './internal-topics.ts';
 
@@ -19,20 +19,22 @@ export class HealthMonitor {
   }
 
   /** @param loading the topics of the global tables that are not ready */
-  check({ state, reason }: Pick<StreamsStatus, 'state' | 'reason'>, loading: Iterable<string>): void {
+  check({ state, reason }: Status, loading: Iterable<string>): void {
     const env = this.#env;
-    for (const topic of loading) {
-      const message = `the global table ${topic} is being loaded, or waits for an open transaction in that topic`;
-      env.log({ level: 'info', event: 'streams.restoring', message });
-    }
+    for (const topic of loading)
+      env.logger.info(
+        { event: 'streams.loading', topic },
+        'global table is being loaded, or waits for an open transaction',
+      );
     if (env.counters.dropped > 0 && !this.#hasReportedDrops) {
       this.#hasReportedDrops = true;
-      const message =
-        'a join or an aggregate has ignored a record with a null key or value; see status.counters.dropped';
-      env.log({ level: 'warn', event: 'streams.records_dropped', message });
+      env.logger.warn(
+        { event: 'streams.records_dropped' },
+        'join or aggregate has ignored a record with a null key or value',
+      );
     }
     if (reason !== undefined && !this.#wasStalled)
-      env.log({ level: 'warn', event: 'streams.stalled', message: reason });
+      env.logger.warn({ event: 'streams.stalled', reason }, 'application makes no progress');
     this.#wasStalled = reason !== undefined;
     if (state === 'stalled' || state === 'restoring') this.#checkInternalTopics();
   }

@@ -11,10 +11,10 @@
 //
 // Invariant: the tasks are closed only when no commit is in flight.
 
-import type { CustomAssignor } from '@moldau/client';
+import type { CustomAssignor, Status } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/service';
 import { backoff, sleep } from '@moldau/primitives';
-import type { StreamsStatus } from '../api/application.ts';
+import type { StreamsProgress } from '../api/application.ts';
 import { messageOf } from '../streams-error.ts';
 import type { Description } from '../topology/description.ts';
 import type { InputConsumer } from './assigned-task.ts';
@@ -27,7 +27,7 @@ import {
   taskId,
 } from './assignor.ts';
 import { Committer } from './committer.ts';
-import { codeOf, type Environment, RETRY_BACKOFF } from './environment.ts';
+import { codeOf, type Environment } from './environment.ts';
 import { Feed, WOKEN } from './feed.ts';
 import { GlobalTables } from './global-tables.ts';
 import { HealthMonitor } from './health-monitor.ts';
@@ -37,6 +37,7 @@ import { type Generation, MAX_UNCOMMITTED_BYTES, TaskManager } from './task-mana
 
 /** Also the precision of wall-clock timers. */
 const IDLE_WAIT_MS = 100;
+const COMMIT_BACKOFF = { initial: 100, max: 5000 };
 const HEARTBEAT_MS = 1000;
 const CHECK_INTERVAL_MS = 10_000;
 /** A follow-up rebalance waits this long, and until each standby has at most this lag (KIP-441). */
@@ -87,9 +88,10 @@ export class Instance {
     this.#monitor = new HealthMonitor(this.env, this.#closing.signal);
   }
 
-  get status(): Pick<StreamsStatus, 'state' | 'reason' | 'tasks'> {
+  get status(): Status & Pick<StreamsProgress, 'tasks'> {
     const manager = this.tasks?.isStopped === false ? this.tasks : undefined;
     const tasks = manager?.status ?? [];
+    if (this.#closing.signal.aborted) return { state: 'closing', tasks };
     const consumers = [this.#feed, manager?.restorer.feed, this.globals?.feed].map(
       (feed) => feed?.consumer.status,
     );
@@ -150,9 +152,9 @@ export class Instance {
   async #prepareTopics(): Promise<Description> {
     const { env } = this;
     const timer = env.clock.setTimer(CHECK_INTERVAL_MS, () => {
-      const message = 'the brokers have not described or created the topics yet. Check their address';
-      env.problems.set(timer, message);
-      env.log({ level: 'warn', event: 'streams.stalled', message });
+      const reason = 'the brokers have not described or created the topics yet. Check their address';
+      env.problems.set(timer, reason);
+      env.logger.warn({ event: 'streams.stalled', reason }, 'application makes no progress');
     });
     try {
       return await prepareTopics(env, this.#metadata, this.#closing.signal);
@@ -338,7 +340,7 @@ export class Instance {
   }
 
   #onCommitEnded(tasks: TaskManager, error: unknown): void {
-    const { counters, clock, kafka } = this.env;
+    const { counters, clock, kafka, logger } = this.env;
     if (error === undefined) {
       counters.commits++;
       this.#commitFailures.count = 0;
@@ -346,15 +348,17 @@ export class Instance {
     }
     counters.failedCommits++;
     this.#commitFailures = { count: this.#commitFailures.count + 1, message: messageOf(error) };
-    const cause = codeOf(error) === 'ABORTED' ? 'the instance has lost its tasks' : messageOf(error);
-    const message = `a commit has failed, so its records are processed again: ${cause}`;
-    this.env.log({ level: 'warn', event: 'streams.commit_failed', message, error });
+    const reason = codeOf(error) === 'ABORTED' ? 'the instance has lost its tasks' : messageOf(error);
+    logger.warn(
+      { event: 'streams.commit_failed', reason, err: error },
+      'commit failed, so its records are processed again',
+    );
     this.#mayCommit = false;
     tasks.stop();
     if (tasks.generation !== this.#generation) return;
     this.#consumer.pause(this.#consumer.assignment);
     this.#recoverAtMs =
-      clock.monotonic() + backoff(RETRY_BACKOFF, this.#commitFailures.count, kafka.cluster.random);
+      clock.monotonic() + backoff(COMMIT_BACKOFF, this.#commitFailures.count, kafka.cluster.random);
   }
 
   async #closeTasks(): Promise<void> {

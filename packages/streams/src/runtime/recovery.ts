@@ -77,8 +77,10 @@ export async function recoverTask(recovery: Recovery, task: TaskToRecover): Prom
     if (isFromScratch) throw dataLost(env.topology.id, describeLoss(wrong[0]!));
     isFromScratch = true;
     for (const replica of wrong) {
-      const message = `the local copy of ${replica.store.id} does not match its changelog, and is restored again`;
-      env.log({ level: 'warn', event: 'streams.state_discarded', message });
+      env.logger.warn(
+        { event: 'streams.state_discarded', store: replica.store.id },
+        'local store does not match its changelog, and is restored again',
+      );
       restart(replica);
     }
   }
@@ -112,10 +114,11 @@ async function readCommitted(
       (found?.offset ?? Infinity) < known.offset;
     if (found !== undefined && own === undefined && !isRewound) {
       // An operator has chosen the offset.
-      if (known !== undefined && known.offset !== found.offset) {
-        const message = `the offset of ${name} was moved from ${known.offset} to ${found.offset}; the state stays as it is`;
-        env.log({ level: 'warn', event: 'streams.offset_moved', message });
-      }
+      if (known !== undefined && known.offset !== found.offset)
+        env.logger.warn(
+          { event: 'streams.offset_moved', input: name, from: known.offset, to: found.offset },
+          'offset was moved, and the state stays as it is',
+        );
       results.push({
         stores: known?.stores ?? {},
         waiting: known?.waiting,
@@ -194,8 +197,10 @@ function checkVersions(env: Environment, task: TaskToRecover, committed: readonl
         env.topology.id,
         `the store ${store.id} has state, but the offsets of ${task.id} are lost.`,
       );
-    const message = `the store ${store.id} may have missed records while a topology without it was running`;
-    env.log({ level: 'warn', event: 'streams.store_has_gap', message });
+    env.logger.warn(
+      { event: 'streams.store_has_gap', store: store.id },
+      'store may have missed records while a topology without it was running',
+    );
   }
 }
 

@@ -6,7 +6,7 @@
 // - A task that is being restored never delays the others.
 
 import type { FetchedRecords, TopicPartition } from '@moldau/client';
-import { type GroupMetadata, partitionForKey, type RawRecord } from '@moldau/client/service';
+import { type GroupMetadata, partitionForKey, type RawRecord, RetryPolicy } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import type { TaskStatus } from '../api/application.ts';
 import type { Store } from '../state/store.ts';
@@ -83,10 +83,9 @@ export class TaskManager {
   get problem(): string | undefined {
     const assigned = new Set(this.generation.owners.map(([topic]) => topic));
     const orphan = this.#env.topology.sources.find(({ topic }) => !assigned.has(topic));
-    return (
-      orphan &&
-      `no instance reads ${orphan.topic}, because the instance that started last has another topology`
-    );
+    if (orphan !== undefined)
+      return `no instance reads ${orphan.topic}, because the instance that started last has another topology`;
+    return this.#tasks.map(({ task }) => task?.stallReason).find((reason) => reason !== undefined);
   }
 
   get uncommittedBytes(): number {
@@ -170,10 +169,8 @@ export class TaskManager {
     if (nowMs < this.#progressAtMs || this.isRunning) return;
     this.#progressAtMs = nowMs + PROGRESS_INTERVAL_MS;
     for (const { id, state, lag } of this.status)
-      if (state === 'restoring') {
-        const message = `the task ${id} is being restored, with ${lag} offsets left`;
-        this.#env.log({ level: 'info', event: 'streams.restoring', message });
-      }
+      if (state === 'restoring')
+        this.#env.logger.info({ event: 'streams.restoring', task: id, lag }, 'task is being restored');
   }
 
   seal(): TaskCommit[] {
@@ -267,6 +264,7 @@ export class TaskManager {
     const { signal } = this.#stopped;
     const offsets = await recoverTask({ ...this.#options, env, restorer: this.restorer, signal }, assigned);
     signal.throwIfAborted();
+    const retries = new RetryPolicy(config.retry ?? {}, env.kafka.cluster.random);
     const host: TaskHost = {
       ...config,
       topology,
@@ -276,15 +274,15 @@ export class TaskManager {
       reordersRecords: true,
       openStore: (name, partition) => state.open(name, partition),
       setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
+      retryDelay: (error, attempt) => retries.nextDelay(error, attempt),
       wake: () => env.wake(),
-      onFailed: (error) =>
-        env.log({ level: 'warn', event: 'streams.record_failed', message: error.message, error }),
+      onFailed: (error) => env.logger.warn({ event: 'streams.record_failed', err: error }, 'record failed'),
     };
     assigned.run(
       new Task(host, assigned.subtopology, assigned.partition, clock.now(), clock.monotonic()),
       offsets,
     );
-    env.log({ level: 'info', event: 'streams.task_running', message: `the task ${assigned.id} is running` });
+    env.logger.info({ event: 'streams.task_running', task: assigned.id }, 'task is running');
     env.wake();
   }
 
@@ -307,10 +305,13 @@ export class TaskManager {
       topology.sourcesOfStore(name).some((source) => source.topic === topic && source.kind !== 'repartition'),
     );
     if (!isUsed) return;
-    const message =
+    const reason =
       `the keys of ${topic} are not partitioned with murmur2, or partitions were added, so a key can have state in two tasks. ` +
       "Change the producer's partitioner, or read the topic with stream() and repartition()";
-    this.#env.log({ level: 'warn', event: 'streams.unexpected_partition', message });
+    this.#env.logger.warn(
+      { event: 'streams.unexpected_partition', reason },
+      'key is in an unexpected partition',
+    );
   }
 
   #inBackground(work: Promise<void>): void {

@@ -102,8 +102,8 @@ export class TimeBarrier {
       this.#signal.throwIfAborted();
       if (env.clock.monotonic() < warnAtMs) continue;
       warnAtMs = env.clock.monotonic() + WARN_AFTER_MS;
-      const message = `windows stay open and wait for ${subject}, because of a backlog or an open transaction`;
-      env.log({ level: 'warn', event: 'streams.event_time_held', message });
+      const reason = `they wait for ${subject}, because of a backlog or an open transaction`;
+      env.logger.warn({ event: 'streams.event_time_held', reason }, 'windows stay open');
     }
   }
 }

@@ -13,20 +13,21 @@
 // - While records wait for asynchronous calls, only the input that they came from continues. The other inputs
 //   would otherwise get ahead of them.
 
-import { type DeadLetter, SerdeNotReadyError } from '@moldau/client';
+import { type OnFailure, SerdeNotReadyError } from '@moldau/client';
 import { draftDeadLetter, NO_HEADERS, type RawRecord } from '@moldau/client/service';
 import { toTimestamp } from '../operators/callbacks.ts';
 import { type Encoded, encodeValue } from '../state/encoding.ts';
 import type { Store, Undoable } from '../state/store.ts';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
-import type {
-  Backlog,
-  Forward,
-  Node,
-  Operator,
-  OperatorClock,
-  Output,
-  TaskContext,
+import {
+  type Backlog,
+  CallFailure,
+  type Forward,
+  type Node,
+  type Operator,
+  type OperatorClock,
+  type Output,
+  type TaskContext,
 } from '../topology/node.ts';
 import { changelogTopic, type Subtopology, type Topology } from '../topology/topology.ts';
 import type { Counters } from './counters.ts';
@@ -45,7 +46,7 @@ export interface TaskHost {
   readonly topology: Topology;
   readonly partitioning: Partitioning;
   readonly counters: Counters;
-  readonly onFailure: DeadLetter | 'skip' | 'stop';
+  readonly onFailure: OnFailure;
   readonly maxRecordBytes: number;
   /** The limits of the topics whose configs are known. */
   readonly topicLimits: ReadonlyMap<string, RecordLimits>;
@@ -54,6 +55,7 @@ export interface TaskHost {
   readonly reordersRecords: boolean;
   openStore(name: string, partition: number): Store;
   setTimer(delayMs: number, callback: () => void): { cancel(): void };
+  retryDelay(error: unknown, attempt: number): number | undefined;
   /** Called when the task has work again. */
   wake(): void;
   /** Called for each record that is skipped or sent to the dead-letter topic. */
@@ -151,6 +153,10 @@ export class Task implements TaskContext {
     let count = 0;
     for (const { size } of this.#backlogs) count += size;
     return count;
+  }
+
+  get stallReason(): string | undefined {
+    return this.#backlogs.map(({ stallReason }) => stallReason).find((reason) => reason !== undefined);
   }
 
   /** Returns an offset before which every record of the input has produced all its immediate outputs. */
@@ -267,7 +273,8 @@ export class Task implements TaskContext {
         value: toText(value),
         headers: NO_HEADERS,
       };
-      this.#fail(record, `a record of ${name} in partition ${this.partition}`, error, 1);
+      const { cause, attempts } = error instanceof CallFailure ? error : { cause: error, attempts: 1 };
+      this.#fail(record, `a record of ${name} in partition ${this.partition}`, cause, attempts);
     } finally {
       this.headers = headers;
     }
@@ -289,6 +296,10 @@ export class Task implements TaskContext {
 
   setTimer(delayMs: number, callback: () => void): { cancel(): void } {
     return this.#host.setTimer(delayMs, callback);
+  }
+
+  retryDelay(error: unknown, attempt: number): number | undefined {
+    return this.#host.retryDelay(error, attempt);
   }
 
   #beginStep(): void {

@@ -36,6 +36,8 @@ export interface Backlog {
   readonly limit: number;
   /** The `origin` of the oldest record. */
   readonly origin: number;
+  /** Describes a call that keeps failing, if there is one. */
+  readonly stallReason: string | undefined;
 }
 
 /** A record for a topic. Without a partition, the key's hash chooses it. */
@@ -82,9 +84,21 @@ export interface TaskContext extends UndoLog {
    * like that of an input record, and undoes only `work`.
    */
   isolate(store: Store, key: unknown, value: unknown, timestamp: number, work: Forward): void;
+  /** Returns the delay in ms before the next attempt of an asynchronous call, or undefined to give up. */
+  retryDelay(error: unknown, attempt: number): number | undefined;
   requestResume(): void;
   count(counter: 'late' | 'dropped'): void;
   setTimer(delayMs: number, callback: () => void): { cancel(): void };
+}
+
+/** Thrown inside `isolate()` for a record whose asynchronous call has failed all its attempts. */
+export class CallFailure extends Error {
+  readonly attempts: number;
+
+  constructor(cause: unknown, attempts: number) {
+    super('the asynchronous call has failed', { cause });
+    this.attempts = attempts;
+  }
 }
 
 export const ASYNC_STORE_KIND = 'the records that wait for mapAsync()';

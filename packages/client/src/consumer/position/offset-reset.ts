@@ -1,22 +1,24 @@
 // Reports that the consumer moved a partition's position on its own, which can skip or repeat records.
 //
-// Invariants: a reset that loses a known position is never silent. The client has no logger, so it emits a
-// process warning unless the application passes `onOffsetReset`.
+// Invariants: a reset that loses a known position is never silent. It is logged as a warning,
+// unless the application passes `onOffsetReset`.
 
 import { offsetResetChannel, type OffsetResetMessage } from '../../diagnostics/channels.ts';
+import type { Logger } from '../../diagnostics/logger.ts';
 import type { AssignedPartition, ResetCause } from '../assigned-partition.ts';
 
 export interface ResetReporter {
   readonly clientId: string;
   readonly group: string | undefined;
   readonly listener: ((reset: OffsetResetMessage) => void) | undefined;
+  readonly logger: Logger;
 }
 
 /** @throws the error of the listener */
 export function reportOffsetReset(
   { topic, partition, position: offset, deliveredEnd }: AssignedPartition,
   cause: ResetCause,
-  { clientId, group, listener }: ResetReporter,
+  { clientId, group, listener, logger }: ResetReporter,
 ): void {
   const owner = group === undefined ? '' : ` of group ${group}`;
   const message = `the consumer${owner} reads ${topic}-${partition} from offset ${offset}, ${describe(cause, offset)}`;
@@ -27,7 +29,7 @@ export function reportOffsetReset(
   const isRoutine =
     cause.reason === 'no-committed-offset' ||
     (cause.reason === 'out-of-range' && group === undefined && deliveredEnd < 0);
-  if (!isRoutine) process.emitWarning(message, { code: 'MOLDAU_OFFSET_RESET' });
+  if (!isRoutine) logger.warn({ event: 'consumer.offset_reset', reason: message }, 'offset was reset');
 }
 
 function describe({ reason, previousOffset = -1 }: ResetCause, offset: number): string {

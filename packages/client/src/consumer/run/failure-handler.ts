@@ -2,11 +2,14 @@
 // one, and otherwise `onFailure`, which dead-letters it, skips it or stops the run.
 
 import { isSerdeLoadError } from '../../cluster/load-serde.ts';
-import { processingChannel, type ProcessingMessage } from '../../diagnostics/channels.ts';
+import type { ProcessingMessage } from '../../diagnostics/channels.ts';
+import type { Logger } from '../../diagnostics/logger.ts';
+import { reportProcessing } from '../../diagnostics/processing-events.ts';
 import type { RawRecord } from '../record-source.ts';
 import { restoreRetry, type RetriedRecord, RETRY_FORWARDS_HEADER, retryHeaders } from '../retry-topic.ts';
-import { type DeadLetter, describeError } from './dead-letter.ts';
+import { describeError } from './dead-letter.ts';
 import { FailureWriter, type FailureWriterContext, type WriteOwner } from './failure-writer.ts';
+import type { OnFailure } from './on-failure.ts';
 import type { RetryPolicy } from './retry-policy.ts';
 
 const MAX_FORWARDS = 100;
@@ -15,6 +18,7 @@ const FORWARD_DELAY_MS = 1000;
 export interface FailureContext extends FailureWriterContext {
   readonly clientId: string;
   readonly group: string | undefined;
+  readonly logger: Logger;
 }
 
 /** The fields of a record that `moldau.processing` events contain. */
@@ -40,11 +44,11 @@ interface OriginalRecord {
 
 export class FailureHandler {
   readonly writer: FailureWriter;
-  readonly #onFailure: DeadLetter | 'skip' | 'stop';
+  readonly #onFailure: OnFailure;
   readonly #retryPolicy: RetryPolicy;
   readonly #context: FailureContext;
 
-  constructor(onFailure: DeadLetter | 'skip' | 'stop', policy: RetryPolicy, context: FailureContext) {
+  constructor(onFailure: OnFailure, policy: RetryPolicy, context: FailureContext) {
     this.writer = new FailureWriter(context, policy);
     this.#onFailure = onFailure;
     this.#retryPolicy = policy;
@@ -116,26 +120,15 @@ export class FailureHandler {
     );
   }
 
-  /** Publishes an event on the `moldau.processing` channel. */
+  /** Publishes an event on the `moldau.processing` channel, and logs it. */
   publish(
     event: ProcessingMessage['event'],
     { topic, partition, offset, key }: EventRecord,
     attempts: number,
     details: { readonly delay?: number; readonly error?: unknown },
   ): void {
-    if (!processingChannel.hasSubscribers) return;
-    const { clientId, group } = this.#context;
-    processingChannel.publish({
-      clientId,
-      group,
-      event,
-      topic,
-      partition,
-      offset,
-      key,
-      attempts,
-      ...details,
-    });
+    const { clientId, group, logger } = this.#context;
+    reportProcessing(logger, { clientId, group, event, topic, partition, offset, key, attempts, ...details });
   }
 }
 

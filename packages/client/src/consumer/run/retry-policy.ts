@@ -1,12 +1,16 @@
 // The retry policy for failed handler calls.
 
-import { backoff, type BackoffPolicy, type OptionRules } from '@moldau/primitives';
+import {
+  backoff,
+  type BackoffPolicy,
+  type JitterSource,
+  MoldauError,
+  type OptionRules,
+} from '@moldau/primitives';
 import { MAX_SCHEDULE_MS } from '@moldau/protocol/records/schedule';
-import type { Random } from '@moldau/runtime';
 
 import { isSerdeLoadError } from '../../cluster/load-serde.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import { PermanentError } from '../../errors/permanent-error.ts';
 
 const CONSUMER_DEFAULTS = { attempts: 3, initial: 200, max: 30_000 };
 
@@ -57,12 +61,18 @@ export class RetryPolicy {
   readonly #attempts: number;
   readonly #backoff: BackoffPolicy;
   readonly #retryIf: (error: unknown, attempt: number) => boolean;
-  readonly #random: Random;
+  readonly #random: JitterSource;
   /** The delays of scheduled retries. Empty if retries wait in this process. */
   readonly #delays: readonly number[];
 
   /** @throws KafkaError INVALID_ARGUMENT if an option is out of range */
-  constructor(options: RetryOptions | ScheduledRetryOptions, random: Random, defaults = CONSUMER_DEFAULTS) {
+  constructor(
+    options: RetryOptions | ScheduledRetryOptions,
+    random: JitterSource,
+    defaults = CONSUMER_DEFAULTS,
+  ) {
+    if (typeof options !== 'object' || Array.isArray(options))
+      throw clientError('INVALID_ARGUMENT', 'retry must be an object, such as { attempts: 5 }');
     const isScheduled = isScheduledRetry(options);
     this.#delays = isScheduled ? checkDelays(options.backoff) : [];
     const attempts = options.attempts ?? (isScheduled ? this.#delays.length + 1 : defaults.attempts);
@@ -98,13 +108,18 @@ export class RetryPolicy {
   }
 
   #allows(error: unknown, attempt: number): boolean {
-    return attempt < this.#attempts && !(error instanceof PermanentError) && this.#retryIf(error, attempt);
+    return attempt < this.#attempts && !isPermanent(error) && this.#retryIf(error, attempt);
   }
 
   /** Returns the backoff in ms after `failures` failures, ignoring the attempt limit. */
   backoffMs(failures: number): number {
     return backoff(this.#backoff, failures, this.#random);
   }
+}
+
+/** `instanceof PermanentError` would fail in @moldau/streams, which bundles its own copy of that class. */
+function isPermanent(error: unknown): boolean {
+  return error instanceof MoldauError && error.code === 'PERMANENT_FAILURE';
 }
 
 export function isScheduledRetry(

@@ -5,6 +5,7 @@ import { describe, test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 
 import { processingChannel, type ProcessingMessage } from '../../diagnostics/channels.ts';
+import { createLogger } from '../../diagnostics/logger.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord, Headers } from '../../record.ts';
 import type {
@@ -157,6 +158,7 @@ class RunFixture {
       clientId: 'c',
       group: 'g',
       clock: this.clock,
+      logger: createLogger(() => {}),
       random: { integer: (bound) => bound / 2, bytes: (count) => new Uint8Array(count) },
       deadLetters: () => ({
         send: async (topic, letter) => {

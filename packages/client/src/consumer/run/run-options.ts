@@ -2,9 +2,11 @@
 
 import type { OptionRules } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
+import type { Logger } from '../../diagnostics/logger.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import type { DeadLetter, DeadLetterProducer } from './dead-letter.ts';
+import type { DeadLetterProducer } from './dead-letter.ts';
 import type { RetryTarget } from './failure-writer.ts';
+import type { OnFailure } from './on-failure.ts';
 import { RETRY_RULES, type RetryOptions, type ScheduledRetryOptions } from './retry-policy.ts';
 import type { StallTracker } from './stall-tracker.ts';
 import type { ProcessingOrder, SchedulerLimits } from './task-scheduler.ts';
@@ -65,7 +67,7 @@ interface CommonRunOptions {
    * What to do with a record that fails all attempts or cannot be deserialized: send a `deadLetter()`, `skip`
    * it or `stop`. Default: `stop`, which makes `run()` throw the error.
    */
-  readonly onFailure?: DeadLetter | 'skip' | 'stop';
+  readonly onFailure?: OnFailure;
   readonly watchdog?: WatchdogOptions;
   /** Stops the run gracefully: no new call starts, running calls finish and their offsets are committed. */
   readonly signal?: AbortSignal;
@@ -107,6 +109,7 @@ export interface RunContext {
   readonly group: string | undefined;
   readonly clock: Clock;
   readonly random: Random;
+  readonly logger: Logger;
   /** The client's `Cluster`. It is used to detect that a handler is closing its own client. */
   readonly owner?: object;
   /** Returns the default dead-letter producer. Called when the first dead letter is sent. */

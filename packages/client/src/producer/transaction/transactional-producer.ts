@@ -159,7 +159,7 @@ export function createTransactionalProducer(
     transactionTimeout,
     get status() {
       const { status } = producer;
-      const stall = status.state === 'open' ? manager.stall : undefined;
+      const stall = status.state === 'running' ? manager.stall : undefined;
       return stall === undefined ? status : { ...status, state: 'stalled' as const, ...stall };
     },
     transaction: (body, transactionOptions) => transactions.run(body, transactionOptions),

@@ -108,12 +108,14 @@ export class LastDelivery {
       return void (this.#loading = undefined);
     if (!this.#configuresBroker) return;
     this.#configuresBroker = false;
-    process.emitWarning(
-      `The worker cannot set up the broker's dead letters for the group ${this.#group}: ${error.message} ` +
-        'Unless the group has a dead-letter topic, a job is discarded if its worker dies during its last ' +
-        `delivery. Set the group's ${TOPIC_NAME}, or give the worker DESCRIBE_CONFIGS and ALTER_CONFIGS on the ` +
-        `group, and WRITE, CREATE and ALTER_CONFIGS on the topic ${this.topic}.`,
-      { code: 'MOLDAU_NO_BROKER_DEAD_LETTERS' },
+    const reason =
+      `${error.message} Unless the group has a dead-letter topic, a job is discarded if its worker dies ` +
+      `during its last delivery. Set the group's ${TOPIC_NAME}, or give the worker DESCRIBE_CONFIGS and ` +
+      `ALTER_CONFIGS on the group, and WRITE, CREATE and ALTER_CONFIGS on the topic ${this.topic}.`;
+    const { logger } = this.#cluster;
+    logger.warn(
+      { event: 'consumer.no_broker_dead_letters', group: this.#group, reason },
+      'worker cannot set up dead letters in the broker',
     );
   }
 }

@@ -1,7 +1,7 @@
 // Options of `shareConsumer.run()`. Durations are in milliseconds.
 
 import type { OptionRules } from '@moldau/primitives';
-import type { DeadLetter } from '../../consumer/run/dead-letter.ts';
+import { checkOnFailure, type OnFailure } from '../../consumer/run/on-failure.ts';
 import {
   RETRY_RULES,
   type RetryOptions,
@@ -62,7 +62,7 @@ export interface ShareRunOptions<R = ShareRecord> {
    * Except with `skip`, the worker also makes `dlq.GROUP` the group's dead-letter topic in the broker
    * (KIP-1191), unless the group has one. It receives the jobs whose workers die during their last delivery.
    */
-  readonly onFailure?: DeadLetter | 'skip' | 'stop';
+  readonly onFailure?: OnFailure;
   /** Stops the run gracefully: running jobs finish, and the others are released. */
   readonly signal?: AbortSignal;
   /** Maximum time that a stopping run waits for handlers. Default: 30,000. */
@@ -96,18 +96,12 @@ export function resolveShareRunLimits(options: ShareRunOptions, config: ShareCon
   const invalid = (message: string): Error => clientError('INVALID_ARGUMENT', message);
   checkOptions('run()', options, RULES);
   if (typeof options?.handler !== 'function') throw invalid('run() requires a `handler` function');
-  const {
-    concurrency = 1,
-    timeout = config.maxProcessingTime,
-    drainTimeout = 30_000,
-    onFailure = 'stop',
-  } = options;
+  const { concurrency = 1, timeout = config.maxProcessingTime, drainTimeout = 30_000 } = options;
   if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > config.maxRecords)
     throw invalid(
       `concurrency must be an integer from 1 to the consumer's maxRecords (${config.maxRecords}), got ${concurrency}`,
     );
   if (timeout === 0) throw invalid(`timeout must be a positive number, got ${timeout}`);
-  if (onFailure !== 'skip' && onFailure !== 'stop' && onFailure?.kind !== 'dead-letter')
-    throw invalid("onFailure must be 'skip', 'stop' or the result of deadLetter()");
+  checkOnFailure(options.onFailure, 'producer');
   return { concurrency, timeout, drainTimeout, maxJobs: config.maxRecords };
 }
