@@ -29,6 +29,7 @@ export {
   type RequestOptions,
   type StoredObject,
 } from './object-store.ts';
+export { probeObjectStore } from './object-store-probe.ts';
 export {
   makeDurableDirectory,
   readFileIfExists,

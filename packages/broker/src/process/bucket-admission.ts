@@ -1,10 +1,9 @@
 // Checks that a PostgreSQL database owns the bucket before a broker process or a migration uses the two
 // together. The check prevents a process that runs on a copy of the database, such as a restored backup, from
 // changing the bucket. The ownership protocol is in storage/cluster/ownership/.
-import type { Clock, ObjectStore, Random } from '@moldau/runtime';
+import { type Clock, type ObjectStore, probeObjectStore, type Random } from '@moldau/runtime';
 import type { Database } from '../storage/postgres/database.ts';
 import { migrate } from '../storage/postgres/migrate.ts';
-import { probeObjectStore } from '../storage/cluster/object-store-probe.ts';
 import { BucketOwnership } from '../storage/cluster/ownership/bucket-ownership.ts';
 import { Generations } from '../storage/cluster/ownership/generations.ts';
 import { OwnershipError } from '../storage/cluster/ownership/ownership-error.ts';

@@ -1,7 +1,10 @@
 // Tier: ci, because it needs S3.
 // Tests the `s3` sink against a real object store.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -142,6 +145,43 @@ void test(
     assert.deepEqual(await store.list('fields/clicks/'), []);
   },
 );
+
+for (const behavior of ['ignores', 'rejects'])
+  void test(
+    `does not start if the store ${behavior} If-None-Match`,
+    { skip: testStore.missing },
+    async (t) => {
+      const { bucket, endpoint, credentials } = testStore.options;
+      const [, name, prefix] = /^s3:\/\/([^/]+)\/(.*)$/.exec(bucket)!;
+      const proxy = createServer((incoming, response) => {
+        const { method, headers, url } = incoming;
+        const isConditional = headers['if-none-match'] !== undefined;
+        if (isConditional && behavior === 'rejects') {
+          incoming.resume();
+          return void response.writeHead(501).end('<Error><Code>NotImplemented</Code></Error>');
+        }
+        const forwarded = request(`${endpoint}${url}`, { method, headers }, (answer) => {
+          const isHidden = isConditional && answer.statusCode === 412;
+          answer.pipe(response.writeHead(isHidden ? 200 : answer.statusCode!, answer.headers));
+        });
+        return void incoming.pipe(forwarded);
+      });
+      await once(proxy.listen(0, '127.0.0.1'), 'listening');
+      t.after(() => proxy.close().closeAllConnections());
+      const opening = openSink({
+        'connector.class': 's3',
+        's3.bucket.name': name,
+        'topics.dir': prefix,
+        'store.url': `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`,
+        'aws.access.key.id': credentials!.accessKeyId,
+        'aws.secret.access.key': credentials!.secretAccessKey,
+      });
+      await assert.rejects(opening, {
+        name: 'ConnectorFailure',
+        message: /is not safe to use.*If-None-Match/,
+      });
+    },
+  );
 
 void test(
   'a dry run checks the credentials, and does not create the bucket',

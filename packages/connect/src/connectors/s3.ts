@@ -2,16 +2,17 @@
 // compatible object store.
 //
 // Invariants:
-// - claim() uses a conditional write, so only one worker can claim a path.
+// - claim() uses a conditional write, so only one worker can claim a path. The sink writes nothing before it
+//   has verified that the store has conditional writes.
 // - An object is never overwritten with different bytes.
 
 import { randomUUID } from 'node:crypto';
-import { type Disk, type ObjectStore, ObjectStoreError } from '@moldau/runtime';
+import { type Disk, type ObjectStore, ObjectStoreError, probeObjectStore } from '@moldau/runtime';
 import { createArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../allowed-files.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { Archive } from '../archive/archive.ts';
-import { checkSize, type FileStore } from '../archive/file-store.ts';
+import { checkSize, classify, type FileStore } from '../archive/file-store.ts';
 import {
   important,
   integer,
@@ -27,6 +28,8 @@ import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
 import { asSentence, probeDestination } from '../sink/retry.ts';
 
 const CONFIG_HINT = 'Check "s3.bucket.name", "store.url", "aws.access.key.id" and "aws.secret.access.key".';
+/** A topic's commit files are in `_moldau/TOPIC`, and no topic has this name. */
+const PROBE_DIRECTORY = '_moldau/+probe';
 
 export const s3 = defineSink({
   name: 's3',
@@ -142,8 +145,20 @@ export const s3 = defineSink({
           throw new RetriableError(`${error.message} ("store.url")`, { cause: error });
         throw new ConnectorFailure(`${asSentence(error.message)} ${CONFIG_HINT}`, { cause: error });
       });
+    const connectAndProbe = async (): Promise<ObjectStore> => {
+      const store = await connectToBucket();
+      try {
+        // A dry run writes nothing.
+        if (dryRun === undefined) await probeObjectStore(store, { clock, random }, PROBE_DIRECTORY);
+        return store;
+      } catch (error) {
+        bucket = undefined;
+        store.close();
+        throw classify(error);
+      }
+    };
     let bucket: Promise<ObjectStore> | undefined;
-    await probeDestination(() => (bucket ??= connectToBucket()), { logger, dryRun }).catch((error: Error) => {
+    await probeDestination(() => (bucket ??= connectAndProbe()), { logger, dryRun }).catch((error: Error) => {
       // A dry run does not create the bucket, but the task will.
       if (mustExist || dryRun === undefined || !error.message.includes('there is no such bucket'))
         throw error;
@@ -151,7 +166,7 @@ export const s3 = defineSink({
     const disk = createArchiveDisk(allowedPaths);
     const gzip = config.gzip || config['s3.compression.type'] === 'gzip';
     return new Archive({
-      store: async () => new BucketStore(disk, await (bucket ??= connectToBucket())),
+      store: async () => new BucketStore(disk, await (bucket ??= connectAndProbe())),
       closeStore: async () => (await bucket?.catch(() => undefined))?.close(),
       stagingParent: config['staging.dir'],
       disk,

@@ -8,6 +8,8 @@ const ENTITIES: Readonly<Record<string, string>> = { lt: '<', gt: '>', amp: '&',
 /** Errors that are mapped by their S3 error code. All others are mapped by HTTP status. */
 const CODE_BY_S3_CODE: Readonly<Record<string, ObjectStoreErrorCode>> = {
   NoSuchBucket: 'NON_RETRIABLE',
+  // The status is 501, but the store lacks a feature such as conditional writes.
+  NotImplemented: 'NON_RETRIABLE',
   // The next two errors mean that two conditional writes conflicted. The response does not say which write
   // won.
   ConditionalRequestConflict: 'UNAVAILABLE',

@@ -2,11 +2,11 @@
 // Each simulated store violates exactly one guarantee.
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
-import { type ObjectStore, ObjectStoreError } from '@moldau/runtime';
-import { NodeClock, NodeRandom } from '@moldau/runtime/node';
-import { openBucket } from '@moldau/runtime/node/s3';
-import { SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
-import { testBucket } from '@moldau/runtime/test-support';
+import { NodeClock, NodeRandom } from './node/index.ts';
+import { openBucket } from './node/open-bucket.ts';
+import { SimulatedObjectStore, SimulatedScheduler } from './simulated/index.ts';
+import { testBucket } from '../test-support/index.ts';
+import { type ObjectStore, ObjectStoreError } from './object-store.ts';
 import { probeObjectStore } from './object-store-probe.ts';
 
 const real = await testBucket('probe');
@@ -61,6 +61,16 @@ const FAULTY_STORES: readonly [string, RegExp, (store: SimulatedObjectStore) => 
       put: async (key, body) => {
         await store.remove([key]);
         await (key.endsWith('contested') ? undefined : store.put(key, body));
+      },
+    }),
+  ],
+  [
+    'does not implement conditional writes',
+    /rejected a conditional write with If-None-Match: \* \(NotImplemented\)/,
+    (store) => ({
+      put: async (key, body, options) => {
+        if (options?.ifAbsent === true) throw new ObjectStoreError('NON_RETRIABLE', 'NotImplemented');
+        await store.put(key, body);
       },
     }),
   ],

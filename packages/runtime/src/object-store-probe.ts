@@ -1,14 +1,16 @@
-// Verifies at startup that the object store has the semantics that the cluster engine relies on. Some
-// S3-compatible stores report success without providing these semantics, which would lead to data loss.
+// Verifies at startup that an object store has the semantics that Moldau relies on. Some S3-compatible
+// stores report success without providing these semantics, which would lead to data loss.
 //
 //   LIST              is permitted, and returns new objects in key order
 //   GET               returns a new object, even if an earlier GET returned 404 (which a proxy might cache)
 //   ranged GET        returns only that range
 //   conditional PUT   exactly one concurrent writer succeeds, and the others get an error
-// The probe writes to `probe/<Unix time in ms>-<random>/<index>` and deletes its objects afterwards. It also
-// deletes objects left by probes that crashed.
+// The probe writes to `<directory>/<Unix time in ms>-<random>/<index>` and deletes its objects afterwards. It
+// also deletes objects left by probes that crashed.
 
-import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@moldau/runtime';
+import type { Clock } from './clock.ts';
+import { type ObjectStore, ObjectStoreError } from './object-store.ts';
+import type { Random } from './random.ts';
 
 /**
  * The probe uses several objects, because a multi-node store can be inconsistent for some keys and not for
@@ -30,23 +32,26 @@ const ADVICE =
 export async function probeObjectStore(
   store: ObjectStore,
   { clock, random }: { readonly clock: Clock; readonly random: Random },
+  directory = 'probe',
 ): Promise<void> {
   const nowMs = clock.now();
-  const prefix = `probe/${nowMs}-${Buffer.from(random.bytes(8)).toString('hex')}`;
+  const prefix = `${directory}/${nowMs}-${Buffer.from(random.bytes(8)).toString('hex')}`;
   const keys = Array.from({ length: PROBE_OBJECTS }, (_, index) => `${prefix}/${index}`);
   const contestedKey = `${prefix}/contested`;
   try {
-    const existing = (await store.list('probe/')).map(({ key }) => key);
+    const existing = (await store.list(`${directory}/`)).map(({ key }) => key);
     const stale = existing.filter(
-      (key) => Number.parseInt(key.slice('probe/'.length), 10) < nowMs - STALE_AFTER_MS,
+      (key) => Number.parseInt(key.slice(directory.length + 1), 10) < nowMs - STALE_AFTER_MS,
     );
     if (stale.length > 0) await store.remove(stale);
     await Promise.all(keys.map((key) => probeReadAfterWrite(store, key)));
-    await Promise.all([
+    // All writes must end before the cleanup, and missing conditional writes are reported first.
+    const results = await Promise.allSettled([
       probeList(store, prefix, keys),
       probeRange(store, keys[0]!),
       probeConditionalPut(store, contestedKey),
     ]);
+    for (const result of results.toReversed()) if (result.status === 'rejected') throw result.reason;
   } finally {
     // Leftover objects are harmless.
     await store.remove([...keys, contestedKey]).catch(() => {});
@@ -92,7 +97,12 @@ async function probeRange(store: ObjectStore, key: string): Promise<void> {
 async function probeConditionalPut(store: ObjectStore, key: string): Promise<void> {
   const bodies = Array.from({ length: 4 }, (_, index) => Buffer.from(`writer ${index}`));
   const outcomes = await Promise.all(
-    bodies.map((body) => store.put(key, [body], { ifAbsent: true }).then(() => body, asOutcome)),
+    bodies.map((body) =>
+      store.put(key, [body], { ifAbsent: true }).then(
+        () => body,
+        (error: unknown) => asOutcome(store, error),
+      ),
+    ),
   );
   const winners = outcomes.filter((outcome) => typeof outcome !== 'string');
   const unavailableOutcome = outcomes.find((outcome) => outcome === 'UNAVAILABLE');
@@ -108,9 +118,14 @@ async function probeConditionalPut(store: ObjectStore, key: string): Promise<voi
     throw unsuitableStoreError(store, 'stored the data of a writer that it had rejected (If-None-Match: *)');
 }
 
-function asOutcome(error: unknown): 'EXISTS' | 'UNAVAILABLE' {
+function asOutcome(store: ObjectStore, error: unknown): 'EXISTS' | 'UNAVAILABLE' {
   if (error instanceof ObjectStoreError && (error.code === 'EXISTS' || error.code === 'UNAVAILABLE'))
     return error.code;
+  if (error instanceof ObjectStoreError && error.code === 'NON_RETRIABLE')
+    throw unsuitableStoreError(
+      store,
+      `rejected a conditional write with If-None-Match: * (${error.message})`,
+    );
   throw error;
 }
 
@@ -124,8 +139,5 @@ async function getIfExists(store: ObjectStore, key: string): Promise<Uint8Array 
 }
 
 function unsuitableStoreError(store: ObjectStore, problem: string): ObjectStoreError {
-  return new ObjectStoreError(
-    'NON_RETRIABLE',
-    `${store.name} is not safe for cluster data: it ${problem}. ${ADVICE}.`,
-  );
+  return new ObjectStoreError('NON_RETRIABLE', `${store.name} is not safe to use: it ${problem}. ${ADVICE}.`);
 }
