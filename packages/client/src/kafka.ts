@@ -9,12 +9,17 @@
 
 import type { OptionRules } from '@moldau/primitives';
 import { type Admin, createAdmin } from './admin/admin.ts';
-import { type CloseOptions, waitAtMost } from './cluster/close-options.ts';
+import { CLOSE_RULES, type CloseOptions, waitAtMost } from './cluster/close-options.ts';
 import type { ClusterOptions } from './cluster/cluster-options.ts';
 import type { ClusterHealth, ClusterStatus } from './cluster/cluster-status.ts';
 import { type OpenCluster, openCluster } from './cluster/open-cluster.ts';
 import type { Consumer } from './consumer/consumer-api.ts';
-import type { ConsumerOptions, RecordsOf, Subscribable } from './consumer/consumer-options.ts';
+import {
+  CONSUMER_RULES,
+  type ConsumerOptions,
+  type RecordsOf,
+  type Subscribable,
+} from './consumer/consumer-options.ts';
 import { createConsumer } from './consumer/consumer.ts';
 import { createMembership } from './consumer/group/group-membership.ts';
 import { isInHandler, runOutsideHandlers } from './consumer/handler-scope.ts';
@@ -22,6 +27,7 @@ import { MAX_FAILED_RECORD_BYTES } from './consumer/run/failure-writer.ts';
 import { RETRY_RULES } from './consumer/run/retry-policy.ts';
 import { type Run, startRun } from './consumer/run/run.ts';
 import { checkOptions } from './errors/check-options.ts';
+import { clientError } from './errors/kafka-error.ts';
 import {
   exactlyOnce,
   type ExactlyOnceConsumer,
@@ -29,7 +35,7 @@ import {
   type ExactlyOnceOptions,
 } from './exactly-once/exactly-once.ts';
 import { UnacknowledgedRecords } from './producer/producer-api.ts';
-import type { ProducerOptions } from './producer/producer-options.ts';
+import { PRODUCER_RULES, type ProducerOptions } from './producer/producer-options.ts';
 import { createProducer, type Producer } from './producer/producer.ts';
 import {
   createTransactionalProducer,
@@ -38,7 +44,7 @@ import {
 } from './producer/transaction/transactional-producer.ts';
 import type { ConsumerRecord } from './record.ts';
 import { createShareConsumer, type ShareConsumer } from './share/share-consumer.ts';
-import type { ShareConsumerOptions } from './share/share-options.ts';
+import { SHARE_CONSUMER_RULES, type ShareConsumerOptions } from './share/share-options.ts';
 import type { AnyTopic } from './topic.ts';
 
 /** Options for `connect()`. All durations are in milliseconds. */
@@ -60,6 +66,12 @@ interface Closable {
 
 /** Fraction of the close timeout that consumers may use. The rest is reserved for flushing producers. */
 const CONSUMER_TIMEOUT_FRACTION = 7 / 8;
+
+const ANY_PRODUCER_RULES: OptionRules<TransactionalProducerOptions> = {
+  ...PRODUCER_RULES,
+  transactionalId: true,
+  transactionTimeout: 'duration',
+};
 
 const EXACTLY_ONCE_RULES: OptionRules<ExactlyOnceRunOptions> = {
   transactionalId: true,
@@ -118,8 +130,11 @@ export class Kafka {
    *
    * @throws KafkaError ABORTED if `signal` is aborted
    */
-  health(options: { readonly signal?: AbortSignal; readonly timeout?: number } = {}): Promise<ClusterHealth> {
-    return this.#cluster.health(options);
+  async health(
+    options: { readonly signal?: AbortSignal; readonly timeout?: number } = {},
+  ): Promise<ClusterHealth> {
+    checkOptions('health()', options, { signal: true, timeout: 'duration' });
+    return await this.#cluster.health(options);
   }
 
   /**
@@ -135,6 +150,10 @@ export class Kafka {
    */
   producer(options?: ProducerOptions & { readonly transactionalId?: undefined }): Producer;
   producer(options: ProducerOptions | TransactionalProducerOptions = {}): Producer | TransactionalProducer {
+    checkOptions('producer()', options, ANY_PRODUCER_RULES);
+    const { transactionalId, transactionTimeout } = options as Partial<TransactionalProducerOptions>;
+    if (transactionalId === undefined && transactionTimeout !== undefined)
+      throw clientError('INVALID_ARGUMENT', '`transactionTimeout` requires a `transactionalId`');
     return this.#track<Producer | TransactionalProducer>(
       'producer',
       'transactionalId' in options && options.transactionalId !== undefined
@@ -152,6 +171,7 @@ export class Kafka {
    * @throws KafkaError INVALID_ARGUMENT if an option is invalid
    */
   consumer<const T extends Subscribable>(options: ConsumerOptions<T>): Consumer<RecordsOf<T>> {
+    checkOptions<ConsumerOptions>('consumer()', options, CONSUMER_RULES);
     return this.#track(
       'consumer',
       createConsumer(this.#cluster, options, {
@@ -169,6 +189,7 @@ export class Kafka {
    *   cluster has no share groups.
    */
   shareConsumer<const T extends AnyTopic | string>(options: ShareConsumerOptions<T>): ShareConsumer<T> {
+    checkOptions<ShareConsumerOptions>('shareConsumer()', options, SHARE_CONSUMER_RULES);
     return this.#track('consumer', createShareConsumer(this.#cluster, options, this.#getDeadLetterProducer));
   }
 
@@ -218,11 +239,12 @@ export class Kafka {
    *   if the final commit did not finish. The client is closed regardless. Only the first caller gets the
    *   error, so `await using` does not throw it again.
    */
-  close(options: CloseOptions = {}): Promise<void> {
+  async close(options: CloseOptions = {}): Promise<void> {
+    checkOptions('close()', options, CLOSE_RULES);
     const closing = this.#beginClose(options.timeout);
     if (isInHandler(this.#cluster)) {
       closing.catch(() => {});
-      return Promise.resolve();
+      return;
     }
     if (this.#closeReported) return closing.catch(() => {});
     this.#closeReported = true;
@@ -259,7 +281,7 @@ export class Kafka {
     const failures: unknown[] = [];
     // Close consumers first. A running handler would fail if it sent a record through a closed producer.
     await this.#closeAll('consumer', timeout * CONSUMER_TIMEOUT_FRACTION, failures);
-    await this.#closeAll('producer', deadline - clock.monotonic(), failures);
+    await this.#closeAll('producer', Math.max(0, deadline - clock.monotonic()), failures);
     await this.#cluster.close();
     if (failures.length > 0)
       throw failures.find((error) => error instanceof UnacknowledgedRecords) ?? failures[0];

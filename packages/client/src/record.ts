@@ -1,5 +1,6 @@
 // Public types for records, partitions, committed offsets and group membership.
 
+import type { OptionRules } from '@moldau/primitives';
 import type { AnyTopic, Topic } from './topic.ts';
 
 /** The value of a record header. A header name may occur more than once, and header order is preserved. */
@@ -123,3 +124,37 @@ export interface GroupMetadata {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
 }
+
+/**
+ * The other fields of the records, offsets and lags that the client returns. An application may pass these
+ * objects wherever a function takes the offset of a partition.
+ */
+export const POSITION_FIELDS = {
+  key: 'ignored',
+  value: 'ignored',
+  headers: 'ignored',
+  timestamp: 'ignored',
+  leaderEpoch: 'ignored',
+  deliveryCount: 'ignored',
+  metadata: 'ignored',
+  topicId: 'ignored',
+  signal: 'ignored',
+  position: 'ignored',
+  endOffset: 'ignored',
+  lag: 'ignored',
+  age: 'ignored',
+  committed: 'ignored',
+  start: 'ignored',
+  end: 'ignored',
+  startOffset: 'ignored',
+} as const;
+
+/** The rules for an offset to commit. */
+export const OFFSET_RULES: OptionRules<Omit<OffsetToCommit, 'topicId'>> = {
+  ...POSITION_FIELDS,
+  topic: true,
+  partition: true,
+  offset: true,
+  leaderEpoch: true,
+  metadata: true,
+};

@@ -1,6 +1,7 @@
 // Typed topic definitions. Producers and consumers share one definition, so they agree on key and value
 // types.
 
+import { checkOptions } from './errors/check-options.ts';
 import { bytes } from './serde/primitives.ts';
 import { nullable, type Serde } from './serde/serde.ts';
 
@@ -44,6 +45,7 @@ export function topic(
   name: string,
   serdes: TopicSerdes<unknown, unknown> & { readonly tombstones?: boolean } = {},
 ): Topic {
+  checkOptions('topic()', serdes, { key: 'opaque', value: 'opaque', tombstones: true });
   const value = serdes.value ?? (nullable(bytes()) as Serde<unknown>);
   return {
     name,

@@ -23,6 +23,7 @@
 // An unhandled rejection or exception in a connector's background work also fails only its task.
 
 import type { Headers, HeadersToSend, StoredRecord, TopicPartition } from '@moldau/client';
+import { checkOptions, MoldauError } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 import type { DataSchema } from '@moldau/schemas/data/schema';
 import type { RawConfig } from './config/parse-config.ts';
@@ -189,7 +190,7 @@ export interface RetryPolicy {
   /** Consecutive retries after which the task fails. Default: unlimited. */
   readonly maxRetries?: number | undefined;
   /** Delay before the first retry, in ms. It doubles up to `errors.retry.delay.max.ms`. Default: 100. */
-  readonly initialBackoffMs?: number | undefined;
+  readonly initialBackoff?: number | undefined;
 }
 
 /** What the definitions of sinks and sources have in common. */
@@ -424,10 +425,35 @@ export interface RunningSource {
 
 export type ConnectorDefinition = SinkDefinition | SourceDefinition;
 
+const DEFINITION_RULES = {
+  name: true,
+  doc: true,
+  configDef: true,
+  aliases: true,
+  ignoredConfigs: true,
+  unsupported: true,
+  mustBeOff: true,
+  translate: true,
+  defaults: true,
+  warnings: true,
+  check: true,
+  open: true,
+  kind: 'ignored',
+} as const;
+
 /** Defines a sink connector, which writes records from Kafka topics to an external system. */
 export function defineSink<const S extends ConfigDef>(
   definition: { readonly configDef: S } & Omit<SinkDefinition<NoInfer<S>>, 'kind' | 'configDef'>,
 ): SinkDefinition<S> {
+  checkOptions('defineSink()', definition as unknown as Omit<SinkDefinition, 'kind'>, {
+    ...DEFINITION_RULES,
+    retryPolicy: true,
+    storesOffsets: true,
+    resetOffsets: true,
+    batchSize: true,
+    supportsDryRun: true,
+    workerCredentialsEndpoint: true,
+  });
   return { ...definition, kind: 'sink' };
 }
 
@@ -435,6 +461,11 @@ export function defineSink<const S extends ConfigDef>(
 export function defineSource<const S extends ConfigDef>(
   definition: { readonly configDef: S } & Omit<SourceDefinition<NoInfer<S>>, 'kind' | 'configDef'>,
 ): SourceDefinition<S> {
+  checkOptions('defineSource()', definition as unknown as Omit<SourceDefinition, 'kind'>, {
+    ...DEFINITION_RULES,
+    verify: true,
+    resources: { describe: true, release: true },
+  });
   return { ...definition, kind: 'source' };
 }
 
@@ -450,8 +481,12 @@ export function uniqueOffset({ generation = 0, offset }: Pick<SinkRecord, 'gener
  * The destination is temporarily unavailable. The runtime retries with backoff until errors.retry.timeout
  * expires. No other error is retried. Corresponds to Kafka Connect's RetriableException.
  */
-export class RetriableError extends Error {
+export class RetriableError extends MoldauError {
   override readonly name: string = 'RetriableError';
+
+  constructor(message?: string, options?: ErrorOptions) {
+    super('UNAVAILABLE', message, options);
+  }
 }
 
 /**
@@ -459,16 +494,24 @@ export class RetriableError extends Error {
  * If `SinkWriter.write` throws this, the runtime bisects the batch to find the record. Corresponds to Kafka
  * Connect's DataException.
  */
-export class RecordError extends Error {
+export class RecordError extends MoldauError {
   override readonly name: string = 'RecordError';
+
+  constructor(message?: string, options?: ErrorOptions) {
+    super('RECORD_REJECTED', message, options);
+  }
 }
 
 /**
  * A permanent failure that the operator must fix, such as wrong credentials. The task fails with this
  * message.
  */
-export class ConnectorFailure extends Error {
+export class ConnectorFailure extends MoldauError {
   override readonly name = 'ConnectorFailure';
+
+  constructor(message?: string, options?: ErrorOptions) {
+    super('CONNECTOR_FAILED', message, options);
+  }
 }
 
 /**
@@ -476,6 +519,10 @@ export class ConnectorFailure extends Error {
  * opens a new one, and reads the partition again from the last durable offset. The runtime backs off first if
  * the `cause` is a RetriableError, or if the partition has made no progress since the previous rewind.
  */
-export class RewindError extends Error {
+export class RewindError extends MoldauError {
   override readonly name = 'RewindError';
+
+  constructor(message?: string, options?: ErrorOptions) {
+    super('REWIND_REQUIRED', message, options);
+  }
 }

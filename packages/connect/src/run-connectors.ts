@@ -6,6 +6,7 @@
 // Invariant: no record is read until every config is valid.
 
 import { connect, type ConnectOptions, type Kafka, type Producer } from '@moldau/client';
+import { checkOptions, type OptionRules } from '@moldau/primitives';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { type ConnectorDefinition, ConnectorFailure } from './connector.ts';
 import { trustedAccess } from './connector-access.ts';
@@ -28,6 +29,16 @@ import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.t
 
 /** The connector name under which the offsets topic has the copies of the sinks' offsets. */
 const OFFSET_BACKUP_NAME = 'moldau.sink-offsets';
+
+/** `connect()` checks `kafka`. The functions that do not connect ignore it, so that one object serves all. */
+const RULES: OptionRules<RunOptions> = {
+  connectors: true,
+  kafka: 'opaque',
+  plugins: 'opaque',
+  directory: true,
+  environment: true,
+  log: true,
+};
 
 export interface RunOptions {
   /** The config of each connector, by connector name. The keys are those of Kafka Connect. */
@@ -53,6 +64,7 @@ export interface RunOptions {
  * @throws ConfigError if a config is invalid. No connection has been opened at that point.
  */
 export async function runConnectors(options: RunOptions): Promise<RunningConnectors> {
+  checkOptions('runConnectors()', options, RULES);
   const planned = await validateAndPlan(options);
   const ownsClient = !('cluster' in options.kafka);
   const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
@@ -195,6 +207,7 @@ export class RunningConnectors {
  * @throws ConfigError with every validation error
  */
 export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promise<void> {
+  checkOptions('checkConnectors()', options, RULES);
   for (const { name, warnings } of await validateAndPlan(options))
     logConfigWarnings(warnings, createConnectorLogger(name, options.log));
 }
@@ -206,6 +219,7 @@ export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promi
  * @throws ConfigError with every validation error
  */
 export async function verifySources(options: Omit<RunOptions, 'kafka'>): Promise<readonly string[]> {
+  checkOptions('verifySources()', options, RULES);
   const runtime = { clock: new NodeClock(), random: new NodeRandom() };
   const problems: string[] = [];
   for (const planned of await validateAndPlan(options))
@@ -220,6 +234,7 @@ export async function verifySources(options: Omit<RunOptions, 'kafka'>): Promise
  * @throws ConfigError, ConnectorFailure, RetriableError or KafkaError
  */
 export async function releaseSources(options: RunOptions): Promise<void> {
+  checkOptions('releaseSources()', options, RULES);
   const planned = await validateAndPlan(options);
   await using running = await runConnectors({ ...options, connectors: {} });
   for (const item of planned) if (item.kind === 'source') await running.release(item);

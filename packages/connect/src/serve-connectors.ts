@@ -12,6 +12,7 @@ import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
 import { type HttpEnv, HttpListener } from '@moldau/http';
 import { MetricRegistry } from '@moldau/metrics';
 import { monitorProcess } from '@moldau/metrics/process';
+import { checkOptions, type OptionRules } from '@moldau/primitives';
 import { NodeClock } from '@moldau/runtime/node';
 import { Hono } from 'hono';
 import { formatAddress } from '@moldau/runtime';
@@ -103,6 +104,27 @@ export interface ServedConnectors extends AsyncDisposable {
 const MAX_METRIC_SERIES = 150_000;
 const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 
+const RULES: OptionRules<ServeOptions> = {
+  kafka: 'opaque',
+  listen: { host: true, port: true },
+  tls: { cert: true, key: true },
+  credentials: { user: true, password: true },
+  allowAnonymous: true,
+  allowedHosts: true,
+  allow: { paths: true, env: true, secretPaths: true, credentialEndpoints: true },
+  protectedPaths: true,
+  advertised: true,
+  group: true,
+  topics: { configs: true, offsets: true, states: true },
+  replicationFactor: true,
+  sessionTimeout: 'duration',
+  plugins: 'opaque',
+  converters: true,
+  environment: true,
+  version: true,
+  log: true,
+};
+
 /**
  * Starts a worker, and resolves when its REST API is ready. Rejects with the underlying error if the worker
  * cannot listen or cannot use its internal topics.
@@ -111,10 +133,14 @@ const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
  *   `allowAnonymous`
  */
 export async function serveConnectors(options: ServeOptions): Promise<ServedConnectors> {
+  checkOptions('serveConnectors()', options, RULES);
   const protectedPaths = [...(options.protectedPaths ?? []), process.execPath, ...process.argv.slice(1, 2)];
   const access = workerAccess(options.environment ?? process.env, options.allow ?? {}, protectedPaths);
   const { credentials } = options;
   const { host } = options.listen ?? DEFAULT_LISTEN;
+  // An invalid option must not leave the listener open. The client holds nothing until its first request.
+  const ownsClient = !('cluster' in options.kafka);
+  const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
   let isStarted = false;
   const listener = await listen(options, () => (isStarted ? undefined : 'starting'));
   if (listener.exposed && credentials === undefined && options.allowAnonymous !== true) {
@@ -125,8 +151,6 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
     ]);
   }
   const address = formatAddress({ host, port: listener.address.port });
-  const ownsClient = !('cluster' in options.kafka);
-  const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
   const close = async (): Promise<void> => {
     await listener.close();
     if (ownsClient) await kafka.close();

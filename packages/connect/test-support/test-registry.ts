@@ -28,7 +28,7 @@ export async function startTestRegistry({
 }: { readonly credentials?: string } = {}): Promise<TestRegistry> {
   const broker = await startBroker();
   // The first request loads the registry, which is slow on a busy machine.
-  const client = new RegistryClient({ url: broker.schemaRegistryUrl, requestTimeoutMs: 120_000 });
+  const client = new RegistryClient({ url: broker.schemaRegistryUrl, requestTimeout: 120_000 });
   await client.setConfig(undefined, { compatibilityLevel: 'NONE' });
   const injected = new Map<string, object>();
   const server = createServer((request, response) => {

@@ -1,6 +1,7 @@
 // Reports the status of a @moldau/streams application as OpenTelemetry metrics. The status is read once for
 // each collection, so processing a record costs nothing.
 
+import { checkOptions } from '@moldau/primitives';
 import { type Attributes, type BatchObservableCallback, metrics, type Observable } from '@opentelemetry/api';
 import * as conventions from './conventions.ts';
 import { type InstrumentationOptions, NAME, VERSION } from './instrumentation.ts';
@@ -59,8 +60,10 @@ export interface ObservedApplication {
  */
 export function instrumentStreams(
   app: ObservedApplication,
-  { meter = metrics.getMeter(NAME, VERSION) }: Pick<InstrumentationOptions, 'meter'> = {},
+  options: Pick<InstrumentationOptions, 'meter'> = {},
 ): () => void {
+  checkOptions('instrumentStreams()', options, { meter: 'opaque' });
+  const { meter = metrics.getMeter(NAME, VERSION) } = options;
   const counters = Object.entries(COUNTERS).map(([field, [name, unit, description]]) => ({
     field: field as keyof typeof COUNTERS,
     counter: meter.createObservableCounter(`${PREFIX}.${name}`, { unit, description }),

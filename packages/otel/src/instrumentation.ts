@@ -24,6 +24,7 @@ import {
   sendChannel,
   type SendContext,
 } from '@moldau/client/diagnostics';
+import { checkOptions } from '@moldau/primitives';
 import {
   type Attributes,
   context,
@@ -109,6 +110,7 @@ interface ActiveSpan {
  *     const stop = instrument();
  */
 export function instrument(options: InstrumentationOptions = {}): () => void {
+  checkOptions('instrument()', options, { tracer: 'opaque', meter: 'opaque', process: true, keys: true });
   const instrumentation = new Instrumentation(options);
   instrumentation.subscribe();
   return () => instrumentation.unsubscribe();

@@ -31,9 +31,12 @@ interface AnyOptionRules {
 
 type NamesOf<T> = T extends unknown ? keyof T & string : never;
 type ValueOf<T, Name> = T extends unknown ? (Name extends keyof T ? T[Name] : never) : never;
-type RuleFor<Value> = [NestedOptions<Value>] extends [never]
+
+/** The rule for one option or argument. */
+export type RuleFor<Value> = [NestedOptions<Value>] extends [never]
   ? true | 'duration'
   : OptionRules<NestedOptions<Value>> | 'opaque';
+
 type BuiltIn = CallableFunction | Date | RegExp | AbortSignal | ArrayBufferView;
 type NestedOptions<Value> = Value extends readonly (infer Item)[]
   ? NestedOptions<Item>

@@ -4,6 +4,8 @@
 // - A language does no I/O. It resolves references only from `SchemaSource.references`.
 // - Its methods are deterministic, because every registry process must compute the same canonical text.
 
+import { MoldauError } from '@moldau/primitives';
+
 /** The `schemaType` of Confluent's REST API. */
 export type SchemaType = 'AVRO' | 'PROTOBUF' | 'JSON';
 
@@ -15,8 +17,12 @@ export interface SchemaSource {
 }
 
 /** The schema is malformed, has an unresolved reference or exceeds a limit. */
-export class InvalidSchemaError extends Error {
+export class InvalidSchemaError extends MoldauError {
   override readonly name = 'InvalidSchemaError';
+
+  constructor(message?: string, options?: ErrorOptions) {
+    super('INVALID_SCHEMA', message, options);
+  }
 }
 
 /**

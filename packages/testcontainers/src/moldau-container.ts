@@ -7,6 +7,7 @@
 //
 // Invariant: the wait strategy does this handshake, so it is repeated after a restart, when the port changes.
 import { setTimeout as delay } from 'node:timers/promises';
+import { MoldauError } from '@moldau/primitives';
 import {
   AbstractStartedContainer,
   type BoundPorts,
@@ -168,5 +169,5 @@ async function startupError(container: Container, reason: string): Promise<Error
   let log = '';
   for (let at = 0; at + 8 <= frames.length; at += 8 + frames.readUInt32BE(at + 4))
     log += frames.toString('utf8', at + 8, at + 8 + frames.readUInt32BE(at + 4));
-  return new Error(`The Moldau broker ${reason}. Its log ends with:\n${log}`);
+  return new MoldauError('START_FAILED', `The Moldau broker ${reason}. Its log ends with:\n${log}`);
 }

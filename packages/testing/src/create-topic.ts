@@ -1,6 +1,7 @@
 // Creates a topic inside the broker, with the same validation as CreateTopics.
 import type { Broker } from '@moldau/broker';
 import { createTopics } from '@moldau/broker/metadata';
+import { checkOptions, MoldauError } from '@moldau/primitives';
 
 /** A partition count, or an object with the partition count (default: 1) and Kafka topic configs. */
 export type NewTopic =
@@ -17,6 +18,8 @@ export type NewTopic =
  * @throws Error with Kafka's message if the topic is invalid
  */
 export async function createTopic({ context: broker }: Broker, name: string, topic: NewTopic): Promise<void> {
+  if (typeof topic !== 'number')
+    checkOptions(`the topic ${name}`, topic, { partitions: true, configs: true });
   const { partitions = 1, configs = {} } = typeof topic === 'number' ? { partitions: topic } : topic;
   const spec = {
     name,
@@ -29,6 +32,9 @@ export async function createTopic({ context: broker }: Broker, name: string, top
   const context = { config, random, validateOnly: false };
   const [created] = await broker.metadata.propose((image) => createTopics(image, [spec], context));
   if (created === undefined || created.errorCode !== 0)
-    throw new Error(`cannot create topic ${name}: ${created?.errorMessage ?? `error ${created?.errorCode}`}`);
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
+      `cannot create topic ${name}: ${created?.errorMessage ?? `error ${created?.errorCode}`}`,
+    );
   await broker.partitions.whenIdle();
 }

@@ -100,7 +100,7 @@ describe('a fault', () => {
 
   it('delays the response but not the handling', async () => {
     const { clock, faults, send, handled } = createFixture();
-    faults.delay({ api: 'Metadata', ms: 100 });
+    faults.delay({ api: 'Metadata', duration: 100 });
     let responded = false;
     const outcome = (send('Metadata') as Promise<unknown>).then((response) => {
       responded = true;
@@ -126,8 +126,8 @@ describe('a fault', () => {
     assert.throws(() => faults.reject({ api: 'Produce', error: 'NO_SUCH' as ErrorName }), /NO_SUCH/);
     assert.throws(() => faults.reject({ api: 'Vote' as 'Produce', error: 'CORRUPT_MESSAGE' }), /Vote/);
     assert.throws(() => faults.disconnect({ api: 'Nothing' as 'Vote' }), /Nothing/);
-    assert.throws(() => faults.disconnect({ times: 0 }), RangeError);
-    assert.throws(() => faults.delay({ ms: Number.NaN }), RangeError);
+    assert.throws(() => faults.disconnect({ times: 0 }), { code: 'INVALID_ARGUMENT' });
+    assert.throws(() => faults.delay({ duration: Number.NaN }), { code: 'INVALID_ARGUMENT' });
   });
 });
 

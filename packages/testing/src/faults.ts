@@ -8,13 +8,15 @@
 //
 // Invariant: requests on one connection are handled in order, even if some responses are delayed.
 import { type InterceptedRequest, InvalidRequestError, type RequestInterceptor } from '@moldau/broker';
-import { sleep } from '@moldau/primitives';
+import { checkOptions, MoldauError, sleep } from '@moldau/primitives';
 import { ApiKey, type ApiName, ErrorCode, uuidEquals, ZERO_UUID } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { createErrorResponse, isRejectable, type RejectableApi } from './error-responses.ts';
 
 /** The request fields that contain topics, directly or nested. */
 const TOPIC_LIST_FIELDS = ['topicData', 'topics', 'topicNames', 'groups', 'transactions'] as const;
+
+const MATCH_RULES = { api: true, topic: true, clientId: true, broker: true, times: true } as const;
 
 /** The name of a Kafka protocol error code. */
 export type ErrorName = Exclude<keyof typeof ErrorCode, 'NONE'>;
@@ -42,7 +44,7 @@ export interface RejectFault extends FaultMatch {
 
 export interface DelayFault extends FaultMatch {
   /** The response delay, in ms of the broker's clock. The request itself is handled immediately. */
-  readonly ms: number;
+  readonly duration: number;
 }
 
 export interface DisconnectFault extends FaultMatch {
@@ -86,28 +88,36 @@ export class Faults {
    *
    *     broker.faults.reject({ api: 'Produce', error: 'NOT_LEADER_OR_FOLLOWER', times: 3 });
    *
-   * @throws TypeError if the API cannot be rejected or the error name is unknown
+   * @throws MoldauError INVALID_ARGUMENT if the API cannot be rejected or the error name is unknown
    */
   reject(options: RejectFault): Fault {
+    checkOptions('faults.reject()', options, { ...MATCH_RULES, error: true });
     if (!isRejectable(options.api))
-      throw new TypeError(`faults.reject() does not support the API ${String(options.api)}`);
+      throw new MoldauError(
+        'INVALID_ARGUMENT',
+        `faults.reject() does not support the API ${String(options.api)}`,
+      );
     const errorCode = ErrorCode[options.error];
-    if (errorCode === undefined) throw new TypeError(`unknown Kafka error ${options.error}`);
+    if (errorCode === undefined)
+      throw new MoldauError('INVALID_ARGUMENT', `unknown Kafka error ${options.error}`);
     return this.#add(options, { kind: 'reject', api: options.api, errorCode });
   }
 
   /**
    * Delays matching responses. Later responses on the same connection also wait, because responses are sent
    * in order.
-   * @throws RangeError if `ms` is negative
+   * @throws MoldauError INVALID_ARGUMENT if `duration` is negative
    */
   delay(delay: DelayFault): Fault {
-    if (!(delay.ms >= 0)) throw new RangeError(`the delay must not be negative, but is ${delay.ms} ms`);
-    return this.#add(delay, { kind: 'delay', ms: delay.ms });
+    checkOptions('faults.delay()', delay, { ...MATCH_RULES, duration: 'duration' });
+    if (delay.duration === undefined)
+      throw new MoldauError('INVALID_ARGUMENT', 'faults.delay() needs a `duration`');
+    return this.#add(delay, { kind: 'delay', ms: delay.duration });
   }
 
   /** Closes the connection of a matching request, either before handling it or instead of responding. */
   disconnect(disconnect: DisconnectFault = {}): Fault {
+    checkOptions('faults.disconnect()', disconnect, { ...MATCH_RULES, after: true });
     return this.#add(disconnect, { kind: 'disconnect', after: disconnect.after ?? 'request' });
   }
 
@@ -227,8 +237,9 @@ class ActiveFault implements Fault {
 
   constructor(match: FaultMatch, effect: Effect) {
     const { times = 1, api } = match;
-    if (!(times >= 1)) throw new RangeError(`times must be at least 1, but is ${times}`);
-    if (api !== undefined && !Object.hasOwn(ApiKey, api)) throw new TypeError(`unknown Kafka API ${api}`);
+    if (!(times >= 1)) throw new MoldauError('INVALID_ARGUMENT', `times must be at least 1, but is ${times}`);
+    if (api !== undefined && !Object.hasOwn(ApiKey, api))
+      throw new MoldauError('INVALID_ARGUMENT', `unknown Kafka API ${api}`);
     this.match = match;
     this.effect = effect;
     this.#remaining = times;

@@ -8,11 +8,11 @@
 // - Ports, data and the clock are preserved across restarts.
 // - Acknowledged data survives even a simulated power failure.
 // - `close` releases all resources.
-import assert from 'node:assert/strict';
 import { type Broker, ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
 import { parseBrokerConfig, type BrokerConfig } from '@moldau/broker/config';
 import type { LogLevel } from '@moldau/broker/log-level';
 import { createLogger, type Logger } from '@moldau/broker/logger';
+import { checkOptions, MoldauError } from '@moldau/primitives';
 import { uuidToString } from '@moldau/protocol';
 import type { SchemaValidator } from '@moldau/protocol/records/schema-validator';
 import { readUrl } from '@moldau/runtime/node/files';
@@ -75,12 +75,21 @@ const TEST_CONFIG: Readonly<Record<string, string | number | boolean>> = {
  *     await using broker = await startBroker({ topics: { orders: 3 } });
  *     await using kafka = connect({ brokers: broker.brokers });
  *
- * @throws TypeError if a config is invalid
+ * @throws MoldauError INVALID_ARGUMENT if a config is invalid
  */
 export async function startBroker(options: StartBrokerOptions = {}): Promise<TestBroker> {
+  checkOptions('startBroker()', options, {
+    brokers: true,
+    topics: true,
+    config: true,
+    clock: true,
+    secure: true,
+    log: true,
+  });
   // A JavaScript caller could pass an array, which would create topics named 0, 1, …
   if (Array.isArray(options.topics))
-    throw new TypeError(
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
       '`topics` must be an object that lists topics by name, such as { orders: 3 }, not an array',
     );
   const broker = new TestBroker(options);
@@ -165,10 +174,11 @@ export class TestBroker {
    * For a secured broker, the URL uses HTTPS with `connection.tls.ca`, and requests need Basic authentication
    * as one of the broker's users.
    *
-   * @throws Error if `moldau.schema.registry.enable` is false
+   * @throws MoldauError INVALID_STATE if `moldau.schema.registry.enable` is false
    */
   get schemaRegistryUrl(): string {
-    assert(this.#registry !== undefined, 'the schema registry is turned off');
+    if (this.#registry === undefined)
+      throw new MoldauError('INVALID_STATE', 'the schema registry is turned off');
     return this.#registry.url;
   }
 
@@ -179,8 +189,8 @@ export class TestBroker {
 
   /** Starts the broker. If it was stopped before, it comes back with the same data and ports. */
   async start(): Promise<void> {
-    assert(this.#closed === undefined, 'the broker has been closed');
-    assert(this.#run === undefined, 'the broker is already running');
+    if (this.#closed !== undefined) throw new MoldauError('INVALID_STATE', 'the broker has been closed');
+    if (this.#run !== undefined) throw new MoldauError('INVALID_STATE', 'the broker is already running');
     const clock = this.#clock.forProcess();
     const running = await startBrokers({
       runtime: {
@@ -223,7 +233,7 @@ export class TestBroker {
   /** Shuts the broker down and keeps its data. Until `start`, new connections are closed immediately. */
   async stop(mode: ShutdownMode = 'stop'): Promise<void> {
     const run = this.#run;
-    assert(run !== undefined, 'the broker is not running');
+    if (run === undefined) throw new MoldauError('INVALID_STATE', 'the broker is not running');
     this.#run = undefined;
     if (mode === 'stop') await run.running.stop();
     run.clock.kill();
@@ -292,6 +302,7 @@ export class TestBroker {
     target: { readonly group: string } | { readonly transactionalId: string },
     to?: number,
   ): Promise<number> {
+    checkOptions('moveCoordinator()', target, { group: true, transactionalId: true });
     const { groups, transactions } = this.#firstBroker.context;
     return 'group' in target
       ? this.moveLeader('__consumer_offsets', groups.partitionFor(target.group), to)
@@ -321,7 +332,7 @@ export class TestBroker {
   }
 
   get #runningBrokers(): readonly Broker[] {
-    assert(this.#run !== undefined, 'the broker is not running');
+    if (this.#run === undefined) throw new MoldauError('INVALID_STATE', 'the broker is not running');
     return this.#run.running.brokers;
   }
 
@@ -333,6 +344,6 @@ export class TestBroker {
 function parseTestConfig(overrides: NonNullable<StartBrokerOptions['config']>): BrokerConfig {
   const all = Object.entries({ ...TEST_CONFIG, ...overrides }).map(([name, value]) => `${name}=${value}`);
   const { config, errors } = parseBrokerConfig('', all, process.env);
-  if (errors.length > 0) throw new TypeError(errors.join('; '));
+  if (errors.length > 0) throw new MoldauError('INVALID_ARGUMENT', errors.join('; '));
   return config;
 }

@@ -16,7 +16,7 @@
 // Invariants:
 // - `monotonic` never decreases.
 // - Timers of a killed process never fire.
-import { Mutex } from '@moldau/primitives';
+import { MoldauError, Mutex } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 
 /** A clock that a test can advance. */
@@ -26,7 +26,7 @@ export interface ControllableClock {
   /**
    * Advances the clock by `ms` milliseconds. Resolves after all timers due by then have fired, and all
    * scheduled records due by then have been delivered.
-   * @throws RangeError if `ms` is negative
+   * @throws MoldauError INVALID_ARGUMENT if `ms` is negative
    */
   advance(ms: number): Promise<void>;
 }
@@ -76,7 +76,11 @@ export class TestClock implements ControllableClock {
   }
 
   advance(ms: number): Promise<void> {
-    if (!(ms >= 0)) throw new RangeError(`time cannot be advanced by ${ms} ms`);
+    if (typeof ms !== 'number' || !(ms >= 0))
+      throw new MoldauError(
+        'INVALID_ARGUMENT',
+        `advance() needs a non-negative number of milliseconds, got ${ms}`,
+      );
     return this.#advancing.run(() => this.#advance(ms));
   }
 

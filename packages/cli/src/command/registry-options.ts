@@ -116,7 +116,7 @@ export function resolveRegistryConfig(
   };
   const common = {
     url: registry.url,
-    requestTimeoutMs: options.timeout ?? profile.timeout ?? DEFAULT_TIMEOUT,
+    requestTimeout: options.timeout ?? profile.timeout ?? DEFAULT_TIMEOUT,
   };
   const tls = resolveTls(registry, sources);
   if (registry.auth !== 'kafka') return { ...common, tls, auth: resolveAuth(registry, sources) };

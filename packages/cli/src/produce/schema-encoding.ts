@@ -25,7 +25,13 @@ import {
 import { DataError } from '@moldau/schemas/data/data-error';
 import type { CommandContext } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { loadSchema, parseSchemaArgument, resolveSchema, withSchema } from '../schemas/schema-arguments.ts';
+import {
+  loadSchema,
+  parseSchemaArgument,
+  resolveSchema,
+  toDefinition,
+  withSchema,
+} from '../schemas/schema-arguments.ts';
 import type { RecordEncoder } from './record-source.ts';
 
 export interface SchemaOptions {
@@ -71,7 +77,7 @@ async function loadPartEncoder(
   const encode = withSchema(schema, () => createJsonEncoder(source, message));
   const registered =
     'file' in parsed
-      ? await (await context.registry()).register(subjectName('topic', topic!, part), schema)
+      ? await (await context.registry()).register(subjectName('topic', topic!, part), toDefinition(schema))
       : schema;
   const prefix = writePrefix(registered.id ?? registered.guid!);
   const encodePart: PartEncoder = (json, alternative) => {

@@ -13,6 +13,7 @@ import {
   type FileOptions,
   parseSubject,
   readSchemaFile,
+  toDefinition,
   unless,
 } from './schema-arguments.ts';
 
@@ -36,17 +37,22 @@ export function addSchemasRegister(parent: Command): void {
         const registry = await context.registry();
         // A user who may only write can still register.
         const lookUp = () =>
-          unless(registry.lookup(subject, schema, { normalize }), 'NOT_FOUND', 'ACCESS_DENIED', 'REJECTED');
+          unless(
+            registry.lookup(subject, toDefinition(schema), { normalize }),
+            'NOT_FOUND',
+            'ACCESS_DENIED',
+            'REJECTED',
+          );
         const existing = await lookUp();
         let registered: Awaited<ReturnType<RegistryClient['register']>>;
         try {
-          registered = await registry.register(subject, schema, { normalize });
+          registered = await registry.register(subject, toDefinition(schema), { normalize });
         } catch (error) {
           if ((error as { code?: string }).code !== 'INCOMPATIBLE' || context.output.format !== 'table')
             throw error;
           // The error has all reasons in one sentence. A check lists them.
           const result = await unless(
-            registry.checkCompatibility(subject, schema, { normalize }),
+            registry.checkCompatibility(subject, toDefinition(schema), { normalize }),
             'ACCESS_DENIED',
           );
           if (result === undefined || result.messages.length === 0) throw error;
@@ -86,7 +92,7 @@ export function addSchemasCheck(parent: Command): void {
         const isNewSubject =
           typeof version !== 'number' &&
           (await unless(registry.listVersions(subject), 'NOT_FOUND')) === undefined;
-        const request = registry.checkCompatibility(subject, schema, {
+        const request = registry.checkCompatibility(subject, toDefinition(schema), {
           version,
           normalize: options.normalize,
         });

@@ -198,3 +198,8 @@ export async function unless<Result>(
     throw error;
   }
 }
+
+/** Returns the fields that the registry client takes. */
+export function toDefinition({ label: _label, ...definition }: LoadedSchema): Omit<LoadedSchema, 'label'> {
+  return definition;
+}

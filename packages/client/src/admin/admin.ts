@@ -3,6 +3,7 @@
 
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicPartition } from '../record.ts';
+import { ADMIN_RULES } from './admin-rules.ts';
 import type {
   ClusterDescription,
   DescribeClusterOptions,
@@ -147,88 +148,62 @@ interface ClusterAdmin {
 export function createAdmin(cluster: Cluster): Admin {
   const context = new AdminContext(cluster);
   return {
-    topics: lazyLoad<TopicsAdmin>(
-      {
-        list: true,
-        describe: true,
-        create: true,
-        delete: true,
-        addPartitions: true,
-        deleteRecords: true,
-        empty: true,
-        apply: true,
-      },
-      async () => (await import('./topics/topics-admin.ts')).topicsAdmin(context),
+    topics: lazyLoad<TopicsAdmin>('topics', ADMIN_RULES.topics, async () =>
+      (await import('./topics/topics-admin.ts')).topicsAdmin(context),
     ),
-    configs: lazyLoad<ConfigsAdmin>({ describe: true, alter: true, listResources: true }, async () =>
+    configs: lazyLoad<ConfigsAdmin>('configs', ADMIN_RULES.configs, async () =>
       (await import('./configs/configs-admin.ts')).configsAdmin(context),
     ),
-    groups: lazyLoad<GroupsAdmin>(
-      {
-        list: true,
-        describe: true,
-        delete: true,
-        committed: true,
-        lag: true,
-        seek: true,
-        alterOffsets: true,
-        deleteOffsets: true,
-        removeMembers: true,
-        export: true,
-      },
-      async () => (await import('./groups/groups-admin.ts')).groupsAdmin(context),
+    groups: lazyLoad<GroupsAdmin>('groups', ADMIN_RULES.groups, async () =>
+      (await import('./groups/groups-admin.ts')).groupsAdmin(context),
     ),
-    offsets: lazyLoad<OffsetsAdmin>({ list: true }, async () => {
+    offsets: lazyLoad<OffsetsAdmin>('offsets', ADMIN_RULES.offsets, async () => {
       const { listOffsets } = await import('./list-offsets.ts');
       return { list: listOffsets(context) };
     }),
-    quotas: lazyLoad<QuotasAdmin>({ describe: true, alter: true }, async () =>
+    quotas: lazyLoad<QuotasAdmin>('quotas', ADMIN_RULES.quotas, async () =>
       (await import('./quotas.ts')).quotasAdmin(context),
     ),
-    acls: lazyLoad<AclsAdmin>({ list: true, create: true, delete: true }, async () =>
+    acls: lazyLoad<AclsAdmin>('acls', ADMIN_RULES.acls, async () =>
       (await import('./security/acls.ts')).aclsAdmin(context),
     ),
-    users: lazyLoad<UsersAdmin>({ list: true, describe: true, set: true, delete: true }, async () =>
+    users: lazyLoad<UsersAdmin>('users', ADMIN_RULES.users, async () =>
       (await import('./security/users.ts')).usersAdmin(context),
     ),
     transactions: transactionsAdmin(context),
     reassignments: reassignmentsAdmin(context),
-    logDirs: lazyLoad<LogDirsAdmin>({ describe: true, move: true }, async () =>
+    logDirs: lazyLoad<LogDirsAdmin>('logDirs', ADMIN_RULES.logDirs, async () =>
       (await import('./log-dirs.ts')).logDirsAdmin(context),
     ),
     cluster: clusterAdmin(context),
-    quorum: lazyLoad<QuorumAdmin>({ describe: true, addVoter: true, removeVoter: true }, async () =>
+    quorum: lazyLoad<QuorumAdmin>('quorum', ADMIN_RULES.quorum, async () =>
       (await import('./quorum.ts')).quorumAdmin(context),
     ),
-    tokens: lazyLoad<TokensAdmin>({ create: true, renew: true, expire: true, list: true }, async () =>
+    tokens: lazyLoad<TokensAdmin>('tokens', ADMIN_RULES.tokens, async () =>
       (await import('./security/delegation-tokens.ts')).tokensAdmin(context),
     ),
-    shareGroups: lazyLoad<ShareGroupsAdmin>(
-      { offsets: true, alterOffsets: true, deleteOffsets: true },
-      async () => (await import('./groups/share-groups.ts')).shareGroupsAdmin(context),
+    shareGroups: lazyLoad<ShareGroupsAdmin>('shareGroups', ADMIN_RULES.shareGroups, async () =>
+      (await import('./groups/share-groups.ts')).shareGroupsAdmin(context),
     ),
   };
 }
 
 function transactionsAdmin(context: AdminContext): TransactionsAdmin {
-  return lazyLoad<TransactionsAdmin>(
-    { list: true, describe: true, describeProducers: true, fence: true, abort: true, findHanging: true },
-    async () => {
-      const apis = await import('./transactions.ts');
-      return {
-        list: (options) => apis.listTransactions(context, options),
-        describe: apis.describeTransactions(context),
-        describeProducers: apis.describeProducers(context),
-        fence: apis.fenceProducers(context),
-        abort: (transaction, options) => apis.abortTransaction(context, transaction, options),
-        findHanging: (options) => apis.findHanging(context, options),
-      };
-    },
-  );
+  return lazyLoad<TransactionsAdmin>('transactions', ADMIN_RULES.transactions, async () => {
+    const apis = await import('./transactions.ts');
+    return {
+      list: (options) => apis.listTransactions(context, options),
+      describe: apis.describeTransactions(context),
+      describeProducers: apis.describeProducers(context),
+      fence: apis.fenceProducers(context),
+      abort: (transaction, options) => apis.abortTransaction(context, transaction, options),
+      findHanging: (options) => apis.findHanging(context, options),
+    };
+  });
 }
 
 function reassignmentsAdmin(context: AdminContext): ReassignmentsAdmin {
-  return lazyLoad<ReassignmentsAdmin>({ alter: true, list: true, electLeaders: true }, async () => {
+  return lazyLoad<ReassignmentsAdmin>('reassignments', ADMIN_RULES.reassignments, async () => {
     const apis = await import('./reassignments.ts');
     return {
       alter: apis.alterReassignments(context),
@@ -239,27 +214,18 @@ function reassignmentsAdmin(context: AdminContext): ReassignmentsAdmin {
 }
 
 function clusterAdmin(context: AdminContext): ClusterAdmin {
-  return lazyLoad<ClusterAdmin>(
-    {
-      describe: true,
-      features: true,
-      updateFeatures: true,
-      unregisterBroker: true,
-      unregisterController: true,
-    },
-    async () => {
-      const [cluster, quorum] = await Promise.all([
-        import('./cluster.ts'),
+  return lazyLoad<ClusterAdmin>('cluster', ADMIN_RULES.cluster, async () => {
+    const [cluster, quorum] = await Promise.all([
+      import('./cluster.ts'),
 
-        import('./quorum.ts'),
-      ]);
-      return {
-        describe: (options) => cluster.describeCluster(context, options),
-        features: (options) => cluster.describeFeatures(context, options),
-        updateFeatures: (updates, options) => cluster.updateFeatures(context, updates, options),
-        unregisterBroker: (id, options) => quorum.unregisterBroker(context, id, options),
-        unregisterController: (id, options) => quorum.unregisterController(context, id, options),
-      };
-    },
-  );
+      import('./quorum.ts'),
+    ]);
+    return {
+      describe: (options) => cluster.describeCluster(context, options),
+      features: (options) => cluster.describeFeatures(context, options),
+      updateFeatures: (updates, options) => cluster.updateFeatures(context, updates, options),
+      unregisterBroker: (id, options) => quorum.unregisterBroker(context, id, options),
+      unregisterController: (id, options) => quorum.unregisterController(context, id, options),
+    };
+  });
 }

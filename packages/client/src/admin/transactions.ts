@@ -450,7 +450,8 @@ export interface FindHangingOptions extends CallOptions {
   readonly topics?: readonly string[];
   /**
    * Checks only transactions whose last record is older than this many milliseconds. Defaults to 20 minutes,
-   * which is Kafka's default maximum transaction timeout of 15 minutes plus a margin.
+   * which is Kafka's default maximum transaction timeout of 15 minutes plus a margin. With 0, it checks all
+   * of them, even those whose producer has set a timestamp in the future.
    */
   readonly olderThan?: number;
 }
@@ -469,7 +470,7 @@ export async function findHanging(
   const partitions = topicMetadata.flatMap(({ name, partitions: topicPartitions }) =>
     topicPartitions.map(({ partition }) => ({ topic: name, partition })),
   );
-  const cutoff = context.cluster.clock.now() - olderThan;
+  const cutoff = olderThan === 0 ? Infinity : context.cluster.clock.now() - olderThan;
   const open: HangingTransaction[] = [];
   for (const { item, value, error } of await describeProducers(context)(partitions, call)) {
     if (error !== undefined && error.errorCode !== ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) throw error;

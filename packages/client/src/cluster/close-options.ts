@@ -6,12 +6,15 @@
 //
 // Invariant: closing takes at most `timeout` ms, even if a step hangs.
 
+import type { OptionRules } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 
 export interface CloseOptions {
   /** Maximum time for the whole close, in ms. Default: the client's `closeTimeout` (8,000). */
   readonly timeout?: number | undefined;
 }
+
+export const CLOSE_RULES: OptionRules<CloseOptions> = { timeout: 'duration' };
 
 /**
  * Waits at most `ms` for `work` to resolve or reject, and calls `onTimeout` if the time runs out. Never

@@ -110,7 +110,7 @@ export interface ClusterConfig {
 
 const DEFAULT_PORT = 9092;
 
-const BACKOFF_RULES = { initial: 'duration', max: 'duration' } as const;
+export const BACKOFF_RULES = { initial: 'duration', max: 'duration' } as const;
 
 const CLUSTER_OPTION_RULES: OptionRules<ClusterOptions> = {
   brokers: true,

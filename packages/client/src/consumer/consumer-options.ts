@@ -1,9 +1,10 @@
 // Consumer options, their defaults and their validation.
 
+import type { OptionRules } from '@moldau/primitives';
 import { MAX_INT32 } from '@moldau/protocol';
 import type { OffsetResetMessage } from '../diagnostics/channels.ts';
 import { clientError } from '../errors/kafka-error.ts';
-import type { ConsumerRecord, RecordOf, TopicPartition } from '../record.ts';
+import { type ConsumerRecord, POSITION_FIELDS, type RecordOf, type TopicPartition } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { StartPoint } from './assigned-partition.ts';
 import type { DeserializationError } from './record-source.ts';
@@ -181,6 +182,45 @@ export interface ConsumerConfig {
 }
 
 const MIB = 1024 * 1024;
+
+export const ASSIGNMENT_RULES: OptionRules<Assignment> = {
+  ...POSITION_FIELDS,
+  topic: 'opaque',
+  partition: true,
+  offset: true,
+};
+
+export const REBALANCE_LISTENER_RULES: OptionRules<RebalanceListener> = {
+  assigned: true,
+  revoked: true,
+  lost: true,
+};
+
+export const CONSUMER_RULES: OptionRules<ConsumerOptions> = {
+  group: true,
+  topics: 'opaque',
+  assign: ASSIGNMENT_RULES,
+  from: { time: true },
+  isolation: true,
+  autoCommit: { interval: 'duration' },
+  fetch: { minBytes: true, maxWait: 'duration', maxBytes: true, maxBytesPerPartition: true },
+  bufferBytes: true,
+  maxDecompressedSize: true,
+  checkCrcs: true,
+  rack: true,
+  onDeserializationError: true,
+  onRebalance: REBALANCE_LISTENER_RULES,
+  onOffsetReset: true,
+  signal: true,
+  protocol: true,
+  assignors: 'opaque',
+  remoteAssignor: true,
+  instanceId: true,
+  sessionTimeout: 'duration',
+  heartbeatInterval: 'duration',
+  rebalanceTimeout: 'duration',
+  topicRefresh: 'duration',
+};
 
 /**
  * Validates the options and applies defaults.

@@ -1,13 +1,14 @@
 // Implements the public `Consumer` interface on top of `ConsumerCore`.
 
-import type { CloseOptions } from '../cluster/close-options.ts';
+import type { OptionRules } from '@moldau/primitives';
+import { CLOSE_RULES, type CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ensureTopic } from '../cluster/ensure-topic.ts';
 import { withTimeout } from '../cluster/wait.ts';
 import type { Status } from '../diagnostics/status.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
-import type { ConsumerRecord, TopicPartition } from '../record.ts';
+import { type ConsumerRecord, OFFSET_RULES, type TopicPartition } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { AssignedPartition } from './assigned-partition.ts';
 import type {
@@ -21,7 +22,9 @@ import type {
 import { ConsumerCore, type MembershipFactory } from './consumer-core.ts';
 import {
   type Assignment,
+  ASSIGNMENT_RULES,
   type ConsumerOptions,
+  REBALANCE_LISTENER_RULES,
   type RebalanceListener,
   type RecordsOf,
   resolveConsumerConfig,
@@ -55,6 +58,7 @@ export interface ConsumerContext {
 }
 
 const DEFAULT_BATCH_RECORDS = 1000;
+const CALL_RULES: OptionRules<CallOptions> = { signal: true, timeout: 'duration' };
 
 /**
  * Creates a consumer for subscribed topics or manually assigned partitions. It is idle until the first read
@@ -130,6 +134,7 @@ class ClusterConsumer implements Consumer {
   }
 
   records(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<ConsumerRecord, undefined> {
+    checkOptions('records()', options, { signal: true });
     this.#acquireReader('a `for await` loop');
     const delivery = this.#core.createDelivery(undefined);
     return new RecordLoop(
@@ -144,6 +149,7 @@ class ClusterConsumer implements Consumer {
   batches(
     options: { readonly max?: number; readonly signal?: AbortSignal } = {},
   ): AsyncIterableIterator<RecordBatch, undefined> {
+    checkOptions('batches()', options, { max: true, signal: true });
     this.#acquireReader('a loop over `batches()`');
     const delivery = this.#core.createDelivery(undefined);
     return new BatchLoop(
@@ -159,6 +165,7 @@ class ClusterConsumer implements Consumer {
   partitionStreams(
     options: { readonly signal?: AbortSignal } = {},
   ): AsyncIterableIterator<PartitionStream, undefined> {
+    checkOptions('partitionStreams()', options, { signal: true });
     this.#acquireReader('a loop over `partitionStreams()`');
     return new PartitionStreams(
       this.#core,
@@ -239,7 +246,11 @@ class ClusterConsumer implements Consumer {
 
   async commit(offsets?: readonly CommitOffset[], options: CallOptions = {}): Promise<void> {
     const { cluster, committer } = this.#core;
-    offsets?.forEach(checkOffset);
+    checkOptions('commit()', options, CALL_RULES);
+    for (const offset of offsets ?? []) {
+      checkOptions('an offset of commit()', offset, OFFSET_RULES);
+      checkOffset(offset);
+    }
     const explicit = offsets?.map((offset) => ({ ...offset, leaderEpoch: offset.leaderEpoch ?? -1 }));
     await withTimeout(cluster, options, 'the commit', (signal) =>
       explicit === undefined
@@ -252,6 +263,7 @@ class ClusterConsumer implements Consumer {
     partitions: readonly TopicPartition[] = this.assignment,
     options: CallOptions = {},
   ): Promise<readonly CommittedOffset[]> {
+    checkOptions('committed()', options, CALL_RULES);
     const { offsetStore } = this.#core;
     if (offsetStore === undefined)
       throw clientError('INVALID_STATE', 'a consumer without a group has no committed offsets');
@@ -272,6 +284,7 @@ class ClusterConsumer implements Consumer {
   }
 
   seek(topicPartition: TopicPartition, to: number | Exclude<StartPosition, 'error'>): void {
+    if (typeof to === 'object') checkOptions('seek()', to, { time: true });
     const partition = this.#core.assignments.getOrThrow(topicPartition);
     partition.resetCause = undefined;
     if (to !== partition.lastCommit?.offset) partition.forgetCommit();
@@ -317,6 +330,7 @@ class ClusterConsumer implements Consumer {
   }
 
   assign(assignments: readonly Assignment[]): void {
+    for (const assignment of assignments) checkOptions('assign()', assignment, ASSIGNMENT_RULES);
     if (!this.#manual)
       throw clientError('INVALID_STATE', 'assign() cannot be used on a consumer that subscribes to `topics`');
     this.#core.ensureOpen();
@@ -363,15 +377,20 @@ class ClusterConsumer implements Consumer {
     return lags;
   }
 
-  beginningOffsets(partitions = this.assignment, options?: CallOptions): Promise<readonly FoundOffset[]> {
-    return this.#lookUpOffsets(
+  async beginningOffsets(
+    partitions = this.assignment,
+    options?: CallOptions,
+  ): Promise<readonly FoundOffset[]> {
+    checkOptions('beginningOffsets()', options, CALL_RULES);
+    return await this.#lookUpOffsets(
       partitions.map((partition) => ({ ...toTopicPartition(partition), at: 'earliest' as const })),
       options,
     );
   }
 
-  endOffsets(partitions = this.assignment, options?: CallOptions): Promise<readonly FoundOffset[]> {
-    return this.#lookUpOffsets(
+  async endOffsets(partitions = this.assignment, options?: CallOptions): Promise<readonly FoundOffset[]> {
+    checkOptions('endOffsets()', options, CALL_RULES);
+    return await this.#lookUpOffsets(
       partitions.map((partition) => ({ ...toTopicPartition(partition), at: 'latest' as const })),
       options,
     );
@@ -381,6 +400,7 @@ class ClusterConsumer implements Consumer {
     times: readonly (TopicPartition & { readonly time: number | Date })[],
     options?: CallOptions,
   ): Promise<readonly FoundOffset[]> {
+    checkOptions('offsetsForTimes()', options, CALL_RULES);
     const queries = times.map((at) => {
       const time = typeof at.time === 'number' ? at.time : at.time.getTime();
       // Reject negative timestamps, because ListOffsets gives them special meanings such as earliest and
@@ -396,6 +416,8 @@ class ClusterConsumer implements Consumer {
   }
 
   onRebalance(listener: RebalanceListener): () => void {
+    // As in the option, a listener that is an instance of a class may have other fields.
+    checkOptions('onRebalance()', { listener }, { listener: REBALANCE_LISTENER_RULES });
     return this.#core.assignments.listeners.add(listener);
   }
 
@@ -409,6 +431,7 @@ class ClusterConsumer implements Consumer {
   }
 
   async close(options: CloseOptions & { readonly leave?: boolean } = {}): Promise<void> {
+    checkOptions('close()', options, { ...CLOSE_RULES, leave: true });
     this.#signal?.removeEventListener('abort', this.#onAbort);
     const closing = this.#core.close(options, this.#running);
     if (!isInHandler(this.#core.source)) {

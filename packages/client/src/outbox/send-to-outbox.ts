@@ -3,6 +3,7 @@
 //
 // Invariant: the record is serialized before the first statement, so an invalid one changes nothing.
 
+import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { Sendable } from '../producer/producer-api.ts';
 import {
@@ -57,6 +58,7 @@ export async function sendToOutbox<T extends AnyTopic | string>(
   record: OutboxRecord<T>,
   options: OutboxOptions = {},
 ): Promise<void> {
+  checkOptions('sendToOutbox()', options, { table: true });
   const message = await toOutboxMessage(topic, record);
   const table = options.table
     ?.split('.')
@@ -89,11 +91,11 @@ export async function toOutboxMessage<T extends AnyTopic | string>(
   record: OutboxRecord<T>,
 ): Promise<string> {
   const name = topicName(topic);
-  const unsupported = Object.keys(record).find((field) => !['key', 'value', 'headers'].includes(field));
-  if (unsupported !== undefined)
-    throw clientError('INVALID_ARGUMENT', `a record in the outbox cannot have \`${unsupported}\``, {
-      topic: name,
-    });
+  checkOptions('a record in the outbox', record as OutboxRecord<string>, {
+    key: true,
+    value: true,
+    headers: 'opaque',
+  });
   const resolve = async (
     part: 'key' | 'value',
     first: Uint8Array | null | DeferredPart,

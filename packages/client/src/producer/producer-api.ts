@@ -1,5 +1,6 @@
 // The public producer interface.
 
+import type { OptionRules } from '@moldau/primitives';
 import type { CloseOptions } from '../cluster/close-options.ts';
 import type { PartitionInfo } from '../cluster/cluster.ts';
 import { messageWithoutHint } from '../connection/connection-errors.ts';
@@ -116,6 +117,8 @@ export interface UnacknowledgedTopic {
   /** How many of these records were sent but got no response, and might therefore have been stored. */
   readonly possiblyStored: number;
 }
+
+export const SEND_RULES: OptionRules<SendOptions> = { signal: true };
 
 /**
  * Thrown by `close()` if records were still unacknowledged at the timeout. Its code is TIMED_OUT.

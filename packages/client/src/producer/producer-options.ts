@@ -1,8 +1,10 @@
 // Producer options and their defaults. Names follow the Java producer's without the unit suffix. Durations
 // are in milliseconds and sizes in bytes.
 
+import type { OptionRules } from '@moldau/primitives';
 import { MAX_INT32 } from '@moldau/protocol';
 import type { CodecName } from '@moldau/protocol/compression';
+import { BACKOFF_RULES } from '../cluster/cluster-options.ts';
 
 import { clientError } from '../errors/kafka-error.ts';
 import type { Partitioner } from './partitioner.ts';
@@ -110,6 +112,25 @@ const MIN_BATCH_BYTES = 256;
 /** The minimum and maximum level of each codec that has levels. */
 const LEVELS: Readonly<Record<string, readonly [number, number]>> = { gzip: [1, 9], zstd: [-131_072, 22] };
 const CODECS: readonly string[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] satisfies CodecName[];
+
+export const PRODUCER_RULES: OptionRules<ProducerOptions> = {
+  acks: true,
+  idempotent: true,
+  compression: { codec: true, level: true },
+  linger: 'duration',
+  eager: true,
+  batchSize: true,
+  bufferMemory: true,
+  maxBlock: 'duration',
+  maxRequestSize: true,
+  maxInFlight: true,
+  deliveryTimeout: 'duration',
+  requestTimeout: 'duration',
+  retryBackoff: BACKOFF_RULES,
+  partitioner: true,
+  autoCreateTopics: true,
+  closeTimeout: 'duration',
+};
 
 /**
  * Validates the options and applies defaults.

@@ -8,10 +8,11 @@
 // - When nothing has to wait, `send()` allocates one promise and no other object.
 // - Every promise settles, at the latest on `close()`.
 
-import { type CloseOptions, waitAtMost } from '../cluster/close-options.ts';
+import { CLOSE_RULES, type CloseOptions, waitAtMost } from '../cluster/close-options.ts';
 import type { Cluster, PartitionInfo } from '../cluster/cluster.ts';
 import { unreachableError, waitFor } from '../cluster/wait.ts';
 import { sendChannel } from '../diagnostics/channels.ts';
+import { checkOptions } from '../errors/check-options.ts';
 import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { StoredRecord } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
@@ -24,6 +25,7 @@ import {
   type Producer,
   type ProducerStall,
   type ProducerStatus,
+  SEND_RULES,
   type Sendable,
   type SendOptions,
   UnacknowledgedCount,
@@ -43,6 +45,7 @@ import {
 } from './record-accumulator.ts';
 import {
   type AnyRecord,
+  checkRecordFields,
   DeferredPart,
   resolvePartition,
   resolveTimestamp,
@@ -52,12 +55,7 @@ import {
   topicName,
 } from './record-serialization.ts';
 import { awaitSerde, releaseSerialized } from './deferred-records.ts';
-import {
-  rejectScheduleInOptions,
-  resolveSchedule,
-  resolveScheduleId,
-  type ScheduleRequest,
-} from './scheduled-records.ts';
+import { resolveSchedule, resolveScheduleId, type ScheduleRequest } from './scheduled-records.ts';
 import { type RecordSink, recordStream, sendAll, withAbort, withConnectionError } from './send-many.ts';
 import { ClusterTransport } from './sender/cluster-transport.ts';
 import { Sender } from './sender/sender.ts';
@@ -152,7 +150,7 @@ export class BatchingProducer implements Producer, RecordSink {
     options?: SendOptions,
   ): Promise<StoredRecord> {
     try {
-      if (options !== undefined) rejectScheduleInOptions(options);
+      if (options !== undefined) checkOptions('send()', options, SEND_RULES);
       const producerTopic = this.#prepare(topic, record);
       const signal = options?.signal;
       if (signal !== undefined) {
@@ -169,6 +167,7 @@ export class BatchingProducer implements Producer, RecordSink {
 
   async cancelSchedule(topic: AnyTopic | string, scheduleId: string, options?: SendOptions): Promise<void> {
     if (topic === undefined || topic === null) throw invalidSendError(topic, scheduleId);
+    checkOptions('cancelSchedule()', options, SEND_RULES);
     const name = topicName(topic);
     const signal = options?.signal;
     if (signal?.aborted === true) throw abortedError(signal, 'cancelSchedule');
@@ -183,7 +182,7 @@ export class BatchingProducer implements Producer, RecordSink {
     options: SendOptions = {},
   ): Promise<SendManyResult> {
     if (topic === undefined || topic === null) throw invalidSendError(topic, records);
-    rejectScheduleInOptions(options);
+    checkOptions('sendMany()', options, SEND_RULES);
     const group = new RecordGroup(topicName(topic));
     const all = records as Iterable<AnyRecord>;
     await sendAll(this, topic, all, group, this.#cluster.clock, options.signal).catch(
@@ -228,6 +227,7 @@ export class BatchingProducer implements Producer, RecordSink {
   }
 
   async flush(options: SendOptions = {}): Promise<void> {
+    checkOptions('flush()', options, SEND_RULES);
     await withAbort(this.#awaitFlush(), options.signal, 'flush').catch(this.#addConnectionError);
   }
 
@@ -235,6 +235,7 @@ export class BatchingProducer implements Producer, RecordSink {
     topic: AnyTopic | string,
     options: SendOptions = {},
   ): Promise<readonly PartitionInfo[]> {
+    checkOptions('partitionsFor()', options, SEND_RULES);
     const name = topicName(topic);
     const found = await this.#cluster.topics([name], {
       signal: options.signal,
@@ -268,7 +269,9 @@ export class BatchingProducer implements Producer, RecordSink {
     };
   }
 
-  close({ timeout }: CloseOptions = {}): Promise<void> {
+  async close(options: CloseOptions = {}): Promise<void> {
+    checkOptions('close()', options, CLOSE_RULES);
+    const { timeout } = options;
     // Only the first caller gets the error.
     if (this.#closing !== undefined) return this.#closing.catch(() => {});
     const { closeTimeout = timeout ?? this.#cluster.closeTimeout } = this.#config;
@@ -290,6 +293,7 @@ export class BatchingProducer implements Producer, RecordSink {
     if (error !== undefined) throw error;
     if (topic === undefined || topic === null || typeof record !== 'object' || record === null)
       throw invalidSendError(topic, record);
+    checkRecordFields(record);
     const serialized = this.#record;
     serialized.key = record.key;
     serialized.value = record.value;

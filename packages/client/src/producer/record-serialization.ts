@@ -1,9 +1,11 @@
 // Validates and serializes the fields of a record before it reaches a batch.
 
+import type { OptionRules } from '@moldau/primitives';
 import type { RecordHeader } from '@moldau/protocol/records';
+import { checkOptions } from '../errors/check-options.ts';
 
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
-import type { HeadersToSend, HeaderValue, RecordToSend } from '../record.ts';
+import type { ConsumerRecord, HeadersToSend, HeaderValue, RecordToSend } from '../record.ts';
 import { type Serde, SerdeNotReadyError } from '../serde/serde.ts';
 import type { AnyTopic } from '../topic.ts';
 
@@ -13,8 +15,37 @@ export type UntypedRecord = RecordToSend<Uint8Array | string | null, Uint8Array 
 // oxlint-disable-next-line typescript/no-explicit-any -- of any topic
 export type AnyRecord = RecordToSend<any, any>;
 
+/** An application may send a record that a consumer or a share consumer has returned. */
+const RECORD_RULES: OptionRules<UntypedRecord, ConsumerRecord & { readonly deliveryCount: number }> = {
+  key: true,
+  value: true,
+  headers: 'opaque',
+  partition: true,
+  timestamp: true,
+  deliverAt: true,
+  delay: 'duration',
+  scheduleId: true,
+  topic: 'ignored',
+  offset: 'ignored',
+  leaderEpoch: 'ignored',
+  deliveryCount: 'ignored',
+};
+
 export function topicName(topic: AnyTopic | string): string {
   return typeof topic === 'string' ? topic : topic.name;
+}
+
+/**
+ * Runs for every record, so it allocates nothing and first compares the names that most records have.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if the record has an unknown field
+ */
+export function checkRecordFields(record: AnyRecord): void {
+  for (const name in record) {
+    if (name === 'value' || name === 'key' || name === 'headers' || Object.hasOwn(RECORD_RULES, name))
+      continue;
+    return checkOptions<UntypedRecord>('a record', record, RECORD_RULES);
+  }
 }
 
 /** A key or value whose serde is not ready. */

@@ -71,13 +71,6 @@ export function resolveScheduleId(topic: string, scheduleId: string): Uint8Array
   throw invalid(topic, `\`scheduleId\` must be a string of 1 to ${MAX_SCHEDULE_ID_BYTES} bytes in UTF-8`);
 }
 
-/** @throws KafkaError INVALID_ARGUMENT if the options of a call have a field that belongs into the record */
-export function rejectScheduleInOptions(options: object | undefined): void {
-  const { delay, deliverAt } = (options ?? {}) as ScheduleOptions;
-  if ((delay ?? deliverAt) !== undefined)
-    throw clientError('INVALID_ARGUMENT', '`delay` and `deliverAt` are fields of the record, beside `value`');
-}
-
 /** Returns the key, value and headers of the record in the schedule topic. */
 export function toScheduleRecord(
   { id, due }: ScheduleRequest,

@@ -6,7 +6,10 @@
 // Invariants:
 // - With a schema and `check: 'both'`, this serde can read every value that it writes.
 
+import { MoldauError } from '@moldau/primitives';
 import { decodeUtf8 } from '@moldau/protocol';
+import { checkOptions } from '../errors/check-options.ts';
+import { clientError } from '../errors/kafka-error.ts';
 import { requireBytes, type Serde } from './serde.ts';
 
 /** A Standard Schema v1 validator. See https://standardschema.dev */
@@ -65,9 +68,13 @@ export interface JsonOptions {
 export function json<T = unknown>(): Serde<T>;
 export function json<S extends StandardSchema>(schema: S, options?: JsonOptions): Serde<SchemaOutput<S>>;
 export function json(schema?: StandardSchema, options: JsonOptions = {}): Serde<unknown> {
+  checkOptions('json()', options, { check: true });
   if (schema === undefined) return plainJsonSerde;
   if (!isStandardSchema(schema)) {
-    throw new TypeError('json() accepts only a Standard Schema v1 validator (an object with `~standard`)');
+    throw clientError(
+      'INVALID_ARGUMENT',
+      'json() accepts only a Standard Schema v1 validator (an object with `~standard`)',
+    );
   }
   const validatesOnSend = options.check !== 'read';
   return {
@@ -90,14 +97,15 @@ const plainJsonSerde: Serde<unknown> = {
 /**
  * Validates a value and returns the schema's output.
  *
- * @throws TypeError if the value is invalid or the schema is asynchronous
+ * @throws MoldauError INVALID_DATA if the value is invalid or the schema is asynchronous
  */
 export function validateValue<Output>(schema: StandardSchema<unknown, Output>, value: unknown): Output {
   const { vendor, validate } = schema['~standard'];
   const result = validate(value);
   if (result instanceof Promise) {
     result.catch(() => {});
-    throw new TypeError(
+    throw new MoldauError(
+      'INVALID_DATA',
       `the ${vendor} schema validates asynchronously, but serdes are synchronous; remove the ` +
         'asynchronous rules from the schema',
     );
@@ -105,7 +113,8 @@ export function validateValue<Output>(schema: StandardSchema<unknown, Output>, v
   if (result.issues === undefined) return result.value;
   const listed = result.issues.slice(0, MAX_LISTED_ISSUES).map(describeIssue);
   const more = result.issues.length - listed.length;
-  throw new TypeError(
+  throw new MoldauError(
+    'INVALID_DATA',
     `the value does not match the schema: ${listed.join('; ')}${more > 0 ? `; and ${more} more` : ''}`,
   );
 }
@@ -124,7 +133,7 @@ export function isStandardSchema(value: unknown): value is StandardSchema {
 
 function stringify(value: unknown): string {
   const text: string | undefined = JSON.stringify(value);
-  if (text === undefined) throw new TypeError(`cannot represent ${typeof value} as JSON`);
+  if (text === undefined) throw new MoldauError('INVALID_DATA', `cannot represent ${typeof value} as JSON`);
   return text;
 }
 
@@ -134,8 +143,12 @@ function parse(bytes: Uint8Array | null): unknown {
 }
 
 function parseText(text: string): unknown {
-  checkJsonLimits(text);
-  return JSON.parse(text);
+  try {
+    checkJsonLimits(text);
+    return JSON.parse(text);
+  } catch (cause) {
+    throw new MoldauError('INVALID_DATA', (cause as Error).message, { cause });
+  }
 }
 
 const MAX_VALUES = 1_000_000;

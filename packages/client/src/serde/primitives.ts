@@ -5,16 +5,18 @@
 // - A number that does not fit, or input of the wrong length, is rejected rather than truncated. Only
 //   `float()` rounds.
 
+import { MoldauError } from '@moldau/primitives';
 import { decodeUtf8 } from '@moldau/protocol';
 import { requireBytes, type Serde } from './serde.ts';
 
 const stringSerde: Serde<string> = {
   name: 'string',
   serialize: (value) => {
-    if (typeof value !== 'string') throw new TypeError(`expected a string, got ${typeof value}`);
+    if (typeof value !== 'string')
+      throw new MoldauError('INVALID_DATA', `expected a string, got ${typeof value}`);
     // A lone surrogate would silently be stored as U+FFFD.
     if (!value.isWellFormed())
-      throw new TypeError('the string has a lone surrogate, which UTF-8 cannot encode');
+      throw new MoldauError('INVALID_DATA', 'the string has a lone surrogate, which UTF-8 cannot encode');
     return Buffer.from(value, 'utf8');
   },
   deserialize: (bytes) => {
@@ -34,7 +36,8 @@ export function string(): Serde<string> {
 const bytesSerde: Serde<Uint8Array> = {
   name: 'bytes',
   serialize: (value) => {
-    if (!(value instanceof Uint8Array)) throw new TypeError(`expected a Uint8Array, got ${typeof value}`);
+    if (!(value instanceof Uint8Array))
+      throw new MoldauError('INVALID_DATA', `expected a Uint8Array, got ${typeof value}`);
     return value;
   },
   deserialize: (bytes) => requireBytes(bytes),
@@ -54,14 +57,15 @@ const FALSE = Uint8Array.of(0);
 const booleanSerde: Serde<boolean> = {
   name: 'boolean',
   serialize: (value) => {
-    if (typeof value !== 'boolean') throw new TypeError(`expected a boolean, got ${typeof value}`);
+    if (typeof value !== 'boolean')
+      throw new MoldauError('INVALID_DATA', `expected a boolean, got ${typeof value}`);
     return value ? TRUE : FALSE;
   },
   deserialize: (bytes) => {
     const nonNullBytes = requireBytes(bytes);
     const value = nonNullBytes[0];
     if (nonNullBytes.length !== 1 || (value !== 0 && value !== 1)) {
-      throw new TypeError('a boolean must be one byte, 0 or 1');
+      throw new MoldauError('INVALID_DATA', 'a boolean must be one byte, 0 or 1');
     }
     return value === 1;
   },
@@ -85,7 +89,10 @@ const uuidSerde: Serde<string> = {
 
 function normalizeUuid(text: string): string {
   if (typeof text !== 'string' || !UUID.test(text)) {
-    throw new TypeError(`not a UUID (8-4-4-4-12 hexadecimal digits): ${JSON.stringify(text)?.slice(0, 60)}`);
+    throw new MoldauError(
+      'INVALID_DATA',
+      `not a UUID (8-4-4-4-12 hexadecimal digits): ${JSON.stringify(text)?.slice(0, 60)}`,
+    );
   }
   return text.toLowerCase();
 }
@@ -115,7 +122,10 @@ function numberSerde<T extends number | bigint>(layout: NumberLayout<T>): Serde<
     serialize: (value) => {
       const validationError = layout.validate(value);
       if (validationError !== undefined)
-        throw new TypeError(`${name} cannot represent ${String(value)}: ${validationError}`);
+        throw new MoldauError(
+          'INVALID_DATA',
+          `${name} cannot represent ${String(value)}: ${validationError}`,
+        );
       const bytes = new Uint8Array(size);
       layout.write(new DataView(bytes.buffer), value);
       return bytes;
@@ -123,7 +133,7 @@ function numberSerde<T extends number | bigint>(layout: NumberLayout<T>): Serde<
     deserialize: (bytes) => {
       const nonNullBytes = requireBytes(bytes);
       if (nonNullBytes.length !== size)
-        throw new TypeError(`${name} requires ${size} bytes, got ${nonNullBytes.length}`);
+        throw new MoldauError('INVALID_DATA', `${name} requires ${size} bytes, got ${nonNullBytes.length}`);
       return layout.read(new DataView(nonNullBytes.buffer, nonNullBytes.byteOffset, size));
     },
   };
@@ -164,7 +174,7 @@ const longSerde = numberSerde<number>({
   read: (view) => {
     const value = view.getBigInt64(0);
     if (value > BigInt(Number.MAX_SAFE_INTEGER) || value < BigInt(Number.MIN_SAFE_INTEGER)) {
-      throw new TypeError(`${value} is not a safe integer; use the bigint() serde`);
+      throw new MoldauError('INVALID_DATA', `${value} is not a safe integer; use the bigint() serde`);
     }
     return Number(value);
   },

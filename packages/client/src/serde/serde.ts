@@ -72,11 +72,12 @@ export function nullable<T>(inner: Serde<T>): Serde<T | null> {
 /**
  * Returns `bytes` after checking that it is not null. Used by serdes whose type excludes null.
  *
- * @throws TypeError if `bytes` is null
+ * @throws MoldauError INVALID_DATA if `bytes` is null
  */
 export function requireBytes(bytes: Uint8Array | null): Uint8Array {
   if (bytes === null) {
-    throw new TypeError(
+    throw new MoldauError(
+      'INVALID_DATA',
       'unexpected null; for a key, wrap the serde in nullable(); for a value, set `tombstones: true`',
     );
   }
@@ -107,7 +108,7 @@ export function custom<T>(definition: CustomSerde<T>): Serde<T> {
     serialize: (value) => {
       const bytes = definition.serialize(value);
       if (!(bytes instanceof Uint8Array))
-        throw new TypeError(`${name}: serialize() must return a Uint8Array`);
+        throw new MoldauError('INVALID_DATA', `${name}: serialize() must return a Uint8Array`);
       return bytes;
     },
     deserialize: (bytes) => definition.deserialize(requireBytes(bytes)),

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { MoldauError } from '@moldau/primitives';
 import fc from 'fast-check';
 import { json, type StandardSchema } from './json.ts';
 import { bigint, boolean, bytes, double, float, int, long, short, string, uuid } from './primitives.ts';
@@ -68,14 +69,14 @@ describe('round trips', () => {
     });
   }
 
-  test('arbitrary bytes throw only TypeError or SyntaxError', () => {
+  test('arbitrary bytes throw only INVALID_DATA', () => {
     const serdes: Serde<unknown>[] = [string(), int(), boolean(), uuid(), json()] as Serde<unknown>[];
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), fc.constantFrom(...serdes), (data, serde) => {
         try {
           serde.deserialize(data);
         } catch (error) {
-          assert.ok(error instanceof TypeError || error instanceof SyntaxError, String(error));
+          assert.ok(error instanceof MoldauError && error.code === 'INVALID_DATA', String(error));
         }
       }),
     );
@@ -156,8 +157,11 @@ describe('json with a schema', () => {
     const serde = json(order);
     const bad = { total: -1, at: 5 as never };
     const message = 'the value does not match the schema: total: must be 0 or more; at: must be a date';
-    assert.throws(() => serde.serialize(bad), { name: 'TypeError', message });
-    assert.throws(() => serde.deserialize(Buffer.from(JSON.stringify(bad))), { name: 'TypeError', message });
+    assert.throws(() => serde.serialize(bad), { code: 'INVALID_DATA', message });
+    assert.throws(() => serde.deserialize(Buffer.from(JSON.stringify(bad))), {
+      code: 'INVALID_DATA',
+      message,
+    });
     assert.ok(json(order, { check: 'read' }).serialize(bad), "check: 'read' skips validation when sending");
   });
 

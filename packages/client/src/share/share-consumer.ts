@@ -17,7 +17,7 @@
 // - While a serde loads what a record needs, the consumer acquires no records and renews the locks of the
 //   undelivered ones. Otherwise a long outage would use up their delivery attempts.
 
-import { type CloseOptions, waitAtMost } from '../cluster/close-options.ts';
+import { CLOSE_RULES, type CloseOptions, waitAtMost } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { loadSerde } from '../cluster/load-serde.ts';
 import { isInHandler } from '../consumer/handler-scope.ts';
@@ -29,6 +29,7 @@ import { Subscription } from '../consumer/subscription.ts';
 import { watchStalls } from '../consumer/watch-stalls.ts';
 import { processChannel, type ProcessContext } from '../diagnostics/channels.ts';
 import { failedStatus, type Status } from '../diagnostics/status.ts';
+import { checkOptions } from '../errors/check-options.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import { createProducer } from '../producer/producer.ts';
 import type { TopicPartition } from '../record.ts';
@@ -290,7 +291,8 @@ class ShareGroupConsumer {
     return this.#iterate((record) => record, 1);
   }
 
-  batches(): AsyncIterableIterator<readonly AcquiredRecord[], undefined> {
+  batches(options?: object): AsyncIterableIterator<readonly AcquiredRecord[], undefined> {
+    checkOptions('batches() of a share consumer', options, {});
     return this.#iterate((_, records) => records, this.#config.maxRecords);
   }
 
@@ -381,10 +383,11 @@ class ShareGroupConsumer {
     return this.#fetcher.commit();
   }
 
-  close({ timeout = this.#cluster.closeTimeout }: CloseOptions = {}): Promise<void> {
-    const closing = this.#beginClose(timeout);
+  async close(options: CloseOptions = {}): Promise<void> {
+    checkOptions('close()', options, CLOSE_RULES);
+    const closing = this.#beginClose(options.timeout ?? this.#cluster.closeTimeout);
     // Closing waits for the handlers, so a handler must not wait for it.
-    return isInHandler(this) ? Promise.resolve() : closing;
+    if (!isInHandler(this)) await closing;
   }
 
   #beginClose(timeout: number): Promise<void> {

@@ -1,5 +1,6 @@
 // Share consumer options and their defaults.
 
+import type { OptionRules } from '@moldau/primitives';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AnyTopic, Topic } from '../topic.ts';
@@ -75,6 +76,21 @@ export interface ShareConsumerConfig {
   readonly acknowledgeLinger: number;
   readonly rack: string | null;
 }
+
+export const SHARE_CONSUMER_RULES: OptionRules<ShareConsumerOptions> = {
+  group: true,
+  topics: 'opaque',
+  acknowledge: true,
+  onAcknowledged: true,
+  maxRecords: true,
+  maxProcessingTime: 'duration',
+  maxBytes: true,
+  maxWait: 'duration',
+  strictLimit: true,
+  acknowledgeLinger: 'duration',
+  rack: true,
+  signal: true,
+};
 
 /**
  * Validates the options and applies defaults.

@@ -194,7 +194,7 @@ export const ARCHIVE_SINK = {
   defaults: archiveDefaults,
   check: validateArchiveConfig,
   warnings: archiveWarnings,
-  retryPolicy: (config: ArchiveConfig) => ({ initialBackoffMs: config['retry.backoff.ms'] }),
+  retryPolicy: (config: ArchiveConfig) => ({ initialBackoff: config['retry.backoff.ms'] }),
   batchSize: (config: ArchiveConfig) => Math.min(1000, config['flush.size']),
 };
 

@@ -11,6 +11,8 @@
 // Invariants: an invalid value is rejected with a description of the valid values. No message contains the
 // value of a secret.
 
+import { checkOptions } from '@moldau/primitives';
+
 /** The type names that Kafka Connect's REST API reports. */
 type ConfigType = 'STRING' | 'LIST' | 'LONG' | 'BOOLEAN' | 'PASSWORD';
 
@@ -52,6 +54,7 @@ interface RangeOptions extends DefaultOption<number> {
 
 /** Defines a config that is a non-empty string. */
 export function nonEmptyString(doc: string, options: DefaultOption<string> = {}): ConfigKey<string> {
+  checkOptions('nonEmptyString()', options, { default: true });
   return defineKey('STRING', 'a non-empty string', doc, options, (value) =>
     value === '' ? undefined : value,
   );
@@ -59,6 +62,7 @@ export function nonEmptyString(doc: string, options: DefaultOption<string> = {})
 
 /** Defines a config that accepts any string, including the empty string. */
 export function string(doc: string, options: DefaultOption<string> = {}): ConfigKey<string> {
+  checkOptions('string()', options, { default: true });
   return defineKey('STRING', 'a string', doc, options, (value) => value);
 }
 
@@ -67,6 +71,7 @@ export function list(
   doc: string,
   options: DefaultOption<readonly string[]> = {},
 ): ConfigKey<readonly string[]> {
+  checkOptions('list()', options, { default: true });
   return defineKey('LIST', 'one or more values, separated by commas', doc, options, (value) => {
     const parts = value.split(',').map((part) => part.trim());
     return parts.includes('') ? undefined : parts;
@@ -77,6 +82,7 @@ export function list(
  * Defines a config that is an integer from `min` (default: 0) to `max` (default: Number.MAX_SAFE_INTEGER).
  */
 export function integer(doc: string, options: RangeOptions = {}): ConfigKey<number> {
+  checkOptions('integer()', options, { default: true, min: true, max: true });
   const { min = 0, max = Number.MAX_SAFE_INTEGER } = options;
   const range = max === Number.MAX_SAFE_INTEGER ? `of ${min} or more` : `from ${min} to ${max}`;
   return defineKey('LONG', `an integer ${range}`, doc, options, (value) => {
@@ -87,6 +93,7 @@ export function integer(doc: string, options: RangeOptions = {}): ConfigKey<numb
 
 /** Defines a config that is `true` or `false`, ignoring case. */
 export function boolean(doc: string, options: DefaultOption<boolean> = {}): ConfigKey<boolean> {
+  checkOptions('boolean()', options, { default: true });
   return defineKey('BOOLEAN', 'true or false', doc, options, (value) => {
     const lower = value.trim().toLowerCase();
     return lower === 'true' ? true : lower === 'false' ? false : undefined;
@@ -102,6 +109,11 @@ export function oneOf<const T extends string>(
   values: readonly T[],
   options: DefaultOption<NoInfer<T>> & { readonly aliases?: Readonly<Record<string, NoInfer<T>>> } = {},
 ): ConfigKey<T> {
+  checkOptions<{ readonly default?: string; readonly aliases?: Readonly<Record<string, string>> }>(
+    'oneOf()',
+    options,
+    { default: true, aliases: true },
+  );
   return defineKey<T>(
     'STRING',
     `one of ${values.join(', ')}`,
@@ -116,6 +128,7 @@ export function oneOf<const T extends string>(
  * Defines a config that is an `http://` or `https://` URL without credentials. Trailing slashes are removed.
  */
 export function url(doc: string, options: DefaultOption<string> = {}): ConfigKey<string> {
+  checkOptions('url()', options, { default: true });
   return defineKey('STRING', 'a URL such as http://host:port', doc, options, parseUrl);
 }
 
@@ -124,6 +137,7 @@ export function urls(
   doc: string,
   options: DefaultOption<readonly string[]> = {},
 ): ConfigKey<readonly string[]> {
+  checkOptions('urls()', options, { default: true });
   return defineKey(
     'LIST',
     'one or more URLs such as http://host:port, separated by commas',

@@ -8,7 +8,7 @@
 //   Kafka Connect is known to ignore too and that does not look like a typo.
 // - Messages use the full config names.
 
-import { closestName } from '@moldau/primitives';
+import { closestName, MoldauError } from '@moldau/primitives';
 import { type ConfigProviders, resolvePlaceholders } from '@moldau/primitives/config';
 import type { ConfigDef, ConfigKey, ParsedConfig } from './config-def.ts';
 
@@ -83,13 +83,13 @@ export function parseConfig<S extends ConfigDef>(
 }
 
 /** Thrown if a configuration is invalid. The message lists every error. */
-export class ConfigError extends Error {
+export class ConfigError extends MoldauError {
   override readonly name = 'ConfigError';
   /** One message per validation error. */
   readonly errors: readonly string[];
 
   constructor(errors: readonly string[]) {
-    super(errors.join('\n'));
+    super('INVALID_CONFIG', errors.join('\n'));
     this.errors = errors;
   }
 }

@@ -18,5 +18,5 @@ export const RETRY_CONFIG_DEF = {
 };
 
 export function retryPolicy(config: ParsedConfig<typeof RETRY_CONFIG_DEF>): RetryPolicy {
-  return { maxRetries: config['max.retries'], initialBackoffMs: config['retry.backoff.ms'] };
+  return { maxRetries: config['max.retries'], initialBackoff: config['retry.backoff.ms'] };
 }

@@ -67,14 +67,14 @@ export class Backoff {
    */
   async wait(error: unknown, signal: AbortSignal): Promise<void> {
     const { clock, random, timeoutMs, maxBackoffMs, onFailure } = this.#options;
-    const { maxRetries = Infinity, initialBackoffMs = INITIAL_BACKOFF_MS } = this.#options;
+    const { maxRetries = Infinity, initialBackoff = INITIAL_BACKOFF_MS } = this.#options;
     if (this.#failures >= maxRetries)
       throw new ConnectorFailure(
         `${asSentence(errorMessage(error))} The configured limit of ${maxRetries} retries was reached.`,
         { cause: error },
       );
-    const max = Math.max(this.#options.initialBackoffMs ?? 0, maxBackoffMs);
-    const ms = backoff({ initial: initialBackoffMs, max }, ++this.#failures, random);
+    const max = Math.max(this.#options.initialBackoff ?? 0, maxBackoffMs);
+    const ms = backoff({ initial: initialBackoff, max }, ++this.#failures, random);
     if (timeoutMs >= 0 && clock.monotonic() - this.#start + ms > timeoutMs)
       throw new ConnectorFailure(
         `${asSentence(errorMessage(error))} Retrying timed out after ${timeoutMs} ms (errors.retry.timeout).`,

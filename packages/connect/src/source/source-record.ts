@@ -7,6 +7,7 @@
 // - An invalid record causes a DataError.
 
 import { type HeadersToSend, type HeaderValue, KafkaError } from '@moldau/client';
+import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
 import { conform } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { stringifyJson } from '@moldau/schemas/data/payload';
@@ -36,6 +37,18 @@ export interface SerializedRecord {
   };
 }
 
+const RECORD_RULES: OptionRules<SourceRecord> = {
+  topic: true,
+  key: true,
+  value: true,
+  keySchema: 'opaque',
+  valueSchema: 'opaque',
+  headers: 'opaque',
+  timestamp: true,
+  partition: true,
+  isSerialized: true,
+};
+
 /**
  * Transforms and serializes a record. Returns undefined if a transform drops the record. A transform can also
  * change the topic. It returns a promise only if a converter must call its schema registry.
@@ -45,9 +58,14 @@ export function serializeRecord(
   defaultTopic: string | undefined,
   conversion: Conversion,
 ): SerializedRecord | undefined | Promise<SerializedRecord> {
+  for (const name in record)
+    if (!Object.hasOwn(RECORD_RULES, name)) checkOptions('a source record', record, RECORD_RULES);
   const { topic = defaultTopic, partition, timestamp, headers } = record;
   if (topic === undefined)
-    throw new TypeError('The record has no topic. Set one on the record, or set the "topic" config.');
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
+      'The record has no topic. Set one on the record, or set the "topic" config.',
+    );
   if (record.isSerialized === true)
     return toSerialized(
       { topic, partition, timestamp, headers },

@@ -213,7 +213,7 @@ describe('a registry serde', { concurrency: true }, () => {
     await using broker = await startBroker({ secure: true });
     const { tls, sasl } = broker.connection;
     const prepare = (options: object): Promise<number> =>
-      new SchemaRegistry({ url: broker.schemaRegistryUrl, requestTimeoutMs: 120_000, ...options })
+      new SchemaRegistry({ url: broker.schemaRegistryUrl, requestTimeout: 120_000, ...options })
         .avro(V1)
         .prepare('in');
     await assert.rejects(prepare({ auth: sasl }), { code: 'UNAVAILABLE', message: /certificate/ });

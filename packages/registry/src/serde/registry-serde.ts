@@ -12,6 +12,7 @@
 // - Concurrent loads of one schema share a request, and a failed load is not cached.
 
 import { requireBytes, type Serde, SerdeNotReadyError } from '@moldau/client/serde';
+import { MoldauError } from '@moldau/primitives';
 import {
   type RegistryClient,
   RegistryError,
@@ -105,7 +106,10 @@ export class CachingSerde<T> implements RegistrySerde<T> {
 
   serialize(value: T, topic?: string, part: RecordPart = 'value'): Buffer {
     if (topic === undefined)
-      throw new TypeError('A registry serde needs the topic. Call encode(value, topic).');
+      throw new MoldauError(
+        'INVALID_ARGUMENT',
+        'A registry serde needs the topic. Call encode(value, topic).',
+      );
     const writers = this.#writers[part];
     const writer = writers.get(topic);
     if (writer === undefined)
@@ -151,7 +155,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
   }
 
   #nextRefresh(): number {
-    return this.#context.now() + (this.#options.latestRefreshMs ?? 60_000);
+    return this.#context.now() + (this.#options.latestRefresh ?? 60_000);
   }
 
   async #loadWriter(topic: string, part: RecordPart): Promise<Writer> {
@@ -168,7 +172,10 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     if (schemaId !== undefined)
       return toWriter(schemaId, await this.#parse(await client.resolveId(schemaId), message));
     if (own === undefined && useLatest !== true)
-      throw new TypeError('The serde has no schema to write with. Set "schema", "useLatest" or "schemaId".');
+      throw new MoldauError(
+        'INVALID_ARGUMENT',
+        'The serde has no schema to write with. Set "schema", "useLatest" or "schemaId".',
+      );
     const subject = this.#subject(topic, part, own?.recordName);
     if (useLatest === true) {
       const latest = await client.getVersion(subject).catch(explainUnregistered);
@@ -183,7 +190,8 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     const subject = strategy(topic, part, recordName);
     // A record has only the id, and a consumer would look it up in the wrong context.
     if (subject.startsWith(':.'))
-      throw new TypeError(
+      throw new MoldauError(
+        'INVALID_ARGUMENT',
         `The subject "${subject}" names a context. End the registry's URL with /contexts/NAME instead.`,
       );
     return subject;
@@ -228,7 +236,11 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     try {
       return (this.#own ??= new Format(source, this.#options));
     } catch (cause) {
-      throw new TypeError(`The serde's schema is invalid: ${(cause as Error).message}`, { cause });
+      throw new MoldauError(
+        'INVALID_ARGUMENT',
+        `The serde's schema is invalid: ${(cause as Error).message}`,
+        { cause },
+      );
     }
   }
 

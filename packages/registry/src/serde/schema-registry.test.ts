@@ -162,7 +162,7 @@ test('rejects unknown and contradictory options', () => {
     { message: 'A' },
     'text',
   ])
-    assert.throws(() => registry.avro(options as never), TypeError);
+    assert.throws(() => registry.avro(options as never), { code: 'INVALID_ARGUMENT' });
 });
 
 test('rejects a Zod object or a Buffer as a schema, instead of registering its JSON', () => {
@@ -191,8 +191,8 @@ test('reports that a schema must be registered first if the producer registers n
 test('rejects unknown connection options, incomplete credentials and a path as the CA', () => {
   const url = 'https://registry';
   for (const [options, message] of [
-    [url, /such as \{ url \}/],
-    [{ url, sasl: {} }, /no option "sasl"/],
+    [url, /as an object/],
+    [{ url, sasl: {} }, /no option `sasl`/],
     [{ url, auth: { username: 'ann', password: undefined } }, /"password"/],
     [{ url, auth: { token: undefined } }, /"token"/],
     [{ url, tls: { ca: 'ca.pem' } }, /read the file/],

@@ -2,7 +2,9 @@
 //
 // Invariant: the code of a format is loaded when a serde needs its first schema.
 
+import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
+import { TLS_OPTION_RULES } from '@moldau/runtime/node/tls-options';
 import { RegistryClient, type RegistryClientOptions } from '@moldau/schemas/client/registry-client';
 import { CachingSerde, type RegistrySerde, type SerdeContext } from './registry-serde.ts';
 import {
@@ -10,6 +12,7 @@ import {
   checkSerdeOptions,
   type JsonSchemaOptions,
   type ProtobufOptions,
+  SERDE_RULES,
 } from './serde-options.ts';
 
 export interface SchemaRegistryOptions extends RegistryClientOptions {
@@ -21,18 +24,21 @@ export interface SchemaRegistryOptions extends RegistryClientOptions {
   readonly clock?: Pick<Clock, 'setTimer' | 'monotonic'> | undefined;
 }
 
-const OPTION_NAMES: readonly string[] = [
-  'url',
-  'auth',
-  'tls',
-  'headers',
-  'requestTimeoutMs',
-  'maxResponseBytes',
-  'maxCachedSchemas',
-  'transport',
-  'signal',
-  'clock',
-] satisfies (keyof SchemaRegistryOptions)[];
+/** An application may pass the `sasl` option of its Kafka client. */
+const AUTH_RULES = { username: true, password: true, token: true, mechanism: 'ignored' } as const;
+
+const RULES: OptionRules<SchemaRegistryOptions> = {
+  url: true,
+  auth: AUTH_RULES,
+  tls: TLS_OPTION_RULES,
+  headers: true,
+  requestTimeout: 'duration',
+  maxResponseBytes: true,
+  maxCachedSchemas: true,
+  transport: true,
+  signal: true,
+  clock: 'opaque',
+};
 
 /**
  * A client for any schema registry that has Confluent's REST API, and the source of serdes for typed topics.
@@ -44,13 +50,16 @@ const OPTION_NAMES: readonly string[] = [
 export class SchemaRegistry extends RegistryClient {
   readonly #shared: Pick<SerdeContext, 'client' | 'now' | 'maxCachedSchemas'>;
 
-  /** @throws TypeError if an option is invalid */
+  /** @throws MoldauError INVALID_ARGUMENT if an option is invalid */
   constructor(options: SchemaRegistryOptions) {
-    checkOptions(options);
+    checkRegistryOptions(options);
     super(options);
     const { maxCachedSchemas = 1000, clock } = options;
     if (!(maxCachedSchemas >= 1))
-      throw new TypeError(`"maxCachedSchemas" must be at least 1, but is ${maxCachedSchemas}.`);
+      throw new MoldauError(
+        'INVALID_ARGUMENT',
+        `"maxCachedSchemas" must be at least 1, but is ${maxCachedSchemas}.`,
+      );
     this.#shared = { client: this, maxCachedSchemas, now: () => clock?.monotonic() ?? performance.now() };
   }
 
@@ -58,10 +67,11 @@ export class SchemaRegistry extends RegistryClient {
    * Creates an Avro serde. With `schema`, a consumer converts records of other versions to that schema, by
    * Avro's schema resolution. `moldau schemas types` generates `T`.
    *
-   * @throws TypeError if an option is invalid
+   * @throws MoldauError INVALID_ARGUMENT if an option is invalid
    */
   avro<T = unknown>(options: AvroOptions = {}): RegistrySerde<T> {
-    checkSerdeOptions(options, ['longs']);
+    checkOptions('avro()', options, SERDE_RULES);
+    checkSerdeOptions(options);
     const loadFormat = async () => (await import('@moldau/schemas/native/avro-native')).AvroNativeCodec;
     return new CachingSerde({ ...this.#shared, type: 'AVRO', name: 'Avro', loadFormat }, options);
   }
@@ -69,10 +79,11 @@ export class SchemaRegistry extends RegistryClient {
   /**
    * Creates a Protobuf serde. It needs the text of the .proto file, but no generated code.
    *
-   * @throws TypeError if an option is invalid
+   * @throws MoldauError INVALID_ARGUMENT if an option is invalid
    */
   protobuf<T = unknown>(options: ProtobufOptions = {}): RegistrySerde<T> {
-    checkSerdeOptions(options, ['longs', 'message']);
+    checkOptions('protobuf()', options, { ...SERDE_RULES, schema: true, message: true });
+    checkSerdeOptions(options);
     const loadFormat = async () =>
       (await import('@moldau/schemas/native/protobuf-native')).ProtobufNativeCodec;
     return new CachingSerde({ ...this.#shared, type: 'PROTOBUF', name: 'Protobuf', loadFormat }, options);
@@ -81,30 +92,31 @@ export class SchemaRegistry extends RegistryClient {
   /**
    * Creates a JSON Schema serde. A producer validates every value.
    *
-   * @throws TypeError if an option is invalid
+   * @throws MoldauError INVALID_ARGUMENT if an option is invalid
    */
   jsonSchema<T = unknown>(options: JsonSchemaOptions = {}): RegistrySerde<T> {
-    checkSerdeOptions(options, ['longs', 'validateOnRead']);
+    checkOptions('jsonSchema()', options, { ...SERDE_RULES, validateOnRead: true });
+    checkSerdeOptions(options);
     const loadFormat = async () => (await import('@moldau/schemas/native/json-native')).JsonNativeCodec;
     return new CachingSerde({ ...this.#shared, type: 'JSON', name: 'JSON', loadFormat }, options);
   }
 }
 
 /** Rejects the mistakes that would otherwise appear later as a TLS error or as the status 401. */
-function checkOptions(options: SchemaRegistryOptions): void {
-  if (typeof options !== 'object')
-    throw new TypeError('SchemaRegistry takes an object of options, such as { url }.');
-  const unknown = Object.keys(options).find((name) => !OPTION_NAMES.includes(name));
-  if (unknown !== undefined)
-    throw new TypeError(
-      `SchemaRegistry has no option "${unknown}". Its options are ${OPTION_NAMES.join(', ')}.`,
-    );
+function checkRegistryOptions(options: SchemaRegistryOptions): void {
+  checkOptions('SchemaRegistry', options ?? null, RULES);
   const { auth, tls } = options;
   if (
     auth !== undefined &&
     !('token' in auth ? auth.token : typeof auth.username === 'string' && typeof auth.password === 'string')
   )
-    throw new TypeError('"auth" needs the strings "username" and "password", or a "token".');
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
+      '"auth" needs the strings "username" and "password", or a "token".',
+    );
   if (typeof tls?.ca === 'string' && !tls.ca.includes('-----BEGIN'))
-    throw new TypeError('"tls.ca" must be the text of a PEM file. If it is a path, read the file first.');
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
+      '"tls.ca" must be the text of a PEM file. If it is a path, read the file first.',
+    );
 }

@@ -1,6 +1,7 @@
 // The options of the registry serdes. Each comment names the config of Confluent's serializers, if any.
 
-import type { SchemaReference } from '@moldau/schemas/client/registry-client';
+import { MoldauError, type OptionRules } from '@moldau/primitives';
+import type { SchemaReference, SchemaVersion } from '@moldau/schemas/client/registry-client';
 import { isPlainObject } from '@moldau/schemas/data/schema';
 
 /** A schema that another schema refers to, given as text. A producer registers or looks it up first. */
@@ -33,7 +34,7 @@ export interface SerdeOptions {
    * With `useLatest`, the age in ms at which the latest version is fetched again (`latest.cache.ttl.sec`).
    * The producer does not wait for that request, and keeps its version if the request fails. Default: 60,000.
    */
-  readonly latestRefreshMs?: number;
+  readonly latestRefresh?: number;
   /** The id of the schema that a producer writes with (`use.schema.id`). */
   readonly schemaId?: number;
   /** Whether the registry normalizes `schema` first (`normalize.schemas`). Default: false. */
@@ -78,39 +79,43 @@ export interface JsonSchemaOptions extends SerdeOptions {
   readonly validateOnRead?: boolean;
 }
 
-const COMMON_OPTIONS = [
-  'schema',
-  'references',
-  'autoRegister',
-  'useLatest',
-  'latestRefreshMs',
-  'schemaId',
-  'normalize',
-  'subject',
-];
+/** A reference may be a version that the registry has returned, with a `name`. */
+const REFERENCE_RULES: OptionRules<SchemaReference | LocalReference, SchemaVersion> = {
+  name: true,
+  subject: true,
+  version: true,
+  schema: 'opaque',
+  id: 'ignored',
+  guid: 'ignored',
+  schemaType: 'ignored',
+  metadata: 'ignored',
+  ruleSet: 'ignored',
+  ts: 'ignored',
+  deleted: 'ignored',
+  get references() {
+    return REFERENCE_RULES;
+  },
+};
 
-/**
- * @param formatOptions the names of the options that the format adds
- * @throws TypeError if an option is unknown or invalid, or contradicts another
- */
-export function checkSerdeOptions(options: AvroOptions, formatOptions: readonly string[]): void {
-  const {
-    schema,
-    references,
-    autoRegister,
-    useLatest,
-    latestRefreshMs = 0,
-    schemaId,
-    subject = 'topic',
-  } = options;
-  const known = [...COMMON_OPTIONS, ...formatOptions];
-  if (typeof options !== 'object' || Array.isArray(options))
-    throw new TypeError('A serde takes an object of options, such as { schema }.');
-  const unknown = Object.keys(options).find((name) => !known.includes(name));
+/** The rules for the options that all formats have. */
+export const SERDE_RULES: OptionRules<AvroOptions> = {
+  schema: 'opaque',
+  references: REFERENCE_RULES,
+  autoRegister: true,
+  useLatest: true,
+  latestRefresh: 'duration',
+  schemaId: true,
+  normalize: true,
+  subject: true,
+  longs: true,
+};
+
+/** @throws MoldauError INVALID_ARGUMENT if an option is invalid, or contradicts another */
+export function checkSerdeOptions(options: AvroOptions): void {
+  const { schema, references, autoRegister, useLatest, schemaId, subject = 'topic' } = options;
   const check = (isValid: boolean, message: string): void => {
-    if (!isValid) throw new TypeError(message);
+    if (!isValid) throw new MoldauError('INVALID_ARGUMENT', message);
   };
-  check(unknown === undefined, `The serde has no option "${unknown}". Its options are ${known.join(', ')}.`);
   checkSchemas(options);
   check(
     [autoRegister === true, useLatest === true, schemaId !== undefined].filter(Boolean).length <= 1,
@@ -124,7 +129,6 @@ export function checkSerdeOptions(options: AvroOptions, formatOptions: readonly 
     schemaId === undefined || (Number.isInteger(schemaId) && schemaId >= 0 && schemaId < 2 ** 31),
     `"schemaId" must be an integer from 0 to ${2 ** 31 - 1}, but is ${schemaId}.`,
   );
-  check(latestRefreshMs >= 0, `"latestRefreshMs" must be at least 0, but is ${latestRefreshMs}.`);
   check(['bigint', 'number'].includes(options.longs ?? 'bigint'), '"longs" must be "bigint" or "number".');
   if (typeof subject === 'function' || subject === 'topic') return;
   check(
@@ -140,12 +144,16 @@ export function checkSerdeOptions(options: AvroOptions, formatOptions: readonly 
 /** Rejects objects that JSON.stringify would turn into another schema, which can even be valid. */
 function checkSchemas({ schema, references = [] }: Pick<SerdeOptions, 'schema' | 'references'>): void {
   if (schema instanceof Uint8Array)
-    throw new TypeError('"schema" must be text or a JSON value, but is a Buffer. Read the file as "utf8".');
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
+      '"schema" must be text or a JSON value, but is a Buffer. Read the file as "utf8".',
+    );
   // Validation libraries mark their objects with `~standard`. So does z.toJSONSchema(), but its result is a
   // plain object in which that property is not enumerable.
   const value = Object(schema) as object;
   if (isPlainObject(value) ? Object.keys(value).includes('~standard') : '~standard' in value)
-    throw new TypeError(
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
       '"schema" is an object of a validation library. Convert it to JSON Schema first, for example ' +
         'with z.toJSONSchema().',
     );

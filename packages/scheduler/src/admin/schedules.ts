@@ -190,7 +190,7 @@ export async function cancelSchedule(
       topic: target,
     });
   await using producer = kafka.producer({ autoCreateTopics: false, maxBlock: call.timeout });
-  await producer.send(topic, { key: id, value: null }, call);
+  await producer.send(topic, { key: id, value: null }, { signal: call.signal });
 }
 
 /**

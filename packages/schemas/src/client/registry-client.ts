@@ -5,6 +5,7 @@
 // - Every method rejects with a RegistryError if its request fails.
 // - Optional parts of a response get their defaults here: `schemaType` is AVRO, and `references` is empty.
 
+import { checkOptions, type OptionRules } from '@moldau/primitives';
 import { isPlainObject } from '../data/schema.ts';
 import type { SchemaSource, SchemaType } from '../language.ts';
 import {
@@ -121,6 +122,23 @@ const MAX_REFERENCES = 1000;
 /** The maximum total length of the texts that one schema refers to. */
 const MAX_REFERENCED_LENGTH = 64 * 1024 * 1024;
 
+const PAGE = { offset: true, limit: true } as const;
+
+/** An application may pass a version that the registry has returned. */
+const DEFINITION_RULES: OptionRules<SchemaDefinition, SchemaVersion> = {
+  schema: true,
+  schemaType: true,
+  references: 'opaque',
+  metadata: 'opaque',
+  ruleSet: 'opaque',
+  subject: 'ignored',
+  version: 'ignored',
+  id: 'ignored',
+  guid: 'ignored',
+  ts: 'ignored',
+  deleted: 'ignored',
+};
+
 type Check = (value: unknown) => boolean;
 
 const isString: Check = (value) => typeof value === 'string';
@@ -153,12 +171,13 @@ const isMode = shape({ mode: isString });
 export class RegistryClient {
   readonly #connection: RegistryConnection;
 
-  /** @throws TypeError if an option is invalid */
+  /** @throws MoldauError INVALID_ARGUMENT if an option is invalid */
   constructor(options: RegistryClientOptions) {
     this.#connection = new RegistryConnection(options);
   }
 
   async listSubjects(options: SubjectPrefix & Deleted & Page = {}): Promise<string[]> {
+    checkOptions('listSubjects()', options, { subjectPrefix: true, deleted: true, ...PAGE });
     return this.#get('/subjects', options, arrayOf(isString));
   }
 
@@ -170,10 +189,12 @@ export class RegistryClient {
   async listSchemas(
     options: SubjectPrefix & Deleted & Page & { readonly latestOnly?: boolean | undefined } = {},
   ): Promise<SchemaVersion[]> {
+    checkOptions('listSchemas()', options, { subjectPrefix: true, deleted: true, latestOnly: true, ...PAGE });
     return (await this.#get<SchemaVersion[]>('/schemas', options, arrayOf(isVersion))).map(withDefaults);
   }
 
   async listVersions(subject: string, options: Deleted & Page = {}): Promise<number[]> {
+    checkOptions('listVersions()', options, { deleted: true, ...PAGE });
     return this.#get(`/subjects/${segment(subject)}/versions`, options, arrayOf(isInteger));
   }
 
@@ -182,11 +203,13 @@ export class RegistryClient {
     version: Version = 'latest',
     options: Deleted & Format = {},
   ): Promise<SchemaVersion> {
+    checkOptions('getVersion()', options, { deleted: true, format: true });
     return withDefaults(await this.#get<SchemaVersion>(versionPath(subject, version), options, isVersion));
   }
 
   /** Returns the schema with an id or a GUID. */
   async getSchema(id: SchemaId, options: InContext & Format = {}): Promise<StoredSchema> {
+    checkOptions('getSchema()', options, { subject: true, format: true });
     const schema =
       typeof id === 'number'
         ? this.#get<StoredSchema>(`/schemas/ids/${id}`, options, isSchema)
@@ -199,6 +222,7 @@ export class RegistryClient {
     id: number,
     options: InContext & Deleted = {},
   ): Promise<{ subject: string; version: number }[]> {
+    checkOptions('listUsages()', options, { subject: true, deleted: true });
     return this.#get(`/schemas/ids/${id}/versions`, options, arrayOf(shape(SUBJECT_VERSION)));
   }
 
@@ -217,6 +241,8 @@ export class RegistryClient {
     schema: SchemaDefinition & { readonly id?: number | undefined; readonly version?: number | undefined },
     options: Normalize = {},
   ): Promise<{ id: number; version?: number; guid?: string }> {
+    checkOptions('register()', options, { normalize: true });
+    checkOptions<SchemaDefinition>('the schema of register()', schema, DEFINITION_RULES);
     return this.#send({
       method: 'POST',
       path: `/subjects/${segment(subject)}/versions`,
@@ -232,6 +258,8 @@ export class RegistryClient {
     schema: SchemaDefinition,
     options: Normalize & Deleted = {},
   ): Promise<SchemaVersion> {
+    checkOptions('lookup()', options, { normalize: true, deleted: true });
+    checkOptions<SchemaDefinition>('the schema of lookup()', schema, DEFINITION_RULES);
     const path = `/subjects/${segment(subject)}`;
     const body = toBody(schema);
     return withDefaults(
@@ -247,8 +275,11 @@ export class RegistryClient {
   async checkCompatibility(
     subject: string,
     schema: SchemaDefinition,
-    { version, normalize }: Normalize & { readonly version?: Version | undefined } = {},
+    options: Normalize & { readonly version?: Version | undefined } = {},
   ): Promise<CompatibilityResult> {
+    checkOptions('checkCompatibility()', options, { normalize: true, version: true });
+    checkOptions<SchemaDefinition>('the schema of checkCompatibility()', schema, DEFINITION_RULES);
+    const { version, normalize } = options;
     const versions = `/subjects/${segment(subject)}/versions`;
     const result = await this.#send<{ is_compatible: boolean; messages?: string[] | null }>({
       method: 'POST',
@@ -265,18 +296,21 @@ export class RegistryClient {
 
   /** Deletes all versions of a subject, and returns their numbers. */
   async deleteSubject(subject: string, options: Permanent = {}): Promise<number[]> {
+    checkOptions('deleteSubject()', options, { permanent: true });
     const path = `/subjects/${segment(subject)}`;
     return this.#send({ method: 'DELETE', path, query: options, isValid: arrayOf(isInteger) });
   }
 
   /** Deletes one version, and returns its number. */
   async deleteVersion(subject: string, version: Version, options: Permanent = {}): Promise<number> {
+    checkOptions('deleteVersion()', options, { permanent: true });
     const path = versionPath(subject, version);
     return this.#send({ method: 'DELETE', path, query: options, isValid: isInteger });
   }
 
   /** Returns the config of a subject, or without a subject that of the registry. */
   async getConfig(subject?: string, options: DefaultToGlobal = {}): Promise<SubjectConfig> {
+    checkOptions('getConfig()', options, { defaultToGlobal: true });
     return this.#get(scopedPath('/config', subject), options, isPlainObject);
   }
 
@@ -295,6 +329,7 @@ export class RegistryClient {
 
   /** Returns the mode of a subject, or without a subject that of the registry. */
   async getMode(subject?: string, options: DefaultToGlobal = {}): Promise<RegistryMode> {
+    checkOptions('getMode()', options, { defaultToGlobal: true });
     return (await this.#get<{ mode: RegistryMode }>(scopedPath('/mode', subject), options, isMode)).mode;
   }
 
@@ -304,6 +339,7 @@ export class RegistryClient {
     mode: RegistryMode,
     options: { readonly force?: boolean | undefined } = {},
   ): Promise<void> {
+    checkOptions('setMode()', options, { force: true });
     const path = scopedPath('/mode', subject);
     await this.#send({ method: 'PUT', path, query: options, body: { mode }, isValid: isMode });
   }
@@ -315,6 +351,7 @@ export class RegistryClient {
 
   /** Returns the schema with an id or a GUID, together with all schemas that it refers to. */
   async resolveId(id: SchemaId, options: InContext = {}): Promise<ResolvedSchema> {
+    checkOptions('resolveId()', options, { subject: true });
     return this.resolve({ ...options, ...(await this.getSchema(id, options)) });
   }
 

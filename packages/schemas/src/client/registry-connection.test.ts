@@ -89,7 +89,7 @@ test('ends a request at its deadline or signal, even if the body never ends', as
   const abort = new AbortController();
   const { client } = clientFor(() => new Response(new ReadableStream()), {
     clock,
-    requestTimeoutMs: 50,
+    requestTimeout: 50,
     signal: abort.signal,
   });
   const late = client.listSubjects();
@@ -116,8 +116,8 @@ test('rejects a subject that would address another resource, and invalid options
   for (const subject of ['', '.', '..'])
     await assert.rejects(client.deleteConfig(subject), { code: 'REJECTED' });
   assert.deepEqual(requests, []);
-  for (const options of [{ url: 'localhost:8081' }, { url: [] }, { url: 'http://a', requestTimeoutMs: 0 }])
-    assert.throws(() => new RegistryClient(options), TypeError);
+  for (const options of [{ url: 'localhost:8081' }, { url: [] }, { url: 'http://a', requestTimeout: 0 }])
+    assert.throws(() => new RegistryClient(options), { code: 'INVALID_ARGUMENT' });
 });
 
 test('names the URL if the response is not that of a registry', async () => {

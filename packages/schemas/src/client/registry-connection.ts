@@ -5,8 +5,9 @@
 // - A response is read only up to `maxResponseBytes`, and redirects are not followed.
 // - An error message never contains credentials.
 
-import type { ConnectionOptions } from 'node:tls';
+import { MoldauError } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
+import type { NodeTlsOptions } from '@moldau/runtime/node/tls-options';
 import { isPlainObject } from '../data/schema.ts';
 
 /** Sends one HTTP request. The global `fetch` is such a function. */
@@ -24,11 +25,11 @@ export interface RegistryClientOptions {
     | { readonly token: string | (() => string | Promise<string>) }
     | undefined;
   /** Options for `https` URLs, such as `ca`, `cert` and `key`. Default: Node's defaults. */
-  readonly tls?: ConnectionOptions | undefined;
+  readonly tls?: NodeTlsOptions | undefined;
   /** Additional headers for every request. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** The time to wait for the complete response of one URL, in ms. Default: 10,000. */
-  readonly requestTimeoutMs?: number | undefined;
+  readonly requestTimeout?: number | undefined;
   /** The maximum size of a response body, in bytes. Default: 64 MiB. */
   readonly maxResponseBytes?: number | undefined;
   /** Replaces `fetch`, for example to use a proxy. It cannot be combined with `tls`. */
@@ -88,19 +89,28 @@ export class RegistryConnection {
   /** The index of the endpoint that is tried first. */
   #current = 0;
 
-  /** @throws TypeError if an option is invalid */
+  /** @throws MoldauError INVALID_ARGUMENT if an option is invalid */
   constructor(options: RegistryClientOptions) {
     const { url, tls, transport } = options;
     this.#options = options;
     this.#endpoints = (typeof url === 'string' ? url.split(/,\s*(?=https?:)/) : (url ?? [])).map(parseUrl);
     if (this.#endpoints.length === 0)
-      throw new TypeError('The schema registry URL is missing. Pass { url: "http://HOST:PORT" }.');
+      throw new MoldauError(
+        'INVALID_ARGUMENT',
+        'The schema registry URL is missing. Pass { url: "http://HOST:PORT" }.',
+      );
     if (tls !== undefined && transport !== undefined)
-      throw new TypeError('Set either "tls" or "transport" for the schema registry, not both.');
-    for (const name of ['requestTimeoutMs', 'maxResponseBytes'] as const) {
+      throw new MoldauError(
+        'INVALID_ARGUMENT',
+        'Set either "tls" or "transport" for the schema registry, not both.',
+      );
+    for (const name of ['requestTimeout', 'maxResponseBytes'] as const) {
       const value = options[name] ?? 1;
       if (!(value >= 1 && value < 2 ** 31))
-        throw new TypeError(`"${name}" must be from 1 to ${2 ** 31 - 1}, but is ${value}.`);
+        throw new MoldauError(
+          'INVALID_ARGUMENT',
+          `"${name}" must be from 1 to ${2 ** 31 - 1}, but is ${value}.`,
+        );
     }
     this.#transport = transport ?? (tls === undefined ? (...args) => fetch(...args) : tlsTransport(tls));
   }
@@ -146,17 +156,17 @@ export class RegistryConnection {
     path: string,
     request: RegistryRequest,
   ): Promise<{ status: number; body: unknown }> {
-    const { requestTimeoutMs = 10_000, clock = SYSTEM_TIMERS, signal } = this.#options;
+    const { requestTimeout = 10_000, clock = SYSTEM_TIMERS, signal } = this.#options;
     signal?.throwIfAborted();
     const controller = new AbortController();
     // A token function or a custom transport may ignore the signal, so the deadline also has a promise.
     const aborted = Promise.withResolvers<never>();
     const abort = (): void => {
-      const reason = new Error(`no response within ${requestTimeoutMs} ms`);
+      const reason = new Error(`no response within ${requestTimeout} ms`);
       aborted.reject(reason);
       controller.abort(reason);
     };
-    const timer = clock.setTimer(requestTimeoutMs, abort);
+    const timer = clock.setTimer(requestTimeout, abort);
     signal?.addEventListener('abort', abort);
     try {
       return await Promise.race([
@@ -229,9 +239,9 @@ export class RegistryConnection {
 }
 
 /** A request to a schema registry failed. */
-export class RegistryError extends Error {
+export class RegistryError extends MoldauError {
   override readonly name = 'RegistryError';
-  readonly code: RegistryErrorCode;
+  declare readonly code: RegistryErrorCode;
   /** Whether the same request might succeed later. */
   readonly retriable: boolean;
   /** The HTTP status, if there was a response. */
@@ -246,8 +256,7 @@ export class RegistryError extends Error {
     message: string,
     options: ErrorOptions & { status?: number; errorCode?: number | undefined; detail?: string } = {},
   ) {
-    super(message, options);
-    this.code = code;
+    super(code, message, options);
     this.retriable = code === 'UNAVAILABLE';
     this.status = options.status;
     this.errorCode = options.errorCode;
@@ -268,7 +277,10 @@ function classify(status: number, errorCode = 0): RegistryErrorCode {
 function parseUrl(text: string): Endpoint {
   const url = URL.parse(text);
   if (url === null || !/^https?:$/.test(url.protocol))
-    throw new TypeError('The schema registry URL is invalid. It must start with http:// or https://.');
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
+      'The schema registry URL is invalid. It must start with http:// or https://.',
+    );
   const { origin, pathname, username, password } = url;
   const decode = (part: string): string =>
     part.replaceAll(/(?:%[\da-f]{2})+/gi, (run) => Buffer.from(run.replaceAll('%', ''), 'hex').toString());
@@ -282,7 +294,7 @@ function basicAuthorization(username: string, password: string): string {
   return `Basic ${Buffer.from(`${username}:${password}`).toString('base64')}`;
 }
 
-function tlsTransport(tls: ConnectionOptions): RegistryTransport {
+function tlsTransport(tls: NodeTlsOptions): RegistryTransport {
   let loading: Promise<RegistryTransport> | undefined;
   return async (url, init) => {
     loading ??= import('@moldau/runtime/node/agent-fetch').then(({ agentFetch }) => agentFetch(tls));

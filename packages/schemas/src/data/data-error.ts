@@ -5,6 +5,8 @@
 //   retried.
 // - The error message has a bounded length, regardless of the record's content.
 
+import { MoldauError } from '@moldau/primitives';
+
 const MAX_QUOTED_LENGTH = 100;
 const MAX_PATH_STEPS = 12;
 
@@ -12,7 +14,7 @@ const MAX_PATH_STEPS = 12;
  * A record's key or value cannot be decoded, converted or stored exactly. The equivalent in Kafka Connect is
  * `DataException`.
  */
-export class DataError extends Error {
+export class DataError extends MoldauError {
   override readonly name = 'DataError';
   /** The message without the path. */
   readonly reason: string;
@@ -24,7 +26,7 @@ export class DataError extends Error {
 
   constructor(reason: string, options: ErrorOptions & { readonly path?: readonly (string | number)[] } = {}) {
     const { path = [] } = options;
-    super(path.length === 0 ? reason : `Field "${pathText(path)}": ${reason}`, options);
+    super('INVALID_DATA', path.length === 0 ? reason : `Field "${pathText(path)}": ${reason}`, options);
     this.reason = reason;
     this.path = path;
   }

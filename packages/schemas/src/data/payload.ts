@@ -12,6 +12,7 @@
 // - JSON.stringify writes the result without losing anything.
 // - A value that does not match its schema causes a DataError.
 
+import { checkOptions, type OptionRules } from '@moldau/primitives';
 import { conform, getDefault, hasDefault, mapFields, mapItems, mapValues } from './conform.ts';
 import { DataError, mismatch } from './data-error.ts';
 import { bigIntToBytes, ExactNumber, fromBigInt, toUnscaled } from './exact-number.ts';
@@ -47,12 +48,21 @@ export interface PayloadStyle {
 
 export const READABLE: PayloadStyle = { plainDecimals: true, isoTimes: true };
 
+const STYLE_RULES: OptionRules<PayloadStyle> = {
+  plainDecimals: true,
+  javaScale: true,
+  isoTimes: true,
+  replaceNull: true,
+  jsonAsText: true,
+};
+
 /**
  * Returns the JSON text of a value. Numbers keep all their digits.
  *
  * @throws DataError if the value does not match its schema or cannot be written as JSON
  */
 export function stringifyJson(value: unknown, schema?: DataSchema, style: PayloadStyle = READABLE): string {
+  if (style !== READABLE && !writersByStyle.has(style)) checkOptions('stringifyJson()', style, STYLE_RULES);
   if (schema?.type !== 'struct') return JSON.stringify(toPayload(schema, value, style));
   let getWriter = writersByStyle.get(style);
   if (getWriter === undefined)

@@ -1,6 +1,8 @@
 // Checks what the application's callbacks return. Each mistake here would otherwise give wrong results
 // without an error.
 
+import { MoldauError } from '@moldau/primitives';
+
 /** The client rejects later timestamps. */
 const MAX_TIMESTAMP = 2 ** 52;
 
@@ -24,5 +26,8 @@ export function toTimestamp(time: unknown): number {
   const ms = time instanceof Date ? time.getTime() : time;
   if (typeof ms === 'number' && ms >= 0 && ms <= MAX_TIMESTAMP) return Math.floor(ms);
   const shown = typeof ms === 'number' ? ms : `a value of type ${typeof ms}`;
-  throw new RangeError(`a timestamp must be a Date or the milliseconds since 1970, got ${shown}`);
+  throw new MoldauError(
+    'INVALID_ARGUMENT',
+    `a timestamp must be a Date or the milliseconds since 1970, got ${shown}`,
+  );
 }

@@ -5,6 +5,7 @@
 //
 // Invariant: a key has at most one timer of each kind. A timer is removed in the transaction of its results.
 
+import { MoldauError } from '@moldau/primitives';
 import type { ProcessorContext, Processor, StateStore, Timer } from '../api/processor.ts';
 import { decodeKey, decodeValue, encodeKey, encodeValue, toKeyRange } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
@@ -38,13 +39,14 @@ export function processorNode(
       let current: number | undefined;
       const checkActive = (): void => {
         if (current === undefined)
-          throw new TypeError('the context is valid only during a call of the processor');
+          throw new MoldauError('INVALID_STATE', 'the context is valid only during a call of the processor');
       };
       const timeKey = (id: string, kind: Timer<unknown>['clock']): string =>
         (kind === 'event' ? 'E' : 'W') + id;
       const cancel = (id: string, kind: Timer<unknown>['clock']): void => {
         checkActive();
-        if (kind !== 'event' && kind !== 'wall') throw new TypeError("a timer's clock is 'event' or 'wall'");
+        if (kind !== 'event' && kind !== 'wall')
+          throw new MoldauError('INVALID_ARGUMENT', "a timer's clock is 'event' or 'wall'");
         const entry = store.get(timeKey(id, kind));
         if (entry === undefined) return;
         queues[kind].delete(entry.timestamp, id);
@@ -63,11 +65,13 @@ export function processorNode(
         },
         store({ name }) {
           checkActive();
-          if (!views.has(name)) throw new TypeError(`add the store ${name} to the processor's \`stores\``);
+          if (!views.has(name))
+            throw new MoldauError('INVALID_ARGUMENT', `add the store ${name} to the processor's \`stores\``);
           return views.get(name) as never;
         },
         setTimer(key, at, kind = 'event') {
-          if (processor.onTimer === undefined) throw new TypeError('the processor has no `onTimer`');
+          if (processor.onTimer === undefined)
+            throw new MoldauError('INVALID_ARGUMENT', 'the processor has no `onTimer`');
           const [id, time] = [encodeKey(key), toTimestamp(at)];
           cancel(id, kind);
           queues[kind].add(time, id);
@@ -118,7 +122,8 @@ function storeView(
   const store: Store = context.store(name);
   const put = (key: unknown, value: unknown): void => {
     const at = timestamp();
-    if (at === undefined) throw new TypeError('a store can be changed only during a call of the processor');
+    if (at === undefined)
+      throw new MoldauError('INVALID_STATE', 'a store can be changed only during a call of the processor');
     if (value === null) context.delete(store, encodeKey(key));
     else context.put(store, encodeKey(key), encodeValue(value), at);
   };

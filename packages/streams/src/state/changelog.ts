@@ -46,7 +46,7 @@ export function applyChangelogRecord(store: Store, key: string, value: string | 
 /**
  * A global table has no changelog. Its own topic restores it.
  *
- * @throws TypeError if the record is not plain data
+ * @throws MoldauError if the record is not plain data
  */
 export function applyGlobalRecord(
   store: Store,

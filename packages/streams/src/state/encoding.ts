@@ -11,6 +11,7 @@
 // - Equal keys have the same text. Strings, numbers, bigints and bytes sort like their text.
 // - A key's text sorts the same in JavaScript and in SQLite, and never contains SEPARATOR.
 
+import { MoldauError } from '@moldau/primitives';
 import { parse, stringify } from 'devalue';
 
 /** Joins the parts of a store key. It sorts before every character of an encoded key. */
@@ -33,7 +34,7 @@ const BIGINT_BIAS = 1n << 127n;
 const MAX_JSON_DEPTH = 64;
 const float = Buffer.alloc(8);
 
-/** @throws TypeError if the key is not plain data */
+/** @throws MoldauError if the key is not plain data */
 export function encodeKey(key: unknown): string {
   if (typeof key === 'string') return `s${escape(key)}`;
   if (typeof key === 'number') {
@@ -83,7 +84,7 @@ export function toKeyRange({
   ];
 }
 
-/** @throws TypeError if the value is not plain data */
+/** @throws MoldauError if the value is not plain data */
 export function encodeValue(value: unknown): Encoded {
   if (isJson(value, 0)) return typeof value === 'number' ? value : JSON.stringify(value);
   try {
@@ -94,7 +95,8 @@ export function encodeValue(value: unknown): Encoded {
     return `~${text.replaceAll(/\p{Surrogate}/gu, (unit) => `\\u${unit.charCodeAt(0).toString(16)}`)}`;
   } catch (cause) {
     const { path = '' } = cause as { path?: string };
-    throw new TypeError(
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
       `cannot store value${path}. Use plain objects, arrays, primitives, Date, Map, Set and Uint8Array, ` +
         'and no functions, promises or instances of other classes',
       { cause },
@@ -170,7 +172,7 @@ function sortProperties(value: unknown): unknown {
   // devalue would encode two references to one Date differently from two equal dates.
   if (value instanceof Date) return new Date(value);
   if (value instanceof Map || value instanceof Set)
-    throw new TypeError('a key cannot contain a Map or a Set');
+    throw new MoldauError('INVALID_ARGUMENT', 'a key cannot contain a Map or a Set');
   if (!isPlainObject(value)) return value;
   const names = Object.keys(value).filter((name) => value[name] !== undefined);
   return Object.fromEntries(names.sort().map((name) => [name, sortProperties(value[name])]));

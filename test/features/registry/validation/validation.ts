@@ -22,7 +22,7 @@ import { DEFAULT_TIMEOUT_MS, pollUntil } from '../../../harness/wait.ts';
 
 const VALIDATE = { 'confluent.value.schema.validation': true, 'moldau.value.payload.validation': 'reject' };
 const HTTP = ['--http', '127.0.0.1:0'];
-const requestTimeoutMs = DEFAULT_TIMEOUT_MS;
+const requestTimeout = DEFAULT_TIMEOUT_MS;
 const ORDER_SCHEMA = '{"type":"record","name":"Order","fields":[{"name":"item","type":"string"}]}';
 /** An Avro order whose item is "a". */
 const ORDER = Uint8Array.of(2, 97);
@@ -44,7 +44,7 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
     ]);
     const { bootstrap } = broker;
     await using kafka = connect({ brokers: bootstrap.split(',') });
-    const registry = new RegistryClient({ url: await findRegistryUrl(broker), requestTimeoutMs });
+    const registry = new RegistryClient({ url: await findRegistryUrl(broker), requestTimeout });
     const target = { bootstrap, kafka, registry, directory: directory.path };
     await checkJava(target, java);
     await checkLibrdkafka(target);
@@ -185,7 +185,7 @@ async function checkCluster(data: string): Promise<void> {
       { ca: await read('ca.pem') },
       { username: 'admin', password: await read('admin.password') },
     ];
-    const registry = new RegistryClient({ url: await findRegistryUrl(broker), tls, auth, requestTimeoutMs });
+    const registry = new RegistryClient({ url: await findRegistryUrl(broker), tls, auth, requestTimeout });
     await using kafka = connect({
       brokers: broker.bootstrap.split(','),
       tls,

@@ -10,7 +10,7 @@ interface Sample {
 
 function createSample(): { methods: Sample; loads: () => number } {
   let loads = 0;
-  const methods = lazyLoad<Sample>({ add: true, fail: true }, async () => {
+  const methods = lazyLoad<Sample>('sample', { add: [true, true], fail: [] }, async () => {
     loads++;
     return {
       add: async (a, b) => a + b,

@@ -3,25 +3,53 @@
 //
 // Invariants:
 // - All wrapped methods return promises, so callers cannot observe the lazy loading.
+// - A method's arguments are checked before its code is loaded.
 // - Calls are forwarded in the order in which they were made.
+
+import type { RuleFor } from '@moldau/primitives';
+import { checkOptions } from '../../errors/check-options.ts';
 
 type Call = (...args: unknown[]) => unknown;
 
+/** A rule for each parameter of each method. The last parameter of every method is its options. */
+type MethodRules<Methods> = {
+  readonly [Name in keyof Methods]: Methods[Name] extends (...args: infer Args) => unknown
+    ? ParameterRules<Required<Args>>
+    : never;
+};
+type ParameterRules<Args> = { readonly [Index in keyof Args]: RuleFor<Args[Index]> };
+
 /**
- * Returns an object that forwards each method to the result of `load`. The type checker ensures that `names`
+ * Returns an object that forwards each method to the result of `load`. The type checker ensures that `rules`
  * lists every method.
+ *
+ * @param resource the property of the admin client that has the methods, such as `topics`
  */
 export function lazyLoad<Methods extends object>(
-  names: Readonly<Record<keyof Methods, true>>,
+  resource: string,
+  rules: MethodRules<Methods>,
   load: () => Promise<Methods>,
 ): Methods {
   let loading: Promise<Methods> | undefined;
   const methods: Record<string, Call> = {};
-  for (const name of Object.keys(names)) {
+  for (const [name, parameters] of Object.entries<readonly unknown[]>(rules)) {
     methods[name] = async (...args) => {
+      checkArguments(`${resource}.${name}()`, args, parameters);
       const loaded = (await (loading ??= load())) as Record<string, Call>;
       return await loaded[name]!(...args);
     };
   }
   return methods as Methods;
+}
+
+function checkArguments(method: string, args: readonly unknown[], parameters: readonly unknown[]): void {
+  for (const [index, rules] of parameters.entries()) {
+    if (typeof rules !== 'object' || rules === null) continue;
+    const isOptions = index === parameters.length - 1;
+    // Any other parameter can also take a string, or an array of items.
+    const objects = isOptions
+      ? [args[index]]
+      : [args[index]].flat().filter((item) => typeof item === 'object');
+    for (const object of objects) checkOptions(method, object, rules);
+  }
 }

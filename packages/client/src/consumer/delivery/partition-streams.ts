@@ -1,6 +1,7 @@
 // The iterator that `consumer.partitionStreams()` returns. It yields one independent stream per assigned
 // partition.
 
+import { checkOptions } from '../../errors/check-options.ts';
 import { abortedError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord } from '../../record.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
@@ -85,10 +86,11 @@ export class PartitionStreams implements AsyncIterableIterator<PartitionStream, 
       topic: partition.topic,
       partition: partition.partition,
       signal: partition.signal,
-      batches: ({ max = DEFAULT_BATCH_RECORDS, signal } = {}): AsyncIterableIterator<
-        RecordBatch,
-        undefined
-      > => loop(signal, (delivery, loopOptions) => new BatchLoop(delivery, max, loopOptions)),
+      batches: (batchOptions = {}): AsyncIterableIterator<RecordBatch, undefined> => {
+        checkOptions('batches()', batchOptions, { max: true, signal: true });
+        const { max = DEFAULT_BATCH_RECORDS, signal } = batchOptions;
+        return loop(signal, (delivery, loopOptions) => new BatchLoop(delivery, max, loopOptions));
+      },
       [Symbol.asyncIterator]: (): AsyncIterator<ConsumerRecord, undefined> =>
         loop(undefined, (delivery, loopOptions) => new RecordLoop(delivery, loopOptions)),
     };

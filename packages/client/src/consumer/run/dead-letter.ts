@@ -18,6 +18,7 @@
 // Invariant: a record counts as processed only after its dead letter is acknowledged.
 
 import { DeadLetterDraft, type FailureDescription } from '@moldau/protocol/records/dead-letter';
+import { checkOptions } from '../../errors/check-options.ts';
 import { KafkaError } from '../../errors/kafka-error.ts';
 import type { HeadersToSend, HeaderValue, RecordToSend, StoredRecord } from '../../record.ts';
 import type { RawRecord } from '../record-source.ts';
@@ -64,6 +65,7 @@ export function deadLetter(
   topic: string | { readonly name: string } | ((record: RawRecord) => string),
   options: DeadLetterOptions = {},
 ): DeadLetter {
+  checkOptions('deadLetter()', options, { producer: 'opaque', headers: true, plain: true });
   return { ...options, kind: 'dead-letter', topic: typeof topic === 'object' ? topic.name : topic };
 }
 

@@ -15,11 +15,19 @@
 import { backoff, type BackoffPolicy } from '@moldau/primitives';
 import { MAX_INT32 } from '@moldau/protocol';
 import type { Clock, Random } from '@moldau/runtime';
-import { type CloseOptions, waitAtMost } from '../../cluster/close-options.ts';
+import { CLOSE_RULES, type CloseOptions, waitAtMost } from '../../cluster/close-options.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { cancellableSleep } from '../../cluster/wait.ts';
+import { checkOptions } from '../../errors/check-options.ts';
 import { abortedError, clientError, KafkaError } from '../../errors/kafka-error.ts';
-import type { GroupMetadata, OffsetToCommit, RecordFor, RecordToSend, StoredRecord } from '../../record.ts';
+import {
+  type GroupMetadata,
+  OFFSET_RULES,
+  type OffsetToCommit,
+  type RecordFor,
+  type RecordToSend,
+  type StoredRecord,
+} from '../../record.ts';
 import type { AnyTopic } from '../../topic.ts';
 import type { ProducerStatus } from '../producer-api.ts';
 import type { ProducerOptions } from '../producer-options.ts';
@@ -153,7 +161,10 @@ export function createTransactionalProducer(
     await producer.close({ timeout: remaining() }).catch(() => {});
     manager.close();
   };
-  const close = (options: CloseOptions = {}): Promise<void> => (closing ??= shutDown(options));
+  const close = async (options: CloseOptions = {}): Promise<void> => {
+    checkOptions('close()', options, CLOSE_RULES);
+    await (closing ??= shutDown(options));
+  };
   const transactional: TransactionalProducer = {
     transactionalId,
     transactionTimeout,
@@ -215,6 +226,7 @@ class TransactionRunner {
    *   KafkaError such as PRODUCER_FENCED
    */
   async run<T>(body: (tx: Transaction) => Promise<T> | T, options: TransactionOptions = {}): Promise<T> {
+    checkOptions('transaction()', options, { signal: true, retries: true, startTimeout: 'duration' });
     if (this.#closedError !== undefined) throw this.#closedError;
     if (this.#open)
       throw clientError('INVALID_STATE', `${this.#manager.transactionalId} already has an open transaction`, {
@@ -357,12 +369,18 @@ class OpenTransaction implements Transaction {
     return this.#endController.signal;
   }
 
-  send(topic: AnyTopic | string, record: unknown): Promise<StoredRecord> {
-    return this.#tracked(() => this.#producer.send(topic as never, record as never));
+  send(topic: AnyTopic | string, record: unknown, options?: object): Promise<StoredRecord> {
+    return this.#tracked(() => {
+      checkOptions('send() of a transaction', options, {});
+      return this.#producer.send(topic as never, record as never);
+    });
   }
 
-  sendMany(topic: AnyTopic | string, records: unknown): Promise<unknown> {
-    return this.#tracked(() => this.#producer.sendMany(topic as never, records as never));
+  sendMany(topic: AnyTopic | string, records: unknown, options?: object): Promise<unknown> {
+    return this.#tracked(() => {
+      checkOptions('sendMany() of a transaction', options, {});
+      return this.#producer.sendMany(topic as never, records as never);
+    });
   }
 
   cancelSchedule(topic: AnyTopic | string, scheduleId: string): Promise<void> {
@@ -374,6 +392,12 @@ class OpenTransaction implements Transaction {
     offsets: readonly OffsetInTransaction[],
   ): Promise<void> {
     return this.#tracked(async () => {
+      for (const offset of offsets)
+        checkOptions<Omit<OffsetInTransaction, 'topicId'>>(
+          'an offset of sendOffsets()',
+          offset,
+          OFFSET_RULES,
+        );
       const group = 'groupMetadata' in consumer ? consumer.groupMetadata : consumer;
       if (group === undefined)
         throw clientError(

@@ -125,7 +125,7 @@ export const debeziumPostgres = defineSink({
   batchSize: (config) => config['batch.size'],
   retryPolicy: (config) => ({
     maxRetries: config['flush.max.retries'],
-    initialBackoffMs: config['flush.retry.delay.ms'],
+    initialBackoff: config['flush.retry.delay.ms'],
   }),
   check(config) {
     const { 'primary.key.mode': keyMode, 'insert.mode': mode } = config;

@@ -63,7 +63,7 @@ export const webhook = defineSink({
   batchSize: ({ 'batch.max.size': size }) => size * Math.ceil(MIN_RECORDS_PER_WRITE / size),
   // No maxRetries here. The writer applies `max.retries` to each request itself, because `behavior.on.error`
   // decides what happens after the last retry.
-  retryPolicy: (config) => ({ initialBackoffMs: config['retry.backoff.ms'] }),
+  retryPolicy: (config) => ({ initialBackoff: config['retry.backoff.ms'] }),
   supportsDryRun: true,
   async open({ name, config, clock, logger, produce, dryRun, allowedPaths }) {
     const requests = new WebhookRequests(config);

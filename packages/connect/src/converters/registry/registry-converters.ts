@@ -142,7 +142,7 @@ function open(
         : username === undefined
           ? undefined
           : { username, password: password.join(':') },
-    requestTimeoutMs: Math.min(config['request.timeout.ms'], 2 ** 31 - 1),
+    requestTimeout: Math.min(config['request.timeout.ms'], 2 ** 31 - 1),
     transport: createTransport(TRANSPORT, config, allowedPaths),
   });
   return new RegistryConverter(registry, loadFormat, {

@@ -131,7 +131,7 @@ export function transactionEndpoints(): Endpoints {
       const hanging = await transactions.findHanging({
         ...c.var.call,
         topics: [topic],
-        olderThan: -Infinity,
+        olderThan: 0,
       });
       const found = hanging.find((it) => it.partition === partition && it.startOffset === startOffset);
       if (found === undefined)

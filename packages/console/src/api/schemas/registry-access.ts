@@ -33,12 +33,12 @@ export function createRegistryClient(
   { url, tls, isBuiltIn = false }: RegistryOptions,
   { credentials, clock }: Variables,
   signal: AbortSignal | undefined,
-  requestTimeoutMs = TIMEOUT_MS,
+  requestTimeout = TIMEOUT_MS,
 ): RegistryClient {
   const own = isBuiltIn ? credentials : undefined;
   const auth =
     own?.scheme === 'basic' ? { username: own.user, password: own.password } : own && { token: own.token };
-  return new RegistryClient({ url, tls, auth, clock, signal, requestTimeoutMs });
+  return new RegistryClient({ url, tls, auth, clock, signal, requestTimeout });
 }
 
 /**

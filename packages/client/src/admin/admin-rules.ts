@@ -1,0 +1,149 @@
+// The rules for the arguments of every admin method. See `OptionRules` in @moldau/primitives.
+//
+// An argument is `opaque` if it has no optional field, such as `{ topic, partition }`. It cannot hide a
+// misspelled option, and applications pass records and the results of other calls in its place.
+
+import { OFFSET_RULES } from '../record.ts';
+
+const CALL = { signal: true, timeout: 'duration' } as const;
+
+const ACL = {
+  resourceType: true,
+  resourceName: true,
+  pattern: true,
+  principal: true,
+  host: true,
+  operation: true,
+  permission: true,
+} as const;
+
+/** `createAdmin()` compares the rules with the types of the methods. */
+export const ADMIN_RULES = {
+  topics: {
+    list: [{ ...CALL, internal: true }],
+    describe: ['opaque', { ...CALL, pageSize: true, authorizedOperations: true }],
+    create: [
+      { topic: 'opaque', partitions: true, replicationFactor: true, assignments: true, configs: true },
+      { ...CALL, validateOnly: true },
+    ],
+    delete: ['opaque', CALL],
+    addPartitions: [
+      { topic: 'opaque', total: true, assignments: true },
+      { ...CALL, validateOnly: true },
+    ],
+    deleteRecords: ['opaque', CALL],
+    empty: ['opaque', CALL],
+    apply: [
+      {
+        topic: true,
+        partitions: true,
+        replicationFactor: true,
+        configs: true,
+        removeOtherConfigs: true,
+        absent: true,
+      },
+      { ...CALL, dryRun: true },
+    ],
+  },
+  configs: {
+    describe: [
+      { type: true, name: true },
+      { ...CALL, names: true, synonyms: true, documentation: true },
+    ],
+    alter: [
+      { type: true, name: true, set: true, remove: true, append: true, subtract: true },
+      { ...CALL, validateOnly: true },
+    ],
+    listResources: [{ ...CALL, types: true }],
+  },
+  groups: {
+    list: [{ ...CALL, states: true, types: true, protocolTypes: true }],
+    describe: [true, { ...CALL, authorizedOperations: true, userData: true }],
+    delete: [true, CALL],
+    committed: [true, { ...CALL, partitions: 'opaque', requireStable: true }],
+    lag: [true, { ...CALL, isolation: true, topics: true }],
+    seek: [
+      true,
+      { time: true, ago: 'duration', offset: true, shift: true, offsets: 'opaque', group: 'ignored' },
+      { ...CALL, topics: 'opaque', dryRun: true },
+    ],
+    alterOffsets: [true, OFFSET_RULES, CALL],
+    deleteOffsets: [true, 'opaque', CALL],
+    removeMembers: [true, 'opaque', { ...CALL, reason: true }],
+    export: [true, { ...CALL, partitions: 'opaque', requireStable: true }],
+  },
+  offsets: {
+    list: ['opaque', { ...CALL, isolation: true }],
+  },
+  quotas: {
+    describe: [{ user: { any: true }, 'client-id': { any: true }, ip: { any: true }, strict: true }, CALL],
+    alter: [
+      { entity: { user: true, 'client-id': true, ip: true }, set: true, remove: true },
+      { ...CALL, validateOnly: true },
+    ],
+  },
+  acls: {
+    list: [ACL, CALL],
+    create: [ACL, CALL],
+    delete: [ACL, CALL],
+  },
+  users: {
+    list: [CALL],
+    describe: [true, CALL],
+    set: [
+      {
+        user: true,
+        password: true,
+        mechanism: true,
+        iterations: true,
+        keepStaticPassword: true,
+        credentials: 'ignored',
+      },
+      CALL,
+    ],
+    delete: [{ user: true, mechanism: true, keepStaticPassword: true, credentials: 'ignored' }, CALL],
+  },
+  transactions: {
+    list: [{ ...CALL, states: true, producerIds: true, runningLongerThan: 'duration', pattern: true }],
+    describe: [true, CALL],
+    describeProducers: ['opaque', { ...CALL, broker: true }],
+    fence: [true, CALL],
+    abort: ['opaque', CALL],
+    findHanging: [{ ...CALL, topics: true, olderThan: 'duration' }],
+  },
+  reassignments: {
+    alter: ['opaque', { ...CALL, allowReplicationFactorChange: true }],
+    list: [{ ...CALL, partitions: 'opaque' }],
+    electLeaders: [true, 'opaque', CALL],
+  },
+  logDirs: {
+    describe: [true, { ...CALL, partitions: 'opaque' }],
+    move: ['opaque', CALL],
+  },
+  cluster: {
+    describe: [{ ...CALL, fenced: true, authorizedOperations: true }],
+    features: [{ ...CALL, broker: true }],
+    updateFeatures: [
+      { name: true, level: true, as: true, supported: 'ignored' },
+      { ...CALL, validateOnly: true },
+    ],
+    unregisterBroker: [true, CALL],
+    unregisterController: [true, CALL],
+  },
+  quorum: {
+    describe: [CALL],
+    addVoter: ['opaque', { ...CALL, clusterId: true }],
+    removeVoter: ['opaque', { ...CALL, clusterId: true }],
+  },
+  tokens: {
+    create: [{ ...CALL, renewers: true, maxLifetime: 'duration', owner: true }],
+    renew: [true, { ...CALL, for: 'duration' }],
+    expire: [true, { ...CALL, in: 'duration' }],
+    list: [{ ...CALL, owners: true }],
+  },
+  shareGroups: {
+    offsets: [true, CALL],
+    alterOffsets: [true, 'opaque', CALL],
+    deleteOffsets: [true, true, CALL],
+  },
+} as const;
