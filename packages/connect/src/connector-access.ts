@@ -51,6 +51,8 @@ export interface ConnectorAccess {
   readonly allowedPaths: readonly string[] | undefined;
   /** The origins that may receive the process's cloud credentials. Undefined allows every origin. */
   readonly credentialOrigins: readonly string[] | undefined;
+  /** Whether a config may name a schema registry that receives the credentials of the Kafka client. */
+  readonly sharesKafkaCredentials: boolean;
   /** Files that sinks are not allowed to overwrite. */
   readonly protectedPaths: readonly string[];
   /** True if the author of the config must not learn the values of its placeholders. */
@@ -74,6 +76,7 @@ export function trustedAccess(
     providers,
     allowedPaths: undefined,
     credentialOrigins: undefined,
+    sharesKafkaCredentials: true,
     protectedPaths,
     hidesResolvedValues: false,
   };
@@ -118,7 +121,14 @@ export function workerAccess(
     environment.AWS_ENDPOINT_URL_S3,
     ...credentialEndpoints,
   ].flatMap((endpoint) => URL.parse(endpoint ?? '')?.origin ?? []);
-  return { providers, allowedPaths: paths, credentialOrigins, protectedPaths, hidesResolvedValues: true };
+  return {
+    providers,
+    allowedPaths: paths,
+    credentialOrigins,
+    sharesKafkaCredentials: false,
+    protectedPaths,
+    hidesResolvedValues: true,
+  };
 }
 
 function withFlagHint(flag: string, provider: ConfigProvider): ConfigProvider {

@@ -181,6 +181,7 @@ function planConnector(
     warnUnknown,
     warn,
     checkPaths,
+    sharesKafkaCredentials: access.sharesKafkaCredentials,
     allowedPaths: access.allowedPaths,
   };
   warnings.push(...checkRuntimeConfigs(definition.kind, raw, options, errors));

@@ -8,6 +8,7 @@
 
 import { closestName } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
+import type { KafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
 import {
   parseConfigSection,
   type RawConfig,
@@ -35,7 +36,7 @@ export interface ConversionConfig extends TransformAliases {
   readonly 'value.converter': string | undefined;
 }
 
-export type PlannedConversion = (clock: Clock) => Conversion;
+export type PlannedConversion = (clock: Clock, credentials?: KafkaCredentials) => Conversion;
 
 const CONVERSION_CONFIG_NAME =
   /^(?:(?:transforms|predicates|(?:key|value|header)\.converter)\.|header\.converter$)/;
@@ -70,7 +71,11 @@ export function planConversion(
     planConverter(part, config[`${part}.converter`], raw, options, errors),
   );
   checkHeaderConverter(raw, options, errors);
-  return (clock) => ({ key: key!(clock), value: value!(clock), transform });
+  return (clock, credentials) => ({
+    key: key!(clock, credentials),
+    value: value!(clock, credentials),
+    transform,
+  });
 }
 
 function planConverter(
@@ -79,7 +84,7 @@ function planConverter(
   raw: RawConfig,
   options: ValidationOptions,
   errors: string[],
-): (clock: Clock) => Converter | undefined {
+): (clock: Clock, credentials: KafkaCredentials | undefined) => Converter | undefined {
   const prefix = `${part}.converter.`;
   if (name === undefined) {
     reportIgnoredPrefix(prefix, `"${part}.converter" is not set`, raw, options, errors);
@@ -99,7 +104,12 @@ function planConverter(
   }
   const config = parseConfigSection(prefix, found, raw, options, errors);
   const context = { part, selectedByClassName: name !== found.name, allowedPaths: options.allowedPaths };
-  return (clock) => found.open(config, { ...context, clock });
+  if (config['basic.auth.credentials.source'] === 'SASL_INHERIT' && options.sharesKafkaCredentials !== true)
+    errors.push(
+      `${options.connector}: "${prefix}basic.auth.credentials.source" cannot be SASL_INHERIT on a worker, because ` +
+        "any user of the REST API could obtain the worker's password. Use USER_INFO.",
+    );
+  return (clock, kafkaCredentials) => found.open(config, { ...context, clock, kafkaCredentials });
 }
 
 /** Whether `name` is the qualified or the simple name of a Java class. Kafka Connect accepts both. */

@@ -135,7 +135,7 @@ async function openSink(
   const { name, definition, common, config, conversion, allowedPaths, maskValues } = planned;
   const { clock, random } = kafka.cluster;
   const { logger } = scope;
-  const pipeline = conversion(clock);
+  const pipeline = conversion(clock, kafka.cluster.credentials());
   const batchSize = definition.batchSize?.(config) ?? 1000;
   const retryPolicy = definition.retryPolicy?.(config);
   const opened = await openInScope(scope, () =>
@@ -276,7 +276,7 @@ async function openSource(
   { kafka, producer, offsets, transactionalIdPrefix, internalTopics, scope }: ConnectorDeps,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
-  const pipeline = conversion(clock);
+  const pipeline = conversion(clock, kafka.cluster.credentials());
   const writes = new SourceWrites(scope);
   const topics = new Set<string>();
   let records = 0;

@@ -24,6 +24,7 @@ const EQUIVALENTS: readonly (readonly [ours: string, ...theirs: string[]])[] = [
   ['connectionIdle', 'connections.max.idle.ms'],
   ['retryBackoff', 'retry'],
   ['maxInFlight', 'maxInFlightRequests', 'max.in.flight.requests.per.connection'],
+  ['kafka', 'sasl', 'basic.auth.credentials.source'],
   ['url', 'host', 'baseURLs', 'schema.registry.url'],
   // Producers
   ['acks', 'request.required.acks'],

@@ -10,9 +10,12 @@
 // - A profile's registry credentials are sent only to that profile's registry, unless both --registry and
 //   --profile are given.
 
+import { MoldauError } from '@moldau/primitives';
+import { withKafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { RegistryClientOptions } from '@moldau/schemas/client/registry-client';
 import { type ProfileRegistry, REGISTRY_AUTH_METHODS, type RegistryAuth } from '../profile/profile-store.ts';
+import { toConnectOptions } from './client-options.ts';
 import { usageFailure } from './command-failure.ts';
 import {
   chooseBrokers,
@@ -122,27 +125,16 @@ export function resolveRegistryConfig(
   if (registry.auth !== 'kafka') return { ...common, tls, auth: resolveAuth(registry, sources) };
   if (named === undefined) throw usageFailure('--registry-auth kafka needs a registry URL.', HOW_TO_NAME);
   const kafka = resolveConnectionConfig(options, sources);
-  // The server name and --tls-insecure describe the brokers' certificates, so they do not apply.
-  const {
-    servername: _name,
-    rejectUnauthorized: _verifies,
-    checkServerIdentity: _check,
-    ...kafkaTls
-  } = kafka.tls ?? {};
-  const { sasl } = kafka;
-  if (sasl === undefined && kafkaTls.cert === undefined)
+  if (kafka.sasl === undefined && kafka.tls?.cert === undefined)
     throw usageFailure(
       '--registry-auth kafka needs SASL credentials or a client certificate, but there are none.',
       'Pass --profile with a profile that has them.',
     );
-  return {
-    ...common,
-    tls: { ...kafkaTls, ...tls },
-    auth:
-      sasl?.mechanism === 'OAUTHBEARER'
-        ? { token: sasl.secret }
-        : sasl && { username: sasl.username, password: sasl.secret() },
-  };
+  try {
+    return withKafkaCredentials({ ...common, tls }, toConnectOptions(kafka));
+  } catch (error) {
+    throw error instanceof MoldauError ? usageFailure(error.message) : error;
+  }
 }
 
 function chooseRegistry(

@@ -50,6 +50,8 @@ const REPORTED_OUTAGE_MS = 10_000;
 export interface OpenCluster extends Cluster {
   /** Returns the connection status. Sends no request. */
   status(): ClusterStatus;
+  /** Returns the credentials, for a schema registry that has the same users as the brokers. */
+  credentials(): Pick<ClusterOptions, 'tls' | 'sasl'>;
   /**
    * Checks whether a broker responds.
    *
@@ -81,6 +83,7 @@ class ConnectedCluster implements OpenCluster {
   readonly closeTimeout: number;
   readonly #config: ClusterConfig;
   readonly #network: Dialer;
+  readonly #tls: ClusterOptions['tls'];
   readonly #authenticator: Authenticator | undefined;
   readonly #closing = new AbortController();
   readonly #deadlines: Deadlines;
@@ -108,6 +111,7 @@ class ConnectedCluster implements OpenCluster {
     this.processKey = options.runtime?.clock ?? globalThis;
     this.random = options.runtime?.random ?? new NodeClientRandom();
     this.logger = options.logger ?? createWarningLogger(this.clock);
+    this.#tls = options.tls;
     this.#network = options.runtime?.network ?? createNodeDialer(options.tls);
     this.#authenticator =
       options.sasl === undefined
@@ -234,6 +238,10 @@ class ConnectedCluster implements OpenCluster {
   ): () => void {
     this.#listeners.set(listener, usedTopics);
     return () => this.#listeners.delete(listener);
+  }
+
+  credentials(): Pick<ClusterOptions, 'tls' | 'sasl'> {
+    return { tls: this.#tls, sasl: this.#authenticator?.options };
   }
 
   status(): ClusterStatus {

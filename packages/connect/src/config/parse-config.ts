@@ -37,6 +37,8 @@ export interface ValidationOptions {
   readonly checkPaths?: (configDef: ConfigDef, values: ParsedConfig<ConfigDef>) => readonly string[];
   /** The paths that a converter may read when it runs. Default: all. */
   readonly allowedPaths?: readonly string[] | undefined;
+  /** Whether a converter may send the Kafka client's credentials to its schema registry. Default: false. */
+  readonly sharesKafkaCredentials?: boolean;
 }
 
 /**

@@ -9,6 +9,7 @@
 // - A DataError rejects one record, never its batch.
 
 import type { Clock } from '@moldau/runtime';
+import type { KafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
 import type { Data } from '@moldau/schemas/data/schema';
 import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
 import type { ConfigSection } from '../config/parse-config.ts';
@@ -35,6 +36,8 @@ export interface ConverterContext {
   readonly clock: Clock;
   /** The paths from which the converter may read keystores. Default: all. */
   readonly allowedPaths?: readonly string[] | undefined;
+  /** The credentials of the Kafka client. Only `SASL_INHERIT` uses them. */
+  readonly kafkaCredentials?: KafkaCredentials | undefined;
 }
 
 export interface ConverterDefinition<S extends ConfigDef = ConfigDef> extends ConfigSection<S> {

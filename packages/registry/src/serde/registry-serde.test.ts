@@ -209,6 +209,28 @@ describe('a registry serde', { concurrency: true }, () => {
     assert.deepEqual(await read('out', 4), [0, 1, 2, 3]);
   });
 
+  it("sends the Kafka client's OAuth token, and renews it only when it expires", async () => {
+    const tokens = [
+      { value: 'expired', expiresAt: 0 },
+      { value: 'valid', expiresAt: Infinity },
+    ];
+    await using kafka = connect({
+      brokers: ['broker'],
+      sasl: { mechanism: 'OAUTHBEARER', token: () => tokens.shift()! },
+    });
+    const sent: unknown[] = [];
+    const registry = new SchemaRegistry({
+      url: 'https://registry',
+      kafka,
+      async transport(_url, { headers }) {
+        sent.push(new Headers(headers).get('authorization'));
+        return new Response('[]');
+      },
+    });
+    for (let request = 0; request < 3; request++) await registry.listSubjects();
+    assert.deepEqual(sent, ['Bearer expired', 'Bearer valid', 'Bearer valid']);
+  });
+
   it('connects to a secured registry with a private CA and a password', async () => {
     await using broker = await startBroker({ secure: true });
     const { tls, sasl } = broker.connection;
@@ -219,5 +241,8 @@ describe('a registry serde', { concurrency: true }, () => {
     await assert.rejects(prepare({ auth: sasl }), { code: 'UNAVAILABLE', message: /certificate/ });
     await assert.rejects(prepare({ tls }), { code: 'ACCESS_DENIED' });
     assert.equal(await prepare({ tls, auth: sasl }), 1);
+    await using kafka = connect(broker.connection);
+    assert.equal(await prepare({ kafka }), 1);
+    assert.throws(() => prepare({ kafka, url: 'http://registry' }), /in clear text/);
   });
 });

@@ -5,6 +5,7 @@
 import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { TLS_OPTION_RULES } from '@moldau/runtime/node/tls-options';
+import { type KafkaCredentials, withKafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
 import { RegistryClient, type RegistryClientOptions } from '@moldau/schemas/client/registry-client';
 import { CachingSerde, type RegistrySerde, type SerdeContext } from './registry-serde.ts';
 import {
@@ -16,6 +17,11 @@ import {
 } from './serde-options.ts';
 
 export interface SchemaRegistryOptions extends RegistryClientOptions {
+  /**
+   * The result of `connect()`, instead of `auth`. The registry receives that client's password or token, and
+   * is reached with its CAs and client certificate. If the client uses TLS, `url` must use HTTPS.
+   */
+  readonly kafka?: { readonly cluster: { credentials(): KafkaCredentials } } | undefined;
   /**
    * The maximum number of schemas that a serde caches for reading, and of topics for writing. Default: 1,000.
    */
@@ -29,6 +35,7 @@ const AUTH_RULES = { username: true, password: true, token: true, mechanism: 'ig
 
 const RULES: OptionRules<SchemaRegistryOptions> = {
   url: true,
+  kafka: 'opaque',
   auth: AUTH_RULES,
   tls: TLS_OPTION_RULES,
   headers: true,
@@ -53,7 +60,8 @@ export class SchemaRegistry extends RegistryClient {
   /** @throws MoldauError INVALID_ARGUMENT if an option is invalid */
   constructor(options: SchemaRegistryOptions) {
     checkRegistryOptions(options);
-    super(options);
+    const { kafka } = options;
+    super(kafka === undefined ? options : withKafkaCredentials(options, kafka.cluster.credentials()));
     const { maxCachedSchemas = 1000, clock } = options;
     if (!(maxCachedSchemas >= 1))
       throw new MoldauError(
@@ -105,7 +113,9 @@ export class SchemaRegistry extends RegistryClient {
 /** Rejects the mistakes that would otherwise appear later as a TLS error or as the status 401. */
 function checkRegistryOptions(options: SchemaRegistryOptions): void {
   checkOptions('SchemaRegistry', options ?? null, RULES);
-  const { auth, tls } = options;
+  const { auth, tls, kafka } = options;
+  if (kafka !== undefined && typeof kafka?.cluster?.credentials !== 'function')
+    throw new MoldauError('INVALID_ARGUMENT', '"kafka" must be the result of connect().');
   if (
     auth !== undefined &&
     !('token' in auth ? auth.token : typeof auth.username === 'string' && typeof auth.password === 'string')

@@ -93,7 +93,7 @@ export class RegistryConnection {
   constructor(options: RegistryClientOptions) {
     const { url, tls, transport } = options;
     this.#options = options;
-    this.#endpoints = (typeof url === 'string' ? url.split(/,\s*(?=https?:)/) : (url ?? [])).map(parseUrl);
+    this.#endpoints = splitUrls(url).map(parseUrl);
     if (this.#endpoints.length === 0)
       throw new MoldauError(
         'INVALID_ARGUMENT',
@@ -272,6 +272,10 @@ function classify(status: number, errorCode = 0): RegistryErrorCode {
   // A registry reports an unknown subject, version or schema with a five-digit code such as 40401. A plain
   // 404 means that the path is wrong.
   return errorCode > 40_400 && errorCode < 40_500 ? 'NOT_FOUND' : 'UNEXPECTED_RESPONSE';
+}
+
+export function splitUrls(url: RegistryClientOptions['url'] | undefined): readonly string[] {
+  return typeof url === 'string' ? url.split(/,\s*(?=https?:)/) : (url ?? []);
 }
 
 function parseUrl(text: string): Endpoint {

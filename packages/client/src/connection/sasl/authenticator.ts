@@ -63,6 +63,13 @@ export class Authenticator {
     return this.#tokenRequest === undefined ? undefined : tokenTimeoutError(this.#tokenTimeout);
   }
 
+  /** The SASL options, with a token callback that shares the cached token. */
+  get options(): SaslOptions {
+    const options = this.#options;
+    if (!('token' in options)) return options;
+    return { mechanism: options.mechanism, token: () => this.#getToken(() => options.token()) };
+  }
+
   /**
    * Authenticates the connection.
    *

@@ -1,6 +1,7 @@
 // The converters that use a schema registry, with the configs and defaults of Confluent's converters. Each
 // format's code is loaded when its first schema is needed.
 
+import { withKafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
 import { STRATEGY_CLASSES } from '@moldau/schemas/client/wire-format';
 import type { SchemaFormat } from '@moldau/schemas/codec/codec';
@@ -47,8 +48,9 @@ export const REGISTRY_CONFIG_DEF = {
   'schema.registry.url': urls('the URLs of the schema registry. If one fails, the next is tried'),
   'basic.auth.credentials.source': optional(
     oneOf(
-      'where the credentials come from. Only `USER_INFO` is supported, which reads basic.auth.user.info',
-      ['USER_INFO'],
+      'where the credentials come from. `USER_INFO` reads basic.auth.user.info. `SASL_INHERIT` uses those ' +
+        'of the Kafka connection, and is not allowed on a worker',
+      ['USER_INFO', 'SASL_INHERIT'],
     ),
   ),
   'basic.auth.user.info': optional(secret(nonEmptyString('the credentials, as user:password'))),
@@ -108,7 +110,10 @@ const COMMON = {
     const { 'basic.auth.user.info': user, 'bearer.auth.token': token } = config;
     if (user !== undefined && token !== undefined)
       return ['Set either "basic.auth.user.info" or "bearer.auth.token", not both.'];
-    if (user === undefined && config['basic.auth.credentials.source'] !== undefined)
+    const source = config['basic.auth.credentials.source'];
+    if (source === 'SASL_INHERIT' && (user ?? token) !== undefined)
+      return ['SASL_INHERIT cannot be combined with "basic.auth.user.info" or "bearer.auth.token".'];
+    if (user === undefined && source === 'USER_INFO')
       return ['"basic.auth.credentials.source" requires "basic.auth.user.info".'];
     if (token === undefined && config['bearer.auth.credentials.source'] !== undefined)
       return ['"bearer.auth.credentials.source" requires "bearer.auth.token".'];
@@ -125,7 +130,7 @@ const IGNORE_DEFAULT = {
 function open(
   type: SchemaType,
   config: ParsedConfig<typeof REGISTRY_CONFIG_DEF>,
-  { part, allowedPaths }: ConverterContext,
+  { part, allowedPaths, kafkaCredentials = {} }: ConverterContext,
   loadFormat: () => Promise<SchemaFormat>,
 ): Converter {
   const {
@@ -134,7 +139,7 @@ function open(
     'use.schema.id': schemaId,
   } = config;
   const [username, ...password] = credentials?.split(':') ?? [];
-  const registry = new RegistryClient({
+  const options = {
     url: config['schema.registry.url'],
     auth:
       token !== undefined
@@ -144,7 +149,9 @@ function open(
           : { username, password: password.join(':') },
     requestTimeout: Math.min(config['request.timeout.ms'], 2 ** 31 - 1),
     transport: createTransport(TRANSPORT, config, allowedPaths),
-  });
+  };
+  const inherits = config['basic.auth.credentials.source'] === 'SASL_INHERIT';
+  const registry = new RegistryClient(inherits ? withKafkaCredentials(options, kafkaCredentials) : options);
   return new RegistryConverter(registry, loadFormat, {
     type,
     part,
