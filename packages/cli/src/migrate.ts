@@ -13,7 +13,7 @@ import type { View } from './output/output.ts';
 import { Progress } from './output/progress.ts';
 import type { Terminal } from './output/terminal.ts';
 
-const POSTGRES = /^postgres(?:ql)?:\/\//;
+const POSTGRES = /^(?:jdbc:)?postgres(?:ql)?(?:\+\w+)?:\/\//;
 const ANY_URL = /^[\w+:-]+:\/\//;
 /** Maximum number of open log files for a data directory. */
 const MAX_OPEN_FILES = 500;

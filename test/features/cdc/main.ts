@@ -14,6 +14,7 @@ const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }
   docs: () => import('./docs-cases.ts'),
   fidelity: () => import('./fidelity-cases.ts'),
   servers: () => import('./server-cases.ts'),
+  urls: () => import('./url-cases.ts'),
   debezium: () => import('./debezium/debezium-cases.ts'),
   faults: () => import('./fault-cases.ts'),
 };

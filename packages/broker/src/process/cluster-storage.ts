@@ -59,8 +59,13 @@ async function openClusterStorage(
     const postgres = { url: clusterOptions.postgres, clock: options.clock };
     const connectionLimit = await waitForService(options, () => checkPostgresConnections(postgres));
     const postgresMetrics = new PostgresMetrics(options.clock);
+    const onIgnoredParameters = (parameters: readonly string[]): void =>
+      logger.warn(
+        { event: 'postgres.parameters_ignored', parameters },
+        'parameters of the URL have no effect',
+      );
     const database = await waitForService(options, () =>
-      openPostgres({ ...postgres, metrics: postgresMetrics }),
+      openPostgres({ ...postgres, metrics: postgresMetrics, onIgnoredParameters }),
     );
     cleanup.push(() => database.close());
     const monitor = await startServerMonitor({ ...options, database, limits: config.clockJump });

@@ -14,6 +14,11 @@ test('takes table names literally, in the schema public by default', () => {
   });
 });
 
+test("takes table names in the URL's schema, if it names one", () => {
+  const config = toSourceConfig('postgres://db/shop?schema=sales', { tables: 'a', snapshot: true }, {});
+  assert.deepEqual(config['table.include.list'], ['sales\\.a']);
+});
+
 test('rejects a URL without a database, and does not repeat its password', () => {
   assert.throws(
     () => toSourceConfig('postgres://me:secret@db', { snapshot: true }, {}),

@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { userInfo } from 'node:os';
 import { type Command, Option } from 'commander';
 import type { ConnectorLogEvent, ConnectorStatus, RawConfig, RunningConnectors } from '@moldau/connect';
+import { parsePostgresUrl, type PostgresUrl, PostgresUrlError } from '@moldau/postgres';
 import { escapeControlChars } from '@moldau/primitives';
 import { waitForAbort } from '../command/abort.ts';
 import {
@@ -82,11 +83,14 @@ export function addCdc(parent: Command): void {
  * @throws CommandFailure if an option is invalid
  */
 export function toSourceConfig(url: string, options: CdcOptions, environment: NodeJS.ProcessEnv): RawConfig {
-  const database = /^[^?]*\/\/[^/]*\/([^?]+)/.exec(url)?.[1];
-  const prefix = options.name ?? database?.replaceAll(/[^\w.-]/g, '_');
+  const { database, searchPath = 'public' } = parseUrl(url);
+  const schema = searchPath.split(',')[0]!.trim();
+  // The default name identifies the slot, and has always had the URL's spelling of the database.
+  const spelling = database && (url.includes(database) ? database : encodeURIComponent(database));
+  const prefix = options.name ?? spelling?.replaceAll(/[^\w.-]/g, '_');
   if (prefix === undefined)
     throw usageFailure('The URL names no database.', 'Pass a URL such as postgres://localhost/shop.');
-  const qualify = (table: string): string => (table.includes('.') ? table : `public.${table}`);
+  const qualify = (table: string): string => (table.includes('.') ? table : `${schema}.${table}`);
   const toPatterns = (names: string | undefined, complete = qualify): string[] | undefined =>
     names?.split(',').map((name) =>
       complete(name.trim())
@@ -114,6 +118,14 @@ export function toSourceConfig(url: string, options: CdcOptions, environment: No
     ...Object.fromEntries(further),
   };
   return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== undefined));
+}
+
+function parseUrl(url: string): PostgresUrl {
+  try {
+    return parsePostgresUrl(url);
+  } catch (error) {
+    throw error instanceof PostgresUrlError ? usageFailure(`The URL is invalid. ${error.message}`) : error;
+  }
 }
 
 async function runCdc(context: CommandContext, options: CdcOptions, url: string): Promise<ExitCode> {

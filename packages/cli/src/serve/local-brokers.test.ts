@@ -19,13 +19,13 @@ function traceModules(file: string): string {
   return `--import=data:text/javascript,${encodeURIComponent(source)}`;
 }
 
-test('a broker loads the scheduler, the mirror and the client only when it needs them', async (t) => {
+test('a broker loads the scheduler, the mirror, the client and PostgreSQL only when it needs them', async (t) => {
   const directory = createTempDirectory(t);
   const trace = join(directory, 'modules');
   const findLoaded = (): string[] =>
     readFileSync(trace, 'utf8')
       .split(' ')
-      .filter((url) => /\/packages\/(?:scheduler|mirror|client)\//.test(url));
+      .filter((url) => /\/packages\/(?:scheduler|mirror|client|postgres)\//.test(url));
   const main = join(import.meta.dirname, '../main.ts');
   const flags = ['--data', join(directory, 'data'), '--listen', '127.0.0.1:0', '--http', '127.0.0.1:0'];
   const command = [process.execPath, traceModules(trace), main, 'serve', ...flags];

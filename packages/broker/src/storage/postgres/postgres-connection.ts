@@ -12,8 +12,9 @@
 // - A statement succeeds only after the server, and its synchronous standby if any, has committed. If the
 //   wait for the standby is canceled, PostgreSQL reports success and only sends a notice. This module then
 //   throws a DatabaseError with code `OUTCOME_UNKNOWN`.
+import { connectToServer, enforceChannelBinding, findTlsAdvice, type PostgresServer } from '@moldau/postgres';
 import type { Clock } from '@moldau/runtime';
-import { Client, type CustomTypesConfig, type QueryResult, types } from 'pg';
+import { Client, type ClientConfig, type CustomTypesConfig, type QueryResult, types } from 'pg';
 import {
   type Connection,
   DatabaseError,
@@ -21,13 +22,18 @@ import {
   type SqlValue,
   type Statement,
 } from './database.ts';
-import type { PostgresAddress } from './postgres-address.ts';
 
 const HEADER_BYTES = 20;
 const BYTEA = 17;
 
 /** Connection errors that need an operator: wrong credentials, missing permission or an unknown database. */
 const PERMANENT_CONNECT_ERRORS = /^(28|3D|42501)/;
+
+/** One way to connect to a server. */
+interface Route {
+  readonly name: string;
+  readonly config: ClientConfig;
+}
 
 export interface ConnectionConfig {
   /** The last password from the password file that the server accepted. Connecting updates it. */
@@ -85,16 +91,19 @@ const INVALID_PASSWORD = '28P01';
 
 /** @throws DatabaseError */
 export async function connectPostgres(
-  addresses: readonly PostgresAddress[],
+  servers: readonly PostgresServer[],
   config: ConnectionConfig,
   ordered: boolean,
 ): Promise<Connection> {
   const failures: DatabaseError[] = [];
-  for (const address of addresses) {
+  for (const server of servers) {
+    const { name } = server;
     try {
-      return await connectWithPasswordFile(address, config, ordered);
+      return await connectToServer(server, (route) =>
+        connectWithPasswordFile({ name, config: route }, config, ordered),
+      );
     } catch (error) {
-      failures.push(connectionError(address.name, error));
+      failures.push(connectionError(name, error));
     }
   }
   const [first] = failures;
@@ -158,6 +167,12 @@ export function statementError(database: string, statement: string, error: unkno
 export function connectionError(database: string, error: unknown): DatabaseError {
   if (error instanceof DatabaseError) return error;
   const sqlState = getSqlState(error);
+  const tlsAdvice = findTlsAdvice(error);
+  // An operator can repair the server's certificate while the broker runs.
+  if (tlsAdvice !== undefined) {
+    const message = `Cannot use TLS with PostgreSQL ${database}: ${errorText(error)}. ${tlsAdvice}`;
+    return new DatabaseError('UNAVAILABLE', message, { cause: error });
+  }
   const isPermanent = sqlState !== undefined && PERMANENT_CONNECT_ERRORS.test(sqlState);
   return new DatabaseError(
     isPermanent ? 'NON_RETRIABLE' : 'UNAVAILABLE',
@@ -189,14 +204,14 @@ function errorText(error: unknown): string {
  * can then update the file before the server, so that no connection fails during a rotation.
  */
 async function connectWithPasswordFile(
-  address: PostgresAddress,
+  route: Route,
   config: ConnectionConfig,
   ordered: boolean,
 ): Promise<Connection> {
-  const readFile = address.config.password as string | ((connection?: object) => Promise<string>) | undefined;
-  if (typeof readFile !== 'function') return await connectTo(address, config, ordered);
+  const readFile = route.config.password as string | ((connection?: object) => Promise<string>) | undefined;
+  if (typeof readFile !== 'function') return await connectTo(route, config, ordered);
   const connectWith = (password: string | typeof readFile): Promise<Connection> =>
-    connectTo({ ...address, config: { ...address.config, password } }, config, ordered);
+    connectTo({ ...route, config: { ...route.config, password } }, config, ordered);
   let current: string | undefined;
   try {
     const connection = await connectWith(async (parameters) => (current = await readFile(parameters)));
@@ -210,19 +225,18 @@ async function connectWithPasswordFile(
 }
 
 async function connectTo(
-  { name, config }: PostgresAddress,
+  { name, config }: Route,
   connectionConfig: ConnectionConfig,
   ordered: boolean,
 ): Promise<Connection> {
   const client = new Client({
-    application_name: 'moldau',
     ...config,
     pipeline: ordered,
-    keepAlive: true,
     keepAliveInitialDelayMillis: KEEP_ALIVE_AFTER_MS,
     connectionTimeoutMillis: connectionConfig.connectMs,
     types: PARSERS,
   });
+  enforceChannelBinding(client, config);
   const connection = new PostgresConnection(name, client, connectionConfig, ordered);
   try {
     await client.connect();

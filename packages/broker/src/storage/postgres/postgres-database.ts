@@ -40,11 +40,13 @@ export interface PostgresOptions {
   readonly schema?: string;
   /** The pool size, excluding dedicated connections. Default 5. */
   readonly connections?: number;
-  /** The connect timeout in milliseconds. Default 3,000. */
+  /** The connect timeout in milliseconds. The URL can shorten it. Default 3,000. */
   readonly connectMs?: number;
   /** The default statement timeout in milliseconds. Default 8,000. */
   readonly statementMs?: number;
   readonly metrics?: PostgresMetrics;
+  /** Receives the names of the URL's parameters that have no effect, if there are any. */
+  readonly onIgnoredParameters?: (names: readonly string[]) => void;
 }
 
 const SCHEMA = /^[a-z][a-z0-9_]{0,62}$/;
@@ -283,13 +285,14 @@ async function createConnectFunction(options: PostgresOptions): Promise<{ name: 
       `Invalid schema name "${schema}". Use a lowercase letter followed by lowercase letters, digits or _.`,
     );
   }
-  const { parsePostgresUrl } = await import('./postgres-address.ts');
+  const { resolveAddress } = await import('./postgres-address.ts');
   const { connectPostgres } = await import('./postgres-connection.ts');
-  const addresses = await parsePostgresUrl(url);
-  const config = { schema, clock, connectMs, statementMs };
-  const connect: Connect = (ordered) => connectPostgres(addresses, config, ordered);
+  const { servers, connectTimeoutMs, ignored } = await resolveAddress(url);
+  if (ignored.length > 0) options.onIgnoredParameters?.(ignored);
+  const config = { schema, clock, connectMs: Math.min(connectMs, connectTimeoutMs), statementMs };
+  const connect: Connect = (ordered) => connectPostgres(servers, config, ordered);
   return {
-    name: addresses.map(({ name }) => name).join(','),
+    name: servers.map(({ name }) => name).join(','),
     connect: options.metrics?.measure(connect) ?? connect,
   };
 }

@@ -1,9 +1,10 @@
 // Applies the source's configs: what is captured, how it is named, and where the database is.
 
+import type { PostgresUrl } from '@moldau/postgres';
 import { hash } from 'node:crypto';
 import type { RawConfig } from '../../config/parse-config.ts';
 import { ConnectorFailure } from '../../connector.ts';
-import { type ConnectionUrl, parseConnectionUrl } from '../postgres/connection-url.ts';
+import { parseConnectionUrl } from '../postgres/connection-url.ts';
 import { validateUrl } from '../postgres/postgres-writer.ts';
 import { compilePatterns, type SourceConfigs } from './postgres-source-configs.ts';
 
@@ -21,20 +22,12 @@ type KeyRule = readonly [tables: readonly RegExp[], columns: readonly RegExp[]];
 
 const MAX_IDENTIFIER_LENGTH = 63;
 const MAX_TOPIC_LENGTH = 249;
-const DATABASE_CONFIGS = [
-  'hostname',
-  'port',
-  'dbname',
-  'sslmode',
-  'sslrootcert',
-  'sslcert',
-  'sslkey',
-  'sslpassword',
-] as const;
+const TLS_CONFIGS = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey', 'sslpassword'] as const;
+const DATABASE_CONFIGS = ['hostname', 'port', 'dbname', ...TLS_CONFIGS] as const;
 
 export class CaptureConfig {
   readonly configs: SourceConfigs;
-  readonly url: ConnectionUrl;
+  readonly url: PostgresUrl;
   readonly user: string;
   readonly password: string | undefined;
   readonly topicPrefix: string;
@@ -260,20 +253,18 @@ function selects(included: Patterns, excluded: Patterns, text: string): boolean 
   return included === undefined ? !matches(excluded, text) : matches(included, text);
 }
 
-function toUrl(configs: SourceConfigs): ConnectionUrl {
+function toUrl(configs: SourceConfigs): PostgresUrl {
   const { 'connection.url': url, 'database.port': port = 5432 } = configs;
   if (url !== undefined) return parseConnectionUrl(url);
+  const query = new URLSearchParams();
+  for (const name of TLS_CONFIGS) {
+    const value = configs[`database.${name}`];
+    if (value !== undefined) query.set(name, value);
+  }
   return {
-    ...parseConnectionUrl('postgres://'),
+    ...parseConnectionUrl(`postgres://?${query.toString()}`),
     servers: configs['database.hostname']!.map((host) => ({ host, port })),
     database: configs['database.dbname'],
-    ssl: {
-      mode: configs['database.sslmode'] ?? 'prefer',
-      rootCertFile: configs['database.sslrootcert'],
-      certFile: configs['database.sslcert'],
-      keyFile: configs['database.sslkey'],
-      keyPassword: configs['database.sslpassword'],
-    },
   };
 }
 

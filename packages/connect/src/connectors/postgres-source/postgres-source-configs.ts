@@ -1,6 +1,7 @@
 // The configs of the PostgreSQL source. They have the names and the defaults of Debezium's connector. With
 // the short name `postgres-source`, some defaults are replaced by ones that suit a new pipeline better.
 
+import { SSL_MODES } from '@moldau/postgres';
 import {
   boolean,
   type ConfigKey,
@@ -55,14 +56,10 @@ export const CONFIG_DEF = {
   'database.user': optional(nonEmptyString('the user')),
   'database.password': optional(secret(nonEmptyString('the password'))),
   'database.sslmode': optional(
-    oneOf('whether to use and to verify TLS. Default: prefer', [
-      'disable',
-      'allow',
-      'prefer',
-      'require',
-      'verify-ca',
-      'verify-full',
-    ]),
+    oneOf(
+      'whether to use and to verify TLS. Default: TLS if the server has it, without verification',
+      SSL_MODES,
+    ),
   ),
   'database.sslrootcert': optional(readablePath(nonEmptyString('the file with the trusted CA certificates'))),
   'database.sslcert': optional(readablePath(nonEmptyString("the file with the client's certificate"))),

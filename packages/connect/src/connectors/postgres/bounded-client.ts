@@ -12,6 +12,7 @@
 
 import { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';
+import { enforceChannelBinding } from '@moldau/postgres';
 import type { Client, ClientConfig } from 'pg';
 
 /** The largest payload that reaches the driver completely. No larger record can be published. */
@@ -40,6 +41,7 @@ export function withBounds(base: typeof Client): new (config?: ClientConfig) => 
 
     constructor(config?: ClientConfig) {
       super(config);
+      enforceChannelBinding(this, config);
       const parser = new EventEmitter();
       this.limiter = new MessageLimiter((bytes) => parser.emit('data', bytes));
       // The driver calls this method with the socket, or with the TLS stream after the handshake.

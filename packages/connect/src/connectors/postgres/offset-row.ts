@@ -5,8 +5,9 @@
 // - A table of an older version works even if the user may not add the column `history` to it.
 
 import type { TopicPartition } from '@moldau/client';
+import { sqlState } from '@moldau/postgres';
 import { RewindError } from '../../connector.ts';
-import { type PostgresDatabase, type Query, sqlState } from './postgres-database.ts';
+import type { PostgresDatabase, Query } from './postgres-database.ts';
 import { quoteTable, runDdl, tableExists } from './table-definition.ts';
 
 export interface StoredOffset {

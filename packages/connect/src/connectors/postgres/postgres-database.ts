@@ -1,4 +1,4 @@
-// The connection pool of a PostgreSQL sink. It selects a server and a TLS mode as the JDBC driver does.
+// The connection pool of a PostgreSQL sink. It writes to the first server that accepts writes.
 //
 // Errors are classified by SQLSTATE (https://www.postgresql.org/docs/current/errcodes-appendix.html):
 //
@@ -11,14 +11,19 @@
 //   code throws pass through unchanged.
 // - If the callback of use() fails, its connection is closed, so no transaction stays open.
 
-import { createPrivateKey } from 'node:crypto';
-import type { ConnectionOptions } from 'node:tls';
-import type { ClientConfig, Pool, PoolClient, QueryResult, QueryResultRow } from 'pg';
+import {
+  connectToServer,
+  findTlsAdvice,
+  loadServers,
+  type PostgresServer,
+  type PostgresUrl,
+  sqlState,
+} from '@moldau/postgres';
+import type { Pool, PoolClient, QueryResult, QueryResultRow } from 'pg';
 import { type AllowedPaths, readAllowedFile } from '../../allowed-files.ts';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import { ResponseTooLargeError, withBounds } from './bounded-client.ts';
-import type { ConnectionUrl } from './connection-url.ts';
 
 /**
  * The SQLSTATEs that a record can cause: cardinality violation, data exception, integrity constraint
@@ -32,7 +37,6 @@ const RECORD_STATES = /^(?:21|22|23|44|54|P0001|P0004)/;
  * and I/O error.
  */
 const RETRIABLE_STATES = /^(?:08|25|26|40|53|55P03|55006|57|58)/;
-const CERTIFICATE_ERRORS = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY|^ERR_OSSL/;
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^3D000/, 'Check the name of the database in "connection.url".'],
   [/^42501/, 'Grant the privilege to the configured user.'],
@@ -44,7 +48,7 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
 ];
 
 export interface DatabaseOptions {
-  readonly url: ConnectionUrl;
+  readonly url: PostgresUrl;
   /** The paths from which certificates and keys may be read. Default: all. */
   readonly allowedPaths?: AllowedPaths;
   /**
@@ -65,25 +69,17 @@ export type Query = <Row extends QueryResultRow>(
   values?: readonly unknown[],
 ) => Promise<QueryResult<Row>>;
 
-/** One way to connect: a server, with or without TLS. */
-export interface Route<Connection> {
-  /** Host, port and database, without credentials. */
-  readonly address: string;
-  readonly connect: () => Promise<Connection>;
-}
-
-type PoolRoute = Route<PoolClient> & { readonly pool: Pool };
-
+const DEFAULT_CONNECT_TIMEOUT_MS = 10_000;
+const DEFAULT_SOCKET_TIMEOUT_MS = 120_000;
 const READ_ONLY_TRANSACTION = '25006';
 
 export class PostgresDatabase {
-  /** One entry per server, each with its routes in order of preference. */
-  readonly #servers: PoolRoute[][];
+  readonly #servers: readonly PostgresServer<Pool>[];
   readonly #searchPath: string | undefined;
   readonly #initialized = new WeakSet<PoolClient>();
   #currentServer = 0;
 
-  private constructor(servers: PoolRoute[][], searchPath: string | undefined) {
+  private constructor(servers: readonly PostgresServer<Pool>[], searchPath: string | undefined) {
     this.#servers = servers;
     this.#searchPath = searchPath;
   }
@@ -95,8 +91,8 @@ export class PostgresDatabase {
    */
   static async open(options: DatabaseOptions): Promise<PostgresDatabase> {
     const { Pool, Client } = await import('pg');
-    const servers = (await describeRoutes(options)).map((routes) =>
-      routes.map(({ address, config }) => {
+    const servers = (await describeServers(options)).map(({ name, routes }) => {
+      const pools = routes.map((config) => {
         const pool = new Pool({
           ...config,
           Client: withBounds(Client),
@@ -108,9 +104,10 @@ export class PostgresDatabase {
         // the process.
         pool.on('error', () => {});
         pool.on('connect', (connection) => void connection.on('error', () => {}));
-        return { address, pool, connect: () => pool.connect() };
-      }),
-    );
+        return pool;
+      });
+      return { name, routes: pools };
+    });
     return new PostgresDatabase(servers, options.url.searchPath);
   }
 
@@ -147,7 +144,7 @@ export class PostgresDatabase {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#servers.flat().map(({ pool }) => pool.end()));
+    await Promise.all(this.#servers.flatMap(({ routes }) => routes.map((pool) => pool.end())));
   }
 
   async #connect(): Promise<{ connection: PoolClient; address: string; server: number }> {
@@ -155,13 +152,14 @@ export class PostgresDatabase {
     const first = this.#currentServer;
     for (let step = 0; step < this.#servers.length; step++) {
       const server = (first + step) % this.#servers.length;
+      const { name: address } = this.#servers[server]!;
       try {
-        const connected = await connectToServer(this.#servers[server]!);
+        const connection = await connectToServer(this.#servers[server]!, (pool) => pool.connect());
         this.#currentServer = server;
-        return { ...connected, server };
+        return { connection, address, server };
       } catch (error) {
-        if (!(error instanceof RetriableError)) throw error;
-        failure = error;
+        failure = classifyError(error, address, 'connect');
+        if (!(failure instanceof RetriableError)) throw failure;
       }
     }
     throw failure;
@@ -173,44 +171,25 @@ export class PostgresDatabase {
  *
  * @throws ConnectorFailure if a certificate or key file cannot be used
  */
-export async function describeRoutes(
-  options: DatabaseOptions,
-): Promise<{ readonly address: string; readonly config: ClientConfig }[][]> {
-  const { url } = options;
-  const tls = await loadTlsOptions(url.ssl, options.allowedPaths);
-  const sslOptionsByMode: Partial<Record<string, readonly (ConnectionOptions | false)[]>> = {
-    disable: [false],
-    allow: [false, tls],
-    prefer: [tls, false],
+export async function describeServers(options: DatabaseOptions): Promise<PostgresServer[]> {
+  const { url, allowedPaths } = options;
+  const config = {
+    user: url.user ?? options.user,
+    // If `password` is unset, the driver falls back to PGPASSWORD and ~/.pgpass, and would send the worker's
+    // own password to any server that a connector names. Passing a function prevents that fallback.
+    password: () => requirePassword(url.password ?? options.password),
+    // The driver would likewise send PGOPTIONS.
+    options: url.options ?? (process.env.PGOPTIONS && ' '),
+    application_name: url.applicationName ?? 'moldau connect',
+    connectionTimeoutMillis: url.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
+    query_timeout: url.socketTimeoutMs ?? DEFAULT_SOCKET_TIMEOUT_MS,
+    keepAlive: url.keepAlive ?? true,
   };
-  return url.servers.map(({ host, port }) =>
-    (sslOptionsByMode[url.ssl.mode] ?? [tls]).map((ssl) => ({
-      address: `${host}:${port}/${url.database ?? ''}`,
-      config: {
-        host,
-        port,
-        ssl,
-        database: url.database,
-        user: url.user ?? options.user,
-        // If `password` is unset, the driver falls back to PGPASSWORD and ~/.pgpass, and would send the
-        // worker's own password to any server that a connector names. Passing a function prevents that
-        // fallback.
-        password: () => requirePassword(url.password ?? options.password),
-        // The driver would likewise send PGOPTIONS.
-        options: url.options ?? (process.env.PGOPTIONS && ' '),
-        application_name: url.applicationName,
-        connectionTimeoutMillis: url.connectTimeoutMs,
-        query_timeout: url.socketTimeoutMs,
-        keepAlive: url.keepAlive,
-      },
-    })),
-  );
-}
-
-/** Returns the SQLSTATE of an error that the server sent, or undefined for any other error. */
-export function sqlState(error: unknown): string | undefined {
-  const { code, severity } = (error ?? {}) as { code?: unknown; severity?: unknown };
-  return typeof code === 'string' && typeof severity === 'string' ? code : undefined;
+  try {
+    return await loadServers(url, config, (path) => readAllowedFile(path, allowedPaths));
+  } catch (cause) {
+    throw new ConnectorFailure(`"connection.url" is invalid. ${errorMessage(cause)}`, { cause });
+  }
 }
 
 /**
@@ -238,10 +217,10 @@ export function classifyError(error: unknown, address: string, phase: 'connect' 
       options,
     );
   if (state === undefined) {
-    const code = String((error as { code?: unknown } | null)?.code);
-    if (CERTIFICATE_ERRORS.test(code) || /does not support SSL/.test(reason))
+    const tlsAdvice = findTlsAdvice(error);
+    if (tlsAdvice !== undefined)
       return new ConnectorFailure(
-        `Cannot use TLS with PostgreSQL at ${address}: ${reason}. Check the ssl parameters of "connection.url".`,
+        `Cannot use TLS with PostgreSQL at ${address} ("connection.url"): ${reason}. ${tlsAdvice}`,
         options,
       );
     if (error instanceof TypeError || error instanceof RangeError) return error;
@@ -269,30 +248,6 @@ function requirePassword(password: string | undefined): string {
 }
 
 /**
- * Connects to a server through its preferred route, or else its fallback route. Moves the route that works to
- * the front of `routes`.
- */
-export async function connectToServer<Connection>(
-  routes: Route<Connection>[],
-): Promise<{ connection: Connection; address: string }> {
-  const [preferred, fallback] = routes as [Route<Connection>, Route<Connection>?];
-  try {
-    return { connection: await preferred.connect(), address: preferred.address };
-  } catch (error) {
-    const noTls = /does not support SSL/.test(errorMessage(error));
-    // 28000: pg_hba.conf has no entry for this kind of connection.
-    if (fallback === undefined || !(noTls || sqlState(error) === '28000'))
-      throw classifyError(error, preferred.address, 'connect');
-    const connection = await fallback.connect().catch((fallbackError: unknown) => {
-      const relevantError = /does not support SSL/.test(errorMessage(fallbackError)) ? error : fallbackError;
-      throw classifyError(relevantError, fallback.address, 'connect');
-    });
-    routes.splice(0, 2, fallback, preferred);
-    return { connection, address: fallback.address };
-  }
-}
-
-/**
  * Rethrows a RecordError as a ConnectorFailure, and any other error unchanged. Use it for statements that
  * contain no record data, where only the configuration can cause a data error.
  */
@@ -300,31 +255,4 @@ export function rethrowAsConnectorFailure(error: unknown): never {
   if (error instanceof RecordError)
     throw new ConnectorFailure(errorMessage(error.cause), { cause: error.cause });
   throw error;
-}
-
-async function loadTlsOptions(
-  ssl: ConnectionUrl['ssl'],
-  allowedPaths: AllowedPaths,
-): Promise<ConnectionOptions> {
-  const readFile = (path: string): Promise<Buffer> => readAllowedFile(path, allowedPaths);
-  const options: ConnectionOptions = { rejectUnauthorized: ssl.mode.startsWith('verify') };
-  if (ssl.mode === 'disable') return options;
-  if (ssl.mode === 'verify-ca') options.checkServerIdentity = () => undefined;
-  try {
-    if (ssl.rootCertFile !== undefined) options.ca = await readFile(ssl.rootCertFile);
-    if (ssl.certFile !== undefined) options.cert = await readFile(ssl.certFile);
-    if (ssl.keyFile === undefined) return options;
-    const key = await readFile(ssl.keyFile);
-    const passphrase = ssl.keyPassword === undefined ? {} : { passphrase: ssl.keyPassword };
-    if (/\.(?:p12|pfx)$/.test(ssl.keyFile)) return { ...options, ...passphrase, pfx: key };
-    // The JDBC driver expects PKCS #8 in DER form, and libpq expects PEM.
-    const format = key.includes('-----BEGIN') ? 'pem' : 'der';
-    const parsed = createPrivateKey({ key, format, type: 'pkcs8', ...passphrase });
-    return { ...options, key: parsed.export({ format: 'pem', type: 'pkcs8' }) };
-  } catch (error) {
-    throw new ConnectorFailure(
-      `Cannot load sslrootcert, sslcert or sslkey of "connection.url": ${errorMessage(error)}`,
-      { cause: error },
-    );
-  }
 }

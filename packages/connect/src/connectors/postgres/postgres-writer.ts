@@ -14,6 +14,7 @@
 // - Every attempt encodes the rows again from the pending records.
 // - A record is rejected at most once, and is never written afterwards.
 
+import { sqlState } from '@moldau/postgres';
 import { isDeepStrictEqual } from 'node:util';
 import type { TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
@@ -43,12 +44,7 @@ import type { Change } from './changes.ts';
 import { parseTimeZone, type TimeZone } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
 import { OffsetRow, type StoredOffset } from './offset-row.ts';
-import {
-  rethrowAsConnectorFailure,
-  type PostgresDatabase,
-  type Query,
-  sqlState,
-} from './postgres-database.ts';
+import { rethrowAsConnectorFailure, type PostgresDatabase, type Query } from './postgres-database.ts';
 import {
   ddlStatement,
   groupRows,
@@ -390,7 +386,7 @@ export function validateUrl(url: string): readonly string[] {
 /** Returns the TLS certificate and key files that the URL names. */
 export function tlsFiles(url: string): readonly string[] {
   if (validateUrl(url).length > 0) return [];
-  const { rootCertFile, certFile, keyFile } = parseConnectionUrl(url).ssl;
+  const { rootCertFile, certFile, keyFile } = parseConnectionUrl(url).tls;
   return [rootCertFile, certFile, keyFile].filter((file) => file !== undefined);
 }
 

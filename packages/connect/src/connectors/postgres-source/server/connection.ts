@@ -6,16 +6,11 @@
 // - Names in a statement never resolve through a schema that another user can write to.
 // - A driver error leaves this module as a RetriableError or a ConnectorFailure, with itself as the cause.
 
+import { connectToServer, type PostgresServer, sqlState } from '@moldau/postgres';
 import type { Client, ClientConfig, Query, QueryArrayConfig, QueryResultRow, Submittable } from 'pg';
 import { RetriableError } from '../../../connector.ts';
 import { type BoundedClient, withBounds } from '../../postgres/bounded-client.ts';
-import {
-  classifyError,
-  connectToServer,
-  type DatabaseOptions,
-  describeRoutes,
-  sqlState,
-} from '../../postgres/postgres-database.ts';
+import { classifyError, type DatabaseOptions, describeServers } from '../../postgres/postgres-database.ts';
 
 const SETTINGS = Object.entries({
   search_path: '',
@@ -41,8 +36,6 @@ const APPLY_SETTINGS = `select pg_catalog.set_config(name, value, false)
 const AS_TEXT = { getTypeParser: () => (text: string) => text };
 
 export type TextRow = (string | null)[];
-
-type Routes = Awaited<ReturnType<typeof describeRoutes>>[number];
 
 /** The driver is loaded on demand. */
 interface Driver {
@@ -119,7 +112,7 @@ export class Connection {
 export class Server implements Disposable {
   readonly #options: DatabaseOptions;
   readonly #clients = new Set<Client>();
-  #routes: Routes | undefined;
+  #primary: PostgresServer | undefined;
   #isClosed = false;
 
   constructor(
@@ -131,14 +124,14 @@ export class Server implements Disposable {
 
   /** @throws RetriableError or ConnectorFailure */
   async connect(kind: 'sql' | 'replication' = 'sql'): Promise<Connection> {
-    if (this.#routes !== undefined) return await this.#open(this.#routes, kind);
+    if (this.#primary !== undefined) return await this.#open(this.#primary, kind);
     let failure: unknown;
-    for (const routes of await describeRoutes(this.#options))
+    for (const server of await describeServers(this.#options))
       try {
-        const connection = await this.#open(routes, kind);
+        const connection = await this.#open(server, kind);
         const [row] = await connection.query<{ standby: boolean }>('select pg_is_in_recovery() as standby');
         if (!row!.standby) {
-          this.#routes = routes;
+          this.#primary = server;
           return connection;
         }
         connection.close();
@@ -161,7 +154,7 @@ export class Server implements Disposable {
     }
   }
 
-  async #open(routes: Routes, kind: 'sql' | 'replication'): Promise<Connection> {
+  async #open(server: PostgresServer, kind: 'sql' | 'replication'): Promise<Connection> {
     const pg = await import('pg');
     // Creating a slot and streaming can both take any time.
     const extra = kind === 'sql' ? {} : { replication: 'database', query_timeout: 0 };
@@ -178,10 +171,10 @@ export class Server implements Disposable {
       await client.connect();
       return client;
     };
-    const { connection: client, address } = await connectToServer(
-      routes.map((route) => ({ address: route.address, connect: () => connect(route.config) })),
-    );
-    const connection = new Connection(pg, client, address);
+    const client = await connectToServer(server, connect).catch((error: unknown) => {
+      throw classifyError(error, server.name, 'connect');
+    });
+    const connection = new Connection(pg, client, server.name);
     await connection.query(APPLY_SETTINGS);
     return connection;
   }
