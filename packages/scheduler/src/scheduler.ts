@@ -16,7 +16,7 @@ import {
 } from '@moldau/client';
 import { BaseService, mostSevereStatus } from '@moldau/client/service';
 import { Histogram, type MetricFamily } from '@moldau/metrics';
-import { Mutex, sleep } from '@moldau/primitives';
+import { invariant, Mutex, sleep } from '@moldau/primitives';
 import { findScheduleTargetError } from '@moldau/protocol/records/schedule';
 import type { Clock } from '@moldau/runtime';
 import { ScheduleTask } from './delivery/schedule-task.ts';
@@ -110,6 +110,7 @@ export class Scheduler extends BaseService<CloseOptions> {
   #startTask(target: string): ScheduleTask {
     const { clock = this.kafka.cluster.clock, logger } = this.#options;
     const { maxBytes = DEFAULT_MAX_BYTES } = this.#options;
+    /** This task's part of `#usedBytes`. */
     let countedBytes = 0;
     return new ScheduleTask(target, {
       kafka: this.kafka,
@@ -118,11 +119,15 @@ export class Scheduler extends BaseService<CloseOptions> {
       refreshMetadata: () => this.#refreshMetadata(),
       largeDeliveries: this.#largeDeliveries,
       // A task may use what the others leave, and always an equal part.
-      maxBytes: () =>
-        Math.max(maxBytes / Math.max(1, this.#tasks.size), maxBytes - this.#usedBytes + countedBytes),
+      maxBytes: () => {
+        const equalPart = maxBytes / Math.max(1, this.#tasks.size);
+        const usedByOthers = this.#usedBytes - countedBytes;
+        return Math.max(equalPart, maxBytes - usedByOthers);
+      },
       onUsage: (bytes) => {
         this.#usedBytes += bytes - countedBytes;
         countedBytes = bytes;
+        invariant(this.#usedBytes >= bytes, 'the tasks have returned more memory than they have used');
       },
       onDelivered: (latenessMs) => this.#lateness.observe(latenessMs / 1000),
     });

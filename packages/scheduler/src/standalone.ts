@@ -3,7 +3,9 @@
 //
 // Invariant: the consumer never reads or commits. It only provides the assignment.
 
-import { scheduleTargetOf, SCHEDULE_TOPIC_PREFIX, SCHEDULER_GROUP } from '@moldau/protocol/records/schedule';
+import type { TopicPartition } from '@moldau/client';
+import { invariant } from '@moldau/primitives';
+import { scheduleTargetOf, SCHEDULER_GROUP, scheduleTopicOf } from '@moldau/protocol/records/schedule';
 import type { Scheduler } from './scheduler.ts';
 
 /** The group of the checkpoints must stay empty, because only then can a non-member commit to it. */
@@ -18,17 +20,14 @@ const TOPIC_REFRESH_MS = 2000;
  * @throws KafkaError if the scheduler cannot join its group
  */
 export async function runStandalone(scheduler: Scheduler, targets: readonly string[]): Promise<void> {
-  const toPattern = (name: string): string =>
-    name.replaceAll(/[^\w*-]/g, String.raw`\$&`).replaceAll('*', '.*');
   const assigned = new Set<string>();
-  const remove = (partitions: readonly { readonly topic: string; readonly partition: number }[]): void => {
-    for (const { topic, partition } of partitions)
-      if (partition === 0) assigned.delete(scheduleTargetOf(topic)!);
+  const remove = (partitions: readonly TopicPartition[]): void => {
+    for (const target of listTargets(partitions)) assigned.delete(target);
     scheduler.assign(assigned);
   };
   const consumer = scheduler.kafka.consumer({
     group: MEMBERS_GROUP,
-    topics: targets.map((target) => new RegExp(`^${toPattern(SCHEDULE_TOPIC_PREFIX + target)}$`)),
+    topics: targets.map(toTopicPattern),
     // With the classic protocol, the client chooses how soon a standby takes over.
     protocol: 'classic',
     sessionTimeout: SESSION_TIMEOUT_MS,
@@ -38,13 +37,24 @@ export async function runStandalone(scheduler: Scheduler, targets: readonly stri
     onRebalance: {
       assigned(partitions) {
         consumer.pause(partitions);
-        for (const { topic, partition } of partitions)
-          if (partition === 0) assigned.add(scheduleTargetOf(topic)!);
+        for (const target of listTargets(partitions)) assigned.add(target);
         scheduler.assign(assigned);
       },
       revoked: remove,
       lost: remove,
     },
   });
-  await consumer.run({ handler: () => {} });
+  await consumer.run({ handler: () => invariant(false, 'the consumer of the assignment has read a record') });
+}
+
+/** Returns the pattern for the schedule topics of a name in which `*` matches any characters. */
+function toTopicPattern(target: string): RegExp {
+  const literals = scheduleTopicOf(target).split('*');
+  const escaped = literals.map((literal) => literal.replaceAll(/[^\w-]/g, String.raw`\$&`));
+  return new RegExp(`^${escaped.join('.*')}$`);
+}
+
+/** A schedule topic with more than one partition is served once, by a task that reports the mistake. */
+function listTargets(partitions: readonly TopicPartition[]): string[] {
+  return partitions.filter(({ partition }) => partition === 0).map(({ topic }) => scheduleTargetOf(topic)!);
 }

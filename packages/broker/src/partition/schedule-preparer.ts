@@ -115,8 +115,9 @@ class ScheduleCheck {
     if (value === null || isFailedSchedule(record)) return undefined;
     if (record.headerCount > MAX_SCHEDULE_HEADERS) return TOO_MANY_HEADERS;
     if (typeof target === 'string') return target;
-    const schedule = decodeSchedule(value, record.headers);
-    if (typeof schedule === 'string') return schedule;
+    const decoded = decodeSchedule(value, record.headers);
+    if (!decoded.ok) return decoded.message;
+    const { schedule } = decoded;
     const { key, headers, partition = 0 } = schedule;
     const { config } = target;
     if (partition >= target.partitions) return `The topic ${target.name} has no partition ${partition}.`;

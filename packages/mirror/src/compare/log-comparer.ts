@@ -18,7 +18,7 @@
 // - Only one comparison at a time has more than `SMALL_SIZE` versions of keys in memory, or a batch that
 //   decompresses to more than `SMALL_BATCH_BYTES`.
 import { hash } from 'node:crypto';
-import { CooperativeScheduler, invariant, Mutex } from '@moldau/primitives';
+import { CooperativeScheduler, InternalLimit, invariant, Mutex } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { CompressionError } from '@moldau/protocol/compression';
 import { MirrorError } from '@moldau/protocol/mirror';
@@ -40,10 +40,10 @@ import { batchIdentity, type BatchMatch, compareBatches } from './batch-identity
 import { KeyComparison, type Side } from './key-comparison.ts';
 
 /** After this many batches that only the source has, the keys of the whole logs are compared. */
-const MAX_CANDIDATES = 10;
-const SCAN_BYTES = 1024 * 1024;
-const SMALL_SIZE = 5000;
-const SMALL_BATCH_BYTES = 4 * 1024 * 1024;
+const MAX_CANDIDATES = new InternalLimit('mirror.common-batch-candidates', 10, [1, 2]);
+const SCAN_BYTES = new InternalLimit('mirror.scan-bytes', 1024 * 1024, [1, 300]);
+const SMALL_SIZE = new InternalLimit('mirror.small-comparison-size', 5000);
+const SMALL_BATCH_BYTES = new InternalLimit('mirror.small-batch-bytes', 4 * 1024 * 1024, [1]);
 /** A version of a key needs about 300 bytes. */
 const MAX_SIZE = 500_000;
 /** While it reads ahead, a comparison checks its keys again after this many bytes for each of them. */
@@ -132,7 +132,7 @@ export class LogComparer {
   /** Step 1. */
   async #compare(run: Run): Promise<Comparison> {
     let searchEnd = run.end;
-    for (let candidate = 0; candidate < MAX_CANDIDATES; candidate++) {
+    for (let candidate = 0; candidate < MAX_CANDIDATES.value; candidate++) {
       const sourceBatch = await findLastBatch(run.source, run.start, searchEnd);
       if (sourceBatch === undefined) break;
       const offset = batchBaseOffset(sourceBatch, 0);
@@ -155,7 +155,7 @@ export class LogComparer {
     if (match !== 'unknown') return match;
     const digests = new Map<number, string>();
     await this.#forEachRecord(run, targetBatch, (record) => {
-      if (digests.size < SMALL_SIZE) digests.set(record.offset, digestRecord(record));
+      if (digests.size < SMALL_SIZE.value) digests.set(record.offset, digestRecord(record));
     });
     await this.#forEachRecord(run, sourceBatch, (record) => {
       if (match === 'unknown' && digests.has(record.offset))
@@ -236,9 +236,12 @@ export class LogComparer {
           if (isTargetOnly) keys.targetRecordCount += 1;
           addRecord(keys, batch, record, intake);
         }
-        return keys.size > SMALL_SIZE ? run.reserveMemory() : undefined;
+        return keys.size > SMALL_SIZE.value ? run.reserveMemory() : undefined;
       });
-    invariant(keys.size <= SMALL_SIZE || run.hasReserved(), 'a large comparison does not hold the lock');
+    invariant(
+      keys.size <= SMALL_SIZE.value || run.hasReserved(),
+      'a large comparison does not hold the lock',
+    );
   }
 
   #forgetEqualKeys(keys: KeyComparison): Promise<void> {
@@ -266,7 +269,7 @@ export class LogComparer {
 
 async function openRecords(run: Run, batch: Uint8Array): Promise<RecordCursor> {
   try {
-    return await openBatchAsync(batch, 0, { maxDecompressedSize: SMALL_BATCH_BYTES });
+    return await openBatchAsync(batch, 0, { maxDecompressedSize: SMALL_BATCH_BYTES.value });
   } catch (error) {
     if (!(error instanceof CompressionError && error.code === 'TOO_LARGE')) throw error;
     await run.reserveMemory();
@@ -305,7 +308,7 @@ async function* scan(
   read: ReadLog,
   from: number,
   to: number,
-  maxBytes = SCAN_BYTES,
+  maxBytes = SCAN_BYTES.value,
 ): AsyncGenerator<readonly Uint8Array[]> {
   let offset = from;
   let end = to;

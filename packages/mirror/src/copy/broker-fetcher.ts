@@ -13,7 +13,7 @@ import {
   isSessionError,
   type PartitionToFetch,
 } from '@moldau/client/cluster';
-import { type CooperativeScheduler, invariant, partitionKey, sleep } from '@moldau/primitives';
+import { type CooperativeScheduler, InternalLimit, invariant, partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode, errorName, isZeroUuid, uuidToString } from '@moldau/protocol';
 import { type FetchResponse, newFetchRequest, type PartitionData } from '@moldau/protocol/messages/fetch';
 import { MirrorError } from '@moldau/protocol/mirror';
@@ -26,9 +26,9 @@ import type { PartitionTask } from './partition-task.ts';
 import type { RateLimiter } from './rate-limiter.ts';
 
 const MAX_WAIT_MS = 500;
-const MAX_RESPONSE_BYTES = 8 * 1024 * 1024;
+const MAX_RESPONSE_BYTES = new InternalLimit('mirror.response-bytes', 8 * 1024 * 1024, [1, 600]);
 /** With a round trip of 50 ms, this limits one partition to 80 MB/s. */
-const MAX_PARTITION_BYTES = 4 * 1024 * 1024;
+const MAX_PARTITION_BYTES = new InternalLimit('mirror.partition-bytes', 4 * 1024 * 1024, [1, 300]);
 const MIN_RESPONSE_BYTES = 1024;
 /** A rate limit is spread over this many responses per second. */
 const RESPONSES_PER_SECOND = 4;
@@ -120,7 +120,7 @@ export class BrokerFetcher {
         leaderEpoch: source.leaderEpoch,
         offset: next.offset,
         lastFetchedEpoch: next.lastFetchedEpoch,
-        maxBytes: MAX_PARTITION_BYTES,
+        maxBytes: MAX_PARTITION_BYTES.value,
         isEndUnknown: !copy.hasResponse,
       });
     }
@@ -168,7 +168,7 @@ export class BrokerFetcher {
         forgottenTopicsData: forgotten,
         minBytes: 1,
         maxWaitMs: MAX_WAIT_MS,
-        maxBytes: Math.ceil(Math.min(MAX_RESPONSE_BYTES, allowedBytes)),
+        maxBytes: Math.ceil(Math.min(MAX_RESPONSE_BYTES.value, allowedBytes)),
       });
     };
     const { message } = await source.cluster.request(this.#broker, FETCH, buildRequest, {

@@ -7,7 +7,14 @@
 // Invariant: a stop is stored in the metadata, so that a restart or another leader does not resume the
 // partition.
 import type { Logger } from '@moldau/client';
-import { CooperativeScheduler, forEachConcurrent, invariant, partitionKey, sleep } from '@moldau/primitives';
+import {
+  CooperativeScheduler,
+  forEachConcurrent,
+  InternalLimit,
+  invariant,
+  partitionKey,
+  sleep,
+} from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { MirrorError, type MirrorTarget, type PartitionStop } from '@moldau/protocol/mirror';
 import type { Clock, Random, Timer } from '@moldau/runtime';
@@ -23,8 +30,8 @@ import { findRoute } from './route.ts';
 
 const RECONCILE_MS = 1000;
 const ROUTING_MS = { min: 100, max: 5000 };
-const CONCURRENT_LOADS = 16;
-const CONCURRENT_COMPARISONS = 32;
+const CONCURRENT_LOADS = new InternalLimit('mirror.concurrent-loads', 16, [1]);
+const CONCURRENT_COMPARISONS = new InternalLimit('mirror.concurrent-comparisons', 32, [1]);
 
 export interface CopierContext {
   readonly name: string;
@@ -92,7 +99,7 @@ export class Copier {
         }
       }
     }
-    void forEachConcurrent(unloaded, CONCURRENT_LOADS, (task) => task.load());
+    void forEachConcurrent(unloaded, CONCURRENT_LOADS.value, (task) => task.load());
     // Each process gets the part of the rate limit that matches its part of the partitions.
     const { maxBytesPerSecond } = mirror.definition;
     const isLimited = maxBytesPerSecond > 0 && this.#tasks.size > 0;
@@ -186,7 +193,7 @@ export class Copier {
     for (const task of tasks) this.#setRoute(task, metadata);
     this.#assignFetchers();
     for (const task of tasks)
-      if (task.needsComparison && this.#comparisonCount < CONCURRENT_COMPARISONS)
+      if (task.needsComparison && this.#comparisonCount < CONCURRENT_COMPARISONS.value)
         void this.#runComparison(task, source);
     await this.#locate(source, tasks);
   }

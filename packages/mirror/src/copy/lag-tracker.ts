@@ -4,8 +4,9 @@
 // complete as of that time.
 //
 // Invariant: `completeAsOfMs` never decreases, and is never later than the true value.
+import { InternalLimit } from '@moldau/primitives';
 
-const MAX_SAMPLES = 32;
+const MAX_SAMPLES = new InternalLimit('mirror.lag-samples', 32, [2, 4]);
 
 export class LagTracker {
   /** The copy has every record that the source had at this time, in ms since the Unix epoch. */
@@ -31,9 +32,9 @@ export class LagTracker {
     const last = this.#samples.at(-1);
     if (last !== undefined && atMs - last.atMs < this.#minIntervalMs) return;
     this.#samples.push({ endOffset: sourceEnd, atMs });
-    if (this.#samples.length <= MAX_SAMPLES) return;
+    if (this.#samples.length <= MAX_SAMPLES.value) return;
     // Half as many samples cover the same time.
     this.#samples = this.#samples.filter((_, index) => index % 2 === 0);
-    this.#minIntervalMs = (atMs - this.#samples[0]!.atMs) / MAX_SAMPLES;
+    this.#minIntervalMs = (atMs - this.#samples[0]!.atMs) / MAX_SAMPLES.value;
   }
 }

@@ -11,7 +11,7 @@
 // Invariant: an entry is claimed before it is written, so a crash cannot leave a copy that is never revoked.
 import { KafkaError } from '@moldau/client';
 import type { Acl, CallOptions, QuotaEntity } from '@moldau/client/admin';
-import { invariant } from '@moldau/primitives';
+import { InternalLimit, invariant } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import type {
   DescribeMirrorsResponse,
@@ -24,7 +24,7 @@ import type { Site } from '../site/site.ts';
 import type { FollowContext } from './follow-context.ts';
 
 /** The size of one metadata change. */
-const ENTRIES_PER_CHANGE = 1000;
+const ENTRIES_PER_CHANGE = new InternalLimit('mirror.entries-per-change', 1000);
 
 interface EntryKind<Entry> {
   /** The singular noun, which also starts each key. */
@@ -276,8 +276,8 @@ async function copyKind<Entry>(
   const inventory = { source: indexEntries(kind, inSource), target: indexEntries(kind, inTarget), owners };
   const { steps, skipped } = planEntries(mirror.name, kind, inventory);
   for (const each of skipped) findings.push(each);
-  for (let from = 0; from < steps.length; from += ENTRIES_PER_CHANGE) {
-    const part = steps.slice(from, from + ENTRIES_PER_CHANGE);
+  for (let from = 0; from < steps.length; from += ENTRIES_PER_CHANGE.value) {
+    const part = steps.slice(from, from + ENTRIES_PER_CHANGE.value);
     const keysOf = (...actions: Step<Entry>['action'][]): string[] =>
       part.filter(({ action }) => actions.includes(action)).map(({ key }) => key);
     const added = keysOf('claim', 'claim-and-write');
@@ -357,9 +357,9 @@ async function copyOverrides(
     const isCopied = isRemoved ? staticOverrides.get(user) === 'removed' : staticOverrides.has(user);
     return !isCopied && !startupUsers.has(user);
   });
-  for (let from = 0; from < missing.length; from += ENTRIES_PER_CHANGE)
+  for (let from = 0; from < missing.length; from += ENTRIES_PER_CHANGE.value)
     await target.apply(mirror.name, {
       kind: 'override-passwords',
-      users: missing.slice(from, from + ENTRIES_PER_CHANGE),
+      users: missing.slice(from, from + ENTRIES_PER_CHANGE.value),
     });
 }

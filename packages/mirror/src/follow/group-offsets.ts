@@ -6,7 +6,7 @@
 //
 // Invariant: a copied offset is never beyond the end of the copy.
 import type { KafkaError } from '@moldau/client';
-import { forEachConcurrent, invariant, partitionKey } from '@moldau/primitives';
+import { forEachConcurrent, InternalLimit, invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName, isRetriable, MIRRORED_OFFSET, ZERO_UUID } from '@moldau/protocol';
 import {
   newOffsetCommitRequest,
@@ -21,7 +21,7 @@ import type { FollowContext, TargetContext } from './follow-context.ts';
 const OFFSET_COMMIT = { request: offsetCommitRequest, response: offsetCommitResponse };
 /** The last version of OffsetCommit that identifies a topic by its name. */
 const COMMIT_BY_NAME_VERSION = 9;
-const CONCURRENT_COMMITS = 16;
+const CONCURRENT_COMMITS = new InternalLimit('mirror.concurrent-commits', 16, [1]);
 /** How long a read waits for the transactions that hold offsets of a group. */
 const STABLE_TIMEOUT_MS = 5000;
 /** A commit of this offset removes the stored one. */
@@ -72,7 +72,7 @@ export async function copyGroupOffsets(
   const inSource = await readGroupOffsets(context, context.source, topics, { requireStable, extraGroups });
   const ends = await readTargetEnds(context, topics);
   const findings: Finding[] = [];
-  await forEachConcurrent(inSource, CONCURRENT_COMMITS, async ([group, source]) => {
+  await forEachConcurrent(inSource, CONCURRENT_COMMITS.value, async ([group, source]) => {
     const target = inTarget.get(group) ?? NO_OFFSETS;
     if (!source.ok) findings.push(source.finding);
     if (!target.ok) findings.push(target.finding);
@@ -95,7 +95,7 @@ export async function renewGroupOffsets(
   const inTarget = await readGroupOffsets(context, context.targetSite, topics, { includeStopped: true });
   const ends = await readTargetEnds(context, topics);
   const findings: Finding[] = [];
-  await forEachConcurrent(inTarget, CONCURRENT_COMMITS, async ([group, stored]) => {
+  await forEachConcurrent(inTarget, CONCURRENT_COMMITS.value, async ([group, stored]) => {
     if (!stored.ok) {
       findings.push(stored.finding);
       return;

@@ -7,7 +7,7 @@
 // - The copied state never describes an offset beyond the end of the copy.
 import { isDeepStrictEqual } from 'node:util';
 import { KafkaError } from '@moldau/client';
-import { forEachConcurrent, invariant, partitionKey } from '@moldau/primitives';
+import { forEachConcurrent, InternalLimit, invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode, uuidFromString } from '@moldau/protocol';
 import {
   type PartitionResult,
@@ -30,7 +30,7 @@ const WRITE_STATE = { request: writeShareGroupStateRequest, response: writeShare
 const AVAILABLE = 0;
 /** This leader epoch accesses the state without fencing the partition's leader. */
 const ANY_EPOCH = -1;
-const CONCURRENT_GROUPS = 8;
+const CONCURRENT_GROUPS = new InternalLimit('mirror.concurrent-share-groups', 8, [1]);
 
 interface SharePartition {
   readonly group: string;
@@ -56,7 +56,7 @@ export class ShareFollower {
     if (groups.length === 0) return [];
     const ends = await readTargetEnds(context, topics);
     const findings: Finding[] = [];
-    await forEachConcurrent(groups, CONCURRENT_GROUPS, async (group) => {
+    await forEachConcurrent(groups, CONCURRENT_GROUPS.value, async (group) => {
       const reportKept = (reason: string): void => {
         const message = `The share group ${reason} on this cluster, so the source's state is not copied.`;
         findings.push(finding('offsets-kept', message, { group }));

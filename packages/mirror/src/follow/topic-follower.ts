@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { KafkaError } from '@moldau/client';
 import type { ConfigEntry } from '@moldau/client/admin';
-import { invariant, partitionKey } from '@moldau/primitives';
+import { InternalLimit, invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import type { SourceTopic } from '@moldau/protocol/mirror';
 import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
@@ -15,8 +15,8 @@ import type { FollowContext } from './follow-context.ts';
 /** The configs of all topics are read this often, because that costs the source more than its metadata. */
 const CONFIGS_INTERVAL_MS = 30_000;
 /** The size of one metadata change, which is computed without yielding. */
-const TOPICS_PER_CHANGE = 50;
-const TOPICS_PER_REQUEST = 500;
+const TOPICS_PER_CHANGE = new InternalLimit('mirror.topics-per-change', 50, [1, 2]);
+const TOPICS_PER_REQUEST = new InternalLimit('mirror.topics-per-request', 500, [1, 2]);
 /** A change of a leader epoch matters only when it approaches the copy's. */
 const EPOCH_STEP = 1000;
 const COPY_EPOCHS_INTERVAL_MS = 3_600_000;
@@ -59,10 +59,14 @@ export class TopicFollower {
     const nowMs = context.clock.monotonic();
     const readsConfigs = options.readsConfigs === true || nowMs - this.#configsReadMs >= CONFIGS_INTERVAL_MS;
     const due = selected.filter((topic) => readsConfigs || !this.#hasSameShape(context, topic, options));
-    for (let from = 0; from < due.length; from += TOPICS_PER_REQUEST) {
-      const changed = await this.#readChanged(context, due.slice(from, from + TOPICS_PER_REQUEST), options);
-      for (let at = 0; at < changed.length; at += TOPICS_PER_CHANGE)
-        await this.#apply(context, changed.slice(at, at + TOPICS_PER_CHANGE), options);
+    for (let from = 0; from < due.length; from += TOPICS_PER_REQUEST.value) {
+      const changed = await this.#readChanged(
+        context,
+        due.slice(from, from + TOPICS_PER_REQUEST.value),
+        options,
+      );
+      for (let at = 0; at < changed.length; at += TOPICS_PER_CHANGE.value)
+        await this.#apply(context, changed.slice(at, at + TOPICS_PER_CHANGE.value), options);
     }
     if (readsConfigs) this.#configsReadMs = nowMs;
     const followed = new Map<string, FollowedTopic>();

@@ -9,7 +9,7 @@
 // only an equal topic id shows that the topics are related.
 //
 // Invariant: records count as common only with evidence. Without it, they are reported as divergent.
-import { forEachConcurrent, invariant, partitionKey } from '@moldau/primitives';
+import { forEachConcurrent, InternalLimit, invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import { MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
 import { batchLeaderEpoch, batchMaxTimestamp } from '@moldau/protocol/records';
@@ -18,7 +18,7 @@ import { finding, type Finding } from '../finding.ts';
 import type { FollowContext } from '../follow/follow-context.ts';
 import type { PartitionLeader, Site, TopicMetadata } from '../site/site.ts';
 
-const CONCURRENT_PARTITIONS = 32;
+const CONCURRENT_PARTITIONS = new InternalLimit('mirror.concurrent-partitions', 32, [1]);
 /** Each round of the epoch search lowers the epoch, and a real log needs few. */
 const MAX_EPOCH_ROUNDS = 100;
 /** The end of an empty common prefix. */
@@ -71,7 +71,7 @@ export async function findDivergence(
   /** The partitions of the target that are a prefix of the source's. */
   const common = new Set<string>();
   let isRelated = false;
-  await forEachConcurrent(targetLogs, CONCURRENT_PARTITIONS, async ([key, targetLog]) => {
+  await forEachConcurrent(targetLogs, CONCURRENT_PARTITIONS.value, async ([key, targetLog]) => {
     const { topic, partition, leaderEpoch } = targetLog.at;
     const lastBatch = await readLastBatch(targetLog, context);
     if (lastBatch !== undefined)

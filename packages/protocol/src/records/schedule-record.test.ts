@@ -21,7 +21,7 @@ test('a schedule decodes to what was encoded, and its due time is readable witho
   fc.assert(
     fc.property(schedules, (schedule) => {
       const { value, headers } = encodeSchedule(schedule);
-      assert.deepEqual(decodeSchedule(value, headers), { ...schedule });
+      assert.deepEqual(decodeSchedule(value, headers), { ok: true, schedule: { ...schedule } });
       const cursor = openBatch(buildBatch({ records: [{ value, headers, timestamp: 1000 }] }), 0);
       cursor.next();
       const { due } = schedule;
@@ -47,6 +47,6 @@ test('rejects a time that is not a plain decimal integer', () => {
     null,
   ]) {
     const header = { key: 'moldau.schedule.at', value: text === null ? null : Buffer.from(text) };
-    assert.match(decodeSchedule(new Uint8Array(), [header]) as string, /decimal integer/, String(text));
+    assert.partialDeepStrictEqual(decodeSchedule(new Uint8Array(), [header]), { code: 'INVALID_NUMBER' });
   }
 });

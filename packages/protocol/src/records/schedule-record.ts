@@ -59,11 +59,27 @@ export interface ScheduleRecord {
   readonly timestamp?: number | undefined;
 }
 
+/** Why a record is not a valid schedule. */
+interface InvalidSchedule {
+  readonly ok: false;
+  readonly code:
+    | 'UNKNOWN_HEADER'
+    | 'REPEATED_HEADER'
+    | 'INVALID_NUMBER'
+    | 'INVALID_DUE_TIME'
+    | 'UNEXPECTED_VALUE';
+  readonly message: string;
+}
+
+export type DecodedSchedule = { readonly ok: true; readonly schedule: ScheduleRecord } | InvalidSchedule;
+
 const encoder = new TextEncoder();
 const EMPTY = new Uint8Array(0);
 const AT = encoder.encode(`${SCHEDULE_HEADER_PREFIX}at`);
 const DELAY = encoder.encode(`${SCHEDULE_HEADER_PREFIX}delay`);
 const ERROR = encoder.encode(SCHEDULE_ERROR_HEADER);
+/** Takes the place of the due time while the headers of a failed schedule are read. */
+const HAS_FAILED = -1;
 /** The maximum value of each numeric header. */
 const NUMERIC_HEADERS: ReadonlyMap<string, number> = new Map([
   ['at', MAX_SCHEDULE_MS],
@@ -90,8 +106,7 @@ export function encodeSchedule(schedule: ScheduleRecord): { value: Uint8Array; h
   return { value: value ?? EMPTY, headers };
 }
 
-/** Returns the schedule, or a sentence that says why the record is invalid. */
-export function decodeSchedule(value: Uint8Array, all: readonly RecordHeader[]): ScheduleRecord | string {
+export function decodeSchedule(value: Uint8Array, all: readonly RecordHeader[]): DecodedSchedule {
   const headers: RecordHeader[] = [];
   const fields = new Map<string, Uint8Array | null>();
   const numbers = new Map<string, number>();
@@ -103,20 +118,32 @@ export function decodeSchedule(value: Uint8Array, all: readonly RecordHeader[]):
     const name = header.key.slice(SCHEDULE_HEADER_PREFIX.length);
     const max = NUMERIC_HEADERS.get(name);
     if (max === undefined && !OTHER_HEADERS.has(name))
-      return `The header ${header.key.slice(0, 100)} is unknown.`;
-    if (fields.has(name)) return `The header ${header.key} occurs more than once.`;
+      return invalid('UNKNOWN_HEADER', `The header ${header.key.slice(0, 100)} is unknown.`);
+    if (fields.has(name))
+      return invalid('REPEATED_HEADER', `The header ${header.key} occurs more than once.`);
     fields.set(name, header.value);
     if (max === undefined) continue;
     const number = parseDecimal(header.value ?? EMPTY, 0, header.value?.length ?? 0);
-    if (!(number <= max)) return `The header ${header.key} must be a decimal integer from 0 to ${max}.`;
+    if (Number.isNaN(number) || number > max)
+      return invalid(
+        'INVALID_NUMBER',
+        `The header ${header.key} must be a decimal integer from 0 to ${max}.`,
+      );
     numbers.set(name, number);
   }
-  const [atMs, delayMs] = [numbers.get('at'), numbers.get('delay')];
+  const atMs = numbers.get('at');
+  const delayMs = numbers.get('delay');
   if ((atMs === undefined) === (delayMs === undefined))
-    return `A schedule needs either the header ${SCHEDULE_HEADER_PREFIX}at or ${SCHEDULE_HEADER_PREFIX}delay.`;
+    return invalid(
+      'INVALID_DUE_TIME',
+      `A schedule needs either the header ${SCHEDULE_HEADER_PREFIX}at or ${SCHEDULE_HEADER_PREFIX}delay.`,
+    );
   if (fields.has('null.value') && value.length > 0)
-    return `A schedule with the header ${SCHEDULE_HEADER_PREFIX}null.value must have an empty value.`;
-  return {
+    return invalid(
+      'UNEXPECTED_VALUE',
+      `A schedule with the header ${SCHEDULE_HEADER_PREFIX}null.value must have an empty value.`,
+    );
+  const schedule = {
     due: atMs === undefined ? { delayMs: delayMs! } : { atMs },
     key: fields.get('key') ?? null,
     value: fields.has('null.value') ? null : value,
@@ -124,29 +151,32 @@ export function decodeSchedule(value: Uint8Array, all: readonly RecordHeader[]):
     partition: numbers.get('partition'),
     timestamp: numbers.get('timestamp'),
   };
+  return { ok: true, schedule };
 }
 
 /**
- * Returns when the cursor's record is due, in ms since the Unix epoch, or -1 if it is a failed schedule. A
- * record without a valid time is due when it was appended, so that the scheduler reports it as failed. This
- * runs for every record of a schedule topic at startup, so it reads the headers once and allocates nothing.
+ * Returns when the cursor's record is due, in ms since the Unix epoch, or undefined if it is a failed
+ * schedule. A record without a valid time is due when it was appended, so that the scheduler reports it as
+ * failed. This runs for every record of a schedule topic at startup, so it reads the headers once and
+ * allocates nothing.
  */
-export function readPendingDueMs(cursor: RecordCursor): number {
+export function readPendingDueMs(cursor: RecordCursor): number | undefined {
   const { timestamp } = cursor;
   const dueMs = cursor.foldHeaders(Number.NaN, (found, bytes, keyAt, keySize, valueAt, valueSize) => {
-    if (found === -1 || equalsAt(bytes, keyAt, keySize, ERROR)) return -1;
+    if (found === HAS_FAILED || equalsAt(bytes, keyAt, keySize, ERROR)) return HAS_FAILED;
     if (equalsAt(bytes, keyAt, keySize, AT)) return parseDecimal(bytes, valueAt, valueSize);
     return equalsAt(bytes, keyAt, keySize, DELAY)
       ? Math.max(0, timestamp) + parseDecimal(bytes, valueAt, valueSize)
       : found;
   });
+  if (dueMs === HAS_FAILED) return undefined;
   return Number.isNaN(dueMs) ? Math.max(0, timestamp) : Math.min(dueMs, MAX_SCHEDULE_MS);
 }
 
 /** Like `readPendingDueMs`, but also returns the time of a failed schedule. */
 export function readDueMs(cursor: RecordCursor): number {
   const dueMs = readPendingDueMs(cursor);
-  if (dueMs >= 0) return dueMs;
+  if (dueMs !== undefined) return dueMs;
   const at = cursor.findHeader(AT) ?? EMPTY;
   const failedMs = parseDecimal(at, 0, at.length);
   return failedMs <= MAX_SCHEDULE_MS ? failedMs : cursor.timestamp;
@@ -192,6 +222,10 @@ export function findScheduleConfigError(
   return wrong === undefined
     ? undefined
     : `The topic ${topic} stores schedules. Set its config ${wrong}=${SCHEDULE_TOPIC_CONFIGS[wrong]}.`;
+}
+
+function invalid(code: InvalidSchedule['code'], message: string): InvalidSchedule {
+  return { ok: false, code, message };
 }
 
 /** Returns NaN unless the bytes are 1 to 16 decimal digits. */

@@ -49,16 +49,19 @@ export async function describeQueues(kafka: Kafka, call: CallOptions): Promise<Q
     describeActivity(kafka.cluster, { includeGroups: true, includeAcquired: true }, call),
     countRecords(kafka, groups.map(defaultDeadLetterTopic), call),
   ]);
-  const reports =
-    activity.errors.length === 0 && activity.values.every(Boolean) ? activity.values : undefined;
-  const held = reports && summarize(reports as readonly DescribeActivityResponse[]);
+  // A count is known only if every broker has reported its part.
+  const reports = activity.values.filter((report) => report !== undefined);
+  const isReported = activity.errors.length === 0 && reports.length === activity.values.length;
+  const held = isReported ? summarize(reports) : undefined;
   const offsetsByGroup = new Map(Array.from(offsets, ({ item, value }) => [item, value]));
   const pending = new Map(scheduled.map(({ topic, checkpoint }) => [topic, checkpoint?.pending ?? null]));
+  // A topic without a schedule topic has no schedules.
+  const countScheduled = (topic: string): number | null => (pending.has(topic) ? pending.get(topic)! : 0);
   const toQueue = (description: GroupDescription): Queue => {
     const { group, members } = description;
     const partitions = offsetsByGroup.get(group);
     const topics = topicsOf(description, partitions ?? []);
-    const lag = sum(partitions?.map((each) => each.lag ?? null) ?? [null]);
+    const lag = partitions === undefined ? null : sum(partitions.map((each) => each.lag ?? null));
     const running = held === undefined ? null : (held.running.get(group) ?? 0);
     const deadLetterTopic = defaultDeadLetterTopic(group);
     return {
@@ -68,9 +71,7 @@ export async function describeQueues(kafka: Kafka, call: CallOptions): Promise<Q
       workers: members.length,
       waiting: lag === null ? null : Math.max(0, lag - (running ?? 0)),
       running,
-      scheduled: sum(
-        [...topics, retryTopic(group)].map((topic) => (pending.has(topic) ? pending.get(topic)! : 0)),
-      ),
+      scheduled: sum([...topics, retryTopic(group)].map(countScheduled)),
       dead: dead.get(deadLetterTopic) ?? null,
       oldestMs: lag === 0 ? null : (held?.oldestMs.get(group) ?? null),
       deadLetterTopic,
@@ -100,15 +101,20 @@ export function readsRetryTopic(
   );
 }
 
+/** Returns the running jobs of each group, and the age of its oldest job. */
 function summarize(reports: readonly DescribeActivityResponse[]) {
-  const [running, oldestMs] = [new Map<string, number>(), new Map<string, number>()];
+  const running = new Map<string, number>();
+  const oldestMs = new Map<string, number>();
+  // A negative age is unknown.
+  const addAge = (group: string, ageMs: number): void => {
+    if (ageMs >= (oldestMs.get(group) ?? 0)) oldestMs.set(group, ageMs);
+  };
   for (const { acquired, groups } of reports) {
     for (const { group, records, oldestMs: ageMs } of acquired) {
       running.set(group, (running.get(group) ?? 0) + records);
-      if (ageMs >= (oldestMs.get(group) ?? 0)) oldestMs.set(group, ageMs);
+      addAge(group, ageMs);
     }
-    for (const { name, topics } of groups)
-      for (const { lagMs } of topics) if (lagMs >= (oldestMs.get(name) ?? 0)) oldestMs.set(name, lagMs);
+    for (const { name, topics } of groups) for (const { lagMs } of topics) addAge(name, lagMs);
   }
   return { running, oldestMs };
 }
@@ -139,6 +145,12 @@ async function countRecords(
   return counts;
 }
 
+/** The sum is unknown if one of the counts is. */
 function sum(counts: readonly (number | null)[]): number | null {
-  return counts.includes(null) ? null : (counts as number[]).reduce((total, count) => total + count, 0);
+  let total = 0;
+  for (const count of counts) {
+    if (count === null) return null;
+    total += count;
+  }
+  return total;
 }

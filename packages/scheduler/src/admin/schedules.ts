@@ -5,13 +5,12 @@
 // checks its write as a delivery does (see delivery/deliver.ts).
 
 import { type Kafka, KafkaError, type State } from '@moldau/client';
-import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
+import { invariant } from '@moldau/primitives';
+import type { RecordCursor } from '@moldau/protocol/records';
 import {
-  decodeSchedule,
   encodeSchedule,
   SCHEDULE_ERROR_HEADER,
   SCHEDULER_GROUP,
-  type ScheduleRecord,
   scheduleTargetOf,
   scheduleTopicOf,
 } from '@moldau/protocol/records/schedule';
@@ -22,12 +21,13 @@ import { ScheduleLog, type ScheduleVisitor } from '../log/schedule-log.ts';
 import type { Schedule } from '../log/schedule-store.ts';
 import {
   copySchedule,
+  decodeStored,
   END_OF_TIME,
   type Floor,
-  headersOf,
   NO_FLOOR,
   ScheduleWindow,
   viewSchedule,
+  viewStub,
 } from '../log/schedule-window.ts';
 
 const MAX_LIST_BYTES = 8 * 1024 * 1024;
@@ -35,6 +35,7 @@ const MAX_ERROR_BYTES = 1000;
 const ERROR_HEADER = Buffer.from(SCHEDULE_ERROR_HEADER);
 /** A schedule that no scheduler has read in this time is reported as a problem. */
 const MAX_UNREAD_MS = 60_000;
+const NO_SCHEDULER = 'No scheduler has read the latest schedules. Start one, or see its log.';
 const FETCH_WAIT_MS = 500;
 /** How many empty fetches a call waits for an earlier transaction to end. */
 const MAX_BLOCKED_FETCHES = 20;
@@ -95,24 +96,13 @@ export async function describeScheduledTopics(kafka: Kafka, call: CallOptions): 
     );
   };
   const ends = await offsetsAt('latest');
-  const recent = await offsetsAt({ time: Math.floor(kafka.cluster.clock.now()) - MAX_UNREAD_MS });
+  const firstRecent = await offsetsAt({ time: Math.floor(kafka.cluster.clock.now()) - MAX_UNREAD_MS });
   return reports.map(({ topic, checkpoint }) => {
     const name = scheduleTopicOf(topic);
-    const dueMs = checkpoint?.floor.point.dueMs ?? END_OF_TIME.dueMs;
-    const isBehind =
-      (checkpoint?.floor.endOffset ?? Infinity) < Math.min(recent.get(name) ?? Infinity, ends.get(name) ?? 0);
-    const reason =
-      checkpoint?.problem ??
-      (isBehind ? 'No scheduler has read the latest schedules. Start one, or see its log.' : null);
-    return {
-      topic,
-      pending: checkpoint?.pending ?? null,
-      isExact: checkpoint?.isExact ?? true,
-      failed: checkpoint?.failed ?? null,
-      nextDueMs: dueMs === END_OF_TIME.dueMs ? null : dueMs,
-      state: reason === null ? (checkpoint === undefined ? 'starting' : 'running') : 'stalled',
-      reason,
-    };
+    const end = ends.get(name);
+    // A scheduler should have read every record before this offset.
+    const oldEnd = end === undefined ? 0 : Math.min(firstRecent.get(name) ?? end, end);
+    return toScheduledTopic(topic, checkpoint, oldEnd);
   });
 }
 
@@ -160,10 +150,9 @@ export async function listSchedules(
     const window: ScheduleWindow = new ScheduleWindow(floor, () => MAX_LIST_BYTES);
     await readToEnd(log, options, (record) => {
       if (failed.size > 0) failed.delete(toText(record.key!));
-      if (window.apply(record) !== 'failed' || failed.size >= limit) return;
-      const schedule = copySchedule(viewSchedule(record, record.sizeInBytes > MAX_LIST_BYTES / limit));
-      const error = record.findHeader(ERROR_HEADER)?.subarray(0, MAX_ERROR_BYTES);
-      failed.set(toText(record.key!), toListed(schedule, Buffer.from(error ?? []).toString()));
+      const kind = window.apply(record);
+      if (kind === 'failed' && failed.size < limit)
+        failed.set(toText(record.key!), toFailed(record, MAX_LIST_BYTES / limit));
     });
     if (window.size > 0 || window.isComplete)
       return [...failed.values(), ...window.findDue(Infinity, limit).map((each) => toListed(each, null))];
@@ -208,18 +197,19 @@ export async function deliverNow(
   if (!(await hasSchedules(kafka, target, options))) return false;
   const topic = scheduleTopicOf(target);
   const wanted = Buffer.from(id);
+  /** The latest version that has been read. */
   let current: Schedule | undefined;
   const visit: ScheduleVisitor = (record) => {
     if (wanted.equals(record.key!))
-      current = record.hasValue ? copySchedule(viewSchedule(record, false)) : undefined;
+      current = record.hasValue ? copySchedule(viewSchedule(record)) : undefined;
   };
   const log = await ScheduleLog.open(kafka, topic, options.signal);
   await readToEnd(log, options, visit);
   const found = current;
   if (found === undefined) return false;
-  const schedule = decode(found);
-  if (typeof schedule === 'string') throw new KafkaError('INVALID_RECORD', { message: schedule, topic });
-  const { value, headers } = encodeSchedule({ ...schedule, due: { delayMs: 0 } });
+  const decoded = decodeStored(found);
+  if (!decoded.ok) throw new KafkaError('INVALID_RECORD', { message: decoded.message, topic });
+  const { value, headers } = encodeSchedule({ ...decoded.schedule, due: { delayMs: 0 } });
   await using producer = kafka.producer({
     transactionalId: `${SCHEDULER_GROUP}-admin.${target}`,
     autoCreateTopics: false,
@@ -234,15 +224,15 @@ export async function deliverNow(
     await producer.transaction(
       async (tx) => {
         const { offset } = await tx.send(topic, { key: id, value, headers: toPairs(headers) });
-        for (let blocked = 0; log.position < offset && blocked < MAX_BLOCKED_FETCHES;)
-          if ((await log.read(visit, FETCH_WAIT_MS)) === 0) blocked++;
-        if (log.position !== offset) throw new KafkaError('TIMED_OUT', { message: log.describeBlock() });
+        await readToClaim(log, offset, visit);
+        invariant(log.position === offset, 'a schedule is rewritten before the log is read up to its copy');
         if (current !== found) throw changed;
       },
       { retries: 0, signal: options.signal },
     );
     return true;
   } catch (error) {
+    // The schedule was delivered or canceled meanwhile.
     if (error === changed && current === undefined) return false;
     throw error;
   }
@@ -261,24 +251,65 @@ async function hasSchedules({ cluster }: Kafka, target: string, call: CallOption
 
 /** Reads up to the end that the log had at the start. */
 async function readToEnd(log: ScheduleLog, { pace }: ScanOptions, visit: ScheduleVisitor): Promise<void> {
-  let endOffset: number | undefined;
-  for (let blocked = 0; endOffset === undefined || log.position < endOffset;) {
-    if (blocked === MAX_BLOCKED_FETCHES) throw new KafkaError('TIMED_OUT', { message: log.describeBlock() });
-    const bytes = await log.read(visit, endOffset === undefined ? 0 : FETCH_WAIT_MS);
-    endOffset ??= log.highWatermark!;
-    blocked = log.isBlocked && bytes === 0 ? blocked + 1 : 0;
+  const first = await log.read(visit, 0);
+  const endOffset = log.highWatermark!;
+  await pace?.(first);
+  let blockedFetches = 0;
+  while (log.position < endOffset) {
+    if (blockedFetches === MAX_BLOCKED_FETCHES)
+      throw new KafkaError('TIMED_OUT', { message: log.describeBlock() });
+    const bytes = await log.read(visit, FETCH_WAIT_MS);
+    blockedFetches = log.isBlocked && bytes === 0 ? blockedFetches + 1 : 0;
     await pace?.(bytes);
   }
 }
 
-function decode(schedule: Schedule): ScheduleRecord | string {
-  if (schedule.headerCount > MAX_RECORD_HEADERS) return 'The schedule has too many headers.';
-  return decodeSchedule(schedule.value, headersOf(schedule));
+/** Reads every record before the first one of the caller's open transaction. */
+async function readToClaim(log: ScheduleLog, claimOffset: number, visit: ScheduleVisitor): Promise<void> {
+  let emptyFetches = 0;
+  while (log.position < claimOffset && emptyFetches < MAX_BLOCKED_FETCHES) {
+    const bytes = await log.read(visit, FETCH_WAIT_MS);
+    if (bytes === 0) emptyFetches++;
+  }
+  if (log.position !== claimOffset) throw new KafkaError('TIMED_OUT', { message: log.describeBlock() });
+}
+
+function toScheduledTopic(topic: string, checkpoint: Checkpoint | undefined, oldEnd: number): ScheduledTopic {
+  if (checkpoint === undefined)
+    return {
+      topic,
+      pending: null,
+      isExact: true,
+      failed: null,
+      nextDueMs: null,
+      state: 'starting',
+      reason: null,
+    };
+  const { floor, pending, isExact, failed, problem } = checkpoint;
+  const isUnread = floor.endOffset < oldEnd;
+  const reason = problem ?? (isUnread ? NO_SCHEDULER : null);
+  const nextDueMs = floor.point.dueMs === END_OF_TIME.dueMs ? null : floor.point.dueMs;
+  return {
+    topic,
+    pending,
+    isExact,
+    failed,
+    nextDueMs,
+    state: reason === null ? 'running' : 'stalled',
+    reason,
+  };
+}
+
+/** A record of more than `maxBytes` is truncated. */
+function toFailed(record: RecordCursor, maxBytes: number): ListedSchedule {
+  const view = record.sizeInBytes > maxBytes ? viewStub(record) : viewSchedule(record);
+  const error = record.findHeader(ERROR_HEADER)?.subarray(0, MAX_ERROR_BYTES);
+  return toListed(copySchedule(view), Buffer.from(error ?? []).toString());
 }
 
 function toListed(schedule: Schedule, error: string | null): ListedSchedule {
-  const decoded = decode(schedule);
-  const { key, value } = typeof decoded === 'string' ? { key: null, value: schedule.value } : decoded;
+  const decoded = decodeStored(schedule);
+  const { key, value } = decoded.ok ? decoded.schedule : { key: null, value: schedule.value };
   return {
     id: Buffer.from(schedule.id).toString(),
     dueMs: schedule.dueMs,

@@ -17,16 +17,16 @@
 
 import { KafkaError, type StoredRecord, type Transaction, type TransactionalProducer } from '@moldau/client';
 import { partitionForKey } from '@moldau/client/service';
+import { invariant } from '@moldau/primitives';
 import { MAX_RECORD_HEADERS, type RecordHeader } from '@moldau/protocol/records';
 import {
-  decodeSchedule,
   SCHEDULE_ERROR_HEADER,
   SCHEDULE_HEADER_PREFIX,
   scheduleTopicOf,
 } from '@moldau/protocol/records/schedule';
-import { StalePositionError } from '../log/schedule-log.ts';
+import { ReloadError } from '../log/reload-error.ts';
 import type { Schedule } from '../log/schedule-store.ts';
-import { headersOf } from '../log/schedule-window.ts';
+import { decodeStored, headersOf } from '../log/schedule-window.ts';
 import type { TargetState } from './target-monitor.ts';
 
 /** A producer must accept the largest record that a schedule topic does. It allocates on demand. */
@@ -61,42 +61,66 @@ export type DeliveryOutcome =
   | { readonly kind: 'split' }
   /** The broker's clock is behind the scheduler's. */
   | { readonly kind: 'early'; readonly byMs: number }
-  /** One of the records can never be delivered as it is. The target has accepted the `valid` ones. */
-  | { readonly kind: 'rejected'; readonly reason: string; readonly valid: readonly Schedule[] };
+  /** One of the records can never be delivered as it is. The target had no error for the `accepted` ones. */
+  | { readonly kind: 'rejected'; readonly cause: Rejection; readonly accepted: readonly Schedule[] };
+
+/** Why a schedule cannot be delivered. */
+export interface Rejection {
+  readonly code: string;
+  readonly message: string;
+}
+
+interface TargetRecord {
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers: ReturnType<typeof toPairs>;
+  readonly partition?: number;
+  readonly timestamp?: number;
+}
+
+type RecordResult =
+  | { readonly ok: true; readonly record: TargetRecord }
+  | ({ readonly ok: false } & Rejection);
 
 /**
  * @param batch schedules with distinct ids, in the order of delivery
- * @throws KafkaError, in which case the transaction may have committed, or StalePositionError
+ * @throws KafkaError, in which case the transaction may have committed, or ReloadError
  */
-export function deliver(
+export async function deliver(
   context: DeliveryContext,
   batch: readonly Schedule[],
   target: TargetState,
 ): Promise<DeliveryOutcome> {
-  const records = batch.map((schedule) => toRecord(schedule, target));
-  const reason = records.find((record) => typeof record === 'string');
-  if (reason !== undefined) return Promise.resolve({ kind: 'rejected', reason, valid: [] });
+  invariant(!batch.some(({ isStub }) => isStub), 'a stub is delivered instead of its record');
+  const records: TargetRecord[] = [];
+  for (const schedule of batch) {
+    const result = toRecord(schedule, target);
+    if (!result.ok) return { kind: 'rejected', cause: result, accepted: [] };
+    records.push(result.record);
+  }
   const topic = scheduleTopicOf(context.target);
-  return transact(context, async (tx) => {
+  return await transact(context, async (tx) => {
     const claims = await Promise.all(batch.map(({ id }) => tx.send(topic, { key: id, value: null })));
     await checkClaims(context, batch, claims);
     // The claim has the broker's time, which is also the default timestamp of the records.
     const { timestamp } = claims[0]!;
     const byMs = batch.at(-1)!.dueMs - timestamp;
     if (byMs > 0) throw new Abort({ kind: 'early', byMs });
+    invariant(
+      batch.every(({ dueMs }) => dueMs <= timestamp),
+      'a record is delivered before it is due',
+    );
     const results = await Promise.allSettled(
-      records.map((record) =>
-        tx.send(context.target, { timestamp, ...(record as Exclude<typeof record, string>) }),
-      ),
+      records.map((record) => tx.send(context.target, { timestamp, ...record })),
     );
-    const errors = results.flatMap((result) =>
-      result.status === 'rejected' ? [result.reason as Error] : [],
+    const errors = results.flatMap((result): unknown[] =>
+      result.status === 'rejected' ? [result.reason] : [],
     );
-    const rejection = errors.find((error) => error instanceof KafkaError && RECORD_ERRORS.has(error.code));
     if (errors.length === 0) return;
-    if (rejection === undefined) throw errors[0]!;
-    const valid = batch.filter((_, index) => results[index]!.status === 'fulfilled');
-    throw new Abort({ kind: 'rejected', reason: rejection.message, valid });
+    const cause = errors.find(isRecordError);
+    if (cause === undefined) throw errors[0];
+    const accepted = batch.filter((_, index) => results[index]!.status === 'fulfilled');
+    throw new Abort({ kind: 'rejected', cause, accepted });
   });
 }
 
@@ -109,26 +133,29 @@ export function deliver(
 export function markAsFailed(
   context: DeliveryContext,
   schedule: Schedule,
-  reason: string,
+  { message }: Rejection,
 ): Promise<DeliveryOutcome> {
+  invariant(!schedule.isStub, 'a stub would replace its schedule');
   // A delay would count from the time of the copy.
   const toTime = (header: RecordHeader): RecordHeader =>
     header.key === `${SCHEDULE_HEADER_PREFIX}delay`
       ? { key: `${SCHEDULE_HEADER_PREFIX}at`, value: Buffer.from(String(schedule.dueMs)) }
       : header;
   const kept = schedule.headerCount < MAX_RECORD_HEADERS ? toPairs(headersOf(schedule).map(toTime)) : [];
-  const headers = [...kept, [SCHEDULE_ERROR_HEADER, reason.slice(0, MAX_ERROR_LENGTH)] as const];
+  const headers = [...kept, [SCHEDULE_ERROR_HEADER, message.slice(0, MAX_ERROR_LENGTH)] as const];
   const record = { key: schedule.id, value: schedule.value, headers };
-  return transact(context, async (tx) =>
-    checkClaims(context, [schedule], [await tx.send(scheduleTopicOf(context.target), record)]),
-  );
+  return transact(context, async (tx) => {
+    const claim = await tx.send(scheduleTopicOf(context.target), record);
+    await checkClaims(context, [schedule], [claim]);
+  });
 }
 
 /** Returns false if the schedule must go to an unavailable partition. Requires that there is one. */
 export function isDeliverable(schedule: Schedule, target: TargetState): boolean {
-  const record = toRecord(schedule, target);
-  if (typeof record === 'string') return true;
-  const partition = record.partition ?? partitionForKey(record.key!, target.partitions);
+  const result = toRecord(schedule, target);
+  // An invalid schedule is marked as failed, which needs no partition of the target.
+  if (!result.ok) return true;
+  const { key, partition = partitionForKey(key!, target.partitions) } = result.record;
   return !target.unavailable.has(partition);
 }
 
@@ -159,35 +186,50 @@ async function transact(
   }
 }
 
+/** Step 2. It aborts the transaction unless each claim directly follows the version in `batch`. */
 async function checkClaims(
   context: DeliveryContext,
   batch: readonly Schedule[],
   claims: readonly StoredRecord[],
 ): Promise<void> {
   const { offset: first, topic } = claims[0]!;
-  if (first < 0 || claims.some(({ offset }, index) => offset !== first + index))
-    throw new Abort({ kind: 'split' });
+  // A broker can acknowledge a repeated batch without its offsets.
+  const isContiguous = first >= 0 && claims.every(({ offset }, index) => offset === first + index);
+  if (!isContiguous) throw new Abort({ kind: 'split' });
   // The claim is the first record of an open transaction, so the reader stops exactly there.
   if ((await context.reach(first)) !== first)
-    throw new StalePositionError(`The reader of ${topic} is beyond the open transaction at offset ${first}.`);
+    throw new ReloadError(
+      'OFFSET_REMOVED',
+      `The reader of ${topic} is beyond the open transaction at offset ${first}.`,
+    );
   if (!batch.every((schedule) => context.isPending(schedule))) throw new Abort({ kind: 'conflict' });
 }
 
-/** Returns the record for the target, or a sentence that says why there is none. */
-function toRecord(schedule: Schedule, { partitions, unavailable }: TargetState) {
-  if (schedule.headerCount >= MAX_RECORD_HEADERS) return 'The schedule has too many headers.';
-  const decoded = decodeSchedule(schedule.value, headersOf(schedule));
-  if (typeof decoded === 'string') return decoded;
-  const { key, value, headers, timestamp } = decoded;
-  let { partition } = decoded;
-  if (partition === undefined && key === null && unavailable.size > 0)
-    for (partition = partitions - 1; partition > 0 && unavailable.has(partition);) partition--;
-  if (partition !== undefined && partition >= partitions) return `The topic has no partition ${partition}.`;
-  return {
+function isRecordError(error: unknown): error is KafkaError {
+  return error instanceof KafkaError && RECORD_ERRORS.has(error.code);
+}
+
+function toRecord(schedule: Schedule, target: TargetState): RecordResult {
+  const decoded = decodeStored(schedule);
+  if (!decoded.ok) return decoded;
+  const { key, value, headers, timestamp } = decoded.schedule;
+  const partition = decoded.schedule.partition ?? (key === null ? choosePartition(target) : undefined);
+  if (partition !== undefined && partition >= target.partitions)
+    return { ok: false, code: 'UNKNOWN_PARTITION', message: `The topic has no partition ${partition}.` };
+  const record = {
     key,
     value,
     headers: toPairs(headers),
     ...(partition !== undefined && { partition }),
     ...(timestamp !== undefined && { timestamp }),
   };
+  return { ok: true, record };
+}
+
+/** Chooses a partition for a record without a key. Returns undefined if the producer may choose any. */
+function choosePartition({ partitions, unavailable }: TargetState): number | undefined {
+  if (unavailable.size === 0) return undefined;
+  let partition = partitions - 1;
+  while (partition > 0 && unavailable.has(partition)) partition--;
+  return partition;
 }

@@ -9,11 +9,13 @@
 // - A refill never reads beyond the position of `follow`, so both windows describe the same records.
 
 import type { Kafka } from '@moldau/client';
+import { invariant } from '@moldau/primitives';
 import type { Checkpoint } from '../log/checkpoint.ts';
+import { ReloadError } from '../log/reload-error.ts';
 import { ScheduleCounter } from '../log/schedule-counter.ts';
-import { ScheduleLog, StalePositionError } from '../log/schedule-log.ts';
+import { ScheduleLog, type ScheduleVisitor } from '../log/schedule-log.ts';
 import { type DuePoint, hashId, isBefore, type Schedule } from '../log/schedule-store.ts';
-import { copySchedule, type Floor, NO_FLOOR, ScheduleWindow, viewSchedule } from '../log/schedule-window.ts';
+import { copySchedule, type Floor, ScheduleWindow, viewSchedule } from '../log/schedule-window.ts';
 
 /** How long a fetch waits for new records. */
 const FOLLOW_WAIT_MS = 30_000;
@@ -21,8 +23,15 @@ const FOLLOW_WAIT_MS = 30_000;
 const BLOCKED_MS = 10_000;
 /** A broker can need time to load old records from object storage. */
 const SCAN_WAIT_MS = 500;
-/** A refill starts this long before the horizon, plus four times the duration of the previous pass. */
+/** A refill starts this long before the horizon, plus a multiple of the duration of the previous pass. */
 const REFILL_LEAD_MS = 60_000;
+const REFILL_LEAD_PASSES = 4;
+
+type Loading =
+  | { readonly state: 'opened' }
+  /** `endOffset` is the high watermark in the first response. */
+  | { readonly state: 'loading'; readonly endOffset: number }
+  | { readonly state: 'loaded' };
 
 export class ScheduleReader {
   readonly window: ScheduleWindow;
@@ -31,13 +40,14 @@ export class ScheduleReader {
   readonly #maxBytes: () => number;
   readonly #counter = new ScheduleCounter();
   readonly #startedAtMs: number;
-  #loadedAtOffset: number | undefined;
+  #loading: Loading = { state: 'opened' };
+  /** Since when an open transaction has stopped the reader, by the monotonic clock. */
   #blockedAtMs: number | undefined;
-  #isLoaded = false;
+  /** How long the latest pass over the log took. */
   #passMs = 0;
   #refill: ScheduleWindow | undefined;
   /** The first schedule that `setAside` has dropped. */
-  #setAside: DuePoint | undefined;
+  #firstSetAside: DuePoint | undefined;
 
   /** @param maxBytes returns the memory limit of the two windows together */
   constructor(kafka: Kafka, log: ScheduleLog, floor: Floor, maxBytes: () => number) {
@@ -59,12 +69,13 @@ export class ScheduleReader {
 
   /** Describes the transaction that has blocked the reader for BLOCKED_MS, if there is one. */
   get problem(): string | undefined {
-    const blockedMs = this.#kafka.cluster.clock.monotonic() - (this.#blockedAtMs ?? Infinity);
+    if (this.#blockedAtMs === undefined) return undefined;
+    const blockedMs = this.#kafka.cluster.clock.monotonic() - this.#blockedAtMs;
     return blockedMs >= BLOCKED_MS ? this.#log.describeBlock() : undefined;
   }
 
   get isLoaded(): boolean {
-    return this.#isLoaded;
+    return this.#loading.state === 'loaded';
   }
 
   get bytes(): number {
@@ -78,23 +89,24 @@ export class ScheduleReader {
 
   get #firstPoint(): DuePoint {
     const point = this.window.first ?? this.window.horizon;
-    return this.#setAside === undefined || isBefore(point.dueMs, point.offset, this.#setAside)
+    return this.#firstSetAside === undefined || isBefore(point.dueMs, point.offset, this.#firstSetAside)
       ? point
-      : this.#setAside;
+      : this.#firstSetAside;
   }
 
   /** Drops a pending schedule from memory. It stays above the floor, so the next reader finds it again. */
   setAside(schedule: Schedule): void {
     const { dueMs, offset } = schedule;
-    if (this.#setAside === undefined || isBefore(dueMs, offset, this.#setAside))
-      this.#setAside = { dueMs, offset };
+    if (this.#firstSetAside === undefined || isBefore(dueMs, offset, this.#firstSetAside))
+      this.#firstSetAside = { dueMs, offset };
     this.window.remove(schedule);
   }
 
   /** Describes what has been read. Requires `isLoaded`. */
   describe(): Omit<Checkpoint, 'problem'> {
+    invariant(this.isLoaded, 'a reader describes a log that it has not loaded');
     const { size } = this.window;
-    const isComplete = this.window.isComplete && this.#setAside === undefined;
+    const isComplete = this.window.isComplete && this.#firstSetAside === undefined;
     const { dueMs, offset } = this.#firstPoint;
     return {
       topicId: this.#log.topicId,
@@ -108,25 +120,34 @@ export class ScheduleReader {
   /**
    * Reads the next records.
    *
-   * @throws KafkaError, StalePositionError or WrongFloorError
+   * @throws KafkaError or ReloadError
    */
   async follow(): Promise<void> {
     const log = this.#log;
     const { position } = log;
-    const followMs = log.isBlocked ? BLOCKED_MS / 2 : FOLLOW_WAIT_MS;
-    const waitMs = this.#isLoaded ? followMs : this.#loadedAtOffset === undefined ? 0 : SCAN_WAIT_MS;
     await log.read((record) => {
       const hash = record.readKey(hashId);
       this.#counter.apply(record, hash, this.window.apply(record, hash));
-    }, waitMs);
+    }, this.#followWaitMs);
     if (!log.isBlocked || log.position > position) this.#blockedAtMs = undefined;
     if (log.isBlocked) this.#blockedAtMs ??= this.#kafka.cluster.clock.monotonic();
-    this.#loadedAtOffset ??= log.highWatermark!;
-    if (this.#isLoaded || log.position < this.#loadedAtOffset) return;
+    if (this.#loading.state === 'opened') this.#loading = { state: 'loading', endOffset: log.highWatermark! };
+    if (this.#loading.state === 'loading' && log.position >= this.#loading.endOffset) this.#finishLoading();
+  }
+
+  get #followWaitMs(): number {
+    if (this.#loading.state === 'opened') return 0;
+    if (this.#loading.state === 'loading') return SCAN_WAIT_MS;
+    // The end of each fetch lets the task notice that the block has lasted.
+    return this.#log.isBlocked ? BLOCKED_MS / 2 : FOLLOW_WAIT_MS;
+  }
+
+  #finishLoading(): void {
     const { floor } = this.window;
-    if (floor !== NO_FLOOR && (floor.endOffset > log.position || this.#counter.hasExcluded))
-      throw new WrongFloorError(`The checkpoint of ${log.topic} does not match the topic.`);
-    this.#isLoaded = true;
+    const isFloorWrong = floor.endOffset > this.position || this.#counter.hasExcluded;
+    if (isFloorWrong)
+      throw new ReloadError('WRONG_FLOOR', `The checkpoint of ${this.#log.topic} does not match the topic.`);
+    this.#loading = { state: 'loaded' };
     this.#passMs = this.#kafka.cluster.clock.monotonic() - this.#startedAtMs;
   }
 
@@ -143,34 +164,32 @@ export class ScheduleReader {
   /**
    * Reads the record of a stub.
    *
-   * @throws KafkaError or StalePositionError
+   * @throws KafkaError or ReloadError
    */
-  async load({ offset }: Schedule, signal: AbortSignal): Promise<Schedule> {
+  async readWhole({ offset }: Schedule, signal: AbortSignal): Promise<Schedule> {
     const log = await this.#openAgain(signal);
     let found: Schedule | undefined;
-    for (log.position = offset; log.position <= offset;)
-      await log.read(
-        (record) => void (found = copySchedule(viewSchedule(record, false))),
-        SCAN_WAIT_MS,
-        () => offset + 1,
-      );
+    const visit: ScheduleVisitor = (record) => {
+      found = copySchedule(viewSchedule(record));
+    };
+    log.position = offset;
+    while (log.position <= offset) await log.read(visit, SCAN_WAIT_MS, () => offset + 1);
     if (found !== undefined) return found;
-    throw new StalePositionError(`Compaction has removed the offset ${offset} of ${log.topic}.`);
+    throw new ReloadError('OFFSET_REMOVED', `Compaction has removed the offset ${offset} of ${log.topic}.`);
   }
 
-  /** Returns the time from which `refill` is needed, in ms since the Unix epoch, or Infinity. */
-  get refillAtMs(): number {
+  /** Returns the time from which `refill` is needed, in ms since the Unix epoch, or undefined if it is not. */
+  get refillAtMs(): number | undefined {
     const { isComplete, bytes, size, horizon } = this.window;
     const hasSpace = size === 0 || bytes <= this.#maxBytes() / 2;
-    return isComplete || !this.#isLoaded || !hasSpace
-      ? Infinity
-      : horizon.dueMs - REFILL_LEAD_MS - 4 * this.#passMs;
+    if (isComplete || !this.isLoaded || !hasSpace) return undefined;
+    return horizon.dueMs - REFILL_LEAD_MS - REFILL_LEAD_PASSES * this.#passMs;
   }
 
   /**
    * Moves the horizon up.
    *
-   * @throws KafkaError or StalePositionError
+   * @throws KafkaError or ReloadError
    */
   async refill(signal: AbortSignal): Promise<void> {
     const { clock } = this.#kafka.cluster;
@@ -178,18 +197,26 @@ export class ScheduleReader {
     const { horizon } = this.window;
     // The first window drains meanwhile, which leaves more space to the second.
     const maxBytes = (): number => Math.max(this.#maxBytes() / 2, this.#maxBytes() - this.window.bytes);
-    const next = (this.#refill = new ScheduleWindow({ point: horizon, endOffset: Infinity }, maxBytes));
+    const next = new ScheduleWindow({ point: horizon, endOffset: Infinity }, maxBytes);
+    const visit: ScheduleVisitor = (record) => {
+      next.apply(record);
+    };
+    this.#refill = next;
     try {
       const log = await this.#openAgain(signal);
-      while (log.position < this.position && this.window.horizon === horizon)
-        await log.read(
-          (record) => void next.apply(record),
-          SCAN_WAIT_MS,
-          () => this.position,
+      if (log.position > this.position)
+        throw new ReloadError(
+          'OFFSET_REMOVED',
+          `The topic ${log.topic} no longer has the offset ${this.position}.`,
         );
+      // If the horizon moves down meanwhile, `next` no longer adjoins the window.
+      while (log.position < this.position && this.window.horizon === horizon)
+        await log.read(visit, SCAN_WAIT_MS, () => this.position);
+      invariant(log.position <= this.position, 'a refill has read beyond the position of the reader');
       this.window.extend(next);
       this.#passMs = clock.monotonic() - startedAtMs;
     } finally {
+      next.clear();
       this.#refill = undefined;
     }
   }
@@ -197,9 +224,6 @@ export class ScheduleReader {
   async #openAgain(signal: AbortSignal): Promise<ScheduleLog> {
     const log = await ScheduleLog.open(this.#kafka, this.#log.topic, signal);
     if (log.topicId === this.#log.topicId) return log;
-    throw new StalePositionError(`The topic ${log.topic} was deleted.`);
+    throw new ReloadError('TOPIC_DELETED', `The topic ${log.topic} was deleted.`);
   }
 }
-
-/** The floor of the checkpoint excludes a pending schedule. The caller must read the topic without it. */
-export class WrongFloorError extends StalePositionError {}

@@ -8,33 +8,21 @@
 //
 // Each loop retries its own errors with a backoff. If the topic must be read again, a new session starts.
 //
-// Invariants:
-// - The task never ends by itself. While it cannot work, its status is `stalled`.
-// - A record that the target rejects is marked as failed, and does not delay the records after it.
-// - An unavailable partition delays the other partitions for a bounded time.
-// - No timer is longer than MAX_SLEEP_MS, so a jump of the wall clock is noticed in that time.
+// Invariant: the task never ends by itself. While it cannot work, its status is `stalled`.
 
-import type { Kafka, Logger, Status } from '@moldau/client';
+import { isDeepStrictEqual } from 'node:util';
+import type { Status } from '@moldau/client';
 import { mostSevereStatus, SupervisedLoop } from '@moldau/client/service';
-import { type Mutex, sleep } from '@moldau/primitives';
+import { invariant, MoldauError, sleep } from '@moldau/primitives';
 import { findScheduleConfigError, scheduleTopicOf } from '@moldau/protocol/records/schedule';
-import type { Clock } from '@moldau/runtime';
 import { type Checkpoint, readCheckpoints, writeCheckpoint } from '../log/checkpoint.ts';
-import { ScheduleLog, StalePositionError } from '../log/schedule-log.ts';
-import { END_OF_TIME, type Floor, NO_FLOOR } from '../log/schedule-window.ts';
-import type { Schedule } from '../log/schedule-store.ts';
-import { deliver, type DeliveryContext, isDeliverable, markAsFailed, START_TIMEOUT_MS } from './deliver.ts';
-import { DeliveryProducer } from './delivery-producer.ts';
-import { ScheduleReader, WrongFloorError } from './schedule-reader.ts';
-import { TargetMonitor, type TargetState } from './target-monitor.ts';
+import { ReloadError } from '../log/reload-error.ts';
+import { ScheduleLog } from '../log/schedule-log.ts';
+import { type Floor, NO_FLOOR } from '../log/schedule-window.ts';
+import { Dispatcher, type DispatcherContext, type Session } from './dispatcher.ts';
+import { ScheduleReader } from './schedule-reader.ts';
+import { Watchers } from './watchers.ts';
 
-const MAX_SLEEP_MS = 5000;
-const MAX_BATCH_RECORDS = 2000;
-const MAX_BATCH_BYTES = 2 * 1024 * 1024;
-/** A delivery creates several objects for each header, although a header can have only two bytes. */
-const MAX_BATCH_HEADERS = 8192;
-/** How long a delivery waits for an earlier transaction on the schedule topic before it starts over. */
-const CLAIM_TIMEOUT_MS = 20_000;
 const RETRY_BACKOFF = { initial: 50, max: 5000 };
 const CHECKPOINT_INTERVAL_MS = 1000;
 /** An unchanged checkpoint is written this often, because committed offsets expire. */
@@ -42,21 +30,11 @@ const CHECKPOINT_RENEWAL_MS = 3_600_000;
 /** A problem is logged after this many consecutive failures. A failover causes fewer. */
 const LOGGED_FAILURES = 5;
 
-export interface TaskContext {
-  readonly kafka: Kafka;
-  /** The clock by which schedules are due. */
-  readonly clock: Clock;
-  readonly logger: Logger;
-  /** Held while a schedule is in memory that is too large for the window. */
-  readonly largeDeliveries: Mutex;
-  /** Resolves when the client's metadata is recent, or has been awaited for long enough. */
-  refreshMetadata(): Promise<void>;
+export interface TaskContext extends DispatcherContext {
   /** Returns the task's current memory limit, in bytes. */
   maxBytes(): number;
   /** Called with the estimated memory of the schedules that the task holds, in bytes. */
   onUsage(bytes: number): void;
-  /** Called for each delivered record, with the time in ms since it was due. */
-  onDelivered(latenessMs: number): void;
 }
 
 export type TaskStatus = Status & {
@@ -67,46 +45,42 @@ export type TaskStatus = Status & {
   readonly overdueMs: number;
 };
 
-interface Session {
-  readonly reader: ScheduleReader;
-  readonly signal: AbortSignal;
-  /** The partitions whose schedules are set aside, each with the target's partition count at that time. */
-  readonly awaited: Map<number, number>;
-}
-
 type Step = 'session' | 'follow' | 'refill' | 'deliver' | 'watch' | 'checkpoint';
 
 export class ScheduleTask {
   readonly target: string;
-  /** The number of records that this task has delivered. */
-  delivered = 0;
   readonly #topic: string;
   readonly #context: TaskContext;
-  readonly #monitor: TargetMonitor;
-  readonly #producer: DeliveryProducer;
+  readonly #dispatcher: Dispatcher;
   readonly #stopping = new AbortController();
   /** The loop that runs the sessions, and the loops of the current session. */
   readonly #loops = new Map<Step, SupervisedLoop>();
-  /** Each is called after every change of the window, the position or the status. */
-  readonly #watchers = new Set<() => void>();
+  /** Notified after every change of the window, the position or the status. */
+  readonly #watchers = new Watchers();
   readonly #ended: Promise<void>;
   #reader: ScheduleReader | undefined;
+  /** False after a checkpoint has turned out to be wrong. */
   #usesCheckpoint = true;
-  #batchRecords = MAX_BATCH_RECORDS;
+  /** The checkpoint that the current session has written last, and the monotonic time of that. */
+  #written: { readonly checkpoint: Checkpoint; readonly atMs: number } | undefined;
 
   constructor(target: string, context: TaskContext) {
     this.target = target;
     this.#topic = scheduleTopicOf(target);
     this.#context = context;
-    this.#monitor = new TargetMonitor(context.kafka, target);
-    this.#producer = new DeliveryProducer(context.kafka, target, this.#monitor);
+    this.#dispatcher = new Dispatcher(target, context, this.#watchers);
     this.#ended = this.#run();
+  }
+
+  /** The number of records that this task has delivered. */
+  get delivered(): number {
+    return this.#dispatcher.delivered;
   }
 
   get status(): TaskStatus {
     const reader = this.#reader?.isLoaded === true ? this.#reader : undefined;
     const { pending, failed } = reader?.describe() ?? {};
-    const overdueMs = Math.max(0, this.#context.clock.now() - (reader?.nextDueMs ?? Infinity));
+    const overdueMs = reader === undefined ? 0 : Math.max(0, this.#context.clock.now() - reader.nextDueMs);
     const reason = this.#findStall([...this.#loops.keys()]);
     if (reason !== undefined) return { state: 'stalled', reason, pending, failed, overdueMs };
     return { state: reader === undefined ? 'starting' : 'running', pending, failed, overdueMs };
@@ -136,7 +110,8 @@ export class ScheduleTask {
 
   async #run(): Promise<void> {
     await this.#createLoop('session', this.#stopping.signal).repeat(() => this.#runSession());
-    await this.#producer.close();
+    invariant(this.#stopping.signal.aborted, 'a task has ended by itself');
+    await this.#dispatcher.close();
   }
 
   async #runSession(): Promise<void> {
@@ -144,22 +119,20 @@ export class ScheduleTask {
     const ended = new AbortController();
     const signal = AbortSignal.any([this.#stopping.signal, ended.signal]);
     await this.#checkTopic(signal);
-    // This aborts the open transaction of a scheduler that has crashed, which would block the reader.
-    await this.#producer.use('none', signal, (producer) =>
-      producer.transaction(() => {}, { signal, startTimeout: START_TIMEOUT_MS }),
-    );
+    await this.#dispatcher.fencePredecessor(signal);
     const log = await ScheduleLog.open(kafka, this.#topic, signal);
     const floor = await this.#readFloor(log, signal);
-    const reader = (this.#reader = new ScheduleReader(kafka, log, floor, () => this.#context.maxBytes()));
-    const session: Session = { reader, signal, awaited: new Map() };
-    let written: { readonly text: string; readonly atMs: number } | undefined;
+    const reader = new ScheduleReader(kafka, log, floor, () => this.#context.maxBytes());
+    const session: Session = { reader, signal, awaitedPartitions: new Map() };
+    this.#reader = reader;
+    this.#written = undefined;
     this.#loops.get('session')!.reportProgress();
     const steps: [Step, () => Promise<void>][] = [
       ['follow', () => reader.follow()],
       ['refill', () => this.#refill(session)],
       ['deliver', () => this.#deliverNext(session)],
       ['watch', () => this.#watchTarget(session)],
-      ['checkpoint', async () => void (written = await this.#checkpoint(session, written))],
+      ['checkpoint', () => this.#checkpoint(session)],
     ];
     await Promise.all(
       steps.map(([step, work]) =>
@@ -171,16 +144,19 @@ export class ScheduleTask {
     for (const [step] of steps) this.#loops.delete(step);
     this.#reader = undefined;
     reader.window.clear();
+    // This returns the window's memory to the other tasks.
+    this.#notify();
     if (this.#stopping.signal.aborted) return;
-    const reason = ended.signal.reason as StalePositionError;
-    this.#usesCheckpoint = !(reason instanceof WrongFloorError);
+    const reason: unknown = ended.signal.reason;
+    invariant(reason instanceof ReloadError, `a session has ended with ${String(reason)}`);
+    this.#usesCheckpoint = reason.code !== 'WRONG_FLOOR';
     this.#context.logger.info(
       { event: 'scheduler.reloading', topic: this.target, reason: reason.message },
       'reading the schedules again',
     );
   }
 
-  /** A StalePositionError ends the loops of a session. */
+  /** A ReloadError ends the loops of a session. */
   #createLoop(step: Step, signal: AbortSignal): SupervisedLoop {
     const { kafka, logger } = this.#context;
     const { clock, random } = kafka.cluster;
@@ -190,7 +166,7 @@ export class ScheduleTask {
       random,
       signal,
       backoff: RETRY_BACKOFF,
-      retryIf: (error) => step === 'session' || !(error instanceof StalePositionError),
+      retryIf: (error) => step === 'session' || !(error instanceof ReloadError),
       reportAfter: LOGGED_FAILURES,
       onStalled: (_, err) =>
         logger.warn(
@@ -217,10 +193,13 @@ export class ScheduleTask {
     const name = this.#topic;
     const { partitions } = await admin.topics.describe(name, { signal });
     if (partitions.length !== 1)
-      throw new Error(`The topic ${name} has ${partitions.length} partitions. Create it with one partition.`);
+      throw new MoldauError(
+        'INVALID_PARTITIONS',
+        `The topic ${name} has ${partitions.length} partitions. Create it with one partition.`,
+      );
     const configs = await admin.configs.describe({ type: 'topic', name }, { signal });
-    const error = findScheduleConfigError(name, (config) => configs.get(config)?.value);
-    if (error !== undefined) throw new Error(error);
+    const problem = findScheduleConfigError(name, (config) => configs.get(config)?.value);
+    if (problem !== undefined) throw new MoldauError('INVALID_CONFIG', problem);
   }
 
   async #readFloor(log: ScheduleLog, signal: AbortSignal): Promise<Floor> {
@@ -234,194 +213,50 @@ export class ScheduleTask {
   }
 
   async #refill({ reader, signal }: Session): Promise<void> {
-    if (await this.#waitForTime(() => reader.refillAtMs, signal)) await reader.refill(signal);
+    const isDue = await this.#watchers.waitForTime(this.#context.clock, () => reader.refillAtMs, signal);
+    if (isDue) await reader.refill(signal);
   }
 
   async #deliverNext(session: Session): Promise<void> {
     const { reader, signal } = session;
-    const dueMs = (): number => (reader.isLoaded ? (reader.window.first?.dueMs ?? Infinity) : Infinity);
-    // A problem ends when the schedules that had it are canceled.
+    const { clock } = this.#context;
+    const readDueMs = (): number | undefined => (reader.isLoaded ? reader.window.first?.dueMs : undefined);
     const isStalled = this.#loops.get('deliver')!.status.state === 'stalled';
-    if (isStalled && dueMs() > this.#context.clock.now()) return;
-    if (!(await this.#waitForTime(dueMs, signal))) return;
-    const batch = reader.window.findDue(this.#context.clock.now(), this.#batchRecords, MAX_BATCH_BYTES);
-    const [first] = batch;
-    if (first === undefined) return;
-    if (!first.isStub) return await this.#deliverBatch(session, limitBatch(batch));
-    await this.#context.largeDeliveries.run(async () => {
-      if (signal.aborted || !reader.window.holds(first)) return;
-      const loaded = await reader.load(first, signal);
-      await this.#deliverBatch(session, [loaded]);
-    });
+    const hasDue = (readDueMs() ?? Infinity) <= clock.now();
+    // Returning ends the stall, whose schedules were canceled meanwhile.
+    if (isStalled && !hasDue) return;
+    const isDue = await this.#watchers.waitForTime(clock, readDueMs, signal);
+    if (isDue) await this.#dispatcher.deliverDue(session);
   }
 
   /** Reports the partitions whose schedules are set aside, and ends the session when one is back. */
   async #watchTarget(session: Session): Promise<void> {
-    const { signal, awaited } = session;
-    await this.#waitUntil(() => awaited.size > 0, undefined, signal);
-    if (!signal.aborted) throw this.#toUnavailableError(await this.#describeTarget(session));
+    const { signal, awaitedPartitions } = session;
+    await this.#watchers.waitUntil(() => awaitedPartitions.size > 0, signal);
+    if (!signal.aborted) await this.#dispatcher.reportAwaitedPartitions(session);
   }
 
-  /** @throws StalePositionError if a schedule that is set aside can be delivered, which must come first */
-  async #describeTarget({ signal, awaited }: Session): Promise<TargetState> {
-    const target = await this.#monitor.describe(signal);
-    for (const [partition, count] of awaited)
-      if (!target.unavailable.has(partition) || count !== target.partitions)
-        throw new StalePositionError(`The partitions of ${this.target} have changed.`);
-    return target;
-  }
-
-  #toUnavailableError({ unavailable }: TargetState): Error {
-    const partitions = [...unavailable].slice(0, 20).join(', ');
-    return new Error(`These partitions of ${this.target} are unavailable: ${partitions}.`);
-  }
-
-  /** Omits the schedules for unavailable partitions. In time, they would fill every batch and the window. */
-  #selectDeliverable(session: Session, batch: readonly Schedule[], target: TargetState): readonly Schedule[] {
-    if (target.unavailable.size === 0) return batch;
-    const { yes = [], no = [] } = Object.groupBy(batch, (each) =>
-      isDeliverable(each, target) ? 'yes' : 'no',
-    );
-    if (target.isLasting && no.length > 0) {
-      for (const schedule of no) session.reader.setAside(schedule);
-      for (const partition of target.unavailable) session.awaited.set(partition, target.partitions);
-    } else if (yes.length === 0) throw this.#toUnavailableError(target);
-    return yes;
-  }
-
-  async #deliverBatch(session: Session, due: Schedule[]): Promise<void> {
-    const { reader, signal } = session;
-    const { kafka, clock, logger } = this.#context;
-    const transact = <T>(work: (context: DeliveryContext) => Promise<T>): Promise<T> =>
-      this.#producer.use(reader.codec, signal, (producer) =>
-        work({
-          producer,
-          target: this.target,
-          signal,
-          reach: (offset) => this.#reach(session, offset),
-          isPending: (schedule) => reader.window.holds(schedule),
-        }),
-      );
-    await this.#context.refreshMetadata();
-    // A conflict only removes schedules from the batch, so an id that changes constantly starves no other.
-    for (
-      let batch: readonly Schedule[] = due;
-      batch.length > 0;
-      batch = batch.filter((each) => reader.window.holds(each))
-    ) {
-      const target = await this.#describeTarget(session);
-      batch = this.#selectDeliverable(session, batch, target);
-      // Setting schedules aside needs no I/O, so it must yield to the event loop.
-      if (batch.length === 0) return await sleep(kafka.cluster.clock, 1, signal);
-      const outcome = await transact((context) => deliver(context, batch, target));
-      if (outcome.kind === 'conflict') continue;
-      if (outcome.kind === 'early')
-        return await sleep(kafka.cluster.clock, Math.min(outcome.byMs, MAX_SLEEP_MS), signal);
-      if (outcome.kind === 'committed') {
-        for (const schedule of batch) {
-          reader.window.remove(schedule);
-          this.#context.onDelivered(clock.now() - schedule.dueMs);
-        }
-        this.delivered += batch.length;
-        this.#batchRecords = Math.min(MAX_BATCH_RECORDS, this.#batchRecords * 2);
-        return;
-      }
-      // Halving the batch isolates a rejected record, and makes the tombstones fit into one batch.
-      this.#batchRecords = Math.ceil(batch.length / 2);
-      // Each abort leaves a copy for `read_uncommitted` consumers, so the accepted records are not risked
-      // again.
-      if (outcome.kind === 'rejected' && outcome.valid.length > 0) {
-        batch = outcome.valid;
-        continue;
-      }
-      if (batch.length > 1 || outcome.kind === 'split') return;
-      // The partition count can be outdated.
-      await kafka.cluster.refreshMetadata();
-      if (target.partitions !== (await this.#monitor.describe(signal)).partitions) return;
-      const marked = await transact((context) => markAsFailed(context, batch[0]!, outcome.reason));
-      if (marked.kind !== 'committed') return;
-      reader.window.remove(batch[0]!);
-      const id = Buffer.from(batch[0]!.id).toString();
-      logger.warn(
-        { event: 'scheduler.schedule_failed', topic: this.target, id },
-        'scheduled record was rejected',
-      );
-    }
-  }
-
-  async #reach({ reader, signal }: Session, offset: number): Promise<number> {
-    const { clock } = this.#context.kafka.cluster;
-    if (reader.position < offset) reader.wake();
-    await this.#waitUntil(() => reader.position >= offset, { clock, ms: CLAIM_TIMEOUT_MS }, signal);
-    if (reader.position >= offset) return reader.position;
-    throw new Error(
-      reader.problem ?? `The topic ${this.#topic} cannot be read beyond offset ${reader.position}.`,
-    );
-  }
-
-  /** Returns the checkpoint that was written last. */
-  async #checkpoint(
-    { reader, signal }: Session,
-    written: { readonly text: string; readonly atMs: number } | undefined,
-  ): Promise<typeof written> {
+  /** Waits until the checkpoint has changed or needs a renewal, and writes it. */
+  async #checkpoint({ reader, signal }: Session): Promise<void> {
     const { kafka } = this.#context;
     const { clock } = kafka.cluster;
+    const written = this.#written;
     const describe = (): Checkpoint => {
       const steps = [...this.#loops.keys()].filter((step) => step !== 'checkpoint');
       return { ...reader.describe(), problem: this.#findStall(steps) ?? null };
     };
-    const hasChanged = (): boolean => reader.isLoaded && JSON.stringify(describe()) !== written?.text;
+    const hasChanged = (): boolean => reader.isLoaded && !isDeepStrictEqual(describe(), written?.checkpoint);
     if (written !== undefined)
       await sleep(clock, written.atMs + CHECKPOINT_INTERVAL_MS - clock.monotonic(), signal);
-    await this.#waitUntil(hasChanged, { clock, ms: CHECKPOINT_RENEWAL_MS }, signal);
-    if (!reader.isLoaded || signal.aborted) return written;
+    await this.#watchers.waitUntil(hasChanged, signal, { clock, ms: CHECKPOINT_RENEWAL_MS });
+    if (!reader.isLoaded || signal.aborted) return;
     const checkpoint = describe();
     await writeCheckpoint(kafka, this.#topic, checkpoint, signal);
-    return { text: JSON.stringify(checkpoint), atMs: clock.monotonic() };
-  }
-
-  /** Waits for a while, and returns whether the wall clock has reached `atMs()`, which can change. */
-  async #waitForTime(atMs: () => number, signal: AbortSignal): Promise<boolean> {
-    const { clock } = this.#context;
-    const first = atMs();
-    const ms = first - clock.now();
-    if (ms <= 0) return true;
-    const timeout = first >= END_OF_TIME.dueMs ? undefined : { clock, ms: Math.min(ms, MAX_SLEEP_MS) };
-    await this.#waitUntil(() => atMs() < first || first <= clock.now(), timeout, signal);
-    return !signal.aborted && atMs() <= clock.now();
-  }
-
-  #waitUntil(
-    condition: () => boolean,
-    timeout: { readonly clock: Clock; readonly ms: number } | undefined,
-    signal: AbortSignal,
-  ): Promise<void> {
-    if (signal.aborted || condition()) return Promise.resolve();
-    return new Promise((resolve) => {
-      const end = (): void => {
-        timer?.cancel();
-        this.#watchers.delete(check);
-        signal.removeEventListener('abort', end);
-        resolve();
-      };
-      const check = (): void => void (condition() && end());
-      const timer = timeout?.clock.setTimer(timeout.ms, end);
-      this.#watchers.add(check);
-      signal.addEventListener('abort', end);
-    });
+    this.#written = { checkpoint, atMs: clock.monotonic() };
   }
 
   #notify(): void {
     this.#context.onUsage(this.#reader?.bytes ?? 0);
-    for (const watcher of this.#watchers) watcher();
+    this.#watchers.notify();
   }
-}
-
-/** Returns the schedules before the first stub that fit into MAX_BATCH_HEADERS, and always the first one. */
-function limitBatch(due: Schedule[]): Schedule[] {
-  let headers = 0;
-  const end = due.findIndex(
-    ({ isStub, headerCount }) => isStub || (headers += headerCount) > MAX_BATCH_HEADERS,
-  );
-  return end < 0 ? due : due.slice(0, Math.max(1, end));
 }

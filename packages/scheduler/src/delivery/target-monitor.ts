@@ -20,12 +20,15 @@ export interface TargetState {
   readonly isLasting: boolean;
 }
 
+type Health =
+  | { readonly state: 'available' }
+  | { readonly state: 'degraded'; readonly unavailable: ReadonlySet<number>; readonly sinceMs: number };
+
 export class TargetMonitor {
   readonly #kafka: Kafka;
   readonly #target: string;
-  #unavailable: ReadonlySet<number> = new Set();
-  #checkAtMs = -Infinity;
-  #unavailableAtMs: number | undefined;
+  #health: Health = { state: 'available' };
+  #nextCheckAtMs = -Infinity;
 
   constructor(kafka: Kafka, target: string) {
     this.#kafka = kafka;
@@ -34,7 +37,8 @@ export class TargetMonitor {
 
   /** @throws KafkaError, with code UNKNOWN_TOPIC_OR_PARTITION if the target does not exist */
   async describe(signal: AbortSignal): Promise<TargetState> {
-    const [{ admin, cluster }, topic] = [this.#kafka, this.#target];
+    const { cluster } = this.#kafka;
+    const topic = this.#target;
     const found = (await cluster.topics([topic], { allowMissing: true, signal })).get(topic);
     if (found === undefined)
       throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', {
@@ -42,20 +46,33 @@ export class TargetMonitor {
         topic,
         hint: `Create it to deliver its schedules, or delete the topic ${scheduleTopicOf(topic)} to discard them.`,
       });
-    if (cluster.clock.monotonic() >= this.#checkAtMs) {
-      const queries = found.partitions.map(({ partition }) => ({ topic, partition, at: 'latest' as const }));
-      const results = [...(await admin.offsets.list(queries, { signal, timeout: TIMEOUT_MS }))];
-      this.#unavailable = new Set(
-        results.flatMap(({ item, error }) => (error === undefined ? [] : [item.partition])),
-      );
-      this.#checkAtMs = cluster.clock.monotonic() + (this.#unavailable.size === 0 ? MAX_AGE_MS : RECHECK_MS);
-      if (this.#unavailable.size === 0) this.#unavailableAtMs = undefined;
-      else this.#unavailableAtMs ??= cluster.clock.monotonic();
+    if (cluster.clock.monotonic() >= this.#nextCheckAtMs) await this.#check(found.partitions, signal);
+    const health = this.#health;
+    const partitions = found.partitions.length;
+    if (health.state === 'available') return { partitions, unavailable: new Set(), isLasting: false };
+    const isLasting = cluster.clock.monotonic() - health.sinceMs >= LASTING_MS;
+    return { partitions, unavailable: health.unavailable, isLasting };
+  }
+
+  /** A partition is available if its leader responds to ListOffsets. */
+  async #check(partitions: readonly { readonly partition: number }[], signal: AbortSignal): Promise<void> {
+    const { admin, cluster } = this.#kafka;
+    const queries = partitions.map(({ partition }) => ({
+      topic: this.#target,
+      partition,
+      at: 'latest' as const,
+    }));
+    const unavailable = new Set<number>();
+    for (const { item, error } of await admin.offsets.list(queries, { signal, timeout: TIMEOUT_MS }))
+      if (error !== undefined) unavailable.add(item.partition);
+    const nowMs = cluster.clock.monotonic();
+    if (unavailable.size === 0) {
+      this.#health = { state: 'available' };
+      this.#nextCheckAtMs = nowMs + MAX_AGE_MS;
+    } else {
+      const sinceMs = this.#health.state === 'degraded' ? this.#health.sinceMs : nowMs;
+      this.#health = { state: 'degraded', unavailable, sinceMs };
+      this.#nextCheckAtMs = nowMs + RECHECK_MS;
     }
-    return {
-      partitions: found.partitions.length,
-      unavailable: this.#unavailable,
-      isLasting: cluster.clock.monotonic() - (this.#unavailableAtMs ?? Infinity) >= LASTING_MS,
-    };
   }
 }

@@ -34,15 +34,15 @@ export async function readCheckpoints(
   topics: readonly string[],
   signal?: AbortSignal,
 ): Promise<Map<string, Checkpoint>> {
+  const checkpoints = new Map<string, Checkpoint>();
+  if (topics.length === 0) return checkpoints;
   const partitions = topics.map((topic) => ({ topic, partition: 0 }));
-  const committed =
-    topics.length === 0 ? [] : await admin.groups.committed(SCHEDULER_GROUP, { partitions, signal });
-  return new Map(
-    committed.flatMap(({ topic, offset, metadata }) => {
-      const checkpoint = parseCheckpoint(offset, metadata);
-      return checkpoint === undefined ? [] : [[topic, checkpoint] as const];
-    }),
-  );
+  const committed = await admin.groups.committed(SCHEDULER_GROUP, { partitions, signal });
+  for (const { topic, offset, metadata } of committed) {
+    const checkpoint = parseCheckpoint(offset, metadata);
+    if (checkpoint !== undefined) checkpoints.set(topic, checkpoint);
+  }
+  return checkpoints;
 }
 
 /** @throws KafkaError */

@@ -7,12 +7,19 @@
 // LANES decompressed batches.
 
 import { type Kafka, murmur2 } from '@moldau/client';
-import { KeyedMutex, sleep } from '@moldau/primitives';
+import { InternalLimit, invariant, KeyedMutex, sleep } from '@moldau/primitives';
 
-const MAX_LONG_POLLS = 16;
-const LANES = 4;
+const MAX_LONG_POLLS = new InternalLimit('scheduler.long-polls', 16, [0, 1]);
+const LANES = new InternalLimit('scheduler.lanes', 4, [1]);
 const WATCH_INTERVAL_MS = 250;
 const WATCH_TIMEOUT_MS = 2000;
+
+interface Watch {
+  readonly topic: string;
+  readonly position: number;
+  /** Aborted when the topic no longer ends at `position`. */
+  readonly found: AbortController;
+}
 
 const limitsByClient = new WeakMap<Kafka, FetchLimits>();
 
@@ -35,48 +42,48 @@ export class FetchLimits {
 
   /** Runs `work` after the earlier work of the same kind in the topic's lane. */
   inLane<T>(kind: string, topic: string, work: () => Promise<T>): Promise<T> {
-    return this.#lanes.run(`${kind} ${(murmur2(Buffer.from(topic)) >>> 0) % LANES}`, work);
+    const lane = (murmur2(Buffer.from(topic)) >>> 0) % LANES.value;
+    return this.#lanes.run(`${kind} ${lane}`, work);
   }
 
   /** Returns undefined, without calling `fetch`, if too many long polls are in flight. */
   tryLongPoll<T>(fetch: () => Promise<T>): Promise<T> | undefined {
-    if (this.#longPolls >= MAX_LONG_POLLS) return undefined;
+    if (this.#longPolls >= MAX_LONG_POLLS.value) return undefined;
     this.#longPolls++;
-    return fetch().finally(() => this.#longPolls--);
+    return fetch().finally(() => {
+      invariant(this.#longPolls > 0, 'more long polls have ended than have begun');
+      this.#longPolls--;
+    });
   }
 
   /** Resolves when the topic may have committed records at `position`, after `waitMs`, or on an abort. */
   async watch(topic: string, position: number, waitMs: number, signal: AbortSignal): Promise<void> {
     const watch = { topic, position, found: new AbortController() };
     this.#watches.add(watch);
-    if (!this.#isWatching) void this.#poll();
+    if (!this.#isWatching) void this.#runWatches();
     await sleep(this.#kafka.cluster.clock, waitMs, AbortSignal.any([signal, watch.found.signal]));
     this.#watches.delete(watch);
   }
 
-  async #poll(): Promise<void> {
-    const { admin, cluster } = this.#kafka;
-    for (this.#isWatching = true; this.#watches.size > 0 && !cluster.closed.aborted;) {
+  async #runWatches(): Promise<void> {
+    const { clock, closed } = this.#kafka.cluster;
+    this.#isWatching = true;
+    while (this.#watches.size > 0 && !closed.aborted) {
       const watches = [...this.#watches];
-      const queries = [...new Set(watches.map(({ topic }) => topic))].map((topic) => ({
-        topic,
-        partition: 0,
-        at: 'latest' as const,
-      }));
-      const results = await admin.offsets
-        .list(queries, { isolation: 'read_committed', timeout: WATCH_TIMEOUT_MS })
-        .catch(() => undefined);
-      const ends = new Map(Array.from(results ?? [], ({ item, value }) => [item.topic, value?.offset]));
+      const ends = await this.#readEnds(new Set(watches.map(({ topic }) => topic)));
       // After an error, the reader's own fetch reports the cause.
       for (const { topic, position, found } of watches) if (ends.get(topic) !== position) found.abort();
-      await sleep(cluster.clock, WATCH_INTERVAL_MS, cluster.closed);
+      await sleep(clock, WATCH_INTERVAL_MS, closed);
     }
     this.#isWatching = false;
   }
-}
 
-interface Watch {
-  readonly topic: string;
-  readonly position: number;
-  readonly found: AbortController;
+  /** Returns the last stable offset of each topic for which the request succeeds. */
+  async #readEnds(topics: ReadonlySet<string>): Promise<Map<string, number | undefined>> {
+    const queries = Array.from(topics, (topic) => ({ topic, partition: 0, at: 'latest' as const }));
+    const results = await this.#kafka.admin.offsets
+      .list(queries, { isolation: 'read_committed', timeout: WATCH_TIMEOUT_MS })
+      .catch(() => []);
+    return new Map(Array.from(results, ({ item, value }) => [item.topic, value?.offset]));
+  }
 }

@@ -5,11 +5,13 @@
 // Invariant: the count is exact until more than MAX_SAMPLE schedules have been pending at once. Its standard
 // error is then about 2 % while the count stays near its maximum.
 
+import { invariant } from '@moldau/primitives';
 import type { RecordCursor } from '@moldau/protocol/records';
-import type { ScheduleWindow } from './schedule-window.ts';
+import type { RecordKind } from './schedule-window.ts';
 
 const MAX_SAMPLE = 4096;
 const MAX_FAILED = 1000;
+const MAX_MASK = 2 ** 30 - 1;
 
 export class ScheduleCounter {
   readonly #sample = new Map<string, { readonly hash: number; readonly isExcluded: boolean }>();
@@ -31,19 +33,37 @@ export class ScheduleCounter {
     return this.#sample.values().some(({ isExcluded }) => isExcluded);
   }
 
-  apply(record: RecordCursor, hash: number, kind: ReturnType<ScheduleWindow['apply']>): void {
-    if (kind === 'failed' && this.#failed.size < MAX_FAILED) this.#failed.add(toText(record.key!));
-    else if (kind !== 'failed' && this.#failed.size > 0) this.#failed.delete(toText(record.key!));
-    if ((hash & this.#mask) !== 0) return;
+  apply(record: RecordCursor, hash: number, kind: RecordKind): void {
+    this.#countFailed(record, kind);
+    if (!this.#isSampled(hash)) return;
     const id = toText(record.key!);
-    if (kind === 'tombstone' || kind === 'failed') return void this.#sample.delete(id);
+    if (kind === 'tombstone' || kind === 'failed') {
+      this.#sample.delete(id);
+      return;
+    }
     // Only ids that were chosen to collide can fill the sample at the largest mask.
-    if (this.#mask >= 2 ** 30 - 1 && this.#sample.size >= MAX_SAMPLE) return;
+    if (this.#mask === MAX_MASK && this.#sample.size >= MAX_SAMPLE) return;
     this.#sample.set(id, { hash, isExcluded: kind === 'excluded' });
-    if (this.#sample.size <= MAX_SAMPLE) return;
+    if (this.#sample.size > MAX_SAMPLE) this.#halveSample();
+  }
+
+  /** The key is copied only if necessary, because this runs for every record. */
+  #countFailed(record: RecordCursor, kind: RecordKind): void {
+    if (kind === 'failed') {
+      if (this.#failed.size < MAX_FAILED) this.#failed.add(toText(record.key!));
+    } else if (this.#failed.size > 0) {
+      this.#failed.delete(toText(record.key!));
+    }
+  }
+
+  #isSampled(hash: number): boolean {
+    return (hash & this.#mask) === 0;
+  }
+
+  #halveSample(): void {
+    invariant(this.#mask < MAX_MASK, 'the sample has grown at the largest mask');
     this.#mask = this.#mask * 2 + 1;
-    for (const [other, entry] of this.#sample)
-      if ((entry.hash & this.#mask) !== 0) this.#sample.delete(other);
+    for (const [id, { hash }] of this.#sample) if (!this.#isSampled(hash)) this.#sample.delete(id);
   }
 }
 

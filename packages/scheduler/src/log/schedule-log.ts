@@ -7,12 +7,14 @@
 // - Every committed record before `position` was visited once, unless compaction had removed it.
 
 import { type Kafka, KafkaError } from '@moldau/client';
+import { freeResponse } from '@moldau/client/cluster';
 import { AbortedTransactions, acquireConnectionKey, withAbort } from '@moldau/client/service';
-import { backoff, sleep } from '@moldau/primitives';
+import { backoff, InternalLimit, invariant, sleep } from '@moldau/primitives';
 import { codecName, type CodecName } from '@moldau/protocol/compression';
 import { ErrorCode, errorMessage, errorName, isTopicRecreated, uuidToString } from '@moldau/protocol';
 import {
   fetchRequest,
+  type FetchResponse,
   fetchResponse,
   newFetchPartition,
   newFetchRequest,
@@ -33,20 +35,19 @@ import {
 } from '@moldau/protocol/records';
 import { SCHEDULE_TOMBSTONE_RETENTION_MS } from '@moldau/protocol/records/schedule';
 import { FetchLimits } from './fetch-limits.ts';
+import { ReloadError } from './reload-error.ts';
 
 const FETCH = { request: fetchRequest, response: fetchResponse };
 const READ_COMMITTED = 1;
 /** Visiting this many bytes of records blocks the event loop for a few milliseconds. */
-const FETCH_BYTES = 1024 * 1024;
-/**
- * The reader pauses within a batch after this much work, in bytes, because it shares the broker's event loop.
- * A record and a header each count as a number of additional bytes.
- */
-const VISIT_COST = { perPause: 1024 * 1024, record: 192, header: 32 };
+const FETCH_BYTES = new InternalLimit('scheduler.fetch-bytes', 1024 * 1024, [1, 400]);
+/** The reader pauses within a batch after this much work, because it shares the broker's event loop. */
+const BYTES_PER_PAUSE = new InternalLimit('scheduler.bytes-per-pause', 1024 * 1024, [1, 700]);
+/** The work for a record and for a header, as a number of bytes that take as long. */
+const RECORD_COST_BYTES = 192;
+const HEADER_COST_BYTES = 32;
 /** After this time without a response, the reader looks for a new leader. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
-/** A response of this size has its own buffer. */
-const MIN_FREED_BYTES = 16 * 1024;
 const MAX_ATTEMPTS = 10;
 const RETRY_BACKOFF = { initial: 20, max: 1000 };
 /** A reader that has not reached the end for this long could miss a tombstone. */
@@ -56,6 +57,11 @@ const BY_COMPRESSION_RATIO: readonly (CodecName | undefined)[] = ['none', 'snapp
 
 /** Receives a record that has a key. Its bytes are valid only during the call. */
 export type ScheduleVisitor = (record: RecordCursor) => void;
+
+interface Leader {
+  readonly leader: number;
+  readonly leaderEpoch: number;
+}
 
 export class ScheduleLog {
   readonly topic: string;
@@ -97,7 +103,8 @@ export class ScheduleLog {
 
   /** Whether an open transaction hid records in the latest response. */
   get isBlocked(): boolean {
-    return this.position >= this.lastStableOffset && this.position < (this.highWatermark ?? 0);
+    const { position, lastStableOffset, highWatermark } = this;
+    return highWatermark !== undefined && position >= lastStableOffset && position < highWatermark;
   }
 
   /** Says why the reader cannot continue. */
@@ -117,7 +124,7 @@ export class ScheduleLog {
    *
    * @param waitMs how long the broker waits for records
    * @param endOffset returns the offset at which to stop. It can increase during the call.
-   * @throws KafkaError after several attempts, or StalePositionError
+   * @throws KafkaError after several attempts, or ReloadError
    */
   async read(visit: ScheduleVisitor, waitMs: number, endOffset = (): number => Infinity): Promise<number> {
     const data = await this.#fetchWithRetries(waitMs);
@@ -125,14 +132,19 @@ export class ScheduleLog {
     const { wallMs, monotonicMs } = this.#reachedEndAt;
     // The monotonic clock stops while a machine is suspended.
     if (Math.max(now.wallMs - wallMs, now.monotonicMs - monotonicMs) > MAX_BEHIND_MS)
-      throw new StalePositionError(`The reader of ${this.topic} could have missed a cancellation.`);
+      throw new ReloadError(
+        'READER_TOO_SLOW',
+        `The reader of ${this.topic} could have missed a cancellation.`,
+      );
     this.highWatermark = data.highWatermark;
     this.lastStableOffset = data.lastStableOffset;
     const bytes = concatRecords(data.records);
     const size = bytes.length;
+    const start = this.position;
     await this.#visitBatches(bytes, data, visit, endOffset);
+    invariant(this.position >= start, 'the position has moved back, so records would be visited twice');
     // A scan would otherwise keep tens of megabytes of responses until the next garbage collection.
-    if (size >= MIN_FREED_BYTES) (bytes.buffer as ArrayBuffer).transfer(0);
+    if (size > 0) freeResponse(bytes);
     if (this.position >= data.lastStableOffset) this.#reachedEndAt = now;
     return size;
   }
@@ -159,43 +171,59 @@ export class ScheduleLog {
       const failure = checkBatch(bytes, at, bytes.length, 'log');
       if (failure !== undefined)
         throw this.#error(ErrorCode.CORRUPT_MESSAGE, `a batch is corrupt: ${failure}`);
-      const [producerId, lastOffset] = [batchProducerId(bytes, at), batchLastOffset(bytes, at)];
-      if (batchIsControl(bytes, at)) aborted.onControlBatch(producerId, lastOffset, openBatch(bytes, at));
-      const isSkipped =
-        batchIsControl(bytes, at) ||
-        (batchIsTransactional(bytes, at) && aborted.isAborted(producerId, lastOffset));
-      const codec = codecName(batchCodecId(bytes, at));
-      if (isSkipped) this.position = Math.max(this.position, Math.min(lastOffset + 1, endOffset()));
-      else if (codec === 'none')
-        await this.#visitRecords(openBatch(bytes, at), visit, Math.min(lastOffset + 1, endOffset()));
-      else {
-        if (BY_COMPRESSION_RATIO.indexOf(codec) > BY_COMPRESSION_RATIO.indexOf(this.codec))
-          this.codec = codec!;
-        await this.#limits.inLane('decompress', this.topic, async () => {
-          this.#signal.throwIfAborted();
-          const records = await openBatchAsync(bytes, at);
-          await this.#visitRecords(records, visit, Math.min(lastOffset + 1, endOffset()));
-        });
+      const producerId = batchProducerId(bytes, at);
+      const lastOffset = batchLastOffset(bytes, at);
+      const stopOffset = (): number => Math.min(lastOffset + 1, endOffset());
+      if (batchIsControl(bytes, at)) {
+        aborted.onControlBatch(producerId, lastOffset, openBatch(bytes, at));
+        this.#advanceTo(stopOffset());
+      } else if (batchIsTransactional(bytes, at) && aborted.isAborted(producerId, lastOffset)) {
+        this.#advanceTo(stopOffset());
+      } else {
+        await this.#visitBatch(bytes, at, visit, stopOffset);
       }
       // The rest of this batch is read by the next call.
       if (this.position <= lastOffset) return;
     }
   }
 
-  async #visitRecords(record: RecordCursor, visit: ScheduleVisitor, endOffset: number): Promise<void> {
-    for (let cost = 0; record.next() && record.offset < endOffset;) {
+  async #visitBatch(
+    bytes: Uint8Array,
+    at: number,
+    visit: ScheduleVisitor,
+    stopOffset: () => number,
+  ): Promise<void> {
+    const codec = codecName(batchCodecId(bytes, at));
+    if (codec === 'none') return await this.#visitRecords(openBatch(bytes, at), visit, stopOffset());
+    if (BY_COMPRESSION_RATIO.indexOf(codec) > BY_COMPRESSION_RATIO.indexOf(this.codec)) this.codec = codec!;
+    await this.#limits.inLane('decompress', this.topic, async () => {
+      this.#signal.throwIfAborted();
+      const records = await openBatchAsync(bytes, at);
+      await this.#visitRecords(records, visit, stopOffset());
+    });
+  }
+
+  async #visitRecords(record: RecordCursor, visit: ScheduleVisitor, stopOffset: number): Promise<void> {
+    const bytesPerPause = BYTES_PER_PAUSE.value;
+    let costBytes = 0;
+    while (record.next() && record.offset < stopOffset) {
       if (!record.hasKey || record.offset < this.position) continue;
       visit(record);
-      cost += record.sizeInBytes + VISIT_COST.record + record.headerCount * VISIT_COST.header;
-      if (cost < VISIT_COST.perPause) continue;
-      cost = 0;
-      // The other loops run meanwhile, so the position must match what was visited.
+      // The other loops run during a pause, and a later record can be malformed.
       this.position = record.offset + 1;
+      costBytes += record.sizeInBytes + RECORD_COST_BYTES + record.headerCount * HEADER_COST_BYTES;
+      if (costBytes < bytesPerPause) continue;
+      costBytes = 0;
       // A timer would add a millisecond to each pause, and thus seconds to a restart.
       await new Promise<void>((resolve) => this.#cluster.clock.defer(resolve));
       this.#signal.throwIfAborted();
     }
-    this.position = Math.max(this.position, endOffset);
+    this.#advanceTo(stopOffset);
+  }
+
+  /** A response can begin with offsets that were already read. */
+  #advanceTo(offset: number): void {
+    this.position = Math.max(this.position, offset);
   }
 
   async #fetchWithRetries(waitMs: number): Promise<PartitionData> {
@@ -214,55 +242,67 @@ export class ScheduleLog {
   }
 
   async #fetch(waitMs: number): Promise<PartitionData> {
-    const [topic, signal] = [this.topic, this.#signal];
-    const options = { signal, timeout: ATTEMPT_TIMEOUT_MS };
-    const info = (await this.#cluster.topics([topic], { ...options, allowMissing: true })).get(topic);
+    const leader = await this.#findLeader();
+    const { responses, errorCode: requestError } = await this.#sendWithinLimits(leader, waitMs);
+    const data = responses[0]?.partitions[0];
+    const errorCode = requestError || (data?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR);
+    if (errorCode === ErrorCode.OFFSET_OUT_OF_RANGE)
+      throw new ReloadError(
+        'OFFSET_REMOVED',
+        `The topic ${this.topic} no longer has the offset ${this.position}.`,
+      );
+    if (errorCode !== ErrorCode.NONE) throw this.#error(errorCode);
+    return data!;
+  }
+
+  async #findLeader(): Promise<Leader> {
+    const { topic } = this;
+    const options = { signal: this.#signal, timeout: ATTEMPT_TIMEOUT_MS, allowMissing: true };
+    const info = (await this.#cluster.topics([topic], options)).get(topic);
     if (info === undefined || isTopicRecreated(this.#topicId, info.id))
-      throw new StalePositionError(`The topic ${topic} was deleted.`);
-    const { leader = -1, leaderEpoch = -1 } = info.partitions[0] ?? {};
-    if (leader < 0) throw this.#error(ErrorCode.LEADER_NOT_AVAILABLE);
+      throw new ReloadError('TOPIC_DELETED', `The topic ${topic} was deleted.`);
+    const partition = info.partitions[0];
+    if (partition === undefined || partition.leader < 0) throw this.#error(ErrorCode.LEADER_NOT_AVAILABLE);
+    return partition;
+  }
+
+  /** Chooses one of the ways in the header of fetch-limits.ts. */
+  async #sendWithinLimits(leader: Leader, waitMs: number): Promise<FetchResponse> {
+    const sendInLane = (maxWaitMs: number): Promise<FetchResponse> =>
+      this.#limits.inLane(`fetch from ${leader.leader}`, this.topic, () => this.#send(leader, maxWaitMs));
+    const hasBacklog = this.highWatermark === undefined || this.position < this.lastStableOffset;
+    if (hasBacklog) return await sendInLane(waitMs);
+    const longPoll = this.#limits.tryLongPoll(() => this.#send(leader, waitMs));
+    if (longPoll !== undefined) return await longPoll;
+    const interrupted = AbortSignal.any([this.#signal, this.#woken.signal]);
+    await this.#limits.watch(this.topic, this.position, waitMs, interrupted);
+    this.#woken = new AbortController();
+    return await sendInLane(0);
+  }
+
+  async #send({ leader, leaderEpoch }: Leader, maxWaitMs: number): Promise<FetchResponse> {
     const partition = newFetchPartition({
       fetchOffset: this.position,
       currentLeaderEpoch: leaderEpoch,
-      partitionMaxBytes: FETCH_BYTES,
+      partitionMaxBytes: FETCH_BYTES.value,
     });
-    const send = async (maxWaitMs: number) => {
-      const topics = [{ topic, topicId: this.#topicId, partitions: [partition] }];
-      const request = newFetchRequest({ minBytes: 1, maxWaitMs, isolationLevel: READ_COMMITTED, topics });
-      signal.throwIfAborted();
-      // After an abort, the connection stays leased until its response, which would delay the next reader.
-      const lease = acquireConnectionKey(this.#cluster, 'fetch');
-      const routing = { brokerWaitMs: maxWaitMs, connectionKey: lease.key, disconnectOnTimeout: true };
-      const response = this.#cluster
-        .request(leader, FETCH, request, { timeout: ATTEMPT_TIMEOUT_MS, ...routing })
-        .finally(() => lease.release());
-      return await withAbort(response, signal, 'fetch');
-    };
-    const sendInLane = (maxWaitMs: number) =>
-      this.#limits.inLane(`fetch from ${leader}`, topic, () => send(maxWaitMs));
-    const watch = async () => {
-      await this.#limits.watch(topic, this.position, waitMs, AbortSignal.any([signal, this.#woken.signal]));
-      this.#woken = new AbortController();
-      return await sendInLane(0);
-    };
-    const hasBacklog = this.highWatermark === undefined || this.position < this.lastStableOffset;
-    const { message } = await (hasBacklog
-      ? sendInLane(waitMs)
-      : (this.#limits.tryLongPoll(() => send(waitMs)) ?? watch()));
-    const data = message.responses[0]?.partitions[0];
-    const errorCode = message.errorCode || (data?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR);
-    if (errorCode === ErrorCode.OFFSET_OUT_OF_RANGE)
-      throw new StalePositionError(`The topic ${topic} no longer has the offset ${this.position}.`);
-    if (errorCode !== ErrorCode.NONE) throw this.#error(errorCode);
-    return data!;
+    const topics = [{ topic: this.topic, topicId: this.#topicId, partitions: [partition] }];
+    const request = newFetchRequest({ minBytes: 1, maxWaitMs, isolationLevel: READ_COMMITTED, topics });
+    this.#signal.throwIfAborted();
+    // After an abort, the connection stays leased until its response, which would delay the next reader.
+    const lease = acquireConnectionKey(this.#cluster, 'fetch');
+    const response = this.#cluster
+      .request(leader, FETCH, request, {
+        timeout: ATTEMPT_TIMEOUT_MS,
+        brokerWaitMs: maxWaitMs,
+        connectionKey: lease.key,
+        disconnectOnTimeout: true,
+      })
+      .finally(() => lease.release());
+    return (await withAbort(response, this.#signal, 'fetch')).message;
   }
 
   #error(errorCode: number, message = errorMessage(errorCode)): KafkaError {
     return new KafkaError(errorName(errorCode), { errorCode, message, topic: this.topic });
   }
-}
-
-/** What was read no longer describes the topic. The caller must read it again from the start. */
-export class StalePositionError extends Error {
-  override readonly name = 'StalePositionError';
 }
