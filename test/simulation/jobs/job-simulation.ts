@@ -7,21 +7,20 @@
 // Invariants: once the faults have ended, every owed record is delivered, and every delivered job has either
 // succeeded or become a dead letter. The same seed gives the same history.
 import type { Swarm } from '@moldau/broker/test-support/swarm';
-import { json, type Kafka, PermanentError, type Producer, string, topic } from '@moldau/client';
+import { json, type Kafka, type Producer, topic } from '@moldau/client';
 import { Scheduler } from '@moldau/scheduler';
+import { runStandalone } from '@moldau/scheduler/standalone';
 import type { ApplicationProcess } from '../application-process.ts';
 import { formatDuration, type Journal, runWithJournal } from '../applications/journal.ts';
 import { pick } from '../applications/plan.ts';
 import { DAY, HOUR, MINUTE, SECOND, type World } from '../world.ts';
+import { GROUP, JobWorkers, mails } from './job-workers.ts';
 import { type Change, PARTITIONS, ScheduleLedger } from './schedule-ledger.ts';
 
 const STEPS = 25;
 /** Covers a transaction timeout, a session timeout and the retries of a job. */
 const PROGRESS_BOUND_MS = 6 * MINUTE;
 const DELAYS_MS = [50, 2 * SECOND, 30 * SECOND, 10 * MINUTE, 2 * DAY, 45 * DAY];
-const GROUP = 'mailers';
-const RETRY_DELAYS_MS = [2 * SECOND, 20 * SECOND];
-const mails = topic('mails', { key: string(), value: json<number>() });
 
 /** Runs one seed, and throws the first violated guarantee. */
 export async function runJobSimulation(swarm: Swarm): Promise<void> {
@@ -42,9 +41,7 @@ class JobSystem {
   readonly #ledger: ScheduleLedger;
   readonly #operator: Kafka;
   readonly #producers: readonly Producer[];
-  readonly #workers: { process: ApplicationProcess; kafka: Kafka }[] = [];
-  /** The jobs that have succeeded or become dead letters. */
-  readonly #finished = new Set<number>();
+  readonly #workers: JobWorkers;
   #rival: ApplicationProcess | undefined;
   #transactions = 0;
 
@@ -54,7 +51,9 @@ class JobSystem {
     this.#journal = journal;
     this.#ledger = new ScheduleLedger(world.clock, journal);
     this.#operator = world.connect();
-    this.#producers = [0, 1].map(() => world.connect().producer({ autoCreateTopics: false }));
+    this.#workers = new JobWorkers(world, swarm, journal);
+    const options = { autoCreateTopics: false, linger: swarm.limit('linger', 5, 0, 50) };
+    this.#producers = [0, 1].map(() => world.connect().producer(options));
   }
 
   async run(): Promise<void> {
@@ -96,36 +95,9 @@ class JobSystem {
       })
       .run({
         handler: ({ value, headers }) =>
-          this.#onDeadLetter(value, Number(headers.text('moldau.dlt.attempts'))),
+          this.#workers.checkDeadLetter(value, Number(headers.text('moldau.dlt.attempts'))),
       });
-    if (this.#swarm.enables('workers', 0.7)) for (const index of [0, 1]) this.#startWorker(index);
-  }
-
-  /** Job n fails its first n % 5 attempts. With 3 it exhausts them, and with 4 its error is permanent. */
-  #startWorker(index: number): void {
-    const process = this.#world.spawn('worker');
-    const kafka = process.connect();
-    this.#workers[index] = { process, kafka };
-    void kafka.shareConsumer({ group: GROUP, topics: [mails], maxWait: 2 * SECOND }).run({
-      concurrency: 3,
-      retry: this.#swarm.enables('scheduled-retries', 0.7) ? { backoff: RETRY_DELAYS_MS } : { attempts: 3 },
-      handler: async ({ value, topic: name }, { attempt, lastError }) => {
-        if (name !== mails.name || lastError !== (attempt === 1 ? undefined : `attempt ${attempt - 1}`))
-          this.#journal.fail(
-            `wrong retry: attempt ${attempt} of job ${value} from ${name} follows ${lastError}`,
-          );
-        await process.sleep(value % 7 === 0 ? 2 * SECOND : 5);
-        if (value % 5 === 4) throw new PermanentError('permanent');
-        if (attempt <= value % 5) throw new Error(`attempt ${attempt}`);
-        this.#finished.add(value);
-      },
-    });
-  }
-
-  #onDeadLetter(job: number, attempts: number): void {
-    if (attempts !== [0, 0, 0, 3, 1][job % 5])
-      this.#journal.fail(`wrong dead letter: job ${job} has had ${attempts} attempts`);
-    this.#finished.add(job);
+    if (this.#swarm.enables('workers', 0.7)) for (const index of [0, 1]) this.#workers.start(index);
   }
 
   #changeSome(): void {
@@ -181,7 +153,9 @@ class JobSystem {
         ({ stored, isExcused }) => stored !== undefined && isExcused !== true,
       );
       const job =
-        this.#workers.length === 0 ? undefined : owed.find(({ number }) => !this.#finished.has(number));
+        this.#workers.running.length === 0
+          ? undefined
+          : owed.find(({ number }) => !this.#workers.finished.has(number));
       return ledger.findUndelivered(0) ?? (job && `not processed: job ${job.number}`);
     };
     // A retry that was scheduled before the clock jumped back is due that much later.
@@ -246,7 +220,10 @@ class JobSystem {
         this.#rival?.kill();
         this.#rival = world.spawn('scheduler');
         const logger = { info: () => {}, warn: () => {}, error: () => {} };
-        new Scheduler({ connection: this.#rival.connectOptions, logger }).assign([mails.name]);
+        const maxBytes = this.#swarm.limit('rival-bytes', undefined, 600, 3000);
+        const scheduler = new Scheduler({ connection: this.#rival.connectOptions, logger, maxBytes });
+        if (this.#swarm.enables('standalone-rival')) void runStandalone(scheduler, ['m*']);
+        else scheduler.assign([mails.name]);
       },
       'suspend-rival': async () => {
         this.#rival?.pause();
@@ -255,14 +232,14 @@ class JobSystem {
       },
       'replace-worker': async () => {
         const index = random.integer(2);
-        const worker = this.#workers[index];
+        const worker = this.#workers.running[index];
         if (worker === undefined) return;
         if (random.chance(0.5)) worker.process.kill();
         else await worker.kafka.close().catch(() => {});
-        this.#startWorker(index);
+        this.#workers.start(index);
       },
       'reset-connections': async () => {
-        for (const { process } of this.#workers)
+        for (const { process } of this.#workers.running)
           network.resetConnections(process.host, brokers.hosts[pickHost()]!, () => random.chance(0.5));
       },
     };

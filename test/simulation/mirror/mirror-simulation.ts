@@ -6,7 +6,7 @@
 import { newProducerId, SimulatedCluster } from '@moldau/broker/test-support';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { KafkaError } from '@moldau/client';
-import { type MirrorFinding, STOPPED_STATES } from '@moldau/mirror/admin';
+import { type MirrorDefinition, type MirrorFinding, STOPPED_STATES } from '@moldau/mirror/admin';
 import { partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import { buildBatch } from '@moldau/protocol/records';
@@ -310,6 +310,16 @@ class MirrorSystem {
           await source.kafka.admin.topics.deleteRecords({ topic, partition, before });
         }
       },
+      // The mirror connects to the source again.
+      'update-mirror': async () => {
+        const definition = {
+          ...this.#chooseDefinition(),
+          maxBytesPerSecond: pick(random, [0, 2000, 50_000]),
+        };
+        await target.follow(source, definition, { operation: 'update' }).catch((error: unknown) => {
+          this.#journal.note(`  ${formatError(error)}`);
+        });
+      },
       'abandon-transaction': () => workload.abandonTransaction(),
       idle: async () => {
         await this.#settle();
@@ -371,10 +381,22 @@ class MirrorSystem {
     return findings;
   }
 
+  /** Every choice selects all topics and groups of the workload. */
+  #chooseDefinition(): Partial<MirrorDefinition> {
+    const swarm = this.#swarm;
+    return {
+      maxBytesPerSecond: swarm.limit('bytes-per-second', 0, 0, 2000),
+      standby: swarm.limit('standby', false, true),
+      schemas: swarm.limit('schemas', false, true),
+      topics: swarm.limit('topic-patterns', ['.*'], [CONSUMED, COMPACTED, String.raw`topic\d+`]),
+      excludedTopics: swarm.limit('excluded-topics', [], ['own', 'topic']),
+    };
+  }
+
   async #createMirror(discardDivergent: boolean): Promise<void> {
     const [source, target] = [this.#source, this.#target];
     this.#journal.note(`create a mirror from ${source.name} to ${target.name}`);
-    const definition = { maxBytesPerSecond: this.#swarm.limit('bytes-per-second', 0, 0, 2000) };
+    const definition = this.#chooseDefinition();
     const findings = await this.#operate('following', () =>
       target.follow(source, definition, { discardDivergent }),
     );
@@ -455,7 +477,9 @@ class MirrorSystem {
     target.setLink(source, 'heal');
     if (this.#swarm.enables('promote-one-topic', 0.3))
       await target.alter('promote', { selectedTopics: [CONSUMED] }).catch(() => {});
-    await this.#operate('promoted', () => target.alter('promote'));
+    const quietMs = this.#swarm.limit('quiet-period', SECOND, 4 * SECOND);
+    const timeoutMs = this.#swarm.limit('promotion-timeout', 30 * SECOND, 8 * SECOND);
+    await this.#operate('promoted', () => target.alter('promote', { quietMs, timeoutMs }));
     const [copies, sources] = [await target.readLogs(), await source.readLogs()];
     const problem = findLag(copies, sources) ?? (await this.#findOffsetDifference());
     if (problem !== undefined) throw new Error(`after the promotion, ${problem}`);
