@@ -11,7 +11,7 @@ interface Subscription {
 
 test('serves the matching targets whose first partition is assigned to it, and reads none', async (t) => {
   const pause = t.mock.fn();
-  const consumer = t.mock.fn((_: Subscription) => ({ pause, run: async () => {} }));
+  const consumer = t.mock.fn((_options: Subscription) => ({ pause, run: async () => {} }));
   let served: string[] = [];
   const scheduler = { kafka: { consumer }, assign: (targets: Set<string>) => (served = [...targets]) };
   await runStandalone(scheduler as unknown as Scheduler, ['a.b', 'x-*']);

@@ -58,7 +58,7 @@ export class JobWorkers {
       drainTimeout: swarm.limit('drain-timeout', 30 * SECOND, 0, 100),
       retry: swarm.enables('scheduled-retries', 0.7) ? { backoff: RETRY_DELAYS_MS } : { attempts: ATTEMPTS },
       handler: async ({ value: job, topic: name }, call) => {
-        if (name !== mails.name) this.#journal.fail(`wrong retry: job ${job} is from ${name}`);
+        if (name !== mails.name) this.#journal.fail(`wrong retry: job ${job} is from another topic`);
         this.#checkLastError(job, call);
         calls.add(call);
         call.signal.addEventListener('abort', () => calls.delete(call));

@@ -299,7 +299,7 @@ async function copyKind<Entry>(
 }
 
 /** Applies the table in the header. The removals come last. */
-export function planEntries<Entry>(
+function planEntries<Entry>(
   mirror: string,
   kind: Pick<EntryKind<Entry>, 'name' | 'key' | 'describe' | 'exclude'>,
   { source, target, owners }: Inventory<Entry>,

@@ -148,7 +148,7 @@ export async function readTargetEnds(
 }
 
 /** Returns the offsets to commit, so that a group has the source's offsets on the target. */
-export function planCommit(
+function planCommit(
   group: string,
   source: ReadonlyMap<string, GroupOffset>,
   target: ReadonlyMap<string, GroupOffset>,

@@ -44,7 +44,7 @@ export async function failover(cutOver: CutOver): Promise<CutOverResult> {
   return { isApplied: true, topics, findings: [...released, ...findings] };
 }
 
-export function listMissingRecords(topics: readonly TopicStatus[], nowMs: number): Finding[] {
+function listMissingRecords(topics: readonly TopicStatus[], nowMs: number): Finding[] {
   const byPartition: Finding[] = [];
   /** The largest lag of the partitions that were still being copied. */
   let maxLagMs: number | undefined;

@@ -154,7 +154,7 @@ export class Dispatcher {
       case 'rejected':
         this.#batchRecords = Math.ceil(batch.length / 2);
         invariant(outcome.accepted.length < batch.length, 'a rejected batch is repeated unchanged');
-        // Each abort leaves a copy for `read_uncommitted` consumers, so accepted records are not risked again.
+        // Each abort leaves a copy for `read_uncommitted` consumers, so the accepted ones go first.
         if (outcome.accepted.length > 0) return outcome.accepted;
         if (batch.length === 1) await this.#markAsFailed(session, batch[0]!, outcome.cause, target);
         break;

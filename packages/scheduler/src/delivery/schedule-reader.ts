@@ -178,7 +178,7 @@ export class ScheduleReader {
     throw new ReloadError('OFFSET_REMOVED', `Compaction has removed the offset ${offset} of ${log.topic}.`);
   }
 
-  /** Returns the time from which `refill` is needed, in ms since the Unix epoch, or undefined if it is not. */
+  /** The time from which `refill` is needed, in ms since the Unix epoch, or undefined if it is not. */
   get refillAtMs(): number | undefined {
     const { isComplete, bytes, size, horizon } = this.window;
     const hasSpace = size === 0 || bytes <= this.#maxBytes() / 2;
