@@ -101,7 +101,11 @@ async function check(f: Fixture, rows: readonly Row[]): Promise<void> {
     },
     async sink(url) {
       const database = await PostgresDatabase.open({ url: parseConnectionUrl(url) });
-      await database.ping().finally(() => database.close());
+      try {
+        await database.ping();
+      } finally {
+        await database.close();
+      }
     },
   };
   for (const [user, query, expected, host = '127.0.0.1'] of rows)

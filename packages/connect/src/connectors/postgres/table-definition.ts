@@ -1,8 +1,9 @@
 // Reads a table's columns from PostgreSQL's catalog, with domains resolved to their base types. Also runs
 // the statements that change the catalog.
 
+import { sqlState } from '@moldau/postgres';
 import { RecordError } from '../../connector.ts';
-import { type Query, sqlState } from './postgres-database.ts';
+import type { Query } from './postgres-database.ts';
 
 /** The type of a column, or of the elements of an array column. */
 export interface ColumnType {
