@@ -1,10 +1,12 @@
 // Test files share a process, but each must pass or fail as if it ran alone.
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { runTestFiles } from './test-files.ts';
+
+const HANG_MS = 600_000;
 
 /**
  * Each entry has a file's name and body, its expected number of passing tests, and its expected failure text.
@@ -26,12 +28,6 @@ const FILES: readonly (readonly [name: string, body: string, passed: number, fai
     /after its test had ended[^]*late/,
   ],
   [
-    'endless',
-    `test('one', () => {}); test('two', () => new Promise(() => {}));`,
-    1,
-    /✖ two .*\n.*(did not finish|timed out)/,
-  ],
-  [
     'uncaught',
     `test('one', () => new Promise((done) => setImmediate(() => { setImmediate(done); throw new Error('stray'); })));`,
     1,
@@ -48,26 +44,36 @@ const FILES: readonly (readonly [name: string, body: string, passed: number, fai
   ['own.isolated', `const { seen } = globalThis; test('one', () => assert.equal(seen, undefined));`, 1],
 ];
 
-test('any kind of failure is reported and affects only its own file', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'moldau-test-files-'));
-  t.after(() => rmSync(directory, { recursive: true }));
-  const files = FILES.map(([name, body]) => {
-    const file = join(directory, `${name}.test.ts`);
+/** Writes and runs the files, and returns their reports in the same order. */
+async function run(files: typeof FILES, timeoutMs: number) {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-test-files-'));
+  const paths = files.map(([name, body]) => {
+    const path = join(directory.path, `${name}.test.ts`);
     const imports = `import assert from 'node:assert/strict';\nimport { beforeEach, describe, test } from 'node:test';\n`;
-    writeFileSync(file, `${imports}${body}\nglobalThis.seen = true;\n`);
-    return file;
+    writeFileSync(path, `${imports}${body}\nglobalThis.seen = true;\n`);
+    return path;
   });
   const reports = new Map<string, { passed: number; failures: string }>();
   await runTestFiles({
-    files,
-    timeoutMs: 2_000,
-    graceMs: 60_000,
+    files: paths,
+    timeoutMs,
+    graceMs: HANG_MS,
     onReport: (file, { passed, failures }) => reports.set(file, { passed, failures: failures.join('\n') }),
   });
+  return paths.map((path) => reports.get(path));
+}
+
+test('any kind of failure is reported and affects only its own file', async () => {
+  const reports = await run(FILES, HANG_MS);
   for (const [index, [name, , passed, failure]] of FILES.entries()) {
-    const report = reports.get(files[index]!);
+    const report = reports[index];
     assert.equal(report?.passed, passed, `${name}: ${report?.failures}`);
     if (failure === undefined) assert.equal(report.failures, '', name);
     else assert.match(report.failures, failure, name);
   }
+});
+
+test('a test that never ends fails at the timeout', async () => {
+  const [report] = await run([['endless', `test('one', () => new Promise(() => {}));`, 0]], 1);
+  assert.match(report!.failures, /✖ one .*\n.*(did not finish|timed out)/);
 });

@@ -12,6 +12,9 @@ import type { FileReport } from './test-reporter.ts';
 /** Many tests wait for a child process or a socket, so even one core gets two processes. */
 const PROCESSES = Math.max(2, availableParallelism());
 
+/** How often a file that is still running is named, so that a hang is visible long before its timeout. */
+const PROGRESS_INTERVAL_MS = 60_000;
+
 export interface TestRun {
   /** Absolute, or relative to the repository root. */
   readonly files: readonly string[];
@@ -58,7 +61,9 @@ async function runQueue(queue: string[], { timeoutMs, graceMs, onReport }: TestR
   let startedAt = 0;
   let file: string | undefined;
   let timer: NodeJS.Timeout | undefined;
+  const progress = setInterval(() => process.stderr.write(`still running: ${file}\n`), PROGRESS_INTERVAL_MS);
   const next = (): void => {
+    progress.refresh();
     clearTimeout(timer);
     timer = setTimeout(() => child.kill('SIGKILL'), timeoutMs + graceMs);
     startedAt = performance.now();
@@ -72,6 +77,7 @@ async function runQueue(queue: string[], { timeoutMs, graceMs, onReport }: TestR
   });
   next();
   const [status, signal] = await exited;
+  clearInterval(progress);
   clearTimeout(timer);
   if (file === undefined) return;
   const failure = `✖ ${file}: its process exited with ${signal ?? `status ${status}`}\n`;

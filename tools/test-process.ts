@@ -14,7 +14,7 @@ import { setTracking } from './test-tracking.ts';
 
 const timeout = Number(process.argv[2]);
 /** How long closed resources may take to be released. */
-const CLEANUP_TIMEOUT_MS = 10_000;
+const CLEANUP_TIMEOUT_MS = 60_000;
 
 let unhandled: unknown;
 for (const event of ['unhandledRejection', 'uncaughtException'])
@@ -40,7 +40,7 @@ async function checkCleanExit(baseline: number): Promise<void> {
   // Node.js reports unhandled rejections only after the microtask queue has drained.
   await setImmediate();
   const deadline = performance.now() + CLEANUP_TIMEOUT_MS;
-  for (let delayMs = 1; activeResources().length > baseline; delayMs *= 2) {
+  for (let delayMs = 1; activeResources().length > baseline; delayMs = Math.min(2 * delayMs, 100)) {
     if (performance.now() > deadline)
       throw new Error(`the test file leaked resources: ${activeResources().join(', ')}`);
     await sleep(delayMs);

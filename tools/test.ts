@@ -14,7 +14,10 @@ import type { SuiteReport } from '../test/harness/suite.ts';
 import { findFiles } from './find-files.ts';
 import { runTestFiles } from './test-files.ts';
 
-const FILE_TIMEOUT_MS = 240_000;
+// These limits only end a test that hangs, so they allow for a machine that is heavily overloaded.
+const FILE_TIMEOUT_MS = 15 * 60_000;
+const POLL_TIMEOUT_MS = 5 * 60_000;
+
 const USAGE = `usage: npm test -- [--tier quick|ci|nightly] [PATTERN...]
 
   --tier TIER  runs the test files of exactly this tier (default: quick, or any tier with a pattern)
@@ -62,6 +65,7 @@ const scratch = mkdtempSync(join(tmpdir(), 'moldau-tests-'));
 chmodSync(scratch, 0o1777);
 // Windows reads TEMP.
 for (const name of ['TMPDIR', 'TEMP']) process.env[name] = scratch;
+process.env['MOLDAU_POLL_TIMEOUT_MS'] = String(POLL_TIMEOUT_MS);
 process.once('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1));
 
@@ -73,8 +77,8 @@ const startedAt = performance.now();
 await runTestFiles({
   files,
   timeoutMs: FILE_TIMEOUT_MS,
-  // A test that hangs also leaks its resources, and test-process.ts waits up to 17 s for those to close.
-  graceMs: 30_000,
+  // A test that hangs also leaks its resources, and test-process.ts waits a minute for those to close.
+  graceMs: 120_000,
   onReport(file, { ms, passed, skipped, failures: found }) {
     total.passed += passed;
     total.skipped += skipped;

@@ -1,3 +1,4 @@
+// Tier: ci, because it runs the whole example as processes.
 // An end-to-end test of the example: a purchase posted like the shop page does must appear on the dashboard.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';

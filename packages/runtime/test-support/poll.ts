@@ -3,6 +3,9 @@
 // Invariants: the condition is checked at least once, and once more after the timeout has elapsed.
 import { setTimeout as delay } from 'node:timers/promises';
 
+/** `npm test` raises this timeout, because its tests must pass on an overloaded machine. */
+const EVENTUALLY_TIMEOUT_MS = Number(process.env['MOLDAU_POLL_TIMEOUT_MS'] ?? 20_000);
+
 export interface PollOptions {
   /** Default: no timeout, which leaves a hang to the test's own timeout. */
   readonly timeoutMs?: number;
@@ -49,7 +52,7 @@ export async function eventually<T>(attempt: () => Promise<T>, options: PollOpti
       return undefined;
     }
   };
-  const result = await poll(check, { timeoutMs: 20_000, intervalMs: 50, ...options });
+  const result = await poll(check, { timeoutMs: EVENTUALLY_TIMEOUT_MS, intervalMs: 50, ...options });
   if (result === undefined) throw lastError;
   return result.value;
 }

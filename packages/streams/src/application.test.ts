@@ -18,7 +18,9 @@ const never = () => new Promise<number>(() => {});
 
 async function createFixture(partitions = 1) {
   const directory = mkdtempDisposableSync(join(tmpdir(), 'moldau-streams-'));
-  const broker = await startBroker({ topics: { clicks: partitions, users: 3 } });
+  // Retention would delete a record with an old timestamp while a test runs.
+  const config = { 'log.retention.ms': -1 };
+  const broker = await startBroker({ topics: { clicks: partitions, users: 3 }, config });
   const kafka = connect({ brokers: broker.brokers });
   const producer = kafka.producer();
   const apps: StreamsApplication[] = [];
@@ -67,7 +69,7 @@ async function createFixture(partitions = 1) {
   };
 }
 
-describe('an application', { concurrency: true, timeout: 120_000 }, () => {
+describe('an application', { concurrency: true }, () => {
   it('restores only if its local state is lost', async () => {
     await using fixture = await createFixture();
     await fixture.countTo(1);
@@ -314,7 +316,7 @@ describe('an application', { concurrency: true, timeout: 120_000 }, () => {
       assert.equal(warnings.length, 0);
       await fixture.send('a');
       await assert.rejects(leaving.stopped, { code: 'RECORD_FAILED' });
-      const warning = await waitUntil(() => warnings[0], { timeoutMs: 30_000 });
+      const warning = await waitUntil(() => warnings[0]);
       assert.match(warning, /shop\.queue-repartition/);
     });
 

@@ -11,6 +11,10 @@ import { SimulatedClock } from '@moldau/runtime/simulated';
 import { Faults, type ErrorName } from './faults.ts';
 import { startBroker, type TestBroker } from './start-broker.ts';
 
+/** The default timestamp is so old that retention would delete the batch while a test runs. */
+const recentBatch = (values: readonly string[]): Uint8Array =>
+  testBatch(values, { timestamps: values.map(() => Date.now()) });
+
 const request = (api: keyof typeof ApiKey, message: unknown = {}, init: object = {}) => ({
   brokerId: 0,
   apiKey: ApiKey[api],
@@ -143,10 +147,10 @@ describe('a client of a broker with faults', () => {
     const client = await connect(broker);
     broker.faults.reject({ api: 'Produce', topic: 'orders', error: 'NOT_LEADER_OR_FOLLOWER' });
     broker.faults.reject({ api: 'Fetch', error: 'OFFSET_OUT_OF_RANGE' });
-    const rejected = await produce(client, 'orders', testBatch(['a']));
+    const rejected = await produce(client, 'orders', recentBatch(['a']));
     assert.equal(rejected.errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
     assert.equal((await fetch(client, 'orders', 0)).errorCode, ErrorCode.OFFSET_OUT_OF_RANGE);
-    await produce(client, 'orders', testBatch(['b']));
+    await produce(client, 'orders', recentBatch(['b']));
     assert.deepEqual(
       (await readAll(client, 'orders')).map(({ value }) => value),
       ['b'],
@@ -162,7 +166,7 @@ describe('a client of a broker with faults', () => {
     ] as const) {
       const client = await connect(broker);
       broker.faults.disconnect({ api: 'Produce', after });
-      await assert.rejects(produce(client, 'orders', testBatch([value])), DisconnectedError);
+      await assert.rejects(produce(client, 'orders', recentBatch([value])), DisconnectedError);
     }
     const client = await connect(broker);
     assert.deepEqual(

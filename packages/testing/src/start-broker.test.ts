@@ -19,6 +19,10 @@ import { ErrorCode } from '@moldau/protocol';
 import { NodeNetwork } from '@moldau/runtime/node';
 import { startBroker, type TestBroker } from './start-broker.ts';
 
+/** The default timestamp is so old that retention would delete the batch while a test runs. */
+const recentBatch = (values: readonly string[]): Uint8Array =>
+  testBatch(values, { timestamps: values.map(() => Date.now()) });
+
 const network = new NodeNetwork();
 
 function connect(broker: TestBroker, index = 0): Promise<SimulatedClient> {
@@ -30,7 +34,7 @@ describe('the test broker', () => {
   it('serves the requested topics on a local port', async () => {
     await using broker = await startBroker({ topics: { orders: 2 } });
     const client = await connect(broker);
-    await produce(client, 'orders', testBatch(['a', 'b']));
+    await produce(client, 'orders', recentBatch(['a', 'b']));
     assert.deepEqual(
       (await readAll(client, 'orders')).map(({ value }) => value),
       ['a', 'b'],
@@ -43,7 +47,7 @@ describe('the test broker', () => {
       await using broker = await startBroker({ topics: { orders: 1 } });
       const before = broker.brokers;
       const first = await connect(broker);
-      await produce(first, 'orders', testBatch(['a']));
+      await produce(first, 'orders', recentBatch(['a']));
       await broker.restart(mode);
       assert.deepEqual(broker.brokers, before);
       const second = await connect(broker);
@@ -107,7 +111,7 @@ describe("the test broker's network", () => {
     const client = await connect(broker);
     broker.pauseNetwork();
     let responded = false;
-    const produced = produce(client, 'orders', testBatch(['a'])).then(() => {
+    const produced = produce(client, 'orders', recentBatch(['a'])).then(() => {
       responded = true;
     });
     const other = await connect(broker);
@@ -115,7 +119,7 @@ describe("the test broker's network", () => {
     // too.
     await using running = await startBroker({ topics: { orders: 1 } });
     const third = await connect(running);
-    await produce(third, 'orders', testBatch(['b']));
+    await produce(third, 'orders', recentBatch(['b']));
     assert.equal(responded, false);
     broker.resumeNetwork();
     await produced;

@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker } from './start-broker.ts';
 
-const DAY_MS = 86_400_000;
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
 
 for (const clock of ['real', 'manual'] as const) {
   test(`advancing the clock delivers what is due by then, and nothing else (${clock})`, async () => {
@@ -13,15 +14,15 @@ for (const clock of ['real', 'manual'] as const) {
     const endOffset = async () =>
       (await kafka.admin.offsets.list({ topic: 'mails', partition: 0, at: 'latest' })).offset;
     await producer.send('mails', { value: 'tomorrow', delay: DAY_MS });
-    await broker.clock.advance(DAY_MS - 60_000);
+    await broker.clock.advance(DAY_MS - HOUR_MS);
     assert.equal(await endOffset(), 0);
     // A delay counts from the broker's time, although the client's clock has not moved.
-    await producer.send('mails', { value: 'later', delay: 120_000 });
+    await producer.send('mails', { value: 'later', delay: 2 * HOUR_MS });
     await broker.restart('power-cut');
-    await broker.clock.advance(60_000);
+    await broker.clock.advance(HOUR_MS);
     const values: string[] = [];
     assert.ok((await endOffset()) > 0);
-    await broker.clock.advance(60_000);
+    await broker.clock.advance(HOUR_MS);
     for await (const { value } of kafka.consumer({ assign: [{ topic: 'mails', partition: 0, offset: 0 }] }))
       if (values.push(Buffer.from(value!).toString()) === 2) break;
     assert.deepEqual(values, ['tomorrow', 'later']);

@@ -1,3 +1,4 @@
+// Tier: ci, because it needs git.
 // The suite `bugs` runs rarely, so these tests report at once when a change makes a patch outdated.
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';

@@ -14,6 +14,9 @@ import { Side } from './side.ts';
 
 export const ORDERS = { topic: 'orders', partition: 0 };
 
+const ZEROS = Buffer.alloc(256 * 1024);
+let backups = 0;
+
 export interface Pair {
   readonly world: World;
   readonly source: Side;
@@ -89,21 +92,37 @@ export async function readTree(
 export async function backUp(side: Side): Promise<() => Promise<void>> {
   const cluster = localCluster(side);
   await cluster.stop();
-  const tree = await readTree(cluster.disk);
+  const backup = `/backup-${++backups}`;
+  await copyTree(cluster.disk, '/data', backup);
   await cluster.start();
   return async () => {
     await cluster.stop();
     await cluster.disk.removeTree('/data');
-    for (const [path, bytes] of tree) {
-      if (bytes === undefined) await cluster.disk.makeDirectory(path);
-      else {
-        const file = await cluster.disk.open(path, { mode: 'create' });
-        await file.write([bytes], 0);
-        await file.close();
-      }
-    }
+    await copyTree(cluster.disk, backup, '/data');
     await cluster.start();
   };
+}
+
+async function copyTree(disk: Disk, from: string, to: string): Promise<void> {
+  await disk.makeDirectory(to);
+  for (const { name, kind } of await disk.list(from)) {
+    const copy = kind === 'directory' ? copyTree : copySparseFile;
+    await copy(disk, `${from}/${name}`, `${to}/${name}`);
+  }
+}
+
+/** Skips blocks of zeros, of which the preallocated write-ahead log has many megabytes. */
+async function copySparseFile(disk: Disk, from: string, to: string): Promise<void> {
+  const source = await disk.open(from, { mode: 'read' });
+  const target = await disk.open(to, { mode: 'create' });
+  const size = await source.size();
+  const block = Buffer.alloc(Math.min(size, ZEROS.length));
+  await target.truncate(size);
+  for (let position = 0; position < size; position += block.length) {
+    const bytes = block.subarray(0, await source.read(block, position));
+    if (!bytes.equals(ZEROS)) await target.write([Buffer.from(bytes)], position);
+  }
+  await Promise.all([source.close(), target.close()]);
 }
 
 /** Creates the compacted topic `state`, whose segments are compacted soon after the next write. */

@@ -49,7 +49,7 @@ async function setUp(t: TestContext) {
     startThread: startBatchWorker,
   });
   t.after(() => pool.close());
-  assert.ok(await poll(() => pool.find(16 * MB) !== undefined, { timeoutMs: 60_000, intervalMs: 10 }));
+  assert.ok(await poll(() => pool.find(16 * MB) !== undefined));
   const preparer = new BatchPreparer(new CooperativeScheduler(clock), undefined, undefined, pool);
   const prepare = (records: Uint8Array, config: Partial<TopicConfig> = {}, visit?: RecordVisitor) => {
     const prepared = preparer.prepare({ records, nowMs: 7, owner: pool }, { ...DEFAULTS, ...config }, visit);

@@ -19,6 +19,9 @@ export class SimulatedClient implements ConnectionHandler {
   readonly whenClosed: Promise<void>;
   #connection!: Connection;
   #received: Buffer = Buffer.alloc(0);
+  /** The bytes after `#received`. They are joined only when no byte of the current response is missing. */
+  readonly #chunks: Buffer[] = [];
+  #missingBytes = 0;
   #nextCorrelationId = 1;
   #isClosed = false;
   #resolveClosed!: () => void;
@@ -108,10 +111,14 @@ export class SimulatedClient implements ConnectionHandler {
   }
 
   data(bytes: Uint8Array): void {
-    this.#received = Buffer.concat([this.#received, bytes]);
+    this.#chunks.push(Buffer.from(bytes));
+    this.#missingBytes -= bytes.length;
+    if (this.#missingBytes > 0) return;
+    this.#received = Buffer.concat([this.#received, ...this.#chunks.splice(0)]);
     while (this.#received.length >= 4) {
       const end = 4 + this.#received.readInt32BE(0);
-      if (this.#received.length < end) return;
+      this.#missingBytes = end - this.#received.length;
+      if (this.#missingBytes > 0) return;
       const correlationId = this.#received.readInt32BE(4);
       const pending = this.#pending.shift();
       assert.equal(correlationId, pending?.correlationId, 'responses must arrive in request order');

@@ -1,3 +1,4 @@
+// Tier: ci, because it runs brokers as processes.
 // Plants secrets wherever the broker accepts them, then searches for them in all its output: trace logs,
 // responses, errors, startup failures and a crash.
 import assert from 'node:assert/strict';
@@ -23,7 +24,7 @@ authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:admin
 `;
 
-test('logs, responses and errors contain no secrets', { timeout: 240_000 }, async (t) => {
+test('logs, responses and errors contain no secrets', async (t) => {
   const data = createTempDirectory(t);
   const config = join(data, 'server.properties');
   writeFileSync(config, CONFIG);
@@ -66,7 +67,7 @@ test('logs, responses and errors contain no secrets', { timeout: 240_000 }, asyn
     assert.ok(!text.includes(MARK), text.slice(Math.max(0, text.indexOf(MARK) - 200)).slice(0, 400));
 });
 
-test('a crash does not print secrets from the config', { timeout: 120_000 }, async (t) => {
+test('a crash does not print secrets from the config', async (t) => {
   const data = createTempDirectory(t);
   const config = join(data, 'server.properties');
   writeFileSync(config, CONFIG);
@@ -81,7 +82,7 @@ test('a crash does not print secrets from the config', { timeout: 120_000 }, asy
   assert.ok(!broker.output.includes(MARK), broker.output);
 });
 
-test('a startup failure does not print the invalid secret', { timeout: 120_000 }, async (t) => {
+test('a startup failure does not print the invalid secret', async (t) => {
   const data = createTempDirectory(t);
   const config = [
     'listeners=SASL_SSL://127.0.0.1:0',

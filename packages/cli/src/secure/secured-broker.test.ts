@@ -15,7 +15,7 @@ function connectAs(connection: TestConnection, username: string, password: strin
   return connect({ brokers, tls: tls!, sasl: { mechanism: 'SCRAM-SHA-512', username, password } });
 }
 
-test('allows a request only with valid credentials and a matching ACL', { timeout: 120_000 }, async () => {
+test('allows a request only with valid credentials and a matching ACL', async () => {
   await using broker = await startBroker({ secure: true, topics: { orders: 1, invoices: 1 } });
   await using admin = connect(broker.connection);
   await admin.admin.users.set({ user: 'billing', password: 'a password', mechanism: 'SCRAM-SHA-512' });
@@ -40,21 +40,17 @@ test('allows a request only with valid credentials and a matching ACL', { timeou
   await assert.rejects(wrongPassword.admin.topics.list(), hasCode('SASL_AUTHENTICATION_FAILED'));
 });
 
-test(
-  'commits a transaction across three brokers that use TLS between them',
-  { timeout: 120_000 },
-  async () => {
-    const partitions = 6;
-    await using broker = await startBroker({ secure: true, brokers: 3, topics: { orders: partitions } });
-    await using kafka = connect(broker.connection);
-    await using producer = kafka.producer({ transactionalId: 'billing' });
-    await producer.transaction(async (tx) => {
-      for (let partition = 0; partition < partitions; partition++)
-        await tx.send('orders', { value: 'x', partition });
-    });
-    const assign = Array.from({ length: partitions }, (_, partition) => ({ topic: 'orders', partition }));
-    const read = new Set<number>();
-    for await (const { partition } of kafka.consumer({ assign, from: 'earliest' }))
-      if (read.add(partition).size === partitions) break;
-  },
-);
+test('commits a transaction across three brokers that use TLS between them', async () => {
+  const partitions = 6;
+  await using broker = await startBroker({ secure: true, brokers: 3, topics: { orders: partitions } });
+  await using kafka = connect(broker.connection);
+  await using producer = kafka.producer({ transactionalId: 'billing' });
+  await producer.transaction(async (tx) => {
+    for (let partition = 0; partition < partitions; partition++)
+      await tx.send('orders', { value: 'x', partition });
+  });
+  const assign = Array.from({ length: partitions }, (_, partition) => ({ topic: 'orders', partition }));
+  const read = new Set<number>();
+  for await (const { partition } of kafka.consumer({ assign, from: 'earliest' }))
+    if (read.add(partition).size === partitions) break;
+});

@@ -157,7 +157,8 @@ for (const [config, dropped] of [
   [{ 'message.timestamp.before.max.ms': '60000' }, undefined],
 ] as const)
   void test(`a dead letter is changed for a topic with ${Object.keys(config)[0]}`, async () => {
-    await using broker = await startBroker({ topics: { clicks: 1 } });
+    // Retention would delete the old record while the test runs.
+    await using broker = await startBroker({ topics: { clicks: 1 }, config: { 'log.retention.ms': -1 } });
     await using kafka = connect({ brokers: broker.brokers });
     await kafka.admin.topics.create([{ topic: 'letters', partitions: 1, configs: config }]);
     await kafka.producer().send('clicks', { key: null, value: Buffer.alloc(100_000, 'x'), timestamp: 1000 });

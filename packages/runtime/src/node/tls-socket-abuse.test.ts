@@ -10,7 +10,7 @@ import { createTestCa } from '../../test-support/test-certificates.ts';
 import { NodeNetwork } from './node-network.ts';
 
 const ca = createTestCa();
-const options = { skip: ca === undefined && 'needs openssl', timeout: 30_000 };
+const options = { skip: ca === undefined && 'needs openssl' };
 
 /**
  * Writes raw bytes to the TCP socket after the handshake. Returns the error with which the listener closes

@@ -52,7 +52,7 @@ async function moldauResponses(directory: string): Promise<RecordedResponses> {
   }
 }
 
-test('every authentication attempt gets the same responses as on Kafka', { timeout: 60_000 }, async (t) => {
+test('every authentication attempt gets the same responses as on Kafka', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'moldau-keys-'));
   t.after(() => rmSync(directory, { recursive: true }));
   const recorded = readResponses(new URL('kafka-responses.txt', import.meta.url));

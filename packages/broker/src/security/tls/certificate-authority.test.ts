@@ -84,7 +84,7 @@ async function handshake(
   }
 }
 
-test('TLS accepts issued certificates and rejects those from another CA', { timeout: 30_000 }, async () => {
+test('TLS accepts issued certificates and rejects those from another CA', async () => {
   const nowMs = Date.now();
   const hosts = ['127.0.0.1'];
   const broker = issueCertificate(ca, { name: 'broker', hosts, nowMs, days: 1 });

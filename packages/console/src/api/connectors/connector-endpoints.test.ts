@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { serveConnectors } from '@moldau/connect';
+import { NodeClock } from '@moldau/runtime/node';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { eventually } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
@@ -83,9 +84,18 @@ async function startStub(
   };
 }
 
+/** Extends the console's short timeout for the worker, which could expire on a busy machine. */
+class PatientClock extends NodeClock {
+  override setTimer(delayMs: number, callback: () => void) {
+    return super.setTimer(delayMs === LIST_TIMEOUT_MS ? 3_600_000 : delayMs, callback);
+  }
+}
+
+const withWorker = (connectUrl: string) => ({ connectUrl, clock: new PatientClock() });
+
 test('reaches the worker only for a user with the ACLs on the cluster', async () => {
   using stub = await startStub();
-  await using api = await startTestConsole({ secure: true }, { connectUrl: stub.url });
+  await using api = await startTestConsole({ secure: true }, withWorker(stub.url));
   const [reader, writer] = [await api.createUser('reader'), await api.createUser('writer')];
   const allow = (user: string, operation: 'describe' | 'describe-configs' | 'alter') =>
     api.kafka.admin.acls.create({
@@ -116,7 +126,7 @@ test('reaches the worker only for a user with the ACLs on the cluster', async ()
 
 test('reports failed tasks and lag, masks secrets, and never submits a stored secret', async () => {
   using stub = await startStub();
-  await using api = await startTestConsole({ topics: { orders: 1 } }, { connectUrl: stub.url });
+  await using api = await startTestConsole({ topics: { orders: 1 } }, withWorker(stub.url));
   await api.kafka.producer().send('orders', { value: 'a' });
   await api.kafka.admin.groups.seek('connect-db', 'earliest', { topics: ['orders'] });
   const list = (await api.request<ListPage<ConnectorSummary>>('GET', '/connectors')).body;
@@ -175,7 +185,7 @@ test('fails on a redirect, an oversized or unexpected response and a timeout', a
 
 test('adds source connectors to the data flow only if the user may view them and the worker responds', async () => {
   using stub = await startStub();
-  await using api = await startTestConsole({ secure: true, topics: { logs: 1 } }, { connectUrl: stub.url });
+  await using api = await startTestConsole({ secure: true, topics: { logs: 1 } }, withWorker(stub.url));
   const bob = await api.createUser('bob');
   await api.kafka.admin.acls.create({
     principal: 'User:bob',
@@ -210,19 +220,16 @@ test('shows a sink that cannot reach its destination as failing, with its lag', 
   await using broker = await startBroker({ topics: { stuck: 1 } });
   const { connection } = broker;
   await using worker = await serveConnectors({ kafka: connection, listen: { host: '127.0.0.1', port: 0 } });
-  await using api = await startTestConsole({}, { connection, connectUrl: `http://${worker.address}` });
+  await using api = await startTestConsole({}, { connection, ...withWorker(`http://${worker.address}`) });
   const get = async <Body>(path: string) => (await api.request<Body>('GET', path)).body;
   const records = Array.from({ length: 50 }, (_, n) => ({ value: n }));
   await api.request('POST', '/topics/stuck/records', { records });
   const config = { 'connector.class': 'webhook', topics: 'stuck', 'http.url': 'http://127.0.0.1:1/hook' };
   await api.request('POST', '/connectors', { name: 'stuck', config });
-  await eventually(
-    async () => {
-      const { items } = await get<ListPage<ConnectorSummary>>('/connectors');
-      assert.partialDeepStrictEqual(items, [{ state: 'RETRYING', runningTasks: 0, lag: 50 }]);
-    },
-    { timeoutMs: 60_000 },
-  );
+  await eventually(async () => {
+    const { items } = await get<ListPage<ConnectorSummary>>('/connectors');
+    assert.partialDeepStrictEqual(items, [{ state: 'RETRYING', runningTasks: 0, lag: 50 }]);
+  });
   assert.partialDeepStrictEqual((await get<Overview>('/overview')).problems, [
     { id: 'failing_connector', resource: { kind: 'connector', name: 'stuck' } },
   ]);

@@ -39,6 +39,8 @@ const keysOf = ({ records }: { records: readonly RecordPreview[] }) =>
 
 /** Record n has key n and timestamp 1000 + n. Partition 0 has most of the records. */
 async function fill(api: TestConsole, count: number): Promise<void> {
+  // Retention would delete these old records while the test runs.
+  await api.kafka.admin.configs.alter({ type: 'topic', name: 'orders', set: { 'retention.ms': -1 } });
   await api.kafka.producer().sendMany(
     'orders',
     Array.from({ length: count }, (_, n) => ({

@@ -1,0 +1,51 @@
+// Finds code that works only in some paths, on some platforms or on an idle machine.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { test } from 'node:test';
+import { findFiles } from './find-files.ts';
+
+const root = dirname(import.meta.dirname);
+const sources = findFiles(root, '{packages,tools,bench,test,examples}/**/*.{ts,mjs}')
+  .filter((path) => !path.includes('/generated/') && path !== 'tools/portability.test.ts')
+  .map((path) => ({ path, text: readFileSync(join(root, path), 'utf8') }));
+const quickTests = sources.filter(
+  ({ path, text }) => path.endsWith('.test.ts') && !text.startsWith('// Tier:'),
+);
+
+const RULES = [
+  {
+    name: 'no code uses the pathname of a file URL, which is percent-encoded',
+    pattern: /import\.meta\.(?:url|resolve\([^)]*\))\)\.pathname/,
+    example: "new URL('main.ts', import.meta.url).pathname",
+    files: sources,
+  },
+  {
+    name: 'no code passes a path to --import, which needs a URL on Windows',
+    pattern: /--import(?:=\$\{|', )join\(/,
+    example: "['--import', join(root, 'a.ts')]",
+    files: sources,
+  },
+  {
+    name: 'no code starts a program through a shell that gets its arguments without quotes',
+    pattern: /\bshell: (?:true|process|\w*[wW]indows)|\bexecSync\(/,
+    example: 'spawn(npm, args, { shell: true })',
+    files: sources,
+  },
+  {
+    name: 'no quick test has a timeout of its own',
+    pattern: /\b(?:test|it|describe)\(\s*['`].*['`],\s*\{[^}]*\btimeout:/,
+    example: "test('a', { timeout: 30_000 }, async (t) => {})",
+    files: quickTests,
+  },
+];
+
+for (const { name, pattern, example, files } of RULES)
+  test(name, () => {
+    assert.match(example, pattern);
+    assert.ok(files.length > 100, 'the files were found');
+    assert.deepEqual(
+      files.filter(({ text }) => pattern.test(text)).map(({ path }) => path),
+      [],
+    );
+  });
