@@ -33,7 +33,6 @@ import {
   writeResult,
 } from './report.ts';
 import { consoleBench } from './scale/console-bench.ts';
-import { writePathBench } from './prototypes/write-path-bench.ts';
 import { growthBench } from './scale/growth-bench.ts';
 import { registryBench } from './scale/registry-bench.ts';
 import { scrapeBench } from './scale/scrape-bench.ts';
@@ -220,7 +219,6 @@ const SUBCOMMANDS = new Map<string, Benchmark>([
   ['streams', streamsBench],
   ['targets', targetsBench],
   ['validation', validationBench],
-  ['write-path', writePathBench],
 ]);
 
 const USAGE = `npm run bench -- [NAME] [FLAG...]
