@@ -313,7 +313,8 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
   },
   release: {
     program: 'operations/release/main.ts',
-    description: 'The release archive, the npm packages (also on Node.js 22), the checksums and the SBOM',
+    description:
+      'The release archive, the npm packages (on each supported Node.js), the checksums and the SBOM',
     needs: 'tar, shasum, openssl',
     short: '',
     runs: [['nightly', 240, '']],

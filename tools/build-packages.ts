@@ -198,13 +198,13 @@ function writeLicenses(directory: string, inputs: readonly string[]): void {
 
 /** Returns code that checks the Node.js version. It runs on any version, before anything else loads. */
 function nodeVersionCheck({ name, engines }: PackageJson): string {
-  const minimum = /^>=(\d+(?:\.\d+)?)$/.exec(engines.node)?.[1];
-  if (minimum === undefined) throw new Error(`${name}: engines.node must look like >=24 or >=22.15`);
-  const [major, minor = 0] = minimum.split('.');
+  const [, olderMajor = '0', olderMinor = '0', minimum] =
+    /^(?:\^(\d+)\.(\d+) \|\| )?>=(\d+)$/.exec(engines.node) ?? [];
+  if (minimum === undefined) throw new Error(`${name}: engines.node must look like >=24 or ^22.15 || >=24`);
   return `const [major, minor] = process.versions.node.split('.').map(Number);
-if (major < ${major} || (major === ${major} && minor < ${minor}))
+if (major < ${minimum} && !(major === ${olderMajor} && minor >= ${olderMinor}))
   throw new Error(
-    '${name} needs Node.js ${minimum} or newer; this is ' + process.versions.node + ' (' + process.execPath + ').',
+    '${name} needs Node.js ${engines.node}; this is ' + process.versions.node + ' (' + process.execPath + ').',
   );
 `;
 }

@@ -30,7 +30,7 @@ jobs:
       - name: Check the tag and extract the release notes
         run: npm run --silent release:version -- --notes "$GITHUB_REF_NAME" > "$RUNNER_TEMP/notes.md"
       - name: Build
-        run: npm run --silent release -- --out "$RUNNER_TEMP/files"
+        run: npm run --silent release -- --verify-node --out "$RUNNER_TEMP/files"
       - name: Test the built files
         run: npm run --silent suite -- release --from "$RUNNER_TEMP/files"
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

@@ -7,7 +7,8 @@ export interface CommandOptions {
   /** Text to write to stdin. */
   readonly input?: string | undefined;
   readonly cwd?: string;
-  readonly env?: Readonly<Record<string, string>>;
+  /** Added to the environment of this process. An undefined value removes a variable. */
+  readonly env?: Readonly<NodeJS.ProcessEnv>;
   readonly deadlineMs?: number;
 }
 

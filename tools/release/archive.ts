@@ -32,6 +32,7 @@ import { BUNDLED_PACKAGES_FILE } from '../build-packages.ts';
 import { runNpm } from '../run-npm.ts';
 import { collectLicenses } from '../third-party.ts';
 import { createSbom, type PackageManifest } from './sbom.ts';
+import type { NodeBinary } from './verify-node.ts';
 
 /** The `os` and `cpu` values are npm's. `node` is the npm package that contains the Node.js binary. */
 export const PLATFORMS = {
@@ -83,11 +84,16 @@ interface LockFile {
 const readJson = (...path: readonly string[]): unknown => JSON.parse(readFileSync(join(...path), 'utf8'));
 
 /**
- * Writes the contents of an archive to `directory`.
+ * Writes the contents of an archive to `directory`, and returns its Node.js binary.
  * @param root the repository
  * @param cli the built @moldau/cli package
  */
-export function assembleArchive(root: string, cli: string, platform: Platform, directory: string): void {
+export function assembleArchive(
+  root: string,
+  cli: string,
+  platform: Platform,
+  directory: string,
+): NodeBinary {
   const { os, node } = PLATFORMS[platform];
   const lib = join(directory, 'lib');
   for (const name of ['bin', 'libexec', 'lib', 'licenses'])
@@ -117,16 +123,18 @@ export function assembleArchive(root: string, cli: string, platform: Platform, d
   writeFileSync(join(directory, 'licenses', 'installed-packages.txt'), collectLicenses(lib, installed));
   const readManifests = (base: string, paths: readonly string[]): PackageManifest[] =>
     paths.map((path) => readJson(base, path, 'package.json') as PackageManifest);
+  const bytes = readFileSync(join(directory, 'libexec', binary));
   const sbom = createSbom({
     cli: manifest,
     platform,
-    node: { version: nodeVersion, binary: readFileSync(join(directory, 'libexec', binary)) },
+    node: { version: nodeVersion, binary: bytes },
     installed: readManifests(lib, installed),
     bundled: readManifests(root, readJson(cli, BUNDLED_PACKAGES_FILE) as string[]),
   });
   writeFileSync(join(directory, SBOM_FILE), sbom);
   for (const name of ['LICENSE', 'README.md', 'CHANGELOG.md', 'deploy', 'docs'])
     if (existsSync(join(root, name))) cpSync(join(root, name), join(directory, name), { recursive: true });
+  return { version: nodeVersion, platform, bytes };
 }
 
 /** Installs the CLI's dependencies and Node.js into `lib`, at the versions in the repository's lock file. */

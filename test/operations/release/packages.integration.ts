@@ -24,7 +24,7 @@ import { PUBLISHED } from '../../../tools/build-packages.ts';
 import { startSecuredMoldau } from '../../features/client/connection/secured-moldau.ts';
 import { root } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
-import { tarballFile, TIMEOUT_MS, toolsDirectory } from './release-files.ts';
+import { NODE_VERSIONS, tarballFile, TIMEOUT_MS, toolsDirectory } from './release-files.ts';
 import { produceTwoZstdFrames } from './zstd-frames-batch.ts';
 
 /** The packages that run on Node.js 22. The others need Node.js 24. */
@@ -38,7 +38,7 @@ const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm';
 const tool = (name: string): string => join(toolsDirectory, 'node_modules', '.bin', name);
 
 const RUNTIMES = [
-  { name: 'Node.js 22.15.0', command: tool('node'), args: [] },
+  ...NODE_VERSIONS.map(({ version, command }) => ({ name: `Node.js ${version}`, command, args: [] })),
   { name: 'Bun 1.5.0', command: join(toolsDirectory, 'node_modules/@oven/bun-linux-x64/bin/bun'), args: [] },
   {
     name: 'Deno 2.9.6',
@@ -59,8 +59,10 @@ before(async () => {
   await install(...PUBLISHED.map(tarballFile));
   // A later install must not modify the packages.
   await install(...BUNDLER);
-  const program = readFileSync(join(import.meta.dirname, 'runtime-program.ts'), 'utf8');
-  writeFileSync(join(project, 'runtime-program.js'), stripTypeScriptTypes(program));
+  for (const name of ['runtime-program', 'installed-program', 'streams-program']) {
+    const program = readFileSync(join(import.meta.dirname, `${name}.ts`), 'utf8');
+    writeFileSync(join(project, `${name}.js`), stripTypeScriptTypes(program));
+  }
 });
 
 after(() => rmSync(directory, { recursive: true, force: true }));
@@ -88,7 +90,7 @@ async function findImportedPackages(files: readonly string[], directory: string)
 void describe('the packages', { concurrency: 4 }, () => {
   for (const { name, command, args } of RUNTIMES)
     void test(`the client, the KafkaJS API and the instrumentation run on ${name}`, async (t) => {
-      // Only the Linux x64 builds of Bun and Deno are installed.
+      // Only the Linux x64 builds are installed.
       if (!existsSync(command) && process.env.CI !== 'true') return t.skip(`${name} is not installed`);
       const broker = await startSecuredMoldau();
       t.after(() => broker.close());
@@ -111,19 +113,14 @@ void describe('the packages', { concurrency: 4 }, () => {
       assert.match(report, name === 'cli' ? /does not contain types/ : /No problems found/);
     });
 
-  void test('a JavaScript program runs', async () => {
-    const program = readFileSync(join(import.meta.dirname, 'installed-program.ts'), 'utf8');
-    writeFileSync(join(project, 'program.js'), stripTypeScriptTypes(program));
-    const output = await runCommand(process.execPath, ['program.js'], { cwd: project });
-    assert.equal(output, 'stored at 0\no-1 TWELVE\n');
-  });
-
-  void test('a stream processing application runs with the other packages', async () => {
-    const program = readFileSync(join(import.meta.dirname, 'streams-program.ts'), 'utf8');
-    writeFileSync(join(project, 'streams.js'), stripTypeScriptTypes(program));
-    const options = { cwd: project, deadlineMs: TIMEOUT_MS };
-    assert.equal(await runCommand(process.execPath, ['streams.js'], options), 'counted\n');
-  });
+  const pinned = { version: process.versions.node, command: process.execPath };
+  for (const { version, command } of [...NODE_VERSIONS.slice(1), pinned])
+    void test(`the test broker and a stream processing application run on Node.js ${version}`, async (t) => {
+      if (!existsSync(command) && process.env.CI !== 'true') return t.skip(`${version} is not installed`);
+      const options = { cwd: project, deadlineMs: TIMEOUT_MS };
+      assert.equal(await runCommand(command, ['installed-program.js'], options), 'stored at 0\no-1 TWELVE\n');
+      assert.equal(await runCommand(command, ['streams-program.js'], options), 'counted\n');
+    });
 
   void test('@moldau/streams has no internal entry points', () => {
     for (const entry of ['admin', 'test-support'])
@@ -209,10 +206,10 @@ void describe('the packages', { concurrency: 4 }, () => {
       try { require('@moldau/' + name); } catch (error) { console.log(error.message); }`;
     const output = await runCommand(process.execPath, ['--eval', program], { cwd: project });
     assert.deepEqual(
-      output.match(/^.* needs Node.js \S+ or newer; this is 20.1.0 /gm),
+      output.match(/^.* needs Node.js .+; this is 20.1.0 /gm),
       libraries.map(
         (name) =>
-          `@moldau/${name} needs Node.js ${ON_NODE_22.has(name) ? '22.15' : '24'} or newer; this is 20.1.0 `,
+          `@moldau/${name} needs Node.js ${ON_NODE_22.has(name) ? '^22.15 || >=24' : '>=24'}; this is 20.1.0 `,
       ),
     );
   });
@@ -234,6 +231,8 @@ void describe('the packages', { concurrency: 4 }, () => {
   });
 
   void test("the serdes work with the CLI's registry on Node.js 22, and in a bundle", async (t) => {
+    const node22 = NODE_VERSIONS[0]!.command;
+    if (!existsSync(node22) && process.env.CI !== 'true') return t.skip('Node.js 22 is not installed');
     const registry = `127.0.0.1:${await freePort()}`;
     const listen = `127.0.0.1:${await freePort()}`;
     await background(t, join(project, 'node_modules', '.bin', 'moldau'), [
@@ -262,7 +261,7 @@ void describe('the packages', { concurrency: 4 }, () => {
     });
     for (const file of [program, bundle])
       assert.equal(
-        await runCommand(tool('node'), [file, `http://${registry}`, listen], { deadlineMs: TIMEOUT_MS }),
+        await runCommand(node22, [file, `http://${registry}`, listen], { deadlineMs: TIMEOUT_MS }),
         'Avro\nProtobuf\nJSON\n',
       );
   });
@@ -313,7 +312,7 @@ async function assertBundleRuns(
   const old = ['--import', `data:text/javascript,${AS_OLD_NODE}`, file];
   await assert.rejects(
     runCommand(process.execPath, old, { cwd: emptyDirectory }),
-    /needs Node.js 22.15 or newer; this is 20.1.0 /,
+    /needs Node.js \^22.15 \|\| >=24; this is 20.1.0 /,
   );
 }
 

@@ -16,6 +16,12 @@ export const { version: VERSION } = JSON.parse(readFileSync(join(root, 'package.
 /** Contains the packages of tools/package.json, in node_modules. */
 export const toolsDirectory: string = join(cacheDirectory, 'release-tools');
 
+/** The oldest supported version of each major version before the pinned one. */
+export const NODE_VERSIONS = ['22.15.0', '24.0.0', '25.0.0'].map((version) => ({
+  version,
+  command: join(toolsDirectory, 'node_modules', `node-${Number.parseInt(version, 10)}`, 'bin', 'node'),
+}));
+
 /** Returns the path of a file of the release. */
 export function releaseFile(name: string): string {
   const directory = process.env['MOLDAU_TEST_RELEASE'];
