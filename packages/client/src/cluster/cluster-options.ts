@@ -122,6 +122,7 @@ const CLUSTER_OPTION_RULES: OptionRules<ClusterOptions> = {
     delegationToken: true,
     token: true,
     exchange: true,
+    onSalt: true,
   },
   clientId: true,
   requestTimeout: 'duration',

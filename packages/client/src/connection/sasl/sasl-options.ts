@@ -37,6 +37,11 @@ export interface SaslPasswordOptions {
    * id, and `password` is the token's base64-encoded HMAC. Default: false.
    */
   readonly delegationToken?: boolean;
+  /**
+   * Receives the salt of the user's SCRAM credential. Only the console sets it.
+   * @internal
+   */
+  readonly onSalt?: ((salt: Buffer) => void) | undefined;
 }
 
 export interface SaslOAuthBearerOptions {
