@@ -108,7 +108,9 @@ export async function computeDigest(
 ): Promise<PartitionDigest> {
   const { startOffset, durableEndOffset: endOffset } = log;
   const hash = createHash('sha256');
-  hash.update(JSON.stringify([startOffset, endOffset, listEpochs(log)]));
+  // A log without records may or may not remember the epoch of its last deleted record.
+  const epochs = listEpochs(log).filter((entry) => entry.startOffset < endOffset);
+  hash.update(JSON.stringify([startOffset, endOffset, epochs]));
   let bytes = 0;
   for await (const batch of readBatches(log, startOffset)) {
     if (isEmptyBatch(batch.bytes, 0)) continue;

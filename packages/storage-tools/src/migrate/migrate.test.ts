@@ -132,6 +132,23 @@ describe('migrating', () => {
     assert.deepEqual(await scheduler.run(summarizeStorage(directory)), before, 'the source is unchanged');
   });
 
+  it('copies a partition whose records have been deleted up to any offset, including all', async () => {
+    for (let startOffset = 8; startOffset <= 14; startOffset++) {
+      const scheduler = SimulatedScheduler.fromSeed(startOffset);
+      const disk = await createRichSource();
+      const directory = localStorageOpener(scheduler, disk, SOURCE);
+      await scheduler.run(withPartition(directory, 'orders', ({ log }) => log.deleteBefore(startOffset)));
+      const cluster = new SimulatedClusterStorage(scheduler);
+      await scheduler.run(runMigration({ from: directory, to: cluster.open }, scheduler));
+      await scheduler.run(withPartition(cluster.open, 'table', ({ log }) => log.deleteBefore(26)));
+      const back = localStorageOpener(scheduler, disk, '/back');
+      await scheduler.run(runMigration({ from: cluster.open, to: back }, scheduler));
+      const { logs } = await scheduler.run(summarizeStorage(back));
+      const bounds = (name: string) => [logs[name]!.digest.startOffset, logs[name]!.digest.endOffset];
+      assert.deepEqual([...bounds('orders-0'), ...bounds('table-0')], [startOffset, 14, 26, 26]);
+    }
+  });
+
   for (const [targetKind, makeTarget] of Object.entries(TARGETS))
     it(`resumes after a crash at any point, into a ${targetKind}`, async () => {
       let interrupted = 0;
@@ -295,7 +312,19 @@ it(
 );
 
 /** Appends one record to partition 0. */
-async function append(open: () => Promise<MigrationEndpoint>, topic: string): Promise<void> {
+function append(open: () => Promise<MigrationEndpoint>, topic: string): Promise<void> {
+  return withPartition(open, topic, (partition, leaderEpoch) => {
+    partition.appendFromCoordinator(batchAt(0, 1), leaderEpoch, () => {});
+    return partition.drain();
+  });
+}
+
+/** Opens partition 0 as its leader. */
+async function withPartition(
+  open: () => Promise<MigrationEndpoint>,
+  topic: string,
+  change: (partition: Partition, leaderEpoch: number) => Promise<unknown>,
+): Promise<void> {
   const { logs, metadata, close } = await open();
   const { id, partitions } = metadata.image.topics.get(topic)!;
   const { leaderEpoch } = partitions[0]!;
@@ -303,8 +332,7 @@ async function append(open: () => Promise<MigrationEndpoint>, topic: string): Pr
   const config = getTopicConfig(metadata.image, defaultConfig(), topic);
   const partition = new Partition(partitionId, config, new SimulatedClock());
   partition.attach(await logs.open(partitionId, config.log, partition, leaderEpoch));
-  partition.appendFromCoordinator(batchAt(0, 1), leaderEpoch, () => {});
-  await partition.drain();
+  await change(partition, leaderEpoch);
   await close();
 }
 
