@@ -27,3 +27,9 @@ test('a TLS listener advertises its host name, which is in its certificate', () 
     ['a:4', 'b:5', 'c:6'],
   );
 });
+
+test('advertises the bound port in place of port 0', () => {
+  const map = 'listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT';
+  const advertised = 'advertised.listeners=A://a:0,B://b:5';
+  assert.deepEqual(advertisedAddresses('listeners=A://:0,B://:0', map, advertised), ['a:9001', 'b:5']);
+});

@@ -76,11 +76,13 @@ export function buildBrokerRegistrations(
   precedingBrokers = 0,
 ): BrokerImage[] {
   return brokers.map(({ id }, index) => {
-    const advertised = listeners.map((listener, i) =>
-      listener.advertised === undefined
-        ? defaultAdvertisedAddress(listener, addresses[index]![i] as Address)
-        : addressForBroker(listener.advertised, precedingBrokers + index, listeners.length),
-    );
+    const advertised = listeners.map((listener, i) => {
+      const bound = addresses[index]![i] as Address;
+      if (listener.advertised === undefined) return defaultAdvertisedAddress(listener, bound);
+      // As in Kafka, port 0 stands for the bound port.
+      if (listener.advertised.port === 0) return { host: listener.advertised.host, port: bound.port };
+      return addressForBroker(listener.advertised, precedingBrokers + index, listeners.length);
+    });
     const { host, port } = advertised[0] as Address;
     const endpoints = Object.fromEntries(listeners.map(({ name }, i) => [name, advertised[i] as Address]));
     return { id, host, port, rack, ...(listeners.length === 1 ? {} : { endpoints }) };
