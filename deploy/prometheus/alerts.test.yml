@@ -168,6 +168,20 @@ tests:
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
 
+  - name: one process cannot reach another
+    interval: 1m
+    input_series:
+      - { series: 'moldau_health_problem{job="m",instance="a",check="peers"}', values: 0 1x9 0x5 }
+      - { series: 'moldau_health_problem{job="m",instance="b",check="peers"}', values: 0x15 }
+    promql_expr_test:
+      - { eval_time: 2m, expr: *firing, exp_samples: [] }
+      - eval_time: 3m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauBrokerUnreachable",severity="critical",job="m"}'
+            value: 1
+      - { eval_time: 11m, expr: *firing, exp_samples: [] }
+
   - name: the disk is full
     interval: 1m
     input_series:

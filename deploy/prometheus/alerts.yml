@@ -100,6 +100,15 @@ groups:
             {{ $value }} processes of job {{ $labels.job }} cannot store large writes or read old records.
           runbook_url: docs/operations/runbook.md#moldauobjectstorageunavailable
 
+      - alert: MoldauBrokerUnreachable
+        expr: count by (namespace, job) (moldau_health_problem{check="peers"} == 1)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: Brokers cannot reach each other.
+          description: '{{ $value }} processes of job {{ $labels.job }} cannot reach another running broker.'
+          runbook_url: docs/operations/runbook.md#moldaubrokerunreachable
+
       - alert: MoldauDiskFull
         expr: moldau_storage_disk_full == 1
         for: 1m

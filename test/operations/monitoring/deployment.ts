@@ -79,6 +79,20 @@ export class Deployment {
     return runCommand(process.execPath, [join(root, 'packages', 'cli', 'src', 'main.ts'), ...args], { env });
   }
 
+  /** Adds a broker to the cluster that advertises a closed port, and that leads no partition. */
+  async startUnreachableBroker(): Promise<BrokerProcess> {
+    const data = `${this.brokers[0]!.data}-unreachable`;
+    const configs = [
+      `advertised.listeners=PLAINTEXT://127.0.0.1:${await freePort()}`,
+      'auto.leader.rebalance.enable=false',
+    ];
+    const flags = [...configFlags([...CONFIGS, ...configs]), ...clusterFlags(this.services)];
+    const options = { env: this.services?.credentials ?? {}, logFile: `${data}.log` };
+    const broker = new BrokerProcess(data, await freePort(), flags, options);
+    await broker.start();
+    return broker;
+  }
+
   /** Replaces the certificate of `low-limits` with one that is valid for this many days. */
   replaceCertificate(days: number): Promise<void> {
     return writeCertificate(this.brokers[0]!.data, days);

@@ -50,10 +50,26 @@ export const FAULTS: readonly Fault[] = [
     name: 'postgres-down',
     on: ['cluster'],
     fires: ['MoldauPostgresUnavailable'],
-    consequences: [...BLOCKED_WRITES, 'MoldauLeaseLost', 'MoldauMaintenanceFailing'],
+    consequences: [
+      ...BLOCKED_WRITES,
+      'MoldauLeaseLost',
+      'MoldauMaintenanceFailing',
+      'MoldauBrokerUnreachable',
+    ],
     async inject({ services }) {
       await services!.postgres('kill-primary');
       return { remove: () => services!.postgres('start') };
+    },
+  },
+  {
+    name: 'unreachable-broker',
+    on: ['cluster'],
+    fullFormOnly: true,
+    fires: ['MoldauBrokerUnreachable'],
+    consequences: [],
+    async inject(deployment) {
+      const broker = await deployment.startUnreachableBroker();
+      return { remove: () => broker.stop() };
     },
   },
   {

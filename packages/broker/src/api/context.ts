@@ -81,7 +81,8 @@ export interface ActivitySource {
   /** The records that share group members hold, for each partition that the process leads. */
   acquired(isVisible: (group: string, topic: string) => boolean): Promise<ActivityAcquired[]>;
   groupHistory(name: string): GroupHistory;
-  process(): Promise<ActivityProcess>;
+  /** @param waitForProbes if false, a slow health probe keeps its previous result */
+  process(waitForProbes: boolean): Promise<ActivityProcess>;
   clients(): Promise<ActivityClient[]>;
   producers(): ActivityProducer[];
   audit(): ActivityAuditEntry[];

@@ -37,7 +37,7 @@ test('samples the rates and the latency of each interval, and the open connectio
       await cluster.sleep(10_000);
       await produce(client, 'topic', testBatch(['a', 'b', 'c', 'd', 'e']));
       await cluster.sleep(15_000);
-      return activity.process();
+      return activity.process(false);
     })(),
   );
   const valuesOf = (name: string): number[] =>

@@ -68,7 +68,7 @@ export interface MonitoredBroker {
 export interface ActivityMonitorOptions {
   readonly brokers: readonly MonitoredBroker[];
   readonly state: StateMetrics;
-  readonly health: () => Promise<HealthReport>;
+  readonly health: (waitForProbes: boolean) => Promise<HealthReport>;
   readonly version: string;
 }
 
@@ -154,8 +154,8 @@ export class ActivityMonitor implements ActivitySource {
     return this.#groupHistories.watch(name);
   }
 
-  async process(): Promise<ActivityProcess> {
-    const { problems } = await this.#options.health();
+  async process(waitForProbes: boolean): Promise<ActivityProcess> {
+    const { problems } = await this.#options.health(waitForProbes);
     return {
       version: this.#options.version,
       engine: this.#process.membership === undefined ? 'local' : 'cluster',

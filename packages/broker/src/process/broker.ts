@@ -28,6 +28,7 @@ import { ConnectionServer } from '../network/connection-server.ts';
 import { Dispatcher } from '../network/dispatcher.ts';
 import type { ListenerContext } from '../network/listener-context.ts';
 import { AuditLog } from '../instrumentation/audit-log.ts';
+import type { UnreachableBroker } from '../instrumentation/health/health-report.ts';
 import { PeerConnections, type PeerConnectionsOptions } from '../peers/peer-connections.ts';
 import type { MemoryBudget } from '../resources/memory-budget.ts';
 import { AccessControl, BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
@@ -39,6 +40,7 @@ import { createShareServices } from './share-services.ts';
 import { createPartitionVerifier, createTransactionCoordinator } from './transaction-services.ts';
 
 const METADATA = { request: metadataRequest, response: metadataResponse };
+const PEER_PROBE_TIMEOUT_MS = 8000;
 
 export class Broker {
   readonly id: number;
@@ -46,6 +48,7 @@ export class Broker {
   /** Separate connections for measuring consumer lag, whose lookups must not delay other requests. */
   readonly monitoringPeers: PeerConnections;
   readonly #peers: PeerConnections;
+  readonly #peerOptions: PeerConnectionsOptions;
   readonly #unsubscribe: () => void;
   readonly #server: ConnectionServer;
   readonly #listenerContexts: readonly ListenerContext[];
@@ -66,6 +69,7 @@ export class Broker {
       getMembership: (id) => (localAddresses.has(id) ? undefined : shared.membership),
       handleLocally: (apiKey, request) => handleLocalRequest(this.context, apis, apiKey, request),
     };
+    this.#peerOptions = peerOptions;
     this.#peers = new PeerConnections(peerOptions);
     this.monitoringPeers = new PeerConnections(peerOptions);
     this.#unsubscribe = metadata.subscribe((current, previous) => {
@@ -192,6 +196,28 @@ export class Broker {
       });
       void Promise.allSettled(checks).then(() => resolve(false));
     });
+  }
+
+  /**
+   * Sends a request to each broker of another process, and resolves to those that do not respond. It uses new
+   * connections, because a firewall or a changed CA can leave the established ones working.
+   */
+  async findUnreachableBrokers(): Promise<readonly UnreachableBroker[]> {
+    const options = this.#peerOptions;
+    const peers = new PeerConnections({ ...options, requestTimeoutMs: PEER_PROBE_TIMEOUT_MS });
+    const probe = async (id: number): Promise<UnreachableBroker[]> => {
+      const address = options.findAddress(id);
+      if (address === undefined || options.getMembership(id) === undefined) return [];
+      try {
+        await peers.send(id, METADATA, newMetadataRequest({ topics: [] }));
+        return [];
+      } catch (error) {
+        return [{ id, address: `${address.host}:${address.port}`, reason: (error as Error).message }];
+      }
+    };
+    const found = await Promise.all(Array.from(this.context.metadata.image.brokers.keys(), probe));
+    peers.close();
+    return found.flat();
   }
 
   /**

@@ -160,18 +160,24 @@ async function openClusterStorage(
       onFatal,
     };
     if (!readOnly) await waitForService(options, () => ownership.start(ownershipCallbacks));
+    let probePeers = async (): Promise<readonly string[]> => [];
+    const probeStore = async (): Promise<boolean> => (await logs.probeService('object_store')) === undefined;
     const stopHealthRequests = serveHealthRequests({
       database,
       clock,
       session: () => cluster.members.id,
-      check: async () => [
-        ...((await logs.checkHealth?.()) ?? []).map(({ message }) => message),
-        ...decryptionProblems(cluster.metadata.image),
-        ...(await openConfigCipher({ database, objects, random, readOnly: true }).then(
-          () => [],
-          (error: Error) => (error instanceof MetadataError ? [error.message] : []),
-        )),
-      ],
+      async check() {
+        const [storeWorks, ...problems] = await Promise.all([
+          probeStore(),
+          logs.checkHealth().then((found) => found.map(({ message }) => message)),
+          openConfigCipher({ database, objects, random, readOnly: true }).then(
+            () => [],
+            (error: Error) => (error instanceof MetadataError ? [error.message] : []),
+          ),
+          probePeers(),
+        ]);
+        return { storeWorks, problems: [...problems.flat(), ...decryptionProblems(cluster.metadata.image)] };
+      },
     });
     cleanup.push(async () => stopHealthRequests());
     return {
@@ -196,11 +202,15 @@ async function openClusterStorage(
           sources,
         ),
       join: (brokers) => cluster.join(brokers),
-      ready: (whenOpened) => cluster.ready(whenOpened),
+      ready(whenOpened) {
+        cluster.watchObjectStorage({ hasFailed: () => logs.objectStoreOutage.hasFailed, probe: probeStore });
+        return cluster.ready(whenOpened);
+      },
       onClusterUnreachable: (callback) => cluster.onClusterUnreachable(callback),
       holdsLease: () => cluster.holdsLease,
       confirmation: cluster.confirmation,
       reportUnopened: (partitions) => cluster.reportUnopened(partitions),
+      reportUnreachable: (probe) => void (probePeers = probe),
       leave: () => cluster.leave(),
       close: () => cleanup.run(),
     };

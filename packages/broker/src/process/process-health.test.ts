@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { HEALTH_CHECKS, type UnreachableBroker } from '../instrumentation/health/health-report.ts';
 import type { StorageService } from '../storage/partition-log.ts';
 import { ProcessHealth } from './process-health.ts';
 
@@ -13,6 +14,8 @@ function createFixture() {
     unopened: [] as string[],
     leaders: [1, 1, 1],
     corruptIndex: -1,
+    brokers: [1, 2],
+    unreachable: [] as UnreachableBroker[],
     probes: 0,
     probe: async (_service: StorageService): Promise<string | undefined> => undefined,
   };
@@ -23,6 +26,7 @@ function createFixture() {
       setTimer: (_ms: number, fire: () => void) => (timers.add(fire), { cancel: () => timers.delete(fire) }),
     },
     holdsLease: () => state.holdsLease,
+    probePeers: async () => state.unreachable,
     logs: {
       space: async () => ({ free: -1, total: -1 }),
       probeService: (service: StorageService) => (state.probes++, state.probe(service)),
@@ -30,6 +34,7 @@ function createFixture() {
     metadata: {
       get image() {
         return {
+          brokers: state.brokers,
           topics: new Map([['t', { id: 'id', partitions: state.leaders.map((leader) => ({ leader })) }]]),
         };
       },
@@ -79,6 +84,20 @@ test('reports the previous result while a probe hangs, and starts no second prob
   assert.equal(state.probes, 4);
 });
 
+test('reports an unreachable broker until the brokers change, unless PostgreSQL is the cause', async () => {
+  const { state, report, problemIds } = createFixture();
+  state.unreachable = [{ id: 2, address: 'b:9092', reason: 'connection refused' }];
+  const [problem] = await report();
+  assert.deepEqual([problem?.id, problem?.severity], ['peers', 'critical']);
+  assert.match(problem!.message, /cannot reach broker 2 at b:9092: connection refused/);
+  state.brokers = [1];
+  assert.deepEqual(await problemIds(), []);
+  Object.assign(state, { nowMs: 10_000, holdsLease: false });
+  assert.deepEqual(await problemIds(), ['lease']);
+  Object.assign(state, { nowMs: 20_000, holdsLease: true, probe: async () => 'timed out' });
+  assert.deepEqual(await problemIds(), ['postgres', 'object_storage']);
+});
+
 test('counts leaderless and corrupt partitions as offline, and unopened ones after 10 seconds', async () => {
   const { state, report } = createFixture();
   Object.assign(state, { leaders: [-1, 1, 1], corruptIndex: 1, unopened: ['t-2'] });
@@ -93,7 +112,10 @@ test('exports a gauge for every check, and the expiry of each certificate', asyn
   health.watchServices(() => ({ httpValidUntilMs: 7000, registryError: 'No topic.' }));
   const series: string[] = [];
   await health.collect({ set: (...parts: unknown[]) => void series.push(parts.join(' ')) });
-  assert.equal(series.filter((line) => line.startsWith('moldau_health_problem 0')).length, 6);
+  assert.equal(
+    series.filter((line) => line.startsWith('moldau_health_problem 0')).length,
+    HEALTH_CHECKS.length - 2,
+  );
   assert.deepEqual(series.slice(-4), [
     'moldau_health_problem 1 certificate',
     'moldau_health_problem 1 schema_registry',

@@ -13,8 +13,10 @@ import {
   type HealthReport,
   type IdentityProblem,
   type ServiceFacts,
+  type UnreachableBroker,
 } from '../instrumentation/health/health-report.ts';
 import type { BrokerCollection } from '../instrumentation/metrics/catalog.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
 import type { StorageService } from '../storage/partition-log.ts';
 
 /** How long the result of a probe is reused. Each probe of object storage costs a PUT and a GET. */
@@ -22,16 +24,31 @@ const SERVICE_PROBE_MAX_AGE_MS = 10_000;
 const DISK_PROBE_MAX_AGE_MS = 1000;
 /** Short enough for a metrics scrape. */
 const DEFAULT_MAX_WAIT_MS = 250;
+/** Longer than the 10 seconds after which the slowest probe fails. */
+const COMPLETE_MAX_WAIT_MS = 11_000;
 /** A partition is unopened for a moment after it is created or moved. After this long, it is offline. */
 const OPEN_GRACE_MS = 10_000;
 
-type HealthSources = Pick<ProcessContext, 'clock' | 'metadata' | 'logs' | 'partitions' | 'holdsLease'>;
+interface HealthSources extends Pick<
+  ProcessContext,
+  'clock' | 'metadata' | 'logs' | 'partitions' | 'holdsLease'
+> {
+  /** Resolves to the brokers that this process cannot reach. Never rejects. */
+  readonly probePeers: () => Promise<readonly UnreachableBroker[]>;
+}
+
+interface PeerProbeResult {
+  /** The live brokers when the probe started. */
+  readonly brokers: MetadataImage['brokers'];
+  readonly unreachable: readonly UnreachableBroker[];
+}
 
 export class ProcessHealth {
   readonly #sources: HealthSources;
   readonly #isRemoved: () => boolean;
   readonly #postgres: CachedProbe<string | undefined>;
   readonly #objectStorage: CachedProbe<string | undefined>;
+  readonly #peers: CachedProbe<PeerProbeResult>;
   readonly #disk: CachedProbe<HealthFacts['disk']>;
   readonly #certificates = new Map<string, () => number>();
   #identityProblems = (): readonly IdentityProblem[] => [];
@@ -46,6 +63,10 @@ export class ProcessHealth {
     this.#isRemoved = isRemoved;
     this.#postgres = createServiceProbe(clock, logs, 'postgres');
     this.#objectStorage = createServiceProbe(clock, logs, 'object_store');
+    this.#peers = new CachedProbe(clock, SERVICE_PROBE_MAX_AGE_MS, async () => ({
+      brokers: sources.metadata.image.brokers,
+      unreachable: await sources.probePeers(),
+    }));
     this.#disk = new CachedProbe(clock, DISK_PROBE_MAX_AGE_MS, async () => {
       const space = await logs.space().catch(() => undefined);
       return space !== undefined && space.total > 0 ? space : undefined;
@@ -85,14 +106,15 @@ export class ProcessHealth {
   /**
    * Returns the current problems. Never rejects.
    *
-   * @param maxWaitMs how long to wait for the probes of PostgreSQL, object storage and the disk. A probe that
-   *   takes longer keeps its previous result. Default: 250.
+   * @param maxWaitMs how long to wait for the probes of services, brokers and the disk. A probe that takes
+   *   longer keeps its previous result. Default: 250.
    */
   async report(maxWaitMs = DEFAULT_MAX_WAIT_MS): Promise<HealthReport> {
-    const { clock, logs, holdsLease } = this.#sources;
-    const [postgresError, objectStorageError, disk] = await Promise.all([
+    const { clock, logs, metadata, holdsLease } = this.#sources;
+    const [postgresError, objectStorageError, peers, disk] = await Promise.all([
       this.#postgres.get(maxWaitMs),
       this.#objectStorage.get(maxWaitMs),
+      this.#peers.get(maxWaitMs),
       this.#disk.get(maxWaitMs),
     ]);
     const lease = holdsLease() ? 'held' : 'expired';
@@ -101,6 +123,8 @@ export class ProcessHealth {
       postgresError,
       objectStorageError,
       lease: this.#isRemoved() ? 'removed' : lease,
+      // A broker that crashes is unreachable until it is evicted, and it may have restarted since.
+      unreachableBrokers: peers?.brokers === metadata.image.brokers ? peers.unreachable : [],
       disk,
       isDiskFull: logs.isDiskFull === true,
       offlinePartitions: this.#findOfflinePartitions(),
@@ -108,6 +132,11 @@ export class ProcessHealth {
       identity: this.#identityProblems(),
       registryError: this.#services().registryError,
     });
+  }
+
+  /** Returns the current problems, after waiting for all probes. Never rejects. */
+  completeReport(): Promise<HealthReport> {
+    return this.report(COMPLETE_MAX_WAIT_MS);
   }
 
   /** Exports the report as metrics. */

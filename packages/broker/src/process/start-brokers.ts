@@ -28,6 +28,7 @@ import { ConnectionMemoryPools } from '../network/connection-memory-pools.ts';
 import type { RequestInterceptor } from '../network/dispatcher.ts';
 import type { ClientMetrics } from '../instrumentation/client-metrics/client-metrics.ts';
 import { ClientTelemetry } from '../instrumentation/client-metrics/client-telemetry.ts';
+import { describeUnreachable } from '../instrumentation/health/health-report.ts';
 import type { Logger } from '../instrumentation/logger.ts';
 import { BROKER_METRICS, type BrokerMetrics } from '../instrumentation/metrics/catalog.ts';
 import { collectClientSeries } from '../instrumentation/metrics/client-series.ts';
@@ -263,14 +264,16 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const stepDown = new StepDown(brokers, clock, logger);
     cleanup.push(async () => stepDown.close());
     storage.onClusterUnreachable((unreachable) => stepDown.setUnreachable(unreachable));
-    const health = new ProcessHealth(shared, () => stepDown.isSuspended);
+    const probePeers = () => brokers[0]!.findUnreachableBrokers();
+    storage.reportUnreachable?.(async () => (await probePeers()).map(describeUnreachable));
+    const health = new ProcessHealth({ ...shared, probePeers }, () => stepDown.isSuspended);
     if (identity !== undefined) health.watchIdentity(() => identity.problems);
     tls?.certificates.forEach((loaded, name) => health.watchCertificate(name, () => loaded.validUntilMs));
     metrics.register((out) => health.collect(out));
     const activity = new ActivityMonitor({
       brokers,
       state: stateMetrics,
-      health: () => health.report(),
+      health: (waitForProbes) => (waitForProbes ? health.completeReport() : health.report()),
       version: options.version ?? '',
     });
     shared.activity.source = activity;

@@ -63,6 +63,11 @@ export interface Storage extends StorageContext {
    */
   reportUnopened?(listUnopened: () => readonly string[]): void;
   /**
+   * Registers a function that describes the brokers which this process cannot reach. The engine calls it for
+   * `moldau cluster status`.
+   */
+  reportUnreachable?(probe: () => Promise<readonly string[]>): void;
+  /**
    * Hands leadership to other brokers, if any, during a graceful shutdown. Requests are still served during
    * the handover.
    */

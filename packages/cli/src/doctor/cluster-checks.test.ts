@@ -5,6 +5,7 @@ import {
   checkClockSkew,
   checkDuplicateAddresses,
   checkFreeSpace,
+  checkHealth,
   checkPartitions,
   checkStorage,
 } from './cluster-checks.ts';
@@ -104,5 +105,19 @@ test('storage is only reported as working if every broker was checked', () => {
   assert.deepEqual(verdicts({ ...healthy, error: { code: 'TIMED_OUT', message: '' } }), ['failure']);
   assert.deepEqual(verdicts({ ...healthy, error: { code: 'CLUSTER_AUTHORIZATION_FAILED', message: '' } }), [
     'skipped',
+  ]);
+});
+
+test('reports the problems in health reports, and nothing for brokers without such reports', () => {
+  const verdicts = (...brokers: Parameters<typeof checkHealth>[0]) =>
+    checkHealth(brokers).map(({ verdict, detail }) => `${verdict} ${detail}`);
+  const broker = { broker: 1, error: undefined, problems: undefined };
+  const problem = (severity: string) => ({ severity, message: 'M', action: 'A' });
+  assert.deepEqual(verdicts(broker), []);
+  assert.deepEqual(verdicts(broker, { ...broker, problems: [] }), ['ok no broker reports a problem']);
+  assert.deepEqual(verdicts({ ...broker, error: { message: 'denied' } }), ['skipped broker 1: denied']);
+  assert.deepEqual(verdicts({ ...broker, problems: [problem('critical'), problem('warning')] }), [
+    'failure broker 1: M',
+    'warning broker 1: M',
   ]);
 });

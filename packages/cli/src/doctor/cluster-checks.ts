@@ -1,5 +1,5 @@
-// The checks of `moldau doctor` that need cluster metadata: advertised addresses, partitions, storage, clocks
-// and reads.
+// The checks of `moldau doctor` that need cluster metadata: advertised addresses, partitions, storage,
+// health, clocks and reads.
 //
 // A wrong advertised address is the most common setup mistake. A client connects to a bootstrap server,
 // learns the brokers' advertised addresses, and connects to those. The advertised addresses must therefore be
@@ -172,6 +172,27 @@ export function checkStorage(brokers: readonly BrokerStorage[]): readonly Findin
     return [failure('storage', `broker ${broker} reports a storage error for ${failed.join(', ')}`, advice)];
   });
   return findings.length > 0 ? findings : [ok('writes', 'every broker reports working storage')];
+}
+
+export interface BrokerHealth {
+  readonly broker: number;
+  readonly error: BrokerStorage['error'];
+  /** Undefined for Apache Kafka, and for a broker whose process reports through another broker. */
+  readonly problems:
+    | readonly { readonly severity: string; readonly message: string; readonly action: string }[]
+    | undefined;
+}
+
+/** Reports the problems in the brokers' health reports. Reports nothing if the brokers have none. */
+export function checkHealth(brokers: readonly BrokerHealth[]): readonly Finding[] {
+  const findings = brokers.flatMap(({ broker, error, problems = [] }) => {
+    if (error !== undefined) return [skipped('health', `broker ${broker}: ${error.message}`)];
+    return problems.map(({ severity, message, action }) =>
+      (severity === 'critical' ? failure : warning)('health', `broker ${broker}: ${message}`, action),
+    );
+  });
+  if (findings.length > 0 || brokers.every(({ problems }) => problems === undefined)) return findings;
+  return [ok('health', 'no broker reports a problem')];
 }
 
 /** Reports nearly full log dirs. Skips those for which the broker reports unknown space (-1). */

@@ -2,7 +2,7 @@
 // warning and failure includes advice.
 //
 //   bootstrap addresses ──DNS, TCP, TLS, first request──> authentication, metadata
-//     ──> advertised addresses ──same steps──> partitions, storage, reads, clocks
+//     ──> advertised addresses ──same steps──> partitions, storage, health reports, reads, clocks
 
 import type { BrokerInfo, TopicInfo } from '@moldau/client/cluster';
 import type { Address } from '@moldau/runtime';
@@ -20,6 +20,7 @@ import {
   checkAdvertisedAddress,
   checkClockSkew,
   checkDuplicateAddresses,
+  checkHealth,
   checkPartitions,
   checkReads,
   checkStorage,
@@ -47,7 +48,7 @@ export function addDoctor(parent: Command): void {
   clientCommand(parent, 'doctor')
     .description(
       'Check the connection to every broker (address, DNS, TCP, TLS, authentication) and the cluster ' +
-        '(leaders, writes, reads, clocks, versions). With --data, check the files of a stopped broker ' +
+        '(leaders, writes, health, reads, clocks, versions). With --data, check the files of a stopped broker ' +
         'instead. Each finding includes advice. Exits with 1 if a check fails.',
     )
     .option(
@@ -139,10 +140,15 @@ async function checkCluster(
     if (probedAddresses.has(`${broker.host}:${broker.port}`)) continue;
     findings.push(...(await probeAddress(broker.host, broker.port, tls, stepTimeoutMs)).findings);
   }
-  const [storage, reads] = await Promise.all([checkLogDirs(context), checkReads(context, topics)]);
+  const [storage, health, reads] = await Promise.all([
+    checkLogDirs(context),
+    checkHealthReports(context),
+    checkReads(context, topics),
+  ]);
   findings.push(
     ...checkPartitions(topics),
     ...storage,
+    ...health,
     reads,
     // The clock check also has to read records. If reads fail, skip it, because it would just time out.
     reads.verdict === 'failure'
@@ -164,6 +170,20 @@ async function checkLogDirs(context: CommandContext): Promise<readonly Finding[]
     results.map(({ item, value, error }) => ({
       broker: item,
       logDirs: value ?? [],
+      error: error && explainError(error),
+    })),
+  );
+}
+
+/** Asks each Moldau process for its health report, which covers the connections between the brokers. */
+async function checkHealthReports(context: CommandContext): Promise<readonly Finding[]> {
+  const { describeActivity } = await import('@moldau/client/admin');
+  const sections = { includeProcess: true, waitForProbes: true };
+  const results = await describeActivity(await context.cluster(), sections, context.call);
+  return checkHealth(
+    Array.from(results, ({ item, value, error }) => ({
+      broker: item,
+      problems: value?.process?.problems,
       error: error && explainError(error),
     })),
   );

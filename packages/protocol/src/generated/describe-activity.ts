@@ -19,6 +19,7 @@ export interface DescribeActivityRequest {
   includeAudit: boolean;
   historyOfGroup: string | null;
   includeAcquired: boolean;
+  waitForProbes: boolean;
   /** Tagged fields that are not in this schema. Absent if there are none. */
   unknownTaggedFields?: UnknownTaggedField[];
 }
@@ -35,6 +36,7 @@ export function newDescribeActivityRequest(
     includeAudit: init.includeAudit ?? false,
     historyOfGroup: init.historyOfGroup ?? null,
     includeAcquired: init.includeAcquired ?? false,
+    waitForProbes: init.waitForProbes ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -59,6 +61,7 @@ function readDescribeActivityRequest(r: Reader, _v: number): DescribeActivityReq
     includeAudit: r.bool('includeAudit'),
     historyOfGroup: r.compactNullableString('historyOfGroup'),
     includeAcquired: false,
+    waitForProbes: false,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -67,6 +70,10 @@ function readDescribeActivityRequest(r: Reader, _v: number): DescribeActivityReq
       case 0:
         m.includeAcquired = r.bool('includeAcquired');
         r.expectTagEnd(end, 'includeAcquired');
+        break;
+      case 1:
+        m.waitForProbes = r.bool('waitForProbes');
+        r.expectTagEnd(end, 'waitForProbes');
         break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
@@ -83,9 +90,11 @@ function writeDescribeActivityRequest(w: Writer, m: DescribeActivityRequest, _v:
   w.bool(m.includeAudit, 'includeAudit');
   w.compactNullableString(m.historyOfGroup, 'historyOfGroup');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1]);
   const has0 = m.includeAcquired;
   if (has0) count++;
+  const has1 = m.waitForProbes;
+  if (has1) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
   if (has0) {
@@ -93,7 +102,13 @@ function writeDescribeActivityRequest(w: Writer, m: DescribeActivityRequest, _v:
     w.bool(m.includeAcquired, 'includeAcquired');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, 1);
+  if (has1) {
+    const tag = w.beginTag(1);
+    w.bool(m.waitForProbes, 'waitForProbes');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, Infinity);
 }
 
 /** DescribeActivityResponse, version 0. */

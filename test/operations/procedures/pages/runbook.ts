@@ -34,6 +34,7 @@ const lostBroker = defineProcedure({
   modes: CLUSTER,
   blocks: {
     clusterDown: 'runbook.md#moldauclusterdown',
+    unreachable: 'runbook.md#moldaubrokerunreachable',
     processDown: 'runbook.md#moldauprocessdown',
     underReplicated: 'runbook.md#moldauunderreplicatedpartitions',
     failovers: 'runbook.md#moldaurepeatedfailovers',
@@ -55,6 +56,7 @@ const lostBroker = defineProcedure({
 
     await site.restartBroker(other);
     await site.assertBrokers(['host-1:9092', 'host-2:9092']);
+    await assertShows(site, blocks.unreachable, /health +no broker reports a problem/);
     await diagnose(site, blocks.elect);
     await assertShows(site, blocks.eventLoop, /^ +\d +1 +\d+ +1,0 +[01],[01] /m);
     assert.match(

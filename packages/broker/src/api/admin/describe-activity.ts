@@ -64,7 +64,7 @@ export const describeActivity = defineApi<DescribeActivityRequest, DescribeActiv
       if (history.topics.values().every((name) => isVisible({ name })))
         response.groupHistory = [...history.samples];
     }
-    if (request.includeProcess) response.process = await source.process();
+    if (request.includeProcess) response.process = await source.process(request.waitForProbes);
     if (request.includeClients) {
       response.clients = await source.clients();
       await forEach(

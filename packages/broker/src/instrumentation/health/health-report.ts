@@ -9,6 +9,7 @@ export const HEALTH_CHECKS = [
   'postgres',
   'object_storage',
   'lease',
+  'peers',
   'disk_space',
   'offline_partitions',
   'identity',
@@ -25,11 +26,20 @@ const LOW_FREE_FRACTION = 0.1;
 const LOW_FREE_BYTES = 10_240 * MIB;
 const CERTIFICATE_WARNING_MS = 14 * DAY_MS;
 const MAX_NAMED_PARTITIONS = 5;
+const MAX_NAMED_BROKERS = 3;
 
 export interface CertificateExpiry {
   readonly listener: string;
   /** When the certificate or its CA expires, in ms since the Unix epoch. */
   readonly validUntilMs: number;
+}
+
+/** A broker of the cluster that did not respond to a request of this process. */
+export interface UnreachableBroker {
+  readonly id: number;
+  /** Its `host:port` on the inter-broker listener. */
+  readonly address: string;
+  readonly reason: string;
 }
 
 /** A difference between a broker's CA or keys and the cluster's. The message includes the remedy. */
@@ -51,6 +61,8 @@ export interface HealthFacts extends Pick<ServiceFacts, 'registryError'> {
   readonly objectStorageError: string | undefined;
   /** `removed` means that another broker has confirmed that this process is no longer in the cluster. */
   readonly lease: 'held' | 'expired' | 'removed';
+  /** Empty or absent for the local engine. */
+  readonly unreachableBrokers?: readonly UnreachableBroker[];
   /** The disk's size and free space in bytes. Undefined if they are unknown, and for the cluster engine. */
   readonly disk: { readonly free: number; readonly total: number } | undefined;
   /** True while appends are rejected because a write found the disk full. */
@@ -86,6 +98,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     checkPostgres(facts),
     checkObjectStorage(facts),
     checkLease(facts),
+    checkPeers(facts),
     checkDisk(facts),
     checkPartitions(facts),
     ...facts.certificates.map((certificate) => checkCertificate(certificate, facts.nowMs)),
@@ -101,6 +114,10 @@ export function toHealthReport(found: readonly HealthProblem[]): HealthReport {
     (a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'),
   );
   return { status: problems[0]?.severity ?? 'ok', problems };
+}
+
+export function describeUnreachable({ id, address, reason }: UnreachableBroker): string {
+  return `cannot reach broker ${id} at ${address}: ${reason}`;
 }
 
 function checkPostgres({ postgresError }: HealthFacts): HealthProblem | undefined {
@@ -136,6 +153,27 @@ function checkLease({ lease }: HealthFacts): HealthProblem | undefined {
         ? 'The lease of this process has expired, and other brokers have taken over its partitions.'
         : 'The lease of this process has expired, because it could not be renewed in PostgreSQL.',
     action: 'Restore the connection from this machine to PostgreSQL. The process then rejoins by itself.',
+  };
+}
+
+function checkPeers({
+  unreachableBrokers = [],
+  postgresError,
+  lease,
+}: HealthFacts): HealthProblem | undefined {
+  // Brokers authenticate each other through PostgreSQL, so its outage would be reported twice.
+  if (unreachableBrokers.length === 0 || postgresError !== undefined || lease !== 'held') return undefined;
+  const named = unreachableBrokers.slice(0, MAX_NAMED_BROKERS).map(describeUnreachable);
+  const unnamed = unreachableBrokers.length - named.length;
+  return {
+    id: 'peers',
+    severity: 'critical',
+    message:
+      `This process ${named.join('; ')}${unnamed > 0 ? `; and ${unnamed} more` : ''}. ` +
+      'Transactions, share groups and schedules that involve both brokers wait.',
+    action:
+      'Allow connections between all brokers on the inter-broker listener, and check its address in ' +
+      'advertised.listeners. The brokers reconnect by themselves.',
   };
 }
 

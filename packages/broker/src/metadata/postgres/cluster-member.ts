@@ -7,14 +7,15 @@
 //
 // The heartbeat (heartbeat.ts) renews the lease, and reports the sessions of other processes that have failed
 // (failure-detector.ts). Those sessions are evicted: one transaction deletes them and removes their brokers
-// from the metadata.
+// from the metadata. A process that cannot use object storage removes its own brokers for that time
+// (storage-failover.ts).
 //
 // Invariants:
 // - A broker is in the metadata only while its process has a session.
 // - Work that the heartbeat triggers runs in the background, so that it never delays a renewal.
 // - Rebalancing (leader-rebalancer.ts) is not such a task, so that it never delays an eviction.
 import { sleep } from '@moldau/primitives';
-import { DatabaseError } from '../../storage/postgres/database.ts';
+import { DatabaseError, type Queries } from '../../storage/postgres/database.ts';
 import { MIGRATIONS } from '../../storage/postgres/schema.ts';
 import { planMembershipChange } from '../controller/membership.ts';
 import { newUuid } from '../ids.ts';
@@ -22,11 +23,13 @@ import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { BrokerImage, MetadataImage } from '../../metadata-image/image.ts';
 import { MetadataError } from '../metadata-store.ts';
 import { brokerIdsInUseError, type Cluster, type ClusterOptions, outdatedError } from './cluster.ts';
+import { requestHealth } from './health-requests.ts';
 import { Heartbeat, RENEWALS_PER_LEASE } from './heartbeat.ts';
 import { LeaderRebalancer } from './leader-rebalancer.ts';
 import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
 import * as sessions from './sessions.ts';
 import type { EndReason, SessionInfo, SessionToEnd } from './sessions.ts';
+import { StorageFailover, type StorageFailoverDeps } from './storage-failover.ts';
 
 export interface ClusterMemberDeps {
   readonly metadata: PostgresMetadataStore;
@@ -49,6 +52,7 @@ export class ClusterMember implements Cluster {
   readonly #connection: sessions.SessionConnection;
   readonly #heartbeat: Heartbeat;
   readonly #rebalancer: LeaderRebalancer;
+  #storageFailover: StorageFailover | undefined;
   /** The background task in progress, if any. */
   #task: Promise<void> | undefined;
   /** True if the session was evicted and the brokers have not rejoined yet. */
@@ -133,6 +137,20 @@ export class ClusterMember implements Cluster {
     return this.#rebalancer.start();
   }
 
+  watchObjectStorage(storage: Pick<StorageFailoverDeps, 'hasFailed' | 'probe'>): void {
+    const { clock, leaseMs } = this.#options;
+    this.#storageFailover = new StorageFailover({
+      ...storage,
+      clock,
+      periodMs: leaseMs,
+      findSuccessors: () => this.#findSuccessors(),
+      isWithdrawn: () => this.#isWithdrawn,
+      hasBrokers: () => this.metadata.image.brokers.size > 0,
+      withdraw: (successors) => this.#runInBackground(() => this.#withdraw(successors)),
+      rejoin: () => this.#runInBackground(() => this.#endWithdrawal()),
+    });
+  }
+
   async leave(): Promise<void> {
     if (this.#ended) return;
     await this.#stop();
@@ -174,6 +192,7 @@ export class ClusterMember implements Cluster {
 
   async #stop(): Promise<void> {
     this.#ended = true;
+    this.#storageFailover?.close();
     await this.#heartbeat.stop();
     await this.#task;
   }
@@ -238,6 +257,45 @@ export class ClusterMember implements Cluster {
     }
     this.#evicted = false;
     await this.#resumeAfterOutage();
+  }
+
+  get #isWithdrawn(): boolean {
+    const { brokers } = this.metadata.image;
+    return !this.#evicted && this.holdsLease && this.#brokers.some(({ id }) => !brokers.has(id));
+  }
+
+  async #findSuccessors(): Promise<readonly number[]> {
+    const { database, clock } = this.#options;
+    const results = await requestHealth(database, clock, this.session.id).catch(ignoreDatabaseError);
+    return (results ?? []).flatMap(({ storeWorks, brokerIds }) => (storeWorks ? brokerIds : []));
+  }
+
+  async #withdraw(successors: readonly number[]): Promise<void> {
+    if (this.#ended) return;
+    const isWithdrawn = await this.metadata
+      .propose(
+        (image) =>
+          successors.some((id) => image.brokers.has(id))
+            ? { ...this.#withBrokers(image, this.#brokerIds, []), response: true }
+            : { changes: [], response: false },
+        (queries) => this.#requireSession(queries),
+      )
+      .catch((error: unknown) => {
+        if (!(error instanceof SessionEndedError)) throw error;
+        return false;
+      });
+    if (isWithdrawn)
+      this.#options.logger.warn(
+        { event: 'cluster.withdrawn', brokerIds: this.#brokerIds },
+        'only this process cannot use object storage, partition leadership reassigned',
+      );
+  }
+
+  async #endWithdrawal(): Promise<void> {
+    if (this.#ended) return;
+    await this.#join(this.#brokers);
+    this.#options.logger.info({ event: 'cluster.withdrawal_ended' }, 'leading partitions again');
+    void this.#rebalancer.start();
   }
 
   /**
@@ -326,19 +384,21 @@ export class ClusterMember implements Cluster {
   }
 
   async #join(brokers: readonly BrokerImage[]): Promise<void> {
-    const sessionEnded = new Error('the session has ended');
     try {
       await this.metadata.propose(
         (image) => this.#withBrokers(image, this.#brokerIds, brokers),
-        async (queries) => {
-          if (!(await sessions.lockSession(queries, this.session.id))) throw sessionEnded;
-        },
+        (queries) => this.#requireSession(queries),
       );
     } catch (error) {
-      if (error !== sessionEnded) throw error;
+      if (!(error instanceof SessionEndedError)) throw error;
       await this.#register(false);
       await this.#join(brokers);
     }
+  }
+
+  /** Aborts a change of this process's brokers without a session, as another process may have their ids. */
+  async #requireSession(queries: Queries): Promise<void> {
+    if (!(await sessions.lockSession(queries, this.session.id))) throw new SessionEndedError();
   }
 
   /**
@@ -373,6 +433,8 @@ export class ClusterMember implements Cluster {
     return { changes: planMembershipChange(image, all, { rebalance: false }), response: undefined };
   }
 }
+
+class SessionEndedError extends Error {}
 
 function ignoreDatabaseError(error: unknown): undefined {
   if (!(error instanceof DatabaseError)) throw error;

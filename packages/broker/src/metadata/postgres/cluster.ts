@@ -16,6 +16,7 @@ import type { Logger } from '../../instrumentation/logger.ts';
 import type { Membership } from '../../security/sasl/peer-authentication.ts';
 import type { MembershipConfirmation, MetadataStore } from '../metadata-store.ts';
 import type { ConfigCipher } from './config-cipher.ts';
+import type { StorageFailoverDeps } from './storage-failover.ts';
 
 export interface ClusterOptions {
   /** The PostgreSQL connection pool. The caller closes it. */
@@ -80,6 +81,8 @@ export interface Cluster {
    * @param whenOpened resolves when the process has finished opening its partitions. It paces the moves.
    */
   ready(whenOpened?: () => Promise<void>): Promise<void>;
+  /** Starts moving the partitions to other brokers whenever this process alone cannot use object storage. */
+  watchObjectStorage(storage: Pick<StorageFailoverDeps, 'hasFailed' | 'probe'>): void;
   /** Immediately moves all leadership to other brokers and leaves the cluster. */
   leave(): Promise<void>;
   /**

@@ -1,4 +1,5 @@
-// Lets `moldau cluster status` ask every broker process to check its storage, through the `sessions` table.
+// Lets `moldau cluster status` ask every broker process to check its storage and its connections to the other
+// brokers, through the `sessions` table. A process that cannot use object storage asks in the same way.
 //
 // 1. The command increments `health_requested` in each live session.
 // 2. Each process sees the request, runs the check, and stores `health_problems` and `health_answered`.
@@ -27,19 +28,21 @@ const PENDING: Statement = {
 };
 const RESPOND: Statement = {
   name: '',
-  text: 'update sessions set health_answered = $2, health_problems = $3 where id = $1',
+  text: 'update sessions set health_answered = $2, health_problems = $3, health_store_works = $4 where id = $1',
 };
 const REQUEST: Statement = {
   name: '',
   text: `
     update sessions set health_requested = health_requested + 1
-    where lease_end > clock_timestamp() and schema_version >= ${HEALTH_VERSION}
+    where lease_end > clock_timestamp() and schema_version >= ${HEALTH_VERSION} and id is distinct from $1
     returning id, health_requested as request`,
 };
 const RESULTS: Statement = {
   name: '',
   text: `
-    select host, broker_ids as "brokerIds", case when health_answered >= request then health_problems end as problems
+    select host, broker_ids as "brokerIds", case when health_answered >= request then health_problems end as problems,
+      -- An older schema lacks this column.
+      coalesce(health_answered >= request and (to_jsonb(sessions) ->> 'health_store_works')::boolean, false) as "storeWorks"
     from unnest($1::text[], $2::bigint[]) as requests (id, request) join sessions using (id)
     order by broker_ids`,
 };
@@ -49,14 +52,21 @@ export interface HealthResult {
   readonly brokerIds: readonly number[];
   /** The problems that the check found, or null if the process did not respond in time. */
   readonly problems: readonly string[] | null;
+  /** True if the process has written to and read from object storage. */
+  readonly storeWorks: boolean;
 }
 
 /**
  * Asks all live processes to check their storage, and waits for their results.
+ * @param exceptSession the session of the caller, if it is a broker process
  * @throws DatabaseError
  */
-export async function requestHealth(database: Database, clock: Clock): Promise<readonly HealthResult[]> {
-  const requests = await database.query<{ id: string; request: number }>(REQUEST);
+export async function requestHealth(
+  database: Database,
+  clock: Clock,
+  exceptSession?: string,
+): Promise<readonly HealthResult[]> {
+  const requests = await database.query<{ id: string; request: number }>(REQUEST, [exceptSession ?? null]);
   const values = [requests.map(({ id }) => id), requests.map(({ request }) => request)];
   const deadlineMs = clock.monotonic() + RESULT_TIMEOUT_MS;
   for (;;) {
@@ -71,8 +81,8 @@ export interface HealthResponderOptions {
   readonly clock: Clock;
   /** The current session id. It changes when the process rejoins. */
   session(): string;
-  /** Checks the storage. Resolves with the problems found, and never rejects. */
-  check(): Promise<readonly string[]>;
+  /** Runs the checks. Never rejects. */
+  check(): Promise<{ readonly problems: readonly string[]; readonly storeWorks: boolean }>;
 }
 
 /**
@@ -86,8 +96,10 @@ export function serveHealthRequests(options: HealthResponderOptions): () => void
     try {
       const session = options.session();
       const [pending] = await database.query<{ request: number }>(PENDING, [session]);
-      if (pending !== undefined)
-        await database.query(RESPOND, [session, pending.request, await options.check()]);
+      if (pending !== undefined) {
+        const { problems, storeWorks } = await options.check();
+        await database.query(RESPOND, [session, pending.request, problems, storeWorks]);
+      }
     } catch (error) {
       // Ignore database errors here. The lease renewal already logs outages.
       if (!(error instanceof DatabaseError)) throw error;

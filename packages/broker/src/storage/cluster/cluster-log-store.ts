@@ -111,6 +111,7 @@ export class ClusterLogStore implements SharedLogStore {
   readonly #health: StorageHealth | undefined;
   readonly #open = new Map<string, ClusterPartitionLog>();
   readonly followed: Followers;
+  readonly objectStoreOutage: Pick<OutageTracker, 'hasFailed'>;
   readonly readOnly: boolean;
   #retention: Timer | undefined;
   #failure: LogError | undefined;
@@ -144,6 +145,7 @@ export class ClusterLogStore implements SharedLogStore {
       config,
       supportsIdChecksums: tables.supportsIdChecksums,
     });
+    this.objectStoreOutage = store;
     const outages = { database, store };
     this.#health =
       tables.database &&

@@ -30,6 +30,11 @@ export class OutageTracker {
     this.#deps = deps;
   }
 
+  /** Whether a request has failed since the last one that succeeded. */
+  get hasFailed(): boolean {
+    return this.#firstFailureMs !== undefined;
+  }
+
   /** Records a failure and resolves when the caller should retry. `attempt` counts from 1. */
   async backOff(attempt: number, error: unknown): Promise<void> {
     const { clock, random, config } = this.#deps;

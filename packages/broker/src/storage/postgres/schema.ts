@@ -388,4 +388,14 @@ export const MIGRATIONS: readonly Migration[] = [
       alter table sessions add column loaded_cas jsonb;
     `,
   },
+  {
+    version: 14,
+    name: 'which processes can use object storage',
+    // Older processes leave the column null, so no process withdraws in their favor.
+    needs: 6,
+    sql: `
+      -- The result of the check that health_answered refers to.
+      alter table sessions add column health_store_works boolean;
+    `,
+  },
 ];
