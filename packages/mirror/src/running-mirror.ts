@@ -21,6 +21,7 @@ import { renewGroupOffsets } from './follow/group-offsets.ts';
 import { releaseClosingTopics } from './follow/release.ts';
 import { Selection } from './follow/selection.ts';
 import { Site } from './site/site.ts';
+import { SourceConnection } from './site/source-connection.ts';
 import { type SourceConfig, sourceOptions } from './site/source-options.ts';
 
 const FOLLOW_INTERVAL_MS = 5000;
@@ -49,18 +50,20 @@ export class RunningMirror {
   /** The groups that were ahead of the copy, and the time, when topics and offsets were last followed. */
   lastCopy: { readonly atMs: number; readonly clamped: readonly Finding[] } | undefined;
   readonly #environment: MirrorEnvironment;
+  readonly #source: SourceConnection;
   readonly #mutex = new Mutex();
   readonly #closed = new AbortController();
   readonly #loop: SupervisedLoop;
   readonly #running: Promise<void>;
   #round = new AbortController();
-  #source: { readonly encrypted: string; readonly site: Promise<Site> } | undefined;
   #selection: { readonly definition: Mirror['definition']; readonly value: Selection } | undefined;
   #maintainedAtMs = -Infinity;
 
   constructor(name: string, environment: MirrorEnvironment) {
     this.name = name;
     this.#environment = environment;
+    const connect = (config: SourceConfig): Site => connectSource(name, config, environment);
+    this.#source = new SourceConnection({ ...environment, name, connect });
     this.copier = new Copier({ ...environment, name, openSource: () => this.openSource() });
     const { target, clock, random, logger } = environment;
     this.#loop = new SupervisedLoop({
@@ -94,18 +97,7 @@ export class RunningMirror {
     const { encryptedSource: encrypted } = this.#mirror;
     if (this.#closed.signal.aborted)
       throw new MirrorError(ErrorCode.BROKER_NOT_AVAILABLE, 'The mirror has stopped.');
-    if (this.#source?.encrypted !== encrypted) {
-      void this.#closeSource();
-      const site = this.#environment.target
-        .decrypt(this.name, encrypted)
-        .then((text) => connectSource(this.name, JSON.parse(text) as SourceConfig, this.#environment));
-      this.#source = { encrypted, site };
-      // The next call connects again, unless the config has already been replaced.
-      site.catch(() => {
-        if (this.#source?.site === site) this.#source = undefined;
-      });
-    }
-    return await this.#source.site;
+    return await this.#source.open(encrypted);
   }
 
   /** Runs an operation instead of the periodic work. Its requests are aborted after `timeoutMs`. */
@@ -143,7 +135,7 @@ export class RunningMirror {
     this.#closed.abort();
     this.#round.abort();
     this.copier.close();
-    await this.#closeSource();
+    await this.#source.close();
     await this.#running;
   }
 
@@ -155,19 +147,12 @@ export class RunningMirror {
   }
 
   async #timeoutError(timeoutMs: number, cause: unknown): Promise<MirrorError> {
-    const source = await this.#source?.site.catch(() => undefined);
+    const source = await this.#source.current();
     const reason = source?.cluster.unreachable;
     const hint =
       reason === undefined ? 'Raise --timeout.' : `The source is unreachable: ${describeError(reason)}`;
     const message = `The operation took more than ${timeoutMs} ms. ${hint}`;
     return new MirrorError(ErrorCode.REQUEST_TIMED_OUT, message, { cause });
-  }
-
-  async #closeSource(): Promise<void> {
-    await this.#source?.site.then(
-      (site) => site.close(),
-      () => {},
-    );
   }
 
   async #run(): Promise<void> {
@@ -207,7 +192,8 @@ export class RunningMirror {
     // A busy group is often slightly ahead of the copy. That matters only for a failover.
     const clamped = findings.filter(({ kind }) => kind === 'offsets-clamped');
     if (!view.isReplaced) this.lastCopy = { atMs, clamped };
-    return [...view.findings, ...findings.filter(({ kind }) => kind !== 'offsets-clamped')];
+    const unverified = await this.#source.verify(context.mirror.encryptedSource, { signal });
+    return [...view.findings, ...unverified, ...findings.filter(({ kind }) => kind !== 'offsets-clamped')];
   }
 
   /** Stores the progress, and renews the copied offsets. */

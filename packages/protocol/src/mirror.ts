@@ -165,6 +165,8 @@ export interface MirrorTarget {
   readonly hasBackpressure: boolean;
   /** The topic of the built-in schema registry. */
   readonly schemasTopic: string;
+  /** The CAs that the inter-broker listener trusts now, as PEM text. Undefined if it has no truststore. */
+  readonly ca: string | undefined;
   /** @throws MirrorError */
   apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]>;
   /** Returns undefined unless the topic is mirrored, and this process leads and has opened the partition. */

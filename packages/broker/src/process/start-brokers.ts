@@ -221,10 +221,11 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       ? await openTls(config, () => dynamicConfig.current, { ...options.runtime, clock, logger })
       : undefined;
     cleanup.push(async () => tls?.close());
+    const peerCertificates = () => tls?.certificates.get(config.peerListener.name)?.current;
     const identity = await storage.checkIdentity?.({
       securityDirectory: options.securityDirectory,
       config: () => dynamicConfig.current,
-      certificates: () => tls?.certificates.get(config.peerListener.name)?.current,
+      certificates: peerCertificates,
     });
     cleanup.push(async () => identity?.close());
     const network = createNetworkContext(
@@ -316,6 +317,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
         bufferPool: network.bufferPool,
         disk: options.runtime.disk,
         dir: options.dir,
+        certificates: peerCertificates,
         load: (target) => loadMirrors(running, target),
       });
       shared.mirrors.host = host;

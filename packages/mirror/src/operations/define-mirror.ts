@@ -17,6 +17,7 @@ import {
   listSecurityNotes,
   type SourceConfig,
   toSourceConfig,
+  withTargetCa,
 } from '../site/source-options.ts';
 import { findDivergence } from './divergence.ts';
 
@@ -145,9 +146,10 @@ async function readSourceConfig(
   { name, source }: AlterMirrorRequest,
   before: Mirror | undefined,
 ): Promise<SourceConfig> {
-  if (source !== null) return toSourceConfig(source);
+  if (source !== null) return toSourceConfig(source, target.ca);
   if (before === undefined) throw invalidRequest('The request needs a source.');
-  return JSON.parse(await target.decrypt(name, before.encryptedSource)) as SourceConfig;
+  const stored = JSON.parse(await target.decrypt(name, before.encryptedSource)) as SourceConfig;
+  return withTargetCa(stored, target.ca);
 }
 
 /**

@@ -8,6 +8,7 @@ import { finding, type Finding, invalidRequest } from '../finding.ts';
 
 const PASSWORD_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] as const;
 const MAX_STORED_LENGTH = 512 * 1024;
+const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----/g;
 const MAX_BROKERS = 100;
 const TOKEN_TIMEOUT_MS = 8000;
 const MAX_TOKEN_RESPONSE_BYTES = 1024 * 1024;
@@ -17,6 +18,8 @@ export interface SourceConfig {
   readonly brokers: readonly string[];
   readonly tls?: {
     readonly ca?: string;
+    /** True if `ca` equaled the target's CAs when it was stored. It then follows their rotation. */
+    readonly sharesTargetCa?: boolean;
     readonly cert?: string;
     readonly key?: string;
     readonly servername?: string;
@@ -25,8 +28,12 @@ export interface SourceConfig {
   readonly sasl?: MirrorSasl;
 }
 
+type TlsConfig = NonNullable<SourceConfig['tls']>;
+
 /** Returns the options for the client of the source. */
-export function sourceOptions({ brokers, tls, sasl }: SourceConfig, clock: Clock): ConnectOptions {
+export function sourceOptions(config: SourceConfig, clock: Clock): ConnectOptions {
+  const { brokers, sasl } = config;
+  const tls = config.tls && toTlsOptions(config.tls);
   if (sasl === undefined) return { brokers, tls };
   const { user: username, password, tokenUrl } = sasl;
   const mechanism = PASSWORD_MECHANISMS.find((each) => each === sasl.mechanism);
@@ -35,14 +42,26 @@ export function sourceOptions({ brokers, tls, sasl }: SourceConfig, clock: Clock
   return { brokers, tls, sasl: { mechanism: 'OAUTHBEARER', token } };
 }
 
-/** @throws MirrorError if the source is invalid. The client checks the addresses and the certificates. */
-export function toSourceConfig({ brokers, tls, sasl }: MirrorSource): SourceConfig {
+/** Replaces the stored CAs with the target's current ones, if the two clusters share them. */
+export function withTargetCa(config: SourceConfig, targetCa: string | undefined): SourceConfig {
+  if (config.tls?.sharesTargetCa !== true || targetCa === undefined) return config;
+  return { ...config, tls: { ...config.tls, ca: targetCa } };
+}
+
+/**
+ * @param targetCa the CAs that the target trusts, as PEM text
+ * @throws MirrorError if the source is invalid. The client checks the addresses and the certificates.
+ */
+export function toSourceConfig(
+  { brokers, tls, sasl }: MirrorSource,
+  targetCa: string | undefined,
+): SourceConfig {
   if (brokers.length > MAX_BROKERS)
     throw invalidRequest(`A source can have at most ${MAX_BROKERS} addresses.`);
   if (sasl !== null) validateSasl(sasl);
   const config: SourceConfig = {
     brokers,
-    ...(tls !== null && { tls: toTlsConfig(tls) }),
+    ...(tls !== null && { tls: toTlsConfig(tls, targetCa) }),
     ...(sasl !== null && { sasl }),
   };
   if (JSON.stringify(config).length > MAX_STORED_LENGTH)
@@ -88,15 +107,31 @@ function validateSasl({ mechanism, tokenUrl }: MirrorSasl): void {
     throw invalidRequest('The token URL must be an HTTP or HTTPS URL without a user name or a password.');
 }
 
-function toTlsConfig(tls: NonNullable<MirrorSource['tls']>): NonNullable<SourceConfig['tls']> {
+function toTlsOptions(config: TlsConfig): ConnectOptions['tls'] {
+  const { sharesTargetCa: _sharesTargetCa, ...options } = config;
+  return options;
+}
+
+function toTlsConfig(tls: NonNullable<MirrorSource['tls']>, targetCa: string | undefined): TlsConfig {
   const decoder = new TextDecoder();
+  const ca = tls.ca === null ? undefined : decoder.decode(tls.ca);
   return {
-    ...(tls.ca !== null && { ca: decoder.decode(tls.ca) }),
+    ...(ca !== undefined && { ca }),
+    ...(ca !== undefined &&
+      targetCa !== undefined &&
+      hasSameCertificates(ca, targetCa) && { sharesTargetCa: true }),
     ...(tls.cert !== null && { cert: decoder.decode(tls.cert) }),
     ...(tls.key !== null && { key: decoder.decode(tls.key) }),
     ...(tls.serverName !== null && { servername: tls.serverName }),
     rejectUnauthorized: !tls.insecure,
   };
+}
+
+/** A subset is not enough, because the mirror would then trust CAs that the operator has not named. */
+function hasSameCertificates(first: string, second: string): boolean {
+  const listCertificates = (pem: string): Set<string> =>
+    new Set(Array.from(pem.matchAll(PEM_CERTIFICATE), ([, body]) => body!.replaceAll(/\s/g, '')));
+  return listCertificates(first).symmetricDifference(listCertificates(second)).size === 0;
 }
 
 /**

@@ -21,6 +21,7 @@ import { applyMirrorCommand } from '../../metadata/controller/mirrors.ts';
 import { MetadataError } from '../../metadata/metadata-store.ts';
 import { MirroredPartition } from '../../partition/mirrored-partition.ts';
 import { type BoundedPattern, compileBoundedPattern } from '../../resources/bounded-pattern.ts';
+import type { Certificates } from '../../security/tls/certificate-store.ts';
 import type { BufferPool } from '../../storage/buffer-pool.ts';
 
 const KEY_FILE = 'mirror.key';
@@ -33,6 +34,8 @@ export interface MirrorTargetOptions {
   readonly disk: Disk;
   /** The data directory. */
   readonly dir: string;
+  /** Returns what the inter-broker listener has loaded, or undefined if it does not use TLS. */
+  readonly certificates: () => Certificates | undefined;
 }
 
 export class BrokerMirrorTarget implements MirrorTarget {
@@ -53,6 +56,11 @@ export class BrokerMirrorTarget implements MirrorTarget {
 
   get isCoordinator(): boolean {
     return this.brokerIds.includes(Math.min(...this.image.brokers.keys()));
+  }
+
+  get ca(): string | undefined {
+    const trusted = this.#options.certificates()?.trusted ?? [];
+    return trusted.length === 0 ? undefined : trusted.map((certificate) => certificate.toString()).join('');
   }
 
   get hasBackpressure(): boolean {
