@@ -8,7 +8,13 @@
 // - A dead letter is deleted only after its copy is acknowledged. An interruption can duplicate a job.
 // - A worker can forge dead-letter headers and its subscription, so neither chooses a destination.
 
-import { type ConsumerRecord, type Kafka, KafkaError, type Producer } from '@moldau/client';
+import {
+  type ConsumerRecord,
+  type Kafka,
+  KafkaError,
+  type Producer,
+  type TopicPartition,
+} from '@moldau/client';
 import {
   defaultDeadLetterTopic,
   LazyHeaders,
@@ -18,11 +24,13 @@ import {
   retryHeaders,
   retryTopic,
 } from '@moldau/client/service';
+import { InternalLimit, invariant } from '@moldau/primitives';
 import { readsRetryTopic, topicsOf } from './queues.ts';
 import type { CallOptions } from './schedules.ts';
 
 /** After this time without a record, the rest of a partition holds only markers or an open transaction. */
 const IDLE_MS = 5000;
+const POLL_RECORDS = new InternalLimit('scheduler.redrive-records', 1000);
 
 type DeadLetter = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
 
@@ -48,15 +56,9 @@ export async function redriveDeadJobs(
 ): Promise<{ readonly redriven: number; readonly kept: number }> {
   const { admin, cluster } = kafka;
   const topic = defaultDeadLetterTopic(group);
-  const [description, offsets] = [
-    await admin.groups.describe(group, call),
-    await admin.shareGroups.offsets(group, call),
-  ];
-  const destination = {
-    group,
-    topics: to,
-    readsRetries: readsRetryTopic(description, offsets),
-  };
+  const description = await admin.groups.describe(group, call);
+  const offsets = await admin.shareGroups.offsets(group, call);
+  const destination = { group, topics: to, readsRetries: readsRetryTopic(description, offsets) };
   if (!destination.readsRetries && to.length === 0)
     throw new KafkaError('INVALID_ARGUMENT', {
       message: `name the topics to which the jobs may be sent back. The group reads ${topicsOf(description, offsets).join(', ')}`,
@@ -67,34 +69,52 @@ export async function redriveDeadJobs(
     (await cluster.topics([topic], { ...call, allowMissing: true })).get(topic)?.partitions ?? [];
   await using producer = kafka.producer({ autoCreateTopics: false, maxRequestSize: MAX_FAILED_RECORD_BYTES });
   for (const { partition } of partitions) {
-    const offsetAt = async (at: 'earliest' | 'latest'): Promise<number> =>
-      (await admin.offsets.list({ topic, partition, at }, { ...call, isolation: 'read_committed' })).offset;
-    const [start, end] = [await offsetAt('earliest'), await offsetAt('latest')];
-    if (start >= end) continue;
-    // Deleting nothing checks the permission before any job is duplicated.
-    await admin.topics.deleteRecords({ topic, partition, before: start }, call);
-    await using consumer = kafka.consumer({
-      assign: [{ topic, partition, offset: start }],
-      from: 'earliest',
-    });
-    for (let position = start; position < end;) {
-      const idle = new AbortController();
-      const timer = cluster.clock.setTimer(IDLE_MS, () => idle.abort());
-      const polled = await consumer.source
-        .poll(1000, AbortSignal.any([call.signal, idle.signal]))
-        .catch((error: unknown) => {
-          if (!idle.signal.aborted || (consumer.position({ topic, partition }) ?? 0) < end) throw error;
-        })
-        .finally(() => timer.cancel());
-      const letters = polled?.records.filter(({ offset }) => offset < end) ?? [];
+    for await (const letters of drainPartition(kafka, { topic, partition }, call)) {
       const outcomes = await Promise.all(letters.map((letter) => redriveJob(producer, letter, destination)));
       for (const outcome of outcomes) result[outcome]++;
-      position = Math.min(end, polled?.nextOffset ?? end);
-      if (polled !== undefined) consumer.source.done(polled.partition, polled.nextOffset);
-      await admin.topics.deleteRecords({ topic, partition, before: position }, call);
     }
   }
   return result;
+}
+
+/** Yields the dead letters that a partition has now. A batch is deleted when the caller asks for the next. */
+async function* drainPartition(
+  kafka: Kafka,
+  at: TopicPartition,
+  call: CallOptions,
+): AsyncGenerator<DeadLetter[]> {
+  const { admin, cluster } = kafka;
+  const committed = { ...call, isolation: 'read_committed' } as const;
+  const { offset: start } = await admin.offsets.list({ ...at, at: 'earliest' }, committed);
+  const { offset: end } = await admin.offsets.list({ ...at, at: 'latest' }, committed);
+  if (start >= end) return;
+  // Deleting nothing checks the permission before any job is duplicated.
+  await admin.topics.deleteRecords({ ...at, before: start }, call);
+  await using consumer = kafka.consumer({ assign: [{ ...at, offset: start }], from: 'earliest' });
+  /** Resolves to undefined if only transaction markers and aborted records are left. */
+  const poll = async () => {
+    const idle = new AbortController();
+    const timer = cluster.clock.setTimer(IDLE_MS, () => idle.abort());
+    try {
+      return await consumer.source.poll(POLL_RECORDS.value, AbortSignal.any([call.signal, idle.signal]));
+    } catch (cause) {
+      if (!idle.signal.aborted) throw cause;
+      if ((consumer.position(at) ?? start) >= end) return undefined;
+      const message = `no dead letter has arrived for ${IDLE_MS} ms`;
+      throw new KafkaError('TIMED_OUT', { ...at, message, hint: 'Redrive again to continue.', cause });
+    } finally {
+      timer.cancel();
+    }
+  };
+  let position = start;
+  while (position < end) {
+    const polled = await poll();
+    const letters = polled?.records.filter(({ offset }) => offset < end) ?? [];
+    yield letters;
+    position = Math.min(end, polled?.nextOffset ?? end);
+    if (polled !== undefined) consumer.source.done(polled.partition, polled.nextOffset);
+    await admin.topics.deleteRecords({ ...at, before: position }, call);
+  }
 }
 
 async function redriveJob(
@@ -120,6 +140,9 @@ async function redriveJob(
   if (readsRetries) {
     const added = retryHeaders(job, 0, undefined);
     await producer.send(retryTopic(group), { key, value, headers: [...headers, ...added] });
-  } else await producer.send(job.topic, { key, value, headers });
+  } else {
+    invariant(topics.includes(job.topic), 'a dead letter has chosen its own destination');
+    await producer.send(job.topic, { key, value, headers });
+  }
   return 'redriven';
 }

@@ -38,7 +38,7 @@ test("describes a topic from its scheduler's checkpoint", async (t) => {
   assert.deepEqual(await describe(), { topic: TARGET, ...unknown });
   await report(cluster, {});
   const known = { pending: 2, isExact: false, failed: 1, nextDueMs: 5, state: 'running', reason: null };
-  assert.deepEqual(await describe(), { topic: TARGET, ...known });
+  assert.deepEqual(await describeScheduledTopics(cluster.kafka, CALL), [{ topic: TARGET, ...known }]);
   await report(cluster, { problem: 'denied', floor: { point: END_OF_TIME, endOffset: 0 } });
   assert.partialDeepStrictEqual(await describe(), { state: 'stalled', reason: 'denied', nextDueMs: null });
   let code: KafkaError['code'] = 'GROUP_AUTHORIZATION_FAILED';

@@ -1,0 +1,98 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Kafka } from '@moldau/client';
+import { LazyHeaders } from '@moldau/client/service';
+import { SimulatedScheduler } from '@moldau/runtime/simulated';
+import { redriveDeadJobs } from './dead-jobs.ts';
+
+/** Returns the headers of a dead letter. */
+const from = (topic: string, group = 'g'): Record<string, string> => ({
+  'moldau.dlt.topic': topic,
+  'moldau.dlt.partition': '0',
+  'moldau.dlt.offset': '7',
+  'moldau.dlt.group': group,
+});
+
+/** The dead-letter topic has `letters` from offset 0 on. Each poll returns one. */
+function setUp(
+  letters: Record<string, string>[],
+  { end = letters.length, lastPosition = Infinity, reads = 'a' } = {},
+) {
+  const simulation = SimulatedScheduler.fromSeed(1);
+  const events: string[] = [];
+  let offset = 0;
+  const poll = (_count: number, signal: AbortSignal) => {
+    if (offset === letters.length)
+      return new Promise((_, reject) => signal.addEventListener('abort', reject));
+    const headers = LazyHeaders.of(
+      Object.entries(letters[offset]!).map(([name, text]) => [name, Buffer.from(text)]),
+    );
+    const record = {
+      topic: 'dlq.g',
+      partition: 0,
+      offset,
+      timestamp: 1,
+      key: null,
+      value: Buffer.from(`${offset}`),
+      headers,
+    };
+    return Promise.resolve({ records: [record], nextOffset: ++offset });
+  };
+  const send = async (topic: string, { value }: { value: Buffer }): Promise<void> => {
+    if (topic === 'denied') throw new Error('denied');
+    events.push(`send ${value.toString()} to ${topic}`);
+  };
+  const disposable = { [Symbol.asyncDispose]: async () => {} };
+  const kafka = {
+    cluster: {
+      clock: simulation.clock,
+      topics: async () => new Map([['dlq.g', { partitions: [{ partition: 0 }] }]]),
+    },
+    admin: {
+      groups: { describe: async () => ({ group: 'g', members: [] }) },
+      shareGroups: { offsets: async () => [{ topic: reads }] },
+      offsets: { list: async ({ at }: { at: string }) => ({ offset: at === 'latest' ? end : 0 }) },
+      topics: {
+        deleteRecords: async ({ before }: { before: number }) => events.push(`delete before ${before}`),
+      },
+    },
+    producer: () => ({ send, ...disposable }),
+    consumer: () => ({ source: { poll, done: () => {} }, position: () => lastPosition, ...disposable }),
+  } as unknown as Kafka;
+  const call = { signal: new AbortController().signal, timeout: 1000 };
+  return { events, redrive: (...to: string[]) => simulation.run(redriveDeadJobs(kafka, 'g', to, call)) };
+}
+
+test("sends back only the group's own jobs of the named topics, and keeps the others", async () => {
+  const { events, redrive } = setUp([from('a'), from('b'), from('a', 'other'), {}, from('a')], { end: 4 });
+  await assert.rejects(redrive(), { code: 'INVALID_ARGUMENT', message: /The group reads a/ });
+  assert.deepEqual(await redrive('a'), { redriven: 1, kept: 3 });
+  assert.deepEqual(events, [
+    'delete before 0',
+    ...['a', 'dlq.g', 'dlq.g', 'dlq.g'].flatMap((topic, index) => [
+      `send ${index} to ${topic}`,
+      `delete before ${index + 1}`,
+    ]),
+  ]);
+});
+
+test('uses the retry topic if the group reads it', async () => {
+  const { events, redrive } = setUp([from('a')], { reads: '_retries.g' });
+  assert.deepEqual([await redrive(), events[1]], [{ redriven: 1, kept: 0 }, 'send 0 to _retries.g']);
+});
+
+test('does not delete a dead letter whose copy has failed, and does nothing for an empty topic', async () => {
+  const { events, redrive } = setUp([from('denied')]);
+  await assert.rejects(redrive('denied'), /denied/);
+  assert.deepEqual(events, ['delete before 0']);
+  const empty = setUp([]);
+  assert.deepEqual([await empty.redrive('a'), empty.events], [{ redriven: 0, kept: 0 }, []]);
+});
+
+test('deletes the markers at the end, but not the records that have not arrived', async () => {
+  const markers = setUp([from('a')], { end: 3 });
+  await markers.redrive('a');
+  const stalled = setUp([from('a')], { end: 3, lastPosition: 2 });
+  await assert.rejects(stalled.redrive('a'), { code: 'TIMED_OUT' });
+  assert.deepEqual([markers.events.at(-1), stalled.events.at(-1)], ['delete before 3', 'delete before 1']);
+});

@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { KafkaError, Results } from '@moldau/client';
+import { uuidToString } from '@moldau/protocol';
+import { MemoryCluster, TARGET } from '../../test-support/memory-cluster.ts';
+import { describeQueues } from './queues.ts';
+
+const DENIED = new KafkaError('TOPIC_AUTHORIZATION_FAILED', {});
+const ACTIVITY = {
+  errorCode: 0,
+  acquired: [
+    { group: 'b', records: 2, oldestMs: 30 },
+    { group: 'b', records: 1, oldestMs: 10 },
+  ],
+  groups: [
+    { name: 'b', topics: [{ lagMs: 20 }] },
+    { name: 'c', topics: [{ lagMs: 5 }] },
+    { name: 'a', topics: [{ lagMs: -1 }] },
+  ],
+};
+
+/** The group `a` has no offsets that the caller may see, `b` is busy, and `c` has no lag. */
+async function describe({ isMoldau = true, hasReport = true } = {}) {
+  const cluster = new MemoryCluster();
+  const { kafka } = cluster;
+  const toResults = <Item>(items: Item[], read: (item: Item) => unknown) =>
+    new Results(
+      items.map((item) =>
+        read(item) instanceof KafkaError
+          ? { item, error: read(item) as KafkaError }
+          : { item, value: read(item) },
+      ),
+    );
+  const member = { subscribedTopics: [TARGET, '_retries.b'], assignment: [{ topic: '_retries.b' }] };
+  const offsets: Record<string, unknown> = {
+    a: DENIED,
+    b: [
+      { topic: 'z', lag: 4 },
+      { topic: 'z', lag: 6 },
+    ],
+    c: [{ topic: 'z', lag: 0 }],
+  };
+  const deadLetters: Record<string, unknown> = {
+    'dlq.a': DENIED,
+    'dlq.b': { partitions: [{ partition: 0 }, { partition: 1 }] },
+    'dlq.c': new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', {}),
+  };
+  const report = { topicId: uuidToString(cluster.topicId!), dueMs: 0, offset: 0, pending: 8, failed: 0 };
+  if (hasReport) cluster.checkpoint = { offset: 0, metadata: JSON.stringify(report) };
+  Object.assign(kafka.admin.groups, {
+    list: async () => [
+      ...['b', 'c', 'a'].map((group) => ({ group, type: 'share' })),
+      { group: 'd', type: 'classic' },
+    ],
+    describe: async (groups: string[]) =>
+      toResults(groups, (group) => ({ group, members: group === 'b' ? [member] : [] })),
+  });
+  Object.assign(kafka.admin.topics, {
+    describe: async (topics: string[]) => toResults(topics, (topic) => deadLetters[topic]),
+  });
+  Object.assign(kafka.admin, {
+    shareGroups: { offsets: async (groups: string[]) => toResults(groups, (group) => offsets[group]) },
+    offsets: {
+      list: async (queries: { at: string }[]) =>
+        toResults(queries, ({ at }) => ({ offset: at === 'latest' ? 5 : 3 })),
+    },
+  });
+  Object.assign(kafka.cluster, {
+    image: { brokers: new Map([[0, {}]]) },
+    version: async () => (isMoldau ? 0 : undefined),
+    request: async () => ({ message: { ...ACTIVITY, brokers: [{ nodeId: 0 }] } }),
+  });
+  return await cluster.run(describeQueues(kafka, { signal: cluster.signal, timeout: 1000 }));
+}
+
+test('counts the jobs of each share group, and reports null for what the caller may not see', async () => {
+  const idle = { hasRetryTopic: false, workers: 0, running: 0, scheduled: 0, oldestMs: null };
+  const busy = { hasRetryTopic: true, workers: 1, running: 3, scheduled: 8, oldestMs: 30 };
+  assert.deepEqual(await describe(), [
+    { group: 'a', topics: [], ...idle, waiting: null, dead: null, deadLetterTopic: 'dlq.a' },
+    { group: 'b', topics: [TARGET, 'z'], ...busy, waiting: 7, dead: 4, deadLetterTopic: 'dlq.b' },
+    { group: 'c', topics: ['z'], ...idle, waiting: 0, dead: 0, deadLetterTopic: 'dlq.c' },
+  ]);
+});
+
+test('reports null for what neither the brokers nor a scheduler have reported', async () => {
+  const [, busy] = await describe({ isMoldau: false, hasReport: false });
+  assert.partialDeepStrictEqual(busy, { waiting: 10, running: null, scheduled: null, oldestMs: null });
+});
