@@ -9,7 +9,7 @@ export { CONSUMER_GROUP_HEARTBEAT } from '../src/consumer/group/consumer-protoco
 export { createOffsetStore } from '../src/consumer/group/group-membership.ts';
 export type { GroupOptions, MembershipHandler, MembershipState } from '../src/consumer/membership.ts';
 export { listOffsetsOnce } from '../src/consumer/position/list-offsets.ts';
-export { brokerError, clientError } from '../src/errors/kafka-error.ts';
+export { brokerError, clientError, UnreachableError } from '../src/errors/kafka-error.ts';
 export { exactlyOnce } from '../src/exactly-once/exactly-once.ts';
 export { partitionForKey } from '../src/producer/partitioner.ts';
 export { createProducer } from '../src/producer/producer.ts';

@@ -6,7 +6,7 @@
 // - Unknown tagged fields are kept in `unknownTaggedFields` and are written back on encoding.
 // - int64 fields are numbers, and decoding clamps them to the safe integer range. Hashes are the exception:
 //   they are bigints.
-import { DecodeError, EncodeError, withMessageName } from './protocol-error.ts';
+import { DecodeError, EncodeError, NotInVersion, withMessageName } from './protocol-error.ts';
 import type { Reader, UnknownTaggedField } from './reader.ts';
 import type { Writer } from './writer.ts';
 
@@ -80,7 +80,7 @@ export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
 /** For generated code: creates the error for a value that the version cannot represent. */
 export function notInVersion(field: string): EncodeError {
-  return new EncodeError(field, 'has a value, but this version has no such field');
+  return new NotInVersion(field, 'has a value, but this version has no such field');
 }
 
 /**

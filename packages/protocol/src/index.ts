@@ -32,7 +32,13 @@ export {
 } from './generated/errors.ts';
 export { requestHeaderVersion, responseHeaderVersion } from './header-version.ts';
 export { MAX_INT32 } from './int32.ts';
-export { DecodeError, EncodeError, TooManyElements, withMessageName } from './protocol-error.ts';
+export {
+  DecodeError,
+  EncodeError,
+  NotInVersion,
+  TooManyElements,
+  withMessageName,
+} from './protocol-error.ts';
 export { Reader } from './reader.ts';
 export { MAX_NAME_LENGTH, REQUEST_STRING_LIMITS } from './string-limits.ts';
 export {

@@ -58,6 +58,9 @@ export class EncodeError extends FieldError {
   }
 }
 
+/** The message has a value that only another version can represent. */
+export class NotInVersion extends EncodeError {}
+
 /**
  * Prepends `field` or `field[index]` to the path of a decode or encode error. Returns other errors unchanged.
  */

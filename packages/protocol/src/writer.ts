@@ -5,7 +5,7 @@
 //
 // Byte fields of at least ZERO_COPY_MIN_BYTES are not copied, so they must not change until the output has
 // been sent. A value that does not fit its type throws an EncodeError that names the field.
-import { EncodeError, TooManyElements } from './protocol-error.ts';
+import { EncodeError, NotInVersion, TooManyElements } from './protocol-error.ts';
 import { ELEMENTS_PER_STEP, type UnknownTaggedField } from './reader.ts';
 import { type StringLimits, WIRE_STRING_LIMITS } from './string-limits.ts';
 import { allocate, encodeUtf8, utf8Length } from './text.ts';
@@ -501,7 +501,7 @@ function truncateErrorMessage(value: string, field: string): string {
 }
 
 function nullError(field: string): EncodeError {
-  return new EncodeError(field, 'null is not allowed in this version');
+  return new NotInVersion(field, 'null is not allowed in this version');
 }
 
 function outOfRange(value: unknown, type: string, field: string): EncodeError {

@@ -24,6 +24,7 @@ export { formatAddress } from './network.ts';
 export {
   type ObjectRange,
   type ObjectStore,
+  MissingBucketError,
   ObjectStoreError,
   type PutOptions,
   type RequestOptions,

@@ -87,6 +87,9 @@ export class ObjectStoreError extends Error {
   }
 }
 
+/** The bucket does not exist, and the caller has asked not to create it. */
+export class MissingBucketError extends ObjectStoreError {}
+
 const MAX_KEY_BYTES = 900;
 
 /**

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { brokerError, clientError } from '@moldau/client/test-support/internals';
+import { brokerError, clientError, UnreachableError } from '@moldau/client/test-support/internals';
 import { explainError } from './command-failure.ts';
 import { EXIT } from './exit-code.ts';
 
@@ -9,8 +9,8 @@ test("a connection timeout reports the last attempt's error, with the hint trans
     hint: 'Check the port. Set `tls: true`, or the TLS options that the cluster requires.',
     cause: new Error('connect ECONNREFUSED 127.0.0.1:1'),
   });
-  for (const waited of ['no connection for Metadata', 'the cluster could not be reached']) {
-    const error = clientError('TIMED_OUT', `${waited} within 3000 ms; ${cause.message}`, { cause });
+  const unreachable = new UnreachableError('any text', 3000, { cause });
+  for (const error of [unreachable, clientError('TIMED_OUT', 'wrapped', { cause: unreachable })]) {
     assert.deepEqual(explainError(error), {
       message: 'CONNECTION_FAILED: cannot connect to a:1: connection refused (ECONNREFUSED) (tried for 3 s)',
       code: 'CONNECTION_FAILED',
@@ -21,9 +21,7 @@ test("a connection timeout reports the last attempt's error, with the hint trans
 });
 
 test('reports a port that accepts connections but never responds as unreachable', () => {
-  const { message, hint, exitCode } = explainError(
-    clientError('TIMED_OUT', 'no connection for Metadata within 4000 ms'),
-  );
+  const { message, hint, exitCode } = explainError(new UnreachableError('any text', 4000));
   assert.equal(message, 'TIMED_OUT: no broker responded within 4 s.');
   assert.match(hint!, /moldau doctor/);
   assert.equal(exitCode, EXIT.unreachable);

@@ -175,7 +175,14 @@ export function explainError(error: unknown): ErrorExplanation {
   return { message: String(error), hint: undefined, exitCode: EXIT.failed };
 }
 
-function explainRegistryError({ code, message, detail, status, errorCode }: RegistryError): ErrorExplanation {
+function explainRegistryError({
+  code,
+  message,
+  detail,
+  status,
+  errorCode,
+  cause,
+}: RegistryError): ErrorExplanation {
   const explain = (exitCode: ExitCode, text: string, hint?: string): ErrorExplanation => ({
     message: text,
     code,
@@ -202,11 +209,18 @@ function explainRegistryError({ code, message, detail, status, errorCode }: Regi
         message,
         code === 'UNAVAILABLE' && (status ?? 0) >= 400
           ? 'Retry later.'
-          : /certificate/i.test(message)
+          : hasCertificateCause(cause)
             ? "Pass the registry's CA with --registry-tls-ca."
             : 'Pass the URL of the schema registry with --registry. "moldau serve" prints its own at startup.',
       );
   }
+}
+
+/** Returns whether the error or one of its causes has the code of a failed certificate check. */
+function hasCertificateCause(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  const { code = '' } = error as NodeJS.ErrnoException;
+  return /CERT|SELF_SIGNED|UNABLE_TO_VERIFY/.test(code) || hasCertificateCause(error.cause);
 }
 
 /** Hints by the `error_code` of a schema registry. */
@@ -218,10 +232,10 @@ const NOT_FOUND_HINTS: Readonly<Record<number, string>> = {
 };
 
 function explainKafkaError(error: KafkaErrorShape): ErrorExplanation {
-  const connectionTimeout = NO_CONNECTION.exec(error.message);
-  if (error.code === 'TIMED_OUT' && connectionTimeout !== null) {
-    const seconds = Number(connectionTimeout[1]) / 1000;
-    const reason = isKafkaError(error.cause) ? error.cause : undefined;
+  const unreachable = findUnreachable(error);
+  if (unreachable !== undefined) {
+    const seconds = unreachable.waitedMs / 1000;
+    const reason = isKafkaError(unreachable.cause) ? unreachable.cause : undefined;
     if (reason !== undefined) {
       const { message, hint } = explainKafkaError(reason);
       return {
@@ -245,8 +259,13 @@ function explainKafkaError(error: KafkaErrorShape): ErrorExplanation {
   return { message: withCause(error), code: error.code, hint, exitCode: toExitCode(error.code) };
 }
 
-/** Matches the client's message for a timeout while waiting for a connection. */
-const NO_CONNECTION = /(?:no connection for \S+|the cluster could not be reached) within (\d+) ms/;
+/** Finds the client's UnreachableError. The client can wrap it, to add the topic or the partition. */
+function findUnreachable(error: unknown): { readonly waitedMs: number; readonly cause: unknown } | undefined {
+  if (!isKafkaError(error) || error.code !== 'TIMED_OUT') return undefined;
+  if ('waitedMs' in error && typeof error.waitedMs === 'number')
+    return { waitedMs: error.waitedMs, cause: error.cause };
+  return findUnreachable(error.cause);
+}
 
 /** Maps a Kafka or client error code to an exit code. */
 function toExitCode(code: string): ExitCode {

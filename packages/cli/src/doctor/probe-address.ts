@@ -161,7 +161,7 @@ function openTls(
       ),
     );
     secure.on('error', (error: NodeJS.ErrnoException) => {
-      if (/wrong version number|packet length too long/i.test(error.message)) {
+      if (error.code === 'ERR_SSL_WRONG_VERSION_NUMBER' || error.code === 'ERR_SSL_PACKET_LENGTH_TOO_LONG') {
         fail('the port does not speak TLS', 'Omit --tls, or use the port of the TLS listener.');
       } else fail(error.message, 'Check --tls-ca, --tls-cert and --tls-key.');
     });

@@ -5,7 +5,7 @@
 
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
+import { abortedError, clientError, type KafkaError, UnreachableError } from '../errors/kafka-error.ts';
 
 export interface WaitOptions {
   readonly clock: Clock;
@@ -89,7 +89,7 @@ export function closedError(): KafkaError {
 export function unreachableError(ms: number, lastError: KafkaError | undefined, topic?: string): KafkaError {
   const reason = lastError === undefined ? '' : `; the last attempt failed with ${lastError.message}`;
   const message = `the cluster could not be reached within ${ms} ms${reason}`;
-  return clientError('TIMED_OUT', message, { retriable: true, topic, cause: lastError });
+  return new UnreachableError(message, ms, { topic, cause: lastError });
 }
 
 /**

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { EncodeError, Writer } from '@moldau/protocol';
+import { EncodeError, NotInVersion, Writer } from '@moldau/protocol';
 import { produceRequest, newProduceRequest } from '@moldau/protocol/messages/produce';
 
 import { clientError } from '../errors/kafka-error.ts';
@@ -21,7 +21,7 @@ test('maps a field missing from the version to UNSUPPORTED_BY_BROKER and other e
     );
   }
   const tooOld = requestEncodingError(
-    new EncodeError('field', 'cannot be said in this version'),
+    new NotInVersion('field', 'has no place in this version'),
     'Produce',
     '1',
   );

@@ -1,7 +1,7 @@
 // Translates socket errors, OpenSSL errors and malformed responses into readable errors, with a hint on how
 // to fix the cause.
 
-import type { EncodeError } from '@moldau/protocol';
+import { type EncodeError, NotInVersion } from '@moldau/protocol';
 import type { Address } from '@moldau/runtime';
 import { clientError, KafkaError, type KafkaErrorDetails } from '../errors/kafka-error.ts';
 
@@ -191,7 +191,7 @@ function systemErrorCode(cause: unknown): string | undefined {
  * sets a field that does not exist in the negotiated API version.
  */
 export function requestEncodingError(cause: EncodeError, api: string, broker: string): KafkaError {
-  const tooOld = cause.reason.includes('this version');
+  const tooOld = cause instanceof NotInVersion;
   return clientError(
     tooOld ? 'UNSUPPORTED_BY_BROKER' : 'INVALID_ARGUMENT',
     `${api} cannot be sent: ${cause.message}`,

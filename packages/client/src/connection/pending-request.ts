@@ -6,7 +6,7 @@
 // Invariant: a request settles exactly once, and its abort listener is then removed.
 
 import type { Codec } from '@moldau/protocol';
-import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
+import { abortedError, clientError, type KafkaError, UnreachableError } from '../errors/kafka-error.ts';
 
 export interface PendingRequestOptions {
   readonly signal?: AbortSignal | undefined;
@@ -116,12 +116,8 @@ export class PendingRequest {
       return;
     }
     const reason = failure === undefined ? '' : `; the last attempt failed with ${failure.message}`;
-    this.reject(
-      clientError('TIMED_OUT', `no connection for ${this.api} within ${this.timeout} ms${reason}`, {
-        retriable: true,
-        cause: failure,
-      }),
-    );
+    const message = `no connection for ${this.api} within ${this.timeout} ms${reason}`;
+    this.reject(new UnreachableError(message, this.timeout, { cause: failure }));
   }
 
   #listenForAbort(signal: AbortSignal): void {

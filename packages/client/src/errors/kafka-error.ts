@@ -108,6 +108,17 @@ export class KafkaError extends MoldauError {
   }
 }
 
+/** The TIMED_OUT of a call that never had a connection. Its cause is the last connection error, if any. */
+export class UnreachableError extends KafkaError {
+  /** How long the call has waited for a connection, in ms. */
+  readonly waitedMs: number;
+
+  constructor(message: string, waitedMs: number, details: Pick<KafkaErrorDetails, 'topic' | 'cause'> = {}) {
+    super('TIMED_OUT', { ...details, message, retriable: true });
+    this.waitedMs = waitedMs;
+  }
+}
+
 /** Creates the error for a broker's error code. `message` defaults to Kafka's standard text. */
 export function brokerError(
   errorCode: number,

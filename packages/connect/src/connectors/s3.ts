@@ -7,7 +7,13 @@
 // - An object is never overwritten with different bytes.
 
 import { randomUUID } from 'node:crypto';
-import { type Disk, type ObjectStore, ObjectStoreError, probeObjectStore } from '@moldau/runtime';
+import {
+  type Disk,
+  MissingBucketError,
+  type ObjectStore,
+  ObjectStoreError,
+  probeObjectStore,
+} from '@moldau/runtime';
 import { createArchiveDisk, DEFAULT_STAGING_DIRECTORY } from '../allowed-files.ts';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
@@ -160,8 +166,7 @@ export const s3 = defineSink({
     let bucket: Promise<ObjectStore> | undefined;
     await probeDestination(() => (bucket ??= connectAndProbe()), { logger, dryRun }).catch((error: Error) => {
       // A dry run does not create the bucket, but the task will.
-      if (mustExist || dryRun === undefined || !error.message.includes('there is no such bucket'))
-        throw error;
+      if (mustExist || dryRun === undefined || !(error.cause instanceof MissingBucketError)) throw error;
     });
     const disk = createArchiveDisk(allowedPaths);
     const gzip = config.gzip || config['s3.compression.type'] === 'gzip';

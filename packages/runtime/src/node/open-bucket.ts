@@ -9,7 +9,7 @@
 // Import this module lazily (`await import`). The AWS libraries take 100 ms and 15 MB to load.
 
 import { buffer } from 'node:stream/consumers';
-import { type ObjectStore, ObjectStoreError } from '../object-store.ts';
+import { MissingBucketError, type ObjectStore, ObjectStoreError } from '../object-store.ts';
 import { loadS3Config, S3Client, type S3Options } from './s3-client.ts';
 import { S3Error } from './s3-error.ts';
 import { type S3Location, S3ObjectStore } from './s3-object-store.ts';
@@ -124,7 +124,7 @@ async function ensureBucket(
     if (error.region !== undefined && error.region !== region) return error.region;
     if (error.s3Code !== 'NoSuchBucket') throw error;
     if (mustExist)
-      throw new ObjectStoreError(
+      throw new MissingBucketError(
         'NON_RETRIABLE',
         `Cannot use ${name}: there is no such bucket. It was not created, because an existing bucket ` +
           'with data was expected. Check the bucket name.',

@@ -135,10 +135,20 @@ test('names the URL if the response is not that of a registry', async () => {
 
 test('says how to correct a TLS mismatch', async () => {
   for (const [url, message, code, expected] of [
-    ['https://a', 'SSL routines:wrong version number', 'EPROTO', /Use an http:\/\/ URL/],
+    [
+      'https://a',
+      'SSL routines:wrong version number',
+      'ERR_SSL_WRONG_VERSION_NUMBER',
+      /Use an http:\/\/ URL/,
+    ],
     ['http://a', 'other side closed', 'UND_ERR_SOCKET', /use an https:\/\/ URL/],
     ['https://a', 'other side closed', 'UND_ERR_SOCKET', /closed$/],
-    ['https://a', 'self-signed certificate in certificate chain', '', /trust the registry's CA/],
+    [
+      'https://a',
+      'self-signed certificate in certificate chain',
+      'SELF_SIGNED_CERT_IN_CHAIN',
+      /trust the registry's CA/,
+    ],
   ] as const) {
     const cause = Object.assign(new Error(message), { code });
     const { client } = clientFor(() => Promise.reject(new TypeError('fetch failed', { cause })), { url });

@@ -312,8 +312,9 @@ function systemReason(error: unknown, endpoint: Endpoint): string {
   if (root instanceof AggregateError) return systemReason(root.errors[0], endpoint);
   if (!(root instanceof Error)) return String(root);
   const { message, code } = root as NodeJS.ErrnoException;
+  // node:https reports this as EPROTO, so only OpenSSL's text identifies it.
   if (message.includes('wrong version number')) return 'it does not use TLS. Use an http:// URL.';
-  if (/self-signed|unable to (?:verify|get)/.test(message))
+  if (/SELF_SIGNED|^UNABLE_TO_(?:VERIFY|GET)/.test(code ?? ''))
     return `${message}. Configure the client to trust the registry's CA.`;
   if ((code === 'UND_ERR_SOCKET' || code === 'ECONNRESET') && endpoint.base.startsWith('http:'))
     return `${message}. Check the port, and use an https:// URL if the registry uses TLS.`;

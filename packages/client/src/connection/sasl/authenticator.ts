@@ -196,7 +196,7 @@ export class Authenticator {
     const broker = connection.name;
     if (errorCode === ErrorCode.UNSUPPORTED_SASL_MECHANISM) {
       const offered = mechanisms.join(', ') || 'none';
-      throw brokerError(errorCode, {
+      const error = brokerError(errorCode, {
         message: `the broker does not offer ${mechanism}; it offers ${offered}`,
         broker,
         retriable: false,
@@ -204,6 +204,8 @@ export class Authenticator {
           ? 'Set `sasl.mechanism` to one of these.'
           : 'This client has no built-in support for any of these.',
       });
+      // The console offers these at its login.
+      throw Object.assign(error, { offeredMechanisms: mechanisms });
     }
     if (errorCode === ErrorCode.ILLEGAL_SASL_STATE) {
       throw brokerError(errorCode, {

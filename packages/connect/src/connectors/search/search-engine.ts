@@ -81,7 +81,8 @@ export class SearchEngine {
         status === 429 ||
         (status === 403 && text.includes('cluster_block'))
       )
-        throw new RetriableError(
+        throw new RetriableStatusError(
+          status,
           `The search engine at ${url} responded with ${status}: ${text.slice(0, 300)}`,
         );
       return response;
@@ -175,7 +176,7 @@ export class IndexCatalog {
     } catch (error) {
       // Some field names crash the search engine's mapping parser. Treat the resulting status 500 as a
       // rejection.
-      if (error instanceof RetriableError && / responded with 500: /.test(error.message)) return false;
+      if (error instanceof RetriableStatusError && error.status === 500) return false;
       throw error;
     }
   }
@@ -205,5 +206,15 @@ export class IndexCatalog {
       throw new ConnectorFailure(
         `The search engine rejected the index template ${name} ("template.file") with ${status}: ${text.slice(0, 300)}`,
       );
+  }
+}
+
+/** The search engine has responded with a status that can be temporary. */
+class RetriableStatusError extends RetriableError {
+  readonly status: number;
+
+  constructor(status: number, message: string) {
+    super(message);
+    this.status = status;
   }
 }

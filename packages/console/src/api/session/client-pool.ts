@@ -290,6 +290,10 @@ export async function detectMechanisms(
   const error = await probe({ ...connection, sasl: { mechanism: 'LIST-MECHANISMS', exchange } }, timeout);
   if (error === undefined || error.code === 'ILLEGAL_SASL_STATE') return undefined;
   if (error.code !== 'UNSUPPORTED_SASL_MECHANISM') throw error;
-  const offered = /it offers ([A-Z][A-Z\d_, -]*)/.exec(error.message)?.[1];
-  return offered?.trim().split(', ');
+  // The client can wrap the error of the handshake.
+  for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
+    const { offeredMechanisms } = cause as { offeredMechanisms?: string[] };
+    if (offeredMechanisms !== undefined) return offeredMechanisms.length > 0 ? offeredMechanisms : undefined;
+  }
+  return undefined;
 }
