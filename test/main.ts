@@ -333,6 +333,14 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     short: '--only rule-03-fencing-ignored',
     runs: [['nightly', 6000, '--skip-missed --seconds 1800']],
   },
+  mutants: {
+    program: 'mutation/mutants/main.ts',
+    description:
+      'Measures how many random mutants of the cluster engine, scheduler and mirror the tests kill',
+    needs: 'Linux, git, PostgreSQL',
+    short: '--only mirror --count 2',
+    runs: [['nightly', 1200, '']],
+  },
   fuzz: {
     program: 'robustness/fuzz/main.ts',
     description: 'Sends malformed requests to a running broker',

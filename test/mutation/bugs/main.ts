@@ -3,11 +3,13 @@
 //
 // Invariant: a bug counts as found only if the patched files load, and if the failed seed, case or test file
 // passes without the patch.
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { flag } from '../../harness/flags.ts';
 import { MissingToolError } from '../../harness/missing-tool.ts';
 import { print, Suite } from '../../harness/suite.ts';
-import { type Bug, commandsOf, readCatalog } from './catalog.ts';
-import { REPLAY, type Run, ScratchCheckout } from './scratch-checkout.ts';
+import { REPLAY, type Run, ScratchCheckout } from '../scratch-checkout.ts';
+import { applyPatch, type Bug, commandsOf, readCatalog } from './catalog.ts';
 
 /** The budget for loading the patched files, and for repeating a failure without the patch. */
 const CHECK_SECONDS = 600;
@@ -47,7 +49,7 @@ async function search(checkout: ScratchCheckout, bug: Bug): Promise<Result> {
   if (suite.flags['skip-missed'] && bug.missed !== undefined)
     return { status: 'skipped', detail: bug.missed };
   const imports = bug.files.map((file) => `await import('./${file}');`).join('');
-  const loading = await checkout.run(['--input-type=module', '--eval', imports], CHECK_SECONDS, bug);
+  const loading = await runPatched(checkout, bug, ['--input-type=module', '--eval', imports], CHECK_SECONDS);
   if (loading.status !== 'passed') return failure(`the patched files do not load:\n${loading.output}`);
   let seconds = 0;
   const turns = Array.from({ length: MAX_ROUNDS }, () => [...bug.detectors.entries()]).flat();
@@ -55,7 +57,7 @@ async function search(checkout: ScratchCheckout, bug: Bug): Promise<Result> {
     const limit = seconds + (suite.flags.seconds - seconds) / (bug.detectors.length - index);
     for (const command of commandsOf(detector, bug)) {
       if (seconds >= limit) break;
-      const run = await checkout.run(command, limit - seconds, bug);
+      const run = await runPatched(checkout, bug, command, limit - seconds);
       seconds += run.seconds;
       if (run.status !== 'failed') continue;
       const broken = BROKEN_CODE.exec(run.output);
@@ -79,9 +81,25 @@ async function search(checkout: ScratchCheckout, bug: Bug): Promise<Result> {
 /** Shows whether a patch that no detector has found is a bug at all. */
 async function checkOwnTests(checkout: ScratchCheckout, bug: Bug): Promise<string> {
   for (const file of bug.excludes)
-    if ((await checkout.run([file], CHECK_SECONDS, bug)).status === 'failed')
+    if ((await runPatched(checkout, bug, [file], CHECK_SECONDS)).status === 'failed')
       return ', but its own test fails';
   return bug.excludes.length === 0 ? '' : ', and its own tests pass too';
+}
+
+async function runPatched(
+  checkout: ScratchCheckout,
+  bug: Bug,
+  args: string[],
+  seconds: number,
+): Promise<Run> {
+  const paths = bug.files.map((file) => join(checkout.path, file));
+  const originals = new Map(paths.map((path) => [path, readFileSync(path)]));
+  applyPatch(bug, checkout.path);
+  try {
+    return await checkout.run(args, seconds);
+  } finally {
+    for (const [path, content] of originals) writeFileSync(path, content);
+  }
 }
 
 function failure(detail: string): Result {

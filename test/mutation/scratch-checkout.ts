@@ -1,63 +1,51 @@
-// A copy of the checkout, in which a patch can be applied and programs run with a budget of CPU time.
+// A copy of the checkout, whose sources can be changed. Programs run in it with a budget of CPU time.
 //
 // Invariant: the copy imports only its own sources. It shares the third-party packages with the checkout.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  cpSync,
-  existsSync,
-  globSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { cpSync, existsSync, globSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { signalGroup } from '@moldau/runtime/test-support';
-import { cpuSeconds, processTree, reapedSeconds } from '../../harness/process-tree.ts';
-import { applyPatch, type Bug, ROOT } from './catalog.ts';
+import { root } from '../harness/install-cache.ts';
+import { cpuSeconds, processTree, reapedSeconds } from '../harness/process-tree.ts';
 
 export class ScratchCheckout {
-  readonly #path: string;
+  readonly path: string;
   #stop: (() => Promise<unknown>) | undefined;
   #isClosed = false;
 
   /** Copies the working tree, with its uncommitted changes, into an empty directory. */
   constructor(path: string) {
-    this.#path = path;
+    this.path = path;
     const args = ['ls-files', '-z', '--cached', '--others', '--exclude-standard'];
-    const files = execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' }).split('\0');
+    const files = execFileSync('git', args, { cwd: root, encoding: 'utf8' }).split('\0');
     // The links in node_modules/@moldau are relative, so their copies lead to the copied packages.
     for (const file of [...files, 'node_modules/@moldau'])
-      if (file !== '' && existsSync(join(ROOT, file)))
-        cpSync(join(ROOT, file), join(path, file), { recursive: true, verbatimSymlinks: true });
-    for (const modules of globSync(['node_modules', 'packages/*/node_modules'], { cwd: ROOT })) {
+      if (file !== '' && existsSync(join(root, file)))
+        cpSync(join(root, file), join(path, file), { recursive: true, verbatimSymlinks: true });
+    for (const modules of globSync(['node_modules', 'packages/*/node_modules'], { cwd: root })) {
       mkdirSync(join(path, modules), { recursive: true });
-      for (const name of readdirSync(join(ROOT, modules)))
+      for (const name of readdirSync(join(root, modules)))
         if (name !== '@moldau' && name !== '.cache')
-          symlinkSync(join(ROOT, modules, name), join(path, modules, name));
+          symlinkSync(join(root, modules, name), join(path, modules, name));
     }
     // Otherwise `git apply` would resolve paths in a repository that contains the directory.
     execFileSync('git', ['init', '--quiet'], { cwd: path });
     // The upgrade tests install the previous release from the history.
     const objects = ['rev-parse', '--path-format=absolute', '--git-path', 'objects'];
-    writeFileSync(join(path, '.git/objects/info/alternates'), execFileSync('git', objects, { cwd: ROOT }));
+    writeFileSync(join(path, '.git/objects/info/alternates'), execFileSync('git', objects, { cwd: root }));
   }
 
   /** Runs Node.js until it exits, prints the replay command of a failure, or has used its budget. */
-  async run(args: readonly string[], budgetSeconds: number, bug?: Bug): Promise<Run> {
+  async run(args: readonly string[], budgetSeconds: number | ((run: Run) => number)): Promise<Run> {
     if (this.#isClosed) throw new Error('The suite was interrupted.');
-    const paths = bug?.files.map((file) => join(this.#path, file)) ?? [];
-    const originals = new Map(paths.map((path) => [path, readFileSync(path)]));
-    if (bug !== undefined) applyPatch(bug, this.#path);
     const before = reapedSeconds([process.pid]);
     const child = spawn(process.execPath, ['--import=./tools/own-imports.ts', ...args], {
-      cwd: this.#path,
+      cwd: this.path,
       env: {
         ...process.env,
         NODE_TEST_CONTEXT: undefined,
-        NODE_COMPILE_CACHE: join(this.#path, '.cache/v8'),
+        NODE_COMPILE_CACHE: join(this.path, '.cache/v8'),
       },
       stdio: ['ignore', 'pipe', 'pipe'],
       detached: true,
@@ -85,11 +73,11 @@ export class ScratchCheckout {
       if (run.status !== 'running') return;
       const seconds = treeSeconds(child.pid!);
       if (seconds > run.seconds) [run.seconds, progressAt] = [seconds, performance.now()];
-      if (seconds > budgetSeconds || performance.now() - progressAt > MAX_IDLE_MS) void end('unfinished');
+      const budget = typeof budgetSeconds === 'number' ? budgetSeconds : budgetSeconds(run);
+      if (seconds > budget || performance.now() - progressAt > MAX_IDLE_MS) void end('unfinished');
     }, SAMPLE_MS);
     await closed;
     clearInterval(sampler);
-    for (const [path, content] of originals) writeFileSync(path, content);
     return run;
   }
 
@@ -117,7 +105,7 @@ const MAX_IDLE_MS = 120_000;
 /** A suite needs some time to stop its services. */
 const KILL_AFTER_MS = 25_000;
 
-function treeSeconds(root: number): number {
-  const pids = processTree(root);
+function treeSeconds(pid: number): number {
+  const pids = processTree(pid);
   return cpuSeconds(pids) + reapedSeconds(pids);
 }

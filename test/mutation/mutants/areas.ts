@@ -1,0 +1,44 @@
+// The code that is mutated, and the tests and simulations that may notice it.
+import type { Kind } from '../../simulation/simulations.ts';
+
+export const AREAS = {
+  cluster: {
+    sources: ['packages/broker/src/{storage/cluster,metadata/postgres}/**/*.ts'],
+    tests: [
+      'packages/broker/src/{storage/cluster,metadata/postgres}/**/*.test.ts',
+      'packages/broker/test-support/storage/cluster/*.test.ts',
+      'packages/broker/src/storage/partition-log.test.ts',
+      'packages/broker/src/api/fetch/follower-fetch.test.ts',
+      'packages/broker/src/process/{identity-guard,partition-metrics,step-down}.test.ts',
+    ],
+    seeds: { sequencer: 4, 'read-ahead': 4, 'database-copies': 4, machines: 3, 'machines-transactions': 3 },
+  },
+  scheduler: {
+    sources: ['packages/scheduler/src/**/*.ts'],
+    tests: [
+      'packages/scheduler/**/*.test.ts',
+      'packages/{testing,console}/src/**/*{schedule,job}*.test.ts',
+      'test/simulation/**/*{schedule,job,share-worker}*.test.ts',
+    ],
+    seeds: { jobs: 5 },
+  },
+  mirror: {
+    sources: ['packages/mirror/src/**/*.ts'],
+    tests: [
+      'packages/mirror/**/*.test.ts',
+      'packages/{broker,console}/src/**/mirror*.test.ts',
+      'packages/cli/src/mirror/*.test.ts',
+      'test/simulation/**/mirror*.test.ts',
+    ],
+    seeds: { mirror: 6 },
+  },
+} satisfies Record<string, Area>;
+
+export interface Area {
+  /** Glob patterns. Test files are never mutated. */
+  readonly sources: readonly string[];
+  /** Glob patterns. The files of the nightly tier are left out. */
+  readonly tests: readonly string[];
+  /** The number of seeds of each simulation. */
+  readonly seeds: Partial<Record<Kind, number>>;
+}
