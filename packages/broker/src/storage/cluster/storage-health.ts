@@ -7,13 +7,14 @@
 // If the bucket has fewer than 1,000 objects, one page covers all of them. Otherwise the page is a random
 // sample.
 // Invariants: check() never rejects and resolves within TIME_LIMIT_MS. At most one check runs at a time.
-import { ObjectStoreError, type Clock, type ObjectStore, type Random } from '@moldau/runtime';
+import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 
 import type { Database, Statement } from '../postgres/database.ts';
 import type { StorageProblem, StorageService } from '../partition-log.ts';
 import { newObjectId, objectKey } from './object-ids.ts';
 import type { OutageTracker } from './outage-tracker.ts';
 import { AWAIT_REPLICATION } from './sequencer/statements.ts';
+import { objectExists } from './store-identity.ts';
 
 const TIME_LIMIT_MS = 10_000;
 const LISTING_PAGE = 1000;
@@ -118,7 +119,7 @@ export class StorageHealth {
     const problems: StorageProblem[] = [];
     for (const { id } of await database.query<{ id: string }>(UNLISTED, [after, upTo, listed])) {
       // Check again, because the object might have been written after the listing.
-      if (await exists(objects, objectKey(id))) continue;
+      if (await objectExists(objects, objectKey(id))) continue;
       const location = `${objectKey(id)} in ${objects.name}`;
       problems.push({
         location,
@@ -145,15 +146,5 @@ export class StorageHealth {
       const timer = this.#deps.clock.setTimer(TIME_LIMIT_MS, timeout);
       void work.then(resolve, reject).finally(() => timer.cancel());
     });
-  }
-}
-
-async function exists(objects: ObjectStore, key: string): Promise<boolean> {
-  try {
-    await objects.get(key, { start: 0, length: 1 });
-    return true;
-  } catch (error) {
-    if (error instanceof ObjectStoreError && error.code === 'NOT_FOUND') return false;
-    throw error;
   }
 }

@@ -62,9 +62,9 @@ export async function hasStore(database: Queries): Promise<boolean> {
 export async function checkStoreIdentity(database: Queries, objects: ObjectStore): Promise<string> {
   const id = (await readStoreId(database)) ?? (await register(database, objects));
   const marker = MARKER_PREFIX + id;
-  if (await exists(objects, marker)) return id;
+  if (await objectExists(objects, marker)) return id;
   const recent = await database.query<{ id: string }>(RECENT_OBJECTS, []);
-  const found = await Promise.all(recent.map((object) => exists(objects, objectKey(object.id))));
+  const found = await Promise.all(recent.map((object) => objectExists(objects, objectKey(object.id))));
   throw new ObjectStoreError(
     'NON_RETRIABLE',
     found.includes(true)
@@ -81,7 +81,7 @@ export async function checkStoreIdentity(database: Queries, objects: ObjectStore
  * @throws ObjectStoreError
  */
 export function hasMarker(objects: ObjectStore, storeId: string): Promise<boolean> {
-  return exists(objects, MARKER_PREFIX + storeId);
+  return objectExists(objects, MARKER_PREFIX + storeId);
 }
 
 /**
@@ -95,7 +95,8 @@ export async function otherClusters(objects: ObjectStore, storeId: string): Prom
   return markers.map(({ key }) => key.slice(MARKER_PREFIX.length)).filter((id) => id !== storeId);
 }
 
-async function exists(objects: ObjectStore, key: string): Promise<boolean> {
+/** @throws ObjectStoreError if the store cannot tell */
+export async function objectExists(objects: ObjectStore, key: string): Promise<boolean> {
   try {
     await objects.get(key, { start: 0, length: 1 });
     return true;

@@ -14,11 +14,12 @@ import {
 } from '../../../../test-support/storage/compaction-fixture.ts';
 import { silentLogger } from '../../../instrumentation/logger.ts';
 import { JumpGuard } from '../../time/jump-guard.ts';
-import type { PartitionLog } from '../../partition-log.ts';
+import type { LogConfig, PartitionLog } from '../../partition-log.ts';
 import {
   ClusterFixture,
   type ClusterProcess,
 } from '../../../../test-support/storage/cluster/cluster-fixture.ts';
+import { type CompactableRows, type CompactionDeps, findCleanableRows } from './compact-rows.ts';
 
 const SEEDS = 15;
 const CONFIG = { ...COMPACTED, deleteRetentionMs: 4000 };
@@ -145,4 +146,47 @@ it('keeps a tombstone for delete.retention.ms of elapsed time despite a clock ju
       `jump at ${jumpAtMs}: kept at ${keptAt.join()}`,
     );
   }
+});
+
+describe('the cleanable rows', () => {
+  const NOW_MS = 10_000;
+  /** One compacted row and three dirty ones, each with ten offsets and 100 bytes. */
+  const spans = [1000, -1, 3000, 4000].map((maxTimestamp, index) => ({
+    baseOffset: 10 * index,
+    nextOffset: 10 * index + 10,
+    maxTimestamp,
+    length: 100,
+    level: index === 0 ? 2 : 0,
+  }));
+  const find = async (config: Partial<LogConfig>, compactMinBytes = 0, compactableEnd = 40) => {
+    const deps = { sequencer: { spans: async () => spans }, config: { compactMinBytes } };
+    const log = { config: { ...COMPACTED, ...config }, startOffset: 0, compactableEnd, openedMs: 2000 };
+    return findCleanableRows(deps as unknown as CompactionDeps, log as CompactableRows, NOW_MS);
+  };
+
+  it('end before the first row that is younger than min.compaction.lag.ms', async () => {
+    const ends: number[] = [];
+    // A row without a timestamp is as old as the leadership.
+    for (const minCompactionLagMs of [0, 6000, 6001, 7001, 8001])
+      ends.push((await find({ minCompactionLagMs })).endOffset);
+    assert.deepEqual(ends, [40, 40, 30, 20, 10]);
+  });
+
+  it('end before the first row that is not completely compactable', async () => {
+    const { firstDirty, endOffset, ratio, spans: found } = await find({}, 0, 39);
+    assert.deepEqual([firstDirty, endOffset, ratio, found.length], [10, 30, 2 / 3, 3]);
+  });
+
+  const cases: [string, Partial<LogConfig>, number, boolean][] = [
+    ['above min.cleanable.dirty.ratio', { minCleanableDirtyRatio: 0.74 }, 300, true],
+    ['at min.cleanable.dirty.ratio', { minCleanableDirtyRatio: 0.75 }, 300, false],
+    ['below the minimum size', { minCleanableDirtyRatio: 0, segmentBytes: 301 }, 301, false],
+    ['as large as segment.bytes', { minCleanableDirtyRatio: 0, segmentBytes: 300 }, 301, true],
+    ['older than max.compaction.lag.ms', { minCleanableDirtyRatio: 1, maxCompactionLagMs: 6999 }, 301, true],
+    ['as old as max.compaction.lag.ms', { minCleanableDirtyRatio: 1, maxCompactionLagMs: 7000 }, 301, false],
+  ];
+  for (const [name, config, minBytes, isDue] of cases)
+    it(`are ${isDue ? 'due' : 'not due'} if they are ${name}`, async () => {
+      assert.equal((await find(config, minBytes)).isDue, isDue);
+    });
 });
