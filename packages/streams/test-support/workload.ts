@@ -210,13 +210,24 @@ export class Workload {
   }
 }
 
+interface WorkloadOptions {
+  readonly concurrency?: number;
+  readonly timeout?: number;
+  /** Adds a store, as a later deployment would. */
+  readonly hasExtraStore?: boolean;
+}
+
 /**
  * Defines the topology, and returns the number of clicks of each user.
  *
  * @param lookUp a slow call
- * @param hasExtraStore adds a store, as a later deployment would
  */
-export function defineWorkload(app: TopologyBuilder, lookUp: () => Promise<void>, hasExtraStore = false) {
+export function defineWorkload(
+  app: TopologyBuilder,
+  lookUp: () => Promise<void>,
+  options: WorkloadOptions = {},
+) {
+  const { hasExtraStore = false, concurrency = 4, timeout = seconds(30) } = options;
   const stream = app.stream(clicks);
   const byUser = stream.groupByKey();
   const counts = byUser.count({ name: 'counts' });
@@ -224,7 +235,7 @@ export function defineWorkload(app: TopologyBuilder, lookUp: () => Promise<void>
     await lookUp(),
     `count ${user} ${count}`
   );
-  counts.toStream().mapAsync(describe, { name: 'lookups', concurrency: 4 }).to(results);
+  counts.toStream().mapAsync(describe, { name: 'lookups', concurrency, timeout }).to(results);
   stream
     .joinGlobal(
       app.globalTable(pages),
@@ -251,21 +262,26 @@ export function defineWorkload(app: TopologyBuilder, lookUp: () => Promise<void>
     .toStream()
     .flatMap((ids, { key }) => ids.map((id) => ({ key, value: `idle ${id}` })))
     .to(results);
-  const waiting = app.store<string, number[]>('waiting');
+  const waiting = app.store<string, number>('waiting');
+  const keysOf = (user: string) => ({ from: `${user} `, to: `${user}!` });
   stream
     .process<string, string>({
       name: 'reminders',
       stores: [waiting],
       onRecord({ key, value }, context) {
         const store = context.store(waiting);
-        if (store.get(key) === undefined) context.setTimer(key, context.wallTime + seconds(3), 'wall');
-        store.put(key, [...(store.get(key) ?? []), value.id]);
+        const [first] = store.range(keysOf(key));
+        if (first === undefined) context.setTimer(key, context.wallTime + seconds(3), 'wall');
+        store.put(`${key} ${value.id}`, value.id);
         // A real stack would put the checkout's path into the dead letter, and so into the simulated timing.
         if (value.isPoison) throw Object.assign(new Error('poison'), { stack: '' });
       },
       onTimer({ key }, context) {
-        for (const id of context.store(waiting).get(key)!) context.forward(key, `timer ${id}`);
-        context.store(waiting).delete(key);
+        const store = context.store(waiting);
+        for (const row of store.range(keysOf(key))) {
+          context.forward(key, `timer ${row.value}`);
+          store.delete(row.key);
+        }
       },
     })
     .to(results);

@@ -103,6 +103,12 @@ class StreamsSystem {
         onFailure: deadLetter(Workload.deadLetterTopic),
         standbys: swarm.limit('standbys', 0, 1),
         cacheBytes: swarm.limit('cache-bytes', 32 * 2 ** 20, 1, 5000),
+        commitInterval: swarm.limit('commit-interval', 100, 10, 2 * SECOND),
+        sessionTimeout: swarm.limit('session-timeout', 15 * SECOND, 6 * SECOND, 45 * SECOND),
+        compression: swarm.limit<'none' | 'lz4' | 'snappy'>('compression', 'none', 'lz4', 'snappy'),
+        maxRecordBytes: swarm.limit('max-record-bytes', 1_000_000, 20_000),
+        maxTimestampLead: swarm.limit('max-timestamp-lead', HOUR, Infinity),
+        ...(swarm.limit('one-replica', false, true) && { replicationFactor: 1 }),
         logger: createLogger((_, fields, message) => {
           if (fields.event !== 'streams.record_failed')
             journal.note(`${process.host}: ${formatLogEvent(fields, message)}`);
@@ -112,7 +118,12 @@ class StreamsSystem {
     );
     const lookUp = (): Promise<void> =>
       process.sleep(process.runtime.random.integer(swarm.limit('call-ms', 5, 400)));
-    slot.running = { process, kafka, app, counts: defineWorkload(app, lookUp, this.#isUpgraded) };
+    const counts = defineWorkload(app, lookUp, {
+      hasExtraStore: this.#isUpgraded,
+      concurrency: swarm.limit('concurrency', 4, 2, 50),
+      timeout: swarm.limit('call-timeout', 30 * SECOND, 5 * MINUTE),
+    });
+    slot.running = { process, kafka, app, counts };
     journal.note(`${process.host} starts`);
     app.stopped.catch((error: unknown) => {
       // A supervisor restarts an instance that cannot reach a broker at its start.
@@ -181,6 +192,26 @@ class StreamsSystem {
           throw new Error(`wrong query: ${user} has ${workload.countClicks(user)} clicks, and not ${count}`);
         await world.sleep(SECOND);
       }
+    for (const instance of running()) await this.#checkRange(instance);
+  }
+
+  /** Checks that a range query returns the same rows as the queries for single keys. */
+  async #checkRange({ counts }: Running): Promise<void> {
+    const readAll = async (): Promise<string> => {
+      const rows: string[] = [];
+      for await (const { key, value } of counts.range({ local: true })) rows.push(`${key}=${value}`);
+      return rows.join();
+    };
+    // A query can fail during a rebalance.
+    const before = await readAll().catch(() => undefined);
+    const expected: string[] = [];
+    for (const user of USERS) {
+      const count = await counts.get(user).catch(() => undefined);
+      if (count !== undefined) expected.push(`${user}=${count}`);
+    }
+    const after = await readAll().catch(() => undefined);
+    if (before !== undefined && before === after && before !== expected.join())
+      throw new Error(`wrong query: the range has ${before}, and not ${expected.join()}`);
   }
 
   async #idle(ms: number): Promise<void> {

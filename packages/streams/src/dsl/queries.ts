@@ -3,6 +3,7 @@
 // Invariant: a query never returns a part of the result without saying so. It fails if a partition is
 // missing, unless the caller has asked for the local ones.
 
+import { InternalLimit } from '@moldau/primitives';
 import type {
   KeyLocation,
   QueryableSessions,
@@ -37,7 +38,7 @@ export interface StateReader {
   readAll<T>(name: string, options: ScanOptions, read: (stores: readonly Store[]) => T): Promise<T>;
 }
 
-const PAGE_ROWS = 1024;
+const PAGE_ROWS = new InternalLimit('streams.query-rows', 1024);
 
 export function tableQueries(reader: StateReader, name: string): QueryableTable<unknown, unknown> {
   return {
@@ -157,7 +158,7 @@ async function* scanAll(
 ): AsyncGenerator<Row> {
   for (let from = first; from < to;) {
     const pages = await reader.readAll(name, options, (stores) => {
-      const limit = Math.ceil(PAGE_ROWS / stores.length) + 16;
+      const limit = Math.ceil(PAGE_ROWS.value / stores.length) + Math.min(PAGE_ROWS.value, 16);
       return stores.flatMap((store) =>
         prefixes.map((prefix) => {
           const rows = store

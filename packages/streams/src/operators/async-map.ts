@@ -8,7 +8,7 @@
 // - The concurrency limit holds for all tasks of an instance together.
 // - A record that waits for a retry holds back the later calls for its key, but holds no permit.
 
-import { Fifo, KeyedMutex, sleep } from '@moldau/primitives';
+import { Fifo, InternalLimit, KeyedMutex, sleep } from '@moldau/primitives';
 import { decodeValue, type Encoded, encodeKey, encodeTime, encodeValue } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
 import { messageOf, StreamsError } from '../streams-error.ts';
@@ -32,7 +32,7 @@ export interface AsyncConfig {
 }
 
 /** A task reads ahead this many records for each permitted call. */
-const BACKLOG_PER_CALL = 10;
+const BACKLOG_PER_CALL = new InternalLimit('streams.backlog-per-call', 10, [1]);
 /** The failed attempts after which a call that is retried makes the instance `stalled`. */
 const STALL_THRESHOLD = 3;
 
@@ -76,7 +76,7 @@ class AsyncMap implements Operator, Backlog {
     this.#store = store;
     this.#config = config;
     this.#forward = forward;
-    this.limit = BACKLOG_PER_CALL * config.concurrency;
+    this.limit = BACKLOG_PER_CALL.value * config.concurrency;
     context.signal.addEventListener('abort', () => this.#running.forEach((call) => call.abort()));
   }
 
@@ -96,7 +96,7 @@ class AsyncMap implements Operator, Backlog {
     const [context, store] = [this.#context, this.#store];
     // An outcome is kept until its step has ended, because that step could be undone.
     for (let done = store.progress.head - 1; this.#outcomes.delete(done);) done--;
-    for (let budget = RESULTS_PER_STEP; this.#outcomes.has(store.progress.head); budget--) {
+    for (let budget = RESULTS_PER_STEP.value; this.#outcomes.has(store.progress.head); budget--) {
       if (budget === 0 || context.isStepFull) return context.requestResume();
       const { head } = store.progress;
       const outcome = this.#outcomes.get(head)!;

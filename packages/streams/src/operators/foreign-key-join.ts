@@ -89,10 +89,10 @@ function respondNode({ right, subscriptions }: ForeignKeyJoin, requests: Node): 
       };
       /** A row can have millions of subscriptions, so they are notified in steps. */
       const notify = (id: string, from: string, value: unknown, timestamp: number): void => {
-        const rows = store.scan(`s${id}${SEPARATOR}${from}`, `s${id}\u0002`, RESULTS_PER_STEP + 1);
+        const rows = store.scan(`s${id}${SEPARATOR}${from}`, `s${id}\u0002`, RESULTS_PER_STEP.value + 1);
         for (const [index, [subscription, { value: partition }]] of rows.entries()) {
           const key = subscription.slice(id.length + 2);
-          if (index === RESULTS_PER_STEP || context.isStepFull) {
+          if (index === RESULTS_PER_STEP.value || context.isStepFull) {
             context.put(store, `p${id}`, key, timestamp);
             return context.requestResume();
           }

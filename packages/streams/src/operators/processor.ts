@@ -5,7 +5,7 @@
 //
 // Invariant: a key has at most one timer of each kind. A timer is removed in the transaction of its results.
 
-import { MoldauError } from '@moldau/primitives';
+import { InternalLimit, MoldauError } from '@moldau/primitives';
 import type { ProcessorContext, Processor, StateStore, Timer } from '../api/processor.ts';
 import { decodeKey, decodeValue, encodeKey, encodeValue, toKeyRange } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
@@ -112,7 +112,7 @@ export function processorNode(
 }
 
 /** The rows that `range()` reads at once. */
-const PAGE_ROWS = 256;
+const PAGE_ROWS = new InternalLimit('streams.range-rows', 256);
 
 function storeView(
   context: TaskContext,
@@ -137,7 +137,11 @@ function storeView(
     *range(bounds = {}) {
       const [first, to] = toKeyRange(bounds);
       let from = first;
-      for (let rows; (rows = store.scan(from, to, PAGE_ROWS)).length > 0; from = `${rows.at(-1)![0]}\u0001`)
+      for (
+        let rows;
+        (rows = store.scan(from, to, PAGE_ROWS.value)).length > 0;
+        from = `${rows.at(-1)![0]}\u0001`
+      )
         for (const [key, { value, timestamp }] of rows)
           yield { key: decodeKey(key), value: decodeValue(value), timestamp };
     },

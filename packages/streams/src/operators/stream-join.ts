@@ -10,6 +10,7 @@
 // - A record is kept as long as a record that is not late can match it.
 
 import type { AnyTopic } from '@moldau/client';
+import { InternalLimit } from '@moldau/primitives';
 import {
   decodeKey,
   decodeValue,
@@ -25,7 +26,7 @@ import type { Joiner, JoinKind } from './tables.ts';
 import { TimeQueue } from './time-queue.ts';
 import { discard, writeTo } from './topics.ts';
 
-const MATCHES_PER_SCAN = 32;
+const MATCHES_PER_SCAN = new InternalLimit('streams.matches-per-scan', 32);
 
 /** Durations are in ms. */
 export interface StreamJoinConfig {
@@ -99,7 +100,7 @@ export function streamJoinNode(
           context.put(store, recordKey, encoded, timestamp);
           expiries.add(timestamp, recordKey);
           const [from, to] = [encodeTime(timestamp - back), encodeTime(timestamp + ahead + 1)];
-          const scan = (start: string) => store.scan(start, other + id + to, MATCHES_PER_SCAN);
+          const scan = (start: string) => store.scan(start, other + id + to, MATCHES_PER_SCAN.value);
           let matches = scan(other + id + from);
           if (matches.length === 0 && isKept) unmatched.add(timestamp + ahead, recordKey);
           while (matches.length > 0) {
@@ -109,7 +110,7 @@ export function streamJoinNode(
               const result = isLeft ? joiner(value, matched, key) : joiner(matched, value, key);
               forward(key, result, Math.max(timestamp, match.timestamp));
             }
-            matches = matches.length < MATCHES_PER_SCAN ? [] : scan(matches.at(-1)![0] + SEPARATOR);
+            matches = matches.length < MATCHES_PER_SCAN.value ? [] : scan(matches.at(-1)![0] + SEPARATOR);
           }
         };
       };

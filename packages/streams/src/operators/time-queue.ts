@@ -7,6 +7,7 @@
 // - `#ahead` has the key of every entry up to its last key. It can also have keys that were deleted since.
 // - One call of `drain()` visits a bounded number of entries.
 
+import { InternalLimit } from '@moldau/primitives';
 import { AFTER_ALL, decodeTime, type Encoded, encodeTime, TIME_LENGTH } from '../state/encoding.ts';
 import { lowerBound } from '../state/sorted-keys.ts';
 import type { Entry } from '../state/state-database.ts';
@@ -14,9 +15,9 @@ import type { Store } from '../state/store.ts';
 import type { TaskContext } from '../topology/node.ts';
 
 /** The number of results that an operator emits by itself before the task gets control back. */
-export const RESULTS_PER_STEP = 256;
+export const RESULTS_PER_STEP = new InternalLimit('streams.results-per-step', 256);
 /** Most calls of `drain()` find only one due entry, and a scan for each call would dominate their cost. */
-const KEYS_AHEAD = 128;
+const KEYS_AHEAD = new InternalLimit('streams.keys-ahead', 128);
 
 export class TimeQueue {
   readonly #context: TaskContext;
@@ -73,13 +74,13 @@ export class TimeQueue {
    * delete entries. Returns false, and requests a resume, if some remain.
    */
   drain(upTo: number, visit?: (time: number, id: string, entry: Entry) => void): boolean {
-    for (let budget = RESULTS_PER_STEP; this.earliest <= upTo;) {
+    for (let budget = RESULTS_PER_STEP.value; this.earliest <= upTo;) {
       if (budget === 0 || this.#context.isStepFull) {
         this.#context.requestResume();
         return false;
       }
       if (this.#ahead.length === 0)
-        this.#ahead = this.#store.prefetch(this.#from, this.#prefix + AFTER_ALL, KEYS_AHEAD);
+        this.#ahead = this.#store.prefetch(this.#from, this.#prefix + AFTER_ALL, KEYS_AHEAD.value);
       const key = this.#ahead[0];
       this.#from = key ?? this.#prefix + AFTER_ALL;
       const time = (this.#earliest = key === undefined ? Infinity : decodeTime(key, 1));
@@ -98,6 +99,6 @@ export class TimeQueue {
     const at = lowerBound(this.#ahead, key);
     if (this.#ahead[at] === key) return;
     this.#ahead.splice(at, 0, key);
-    if (this.#ahead.length > KEYS_AHEAD) this.#ahead.pop();
+    if (this.#ahead.length > KEYS_AHEAD.value) this.#ahead.pop();
   }
 }

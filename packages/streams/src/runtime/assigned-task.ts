@@ -7,6 +7,7 @@
 
 import type { Consumer, ConsumerRecord, FetchedRecords, OwnedPartition, PartitionLag } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/service';
+import { InternalLimit } from '@moldau/primitives';
 import type { SealedChanges } from '../state/store.ts';
 import type { Input } from '../task/input.ts';
 import type { Task } from '../task/task.ts';
@@ -82,7 +83,7 @@ export class AssignedTask implements TaskToRecover {
     if (channel === undefined) return;
     channel.handle = partition;
     channel.input.add(records, nextOffset);
-    if (channel.input.size >= BATCH_RECORDS) this.#consumer.source.hold(partition);
+    if (channel.input.size >= BATCH_RECORDS.value) this.#consumer.source.hold(partition);
   }
 
   /**
@@ -103,7 +104,7 @@ export class AssignedTask implements TaskToRecover {
   /** Stops the delivery to the inputs that have enough records. */
   holdFullInputs(): void {
     for (const { handle, input } of this.#channels)
-      if (input.size >= BATCH_RECORDS) this.#consumer.source.hold(handle!);
+      if (input.size >= BATCH_RECORDS.value) this.#consumer.source.hold(handle!);
   }
 
   /**
@@ -113,7 +114,7 @@ export class AssignedTask implements TaskToRecover {
     const task = this.task!;
     let steps = 0;
     while (!(this.#isBlocked = !task.step()))
-      if ((++steps % STEPS_PER_CHECK === 0 && !hasTime()) || task.uncommittedBytes >= maxBytes) break;
+      if ((++steps % STEPS_PER_CHECK.value === 0 && !hasTime()) || task.uncommittedBytes >= maxBytes) break;
     return steps > 0;
   }
 
@@ -126,7 +127,7 @@ export class AssignedTask implements TaskToRecover {
     for (const { handle, input } of this.#channels) {
       if (handle === undefined) continue;
       source.done(handle, input.position);
-      if (!this.#isBlocked || input.size < BATCH_RECORDS) source.release(handle);
+      if (!this.#isBlocked || input.size < BATCH_RECORDS.value) source.release(handle);
     }
   }
 
@@ -174,4 +175,4 @@ export class AssignedTask implements TaskToRecover {
 }
 
 /** Reading the clock costs as much as a simple step. */
-const STEPS_PER_CHECK = 16;
+const STEPS_PER_CHECK = new InternalLimit('streams.steps-per-check', 16);

@@ -3,9 +3,11 @@
 // Invariant: a polled batch is delivered before `pull()` or `wait()` ends. Between those calls, every record
 // before the consumer's position has therefore been delivered.
 
+import { InternalLimit } from '@moldau/primitives';
+
 import type { Consumer, ConsumerRecord, FetchedRecords } from '@moldau/client';
 
-export const BATCH_RECORDS = 1000;
+export const BATCH_RECORDS = new InternalLimit('streams.batch-records', 1000);
 
 export class Feed<R extends ConsumerRecord> {
   readonly consumer: Consumer<R>;
@@ -19,7 +21,7 @@ export class Feed<R extends ConsumerRecord> {
   /** Delivers at most `maxBatches` buffered batches. Returns whether there was one. */
   pull(maxBatches: number): boolean {
     for (let count = 0; count < maxBatches; count++) {
-      const batch = this.consumer.source.tryPoll(BATCH_RECORDS);
+      const batch = this.consumer.source.tryPoll(BATCH_RECORDS.value);
       if (batch === undefined) return count > 0;
       this.#deliver(batch);
     }
@@ -30,7 +32,7 @@ export class Feed<R extends ConsumerRecord> {
   async wait(woken: AbortController): Promise<void> {
     let batch;
     try {
-      batch = await this.consumer.source.poll(BATCH_RECORDS, woken.signal);
+      batch = await this.consumer.source.poll(BATCH_RECORDS.value, woken.signal);
     } catch {
       // The next `pull()` throws a consumer's error again.
     }

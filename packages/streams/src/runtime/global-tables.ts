@@ -6,6 +6,7 @@
 //   long that compaction could have removed a tombstone.
 
 import { type ConsumerRecord, hours, minutes, nullable, type TopicPartition } from '@moldau/client';
+import { InternalLimit } from '@moldau/primitives';
 import { applyGlobalRecord } from '../state/changelog.ts';
 import type { Store } from '../state/store.ts';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
@@ -17,7 +18,7 @@ import { requireTopics } from './internal-topics.ts';
 const MAX_OUTDATED_MS = hours(12);
 /** How often to look for new partitions, and to note that the tables are up to date. */
 const CHECK_INTERVAL_MS = minutes(0.5);
-const BATCHES_PER_TURN = 4;
+const BATCHES_PER_TURN = new InternalLimit('streams.global-batches', 4, [1]);
 
 export class GlobalTables {
   /** By topic. */
@@ -56,7 +57,7 @@ export class GlobalTables {
       this.#open();
       return true;
     }
-    const hasWorked = feed.pull(BATCHES_PER_TURN);
+    const hasWorked = feed.pull(BATCHES_PER_TURN.value);
     // The pull can have started a rebuild.
     if (feed !== this.feed) return true;
     const wasReady = this.isReady;

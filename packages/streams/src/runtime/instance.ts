@@ -300,7 +300,7 @@ export class Instance {
     // Without tasks, the pull only reports a failure of the consumer.
     if (tasks === undefined) this.#feed!.pull(1);
     else if (this.globals!.isReady && tasks.turn(() => this.#feed!.pull(Infinity))) hasWorked = true;
-    const isDue = nowMs >= this.#commitAtMs || (tasks?.uncommittedBytes ?? 0) >= MAX_UNCOMMITTED_BYTES;
+    const isDue = nowMs >= this.#commitAtMs || (tasks?.uncommittedBytes ?? 0) >= MAX_UNCOMMITTED_BYTES.value;
     if (tasks !== undefined && this.#commit === undefined && isDue && this.#startCommit(tasks))
       this.#commitAtMs = nowMs + config.commitInterval;
     this.#doPeriodicWork(nowMs);
@@ -382,7 +382,8 @@ export class Instance {
       untilCommit > 0 ? Math.min(untilCommit + 1, IDLE_WAIT_MS) : IDLE_WAIT_MS,
       woken.signal,
     );
-    const takesInput = this.globals!.isReady && (this.tasks?.uncommittedBytes ?? 0) < MAX_UNCOMMITTED_BYTES;
+    const takesInput =
+      this.globals!.isReady && (this.tasks?.uncommittedBytes ?? 0) < MAX_UNCOMMITTED_BYTES.value;
     const feeds = [takesInput ? this.#feed : undefined, this.tasks?.restorer.feed, this.globals!.feed];
     await Promise.all([
       timeout.then(() => woken.abort(WOKEN)),

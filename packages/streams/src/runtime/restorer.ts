@@ -6,7 +6,7 @@
 // - A store is emptied if its position is no longer in the changelog. It is then restored from the beginning.
 
 import { type ConsumerRecord, nullable, string } from '@moldau/client';
-import { partitionKey } from '@moldau/primitives';
+import { InternalLimit, partitionKey } from '@moldau/primitives';
 import { applyChangelogRecord } from '../state/changelog.ts';
 import type { Store } from '../state/store.ts';
 import type { Environment } from './environment.ts';
@@ -22,7 +22,7 @@ export interface Replica {
 
 type RawRecord = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
 
-const BATCHES_PER_TURN = 4;
+const BATCHES_PER_TURN = new InternalLimit('streams.restored-batches', 4, [1]);
 const TEXT = nullable(string());
 
 export class Restorer {
@@ -64,7 +64,7 @@ export class Restorer {
   turn(): boolean {
     const { feed } = this;
     if (feed === undefined) return false;
-    const hasWorked = feed.pull(BATCHES_PER_TURN);
+    const hasWorked = feed.pull(BATCHES_PER_TURN.value);
     for (const [key, replica] of this.#followed) {
       const position = feed.consumer.position(replica);
       if (position === undefined) continue;

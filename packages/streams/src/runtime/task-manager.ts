@@ -7,7 +7,7 @@
 
 import type { FetchedRecords, TopicPartition } from '@moldau/client';
 import { type GroupMetadata, partitionForKey, type RawRecord, RetryPolicy } from '@moldau/client/service';
-import { partitionKey } from '@moldau/primitives';
+import { InternalLimit, partitionKey } from '@moldau/primitives';
 import type { TaskStatus } from '../api/application.ts';
 import type { Store } from '../state/store.ts';
 import { Partitioning } from '../task/partitioning.ts';
@@ -39,10 +39,14 @@ export interface TaskManagerOptions {
 }
 
 /** The tasks pause until the next commit when their buffers have this size. */
-export const MAX_UNCOMMITTED_BYTES = 8 * 1024 * 1024;
+export const MAX_UNCOMMITTED_BYTES = new InternalLimit(
+  'streams.uncommitted-bytes',
+  8 * 1024 * 1024,
+  [1, 5000],
+);
 /** Between two turns, the event loop handles I/O and the application's other work. */
 const TURN_MS = 10;
-const MAX_CHECKS_PER_TURN = 1000;
+const MAX_CHECKS_PER_TURN = new InternalLimit('streams.checks-per-turn', 1000);
 const PROGRESS_INTERVAL_MS = 10_000;
 
 export class TaskManager {
@@ -146,13 +150,13 @@ export class TaskManager {
     const [now, startedAt] = [Math.floor(clock.now()), clock.monotonic()];
     for (const lag of this.#options.consumer.lag) this.findTask(lag)?.setPosition(lag, startedAt);
     for (const { task } of running) task!.setTime(now, startedAt);
-    let [checks, space, hasWorked] = [0, MAX_UNCOMMITTED_BYTES - this.uncommittedBytes, false];
+    let [checks, space, hasWorked] = [0, MAX_UNCOMMITTED_BYTES.value - this.uncommittedBytes, false];
     for (let count = 0; count < running.length && space > 0; count++) {
       const assigned = running[this.#nextTask++ % running.length]!;
       const task = assigned.task!;
       const limit = task.uncommittedBytes + space;
       const hasTime = (): boolean =>
-        ++checks < MAX_CHECKS_PER_TURN && clock.monotonic() - startedAt < TURN_MS;
+        ++checks < MAX_CHECKS_PER_TURN.value && clock.monotonic() - startedAt < TURN_MS;
       const worked = assigned.work(limit, hasTime);
       space = limit - task.uncommittedBytes;
       if (task.notReady !== undefined) this.#loadSerde(task);

@@ -3,7 +3,9 @@
 //
 // Invariant: no chunk is empty, and each chunk's keys sort before those of the next.
 
-const MAX_CHUNK_KEYS = 256;
+import { InternalLimit } from '@moldau/primitives';
+
+const MAX_CHUNK_KEYS = new InternalLimit('streams.chunk-keys', 256, [2, 4]);
 
 export class SortedKeys {
   readonly #chunks: string[][] = [];
@@ -32,7 +34,8 @@ export class SortedKeys {
     const index = this.#findChunk(key);
     const chunk = (this.#chunks[index] ??= []);
     chunk.splice(lowerBound(chunk, key), 0, key);
-    if (chunk.length > MAX_CHUNK_KEYS) this.#chunks.splice(index + 1, 0, chunk.splice(MAX_CHUNK_KEYS / 2));
+    if (chunk.length > MAX_CHUNK_KEYS.value)
+      this.#chunks.splice(index + 1, 0, chunk.splice(MAX_CHUNK_KEYS.value / 2));
   }
 
   /** Returns the index of the last chunk that starts at or before `key`, or 0. */

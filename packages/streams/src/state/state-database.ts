@@ -13,6 +13,7 @@
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
+import { InternalLimit } from '@moldau/primitives';
 import { messageOf, StreamsError } from '../streams-error.ts';
 import type { Encoded } from './encoding.ts';
 
@@ -28,8 +29,8 @@ const FORMAT_VERSION = 1;
 const MAX_INSTANCES_PER_DIRECTORY = 256;
 const PAGE_CACHE_KIB = 16 * 1024;
 /** A statement with many rows is three times as fast as one statement for each. */
-const ROWS_PER_STATEMENT = 64;
-const ROWS_PER_CLEANUP = 5000;
+const ROWS_PER_STATEMENT = new InternalLimit('streams.rows-per-statement', 64, [2, 5]);
+const ROWS_PER_CLEANUP = new InternalLimit('streams.rows-per-cleanup', 5000);
 const [SQLITE_BUSY, SQLITE_CORRUPT, SQLITE_NOTADB] = [5, 11, 26];
 
 const SCHEMA = `
@@ -41,10 +42,9 @@ const SCHEMA = `
   PRAGMA user_version = ${FORMAT_VERSION};`;
 const upsertRows = (count: number): string =>
   `INSERT OR REPLACE INTO entries VALUES ${Array.from({ length: count }, () => '(?, ?, ?, ?)').join()}`;
-const [UPSERT_ONE, UPSERT_MANY] = [upsertRows(1), upsertRows(ROWS_PER_STATEMENT)];
 const deleteRows = (count: number): string =>
   `DELETE FROM entries WHERE store = ? AND key IN (${Array.from({ length: count }, () => '?').join()})`;
-const [DELETE_ONE, DELETE_MANY] = [deleteRows(1), deleteRows(ROWS_PER_STATEMENT)];
+const [UPSERT_ONE, DELETE_ONE] = [upsertRows(1), deleteRows(1)];
 
 export class StateDatabase {
   readonly #database: DatabaseSync;
@@ -110,7 +110,7 @@ export class StateDatabase {
   cleanUp(): boolean {
     const id = this.#all<[number]>('SELECT id FROM stores WHERE name IS NULL LIMIT 1')[0]?.[0];
     if (id === undefined) return false;
-    const sql = `SELECT key FROM entries WHERE store = ? ORDER BY key LIMIT 1 OFFSET ${ROWS_PER_CLEANUP}`;
+    const sql = `SELECT key FROM entries WHERE store = ? ORDER BY key LIMIT 1 OFFSET ${ROWS_PER_CLEANUP.value}`;
     const end = this.#all<[string]>(sql, id)[0]?.[0];
     if (end !== undefined) this.#run('DELETE FROM entries WHERE store = ? AND key < ?', id, end);
     else {
@@ -162,11 +162,13 @@ export class StateDatabase {
     try {
       const values: SQLInputValue[] = [];
       const deleted: string[] = [];
+      const count = ROWS_PER_STATEMENT.value;
+      const [upsertMany, deleteMany] = [upsertRows(count), deleteRows(count)];
       for (const [key, entry] of changes) {
         if (entry === undefined) {
-          if (deleted.push(key) === ROWS_PER_STATEMENT) this.#run(DELETE_MANY, store, ...deleted.splice(0));
-        } else if (values.push(store, key, entry.value, entry.timestamp) === 4 * ROWS_PER_STATEMENT)
-          this.#run(UPSERT_MANY, ...values.splice(0));
+          if (deleted.push(key) === count) this.#run(deleteMany, store, ...deleted.splice(0));
+        } else if (values.push(store, key, entry.value, entry.timestamp) === 4 * count)
+          this.#run(upsertMany, ...values.splice(0));
       }
       for (const key of deleted) this.#run(DELETE_ONE, store, key);
       while (values.length > 0) this.#run(UPSERT_ONE, ...values.splice(0, 4));

@@ -13,6 +13,7 @@
 // - At most one transaction is sealed at a time.
 // - `digest` describes the committed entries. Each transaction writes it to the changelog in the header.
 
+import { InternalLimit } from '@moldau/primitives';
 import { type Encoded } from './encoding.ts';
 import { SortedKeys } from './sorted-keys.ts';
 import { type Entry, type Row, sizeOfRow, type StateDatabase } from './state-database.ts';
@@ -80,9 +81,9 @@ const EMPTY: Checkpoint = {
 };
 /** The heap that a slot and its entry take, without their text. */
 const SLOT_BYTES = 200;
-const ROWS_PER_FLUSH = 4096;
-const ROWS_PER_SCAN = 1024;
-const PREFETCH_BYTES = 256 * 1024;
+const ROWS_PER_FLUSH = new InternalLimit('streams.rows-per-flush', 4096);
+const ROWS_PER_SCAN = new InternalLimit('streams.rows-per-scan', 1024);
+const PREFETCH_BYTES = new InternalLimit('streams.prefetch-bytes', 256 * 1024, [1, 200]);
 
 export class Store implements Undoable {
   /** The name of the store and its partition, such as `counts/3`. */
@@ -181,7 +182,7 @@ export class Store implements Undoable {
     const rows: Row[] = [];
     for (let start = from, bytes = 0; rows.length < limit && start < to;) {
       if (bytes >= maxBytes && rows.length > 0) break;
-      const pageSize = Math.min(ROWS_PER_SCAN, limit - rows.length + 16);
+      const pageSize = Math.min(ROWS_PER_SCAN.value, limit - rows.length + 16);
       const isEmpty = this.#checkpoint.stored.entries === 0;
       const stored = isEmpty ? [] : this.#database.scan(this.#databaseId, start, to, pageSize, maxBytes);
       const pageBytes = stored.reduce((sum, row) => sum + sizeOfRow(row), 0);
@@ -205,7 +206,7 @@ export class Store implements Undoable {
 
   /** Returns the first keys of `scan()`, and caches their entries. Large entries make it return fewer. */
   prefetch(from: string, to: string, limit: number): string[] {
-    return this.scan(from, to, limit, 'current', PREFETCH_BYTES).map(([key, entry]) => {
+    return this.scan(from, to, limit, 'current', PREFETCH_BYTES.value).map(([key, entry]) => {
       // An entry without a slot is the one in SQLite.
       if (!this.#slots.has(key)) this.#cache(new Slot(key, entry));
       return key;
@@ -277,7 +278,7 @@ export class Store implements Undoable {
     const flush = this.#flush;
     const changes: [string, Entry | undefined][] = [];
     let { entries, checksum } = this.#checkpoint.stored;
-    for (const slot of flush.slots.slice(flush.at, (flush.at += ROWS_PER_FLUSH))) {
+    for (const slot of flush.slots.slice(flush.at, (flush.at += ROWS_PER_FLUSH.value))) {
       const { key } = slot;
       const storedHash = hash(key, slot.committed);
       const added = Number(storedHash !== 0) - Number(slot.storedHash !== 0);
