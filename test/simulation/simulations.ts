@@ -87,14 +87,14 @@ export const SIMULATIONS = {
     description: 'The cluster log store with deposed leaders, wrong clocks and corrupt responses',
     weight: 0.5,
     regressions: [1_000_001],
-    run: async ({ seed }) => (await (await loadStorage()).simulateLeaderChanges({ seed })).problems,
+    run: async (swarm) => (await (await loadStorage()).simulateLeaderChanges({ swarm })).problems,
   },
   'read-ahead': {
     description: 'Reads from object storage during merges, compaction and retention',
     weight: 0.5,
     regressions: [1_000_001, 649_144_399],
-    run: async ({ seed }) => {
-      await (await loadStorage()).simulateReads(seed);
+    run: async (swarm) => {
+      await (await loadStorage()).simulateReads(swarm);
       return [];
     },
   },
@@ -102,7 +102,7 @@ export const SIMULATIONS = {
     description: 'A cluster whose database is copied, restored and failed over',
     weight: 0.5,
     regressions: [128, 1_309_992_514],
-    run: async ({ seed }) => (await (await loadStorage()).simulateCopies({ seed })).problems,
+    run: async (swarm) => (await (await loadStorage()).simulateCopies({ swarm })).problems,
   },
   applications: {
     description: 'Clients, the registry and connectors for months, with default configs',

@@ -1,6 +1,5 @@
 // Runs the cluster and transaction simulations on the cluster engine, with one broker per machine. The
 // workloads and checks are the same, but the faults differ.
-import { DEFAULT_CLUSTER_LOG_CONFIG } from '../../src/storage/cluster/config.ts';
 import {
   runSimulation,
   SIMULATION_CONFIG,
@@ -13,21 +12,11 @@ import {
   TRANSACTION_CONFIG,
   type TransactionSimulationResult,
 } from '../simulation/transaction-simulation.ts';
+import { varyConfig } from '../storage/cluster/vary-config.ts';
 import { MachineFaults } from './machine-faults.ts';
 import { SimulatedMachines, type MachinesOptions } from './simulated-machines.ts';
 
 const MACHINES = 3;
-/** With these values, a short run uploads, materializes, merges, compacts and reads objects. */
-const TINY_LIMITS = {
-  inlineMaxBytes: [200, 2000],
-  materializeBytes: [500, 5000],
-  materializedObjectMinBytes: [1],
-  mergedInlineMaxBytes: [0],
-  compactMinBytes: [1],
-  tailMaxBytes: [1000],
-  reservedObjects: [2],
-  snapshotBytes: [500],
-};
 
 type DisabledSafeguard = MachinesOptions['disabledSafeguard'];
 
@@ -52,15 +41,11 @@ function machinesEngine(
   config: readonly string[],
   disabledSafeguard: DisabledSafeguard,
 ): SimulatedEngine {
-  const limits = Object.entries(TINY_LIMITS).map(([name, values]) => [
-    name,
-    swarm.limit(name, DEFAULT_CLUSTER_LOG_CONFIG[name as keyof typeof TINY_LIMITS], ...values),
-  ]);
   const machines = new SimulatedMachines({
     seed: swarm.seed,
     machines: MACHINES,
     config: [...config, ...chooseBrokerLimits(swarm)],
-    engineConfig: Object.fromEntries(limits),
+    engineConfig: varyConfig(swarm),
     disabledSafeguard,
   });
   const all = [...Array(MACHINES).keys()];

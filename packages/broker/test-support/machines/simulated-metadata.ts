@@ -21,6 +21,7 @@ import {
   MetadataError,
   type MetadataStore,
 } from '../../src/metadata/metadata-store.ts';
+import { diffPartitionRows } from '../../src/metadata/postgres/metadata-tables.ts';
 import type { SimulatedSequencer } from '../storage/cluster/simulated-sequencer.ts';
 
 export const LEASE_MS = 500;
@@ -66,7 +67,10 @@ export class SimulatedMetadata {
     if (changes.length === 0) return;
     const before = this.image;
     this.image = applyChanges(before, changes);
-    for (const name of getChangedTopics(changes)) this.#fence(before, name);
+    const { added, raised, deleted } = diffPartitionRows(before, this.image, getChangedTopics(changes));
+    for (const { topicId, partition } of deleted) this.#sequencer.remove(topicId, partition);
+    for (const { topicId, partition, epoch } of [...added, ...raised])
+      this.#sequencer.lead(topicId, partition, epoch);
     for (const member of this.members)
       member.deliver({ image: this.image, topics: getChangedTopics(changes) });
   }
@@ -100,16 +104,6 @@ export class SimulatedMetadata {
   #setBrokers(removedIds: ReadonlySet<number>): void {
     const remaining = [...this.image.brokers.values()].filter(({ id }) => !removedIds.has(id));
     this.change(planMembershipChange(this.image, remaining));
-  }
-
-  #fence(before: MetadataImage, name: string): void {
-    const topic = this.image.topics.get(name);
-    const old = before.topics.get(name);
-    if (old !== undefined && old.id !== topic?.id)
-      for (const index of old.partitions.keys()) this.#sequencer.remove(old.id, index);
-    const known = old?.id === topic?.id ? old?.partitions : undefined;
-    for (const [index, { leaderEpoch }] of (topic?.partitions ?? []).entries())
-      if (known?.[index]?.leaderEpoch !== leaderEpoch) this.#sequencer.lead(topic!.id, index, leaderEpoch);
   }
 }
 

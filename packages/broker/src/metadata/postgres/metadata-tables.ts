@@ -16,6 +16,7 @@
 //   locked by ascending ID.
 // - A partition row has the same leader epoch as the metadata image.
 // - Deleting a partition raises its leader epoch, which fences its last leader.
+import { InternalLimit } from '@moldau/primitives';
 import type { Queries, Statement } from '../../storage/postgres/database.ts';
 import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
 
@@ -55,15 +56,16 @@ export interface ChangesPage {
 export const NOTIFY_CHANNEL = 'moldau_metadata';
 
 /** Maximum number of change rows per query. */
-const PAGE_ROWS = 50;
+const PAGE_ROWS = new InternalLimit('cluster.metadata-rows', 50);
 
+/** $1 the last known version, $2 PAGE_ROWS. */
 const FOLLOW: Statement = {
   name: 'metadata_follow',
   text: `
     select m.version as "endVersion", m.change_id as "endId", m.change_size as "changeSize", m.snapshot_size as "snapshotSize",
       c.version, c.change_id as id, c.previous_id as "previousId", c.changes
     from metadata m left join lateral (
-      select version, change_id, previous_id, changes from changes where version > $1 order by version limit ${PAGE_ROWS}
+      select version, change_id, previous_id, changes from changes where version > $1 order by version limit $2::int
     ) c on true
     order by c.version`,
 };
@@ -149,7 +151,7 @@ const CONFIRM: Statement = { name: 'metadata_confirm', text: 'update metadata se
 export async function readChanges(queries: Queries, from: number): Promise<ChangesPage> {
   const rows = await queries.query<
     { endVersion: number; endId: string } & MetadataSizes & (StoredChanges | { version: null })
-  >(FOLLOW, [from]);
+  >(FOLLOW, [from, PAGE_ROWS.value]);
   const [first] = rows;
   if (first === undefined) throw new Error('the metadata table is empty');
   return {

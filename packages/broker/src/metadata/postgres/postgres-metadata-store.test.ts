@@ -1,6 +1,7 @@
 // Tier: ci, because it needs PostgreSQL.
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
+import { overrideLimits } from '@moldau/primitives';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { TcpProxy } from '@moldau/runtime/test-support';
 import type { Database } from '../../storage/postgres/database.ts';
@@ -62,6 +63,14 @@ describeMetadataStore(
   },
   { skip: postgres.missing },
 );
+
+it('reads a history that is longer than one page', { skip: postgres.missing }, async () => {
+  using _limits = overrideLimits(({ small }) => small[1]!);
+  const { database } = await newDatabase();
+  const first = await open(database);
+  for (const name of 'abcde') await createTopic(first, name);
+  assert.deepEqual((await open(database)).image, first.image);
+});
 
 /** Resolves when `store` has reached the version of `to`. */
 function waitForCatchUp(store: PostgresMetadataStore, to: MetadataStore): Promise<void> {

@@ -11,16 +11,17 @@
 // - Every abort marker that is visible to consumers has an entry.
 // - Memory holds the entries since the last snapshot, plus at most RECENT_ENTRIES older ones and one
 //   page of the same size.
+import { InternalLimit } from '@moldau/primitives';
 import { type AbortedTransaction, AbortedTransactionSearch } from '../aborted-transaction.ts';
 import type { FollowedPartition, Sequencer } from './sequencer/sequencer.ts';
 
 /** The number of saved entries to keep in memory, so that reads near the end of the log need no query. */
-const RECENT_ENTRIES = 256;
+const RECENT_ENTRIES = new InternalLimit('cluster.recent-aborted', 256);
 /**
  * A query covers up to this many further reads of the same size, because a fetch queries its partitions in
  * turn.
  */
-const MAX_READS_AHEAD = 15;
+const MAX_READS_AHEAD = new InternalLimit('cluster.aborted-reads-ahead', 15, [0, 1]);
 
 /** The result of a query. It has all saved entries that a read within [fromOffset, upToOffset) needs. */
 interface Page {
@@ -40,7 +41,7 @@ export class AbortedTransactions {
   /** The last query. It is dropped when the entries before `#recentFrom` change. */
   #page: Page | undefined;
   /** Shrinks while the results of queries are too large to keep. */
-  #readsAhead = MAX_READS_AHEAD;
+  #readsAhead = MAX_READS_AHEAD.value;
 
   /** The caller must `add` the transactions that were aborted after the partition's producer snapshot. */
   constructor(sequencer: Pick<Sequencer, 'aborted'>, { logId, snapshot, abortedEnd }: FollowedPartition) {
@@ -69,7 +70,7 @@ export class AbortedTransactions {
   /** Records that all entries with markers below `offset` have been saved. */
   markSaved(offset: number): void {
     this.#savedCount += this.unsavedBelow(offset).length;
-    const count = this.#savedCount - RECENT_ENTRIES;
+    const count = this.#savedCount - RECENT_ENTRIES.value;
     if (count <= 0) return;
     this.#recentFrom = this.#recent[count - 1]!.lastOffset + 1;
     this.#page = undefined;
@@ -115,9 +116,9 @@ export class AbortedTransactions {
     const page: Page = { fromOffset, upToOffset: Math.max(readEnd, aheadEnd), entries: undefined };
     this.#page = page;
     const entries = await this.#sequencer.aborted(this.#logId, fromOffset, this.#recentFrom, page.upToOffset);
-    const fits = entries.length <= RECENT_ENTRIES;
+    const fits = entries.length <= RECENT_ENTRIES.value;
     if (fits) page.entries = entries;
-    this.#readsAhead = fits ? Math.min(this.#readsAhead + 1, MAX_READS_AHEAD) : this.#readsAhead >> 1;
+    this.#readsAhead = fits ? Math.min(this.#readsAhead + 1, MAX_READS_AHEAD.value) : this.#readsAhead >> 1;
     return entries;
   }
 }

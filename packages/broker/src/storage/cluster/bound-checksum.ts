@@ -12,6 +12,7 @@
 // Invariants: only objects whose id ends in BOUND_SUFFIX are masked, so older objects stay readable. Batches
 // in PostgreSQL are never masked. The mask is a stored format and must never change.
 import { crc32 } from 'node:zlib';
+import { InternalLimit } from '@moldau/primitives';
 import {
   BATCH_ATTRIBUTES_AT,
   BATCH_CRC_AT,
@@ -29,7 +30,7 @@ export const BOUND_SUFFIX = 'b0c4ec5001';
  * If the batches in a buffer are smaller than this on average, the whole buffer is copied for masking. That
  * is cheaper than uploading each masked header as a separate buffer.
  */
-const MIN_SPLIT_BYTES = 4096;
+const MIN_SPLIT_BYTES = new InternalLimit('cluster.checksum-split-bytes', 4096, [1]);
 
 /** Batches of one partition. Each buffer holds whole batches. */
 export interface PartitionBatches {
@@ -69,7 +70,7 @@ export function bindToObject(object: string, contents: readonly PartitionBatches
 function appendMasked(body: Uint8Array[], buffer: Uint8Array, seed: number): void {
   const starts: number[] = [];
   for (let at = 0; at < buffer.length; at += batchSizeInBytes(buffer, at)) starts.push(at);
-  if (buffer.length < starts.length * MIN_SPLIT_BYTES) {
+  if (buffer.length < starts.length * MIN_SPLIT_BYTES.value) {
     const copy = Buffer.from(buffer);
     for (const at of starts) toggleMask(copy, at, seed);
     body.push(copy);

@@ -10,7 +10,7 @@
 // - A process has at most one open log per partition.
 // - The log's observer is notified of the outcome of every append (`durable` or `discarded`), whatever
 //   happens to the partition.
-import { forEachConcurrent } from '@moldau/primitives';
+import { forEachConcurrent, InternalLimit } from '@moldau/primitives';
 import { type Clock, expiryNow, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
 import {
@@ -54,9 +54,9 @@ import { StorageHealth } from './storage-health.ts';
 import { replay } from './stored-batches.ts';
 import { UploadQueue } from './uploads.ts';
 
-const MAX_PARTITIONS_PER_STATEMENT = 1000;
+const MAX_PARTITIONS_PER_STATEMENT = new InternalLimit('cluster.opened-partitions', 1000);
 
-const RETENTION_CONCURRENCY = 4;
+const RETENTION_CONCURRENCY = new InternalLimit('cluster.retention-concurrency', 4, [1]);
 
 export interface ClusterLogStoreOptions {
   readonly objects: ObjectStore;
@@ -352,7 +352,7 @@ export class ClusterLogStore implements SharedLogStore {
 
   async #applyRetention(): Promise<void> {
     const logs = [...this.#open.values()];
-    await forEachConcurrent(logs, RETENTION_CONCURRENCY, async (log) => {
+    await forEachConcurrent(logs, RETENTION_CONCURRENCY.value, async (log) => {
       await log.applyRetention(expiryNow(this.#clock)).catch((error: unknown) => {
         if (log.inactive) return;
         this.metrics.maintenanceFailures.retention += 1;
@@ -437,7 +437,7 @@ export class OpenBatcher {
 
   async #run(): Promise<void> {
     while (this.#requests.length > 0) {
-      const requests = this.#requests.splice(0, MAX_PARTITIONS_PER_STATEMENT);
+      const requests = this.#requests.splice(0, MAX_PARTITIONS_PER_STATEMENT.value);
       try {
         const opened = await this.#open(requests.map(({ requested }) => requested));
         for (const [i, { resolve }] of requests.entries()) resolve(opened[i]);

@@ -8,7 +8,7 @@
 // Invariants:
 // - Only the `committed()` method advances `durableEndOffset`.
 // - Once fenced, the log rejects appends and discards all uncommitted batches.
-import { Mutex } from '@moldau/primitives';
+import { InternalLimit, Mutex } from '@moldau/primitives';
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records';
 import { ObjectStoreError } from '@moldau/runtime';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
@@ -48,7 +48,7 @@ import { readChunks } from './stored-batches.ts';
 import type { CommitMember } from './uploads.ts';
 
 /** A retention check stops querying for more rows once it has found this many to delete. */
-const MAX_RETENTION_ROWS = 10_000;
+const MAX_RETENTION_ROWS = new InternalLimit('cluster.retention-rows', 10_000);
 
 /** The components shared by all logs of a store. */
 export interface ClusterLogContext extends CompactionDeps {
@@ -427,7 +427,7 @@ async function findRetentionStart(
   let startOffset = log.startOffset;
   let rows = 0;
   if (excessBytes < 0 && retentionMs < 0) return { startOffset, rows };
-  for (let limit = 1; rows < MAX_RETENTION_ROWS; limit = MAX_RETENTION_ROWS) {
+  for (let limit = 1; rows < MAX_RETENTION_ROWS.value; limit = MAX_RETENTION_ROWS.value) {
     // Query a single row first, because most logs have nothing to delete.
     const spans = await sequencer.spans(log.logId, startOffset, limit);
     for (const span of spans) {

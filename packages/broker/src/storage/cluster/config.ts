@@ -5,6 +5,7 @@
 // - Journal: the PostgreSQL table that receives each commit, with the batches of many partitions together.
 // - Materialization: moving journal entries into per-partition rows of the `batches` table.
 // - Merge: combining many small rows of one partition into a larger row.
+import { InternalLimit } from '@moldau/primitives';
 import type { TailLimits } from '../tail-memory.ts';
 
 export interface ClusterLogConfig extends TailLimits {
@@ -143,15 +144,15 @@ export const DEFAULT_CLUSTER_LOG_CONFIG: ClusterLogConfig = {
 /** The fixed limits on reads of stored batches, per process. */
 export const READ_LIMITS = {
   /** Concurrent range requests to object storage. */
-  downloads: 96,
+  downloads: new InternalLimit('cluster.read-downloads', 96, [2, 5]),
   /**
    * Concurrent row lookups. The rest of the PostgreSQL pool stays available for materialization and metadata.
    */
-  lookups: 2,
+  lookups: new InternalLimit('cluster.read-lookups', 2, [1]),
   /** Open read streams. Above this limit, the readers with the most streams have one closed (LRU). */
-  streams: 16_384,
+  streams: new InternalLimit('cluster.read-streams', 16_384),
   /** The open streams of one connection in one partition. Every read of the partition searches them. */
-  streamsPerReaderAndLog: 8,
+  streamsPerReaderAndLog: new InternalLimit('cluster.read-streams-per-reader', 8, [1, 2]),
   /** A stream that has not been used for this long is closed. */
   abandonedMs: 30_000,
 } as const;

@@ -5,6 +5,7 @@
 // - A followed log never writes.
 // - Its `endOffset` advances only past batches that have been replayed, so the last stable offset is correct
 //   for all offsets below `endOffset`.
+import { InternalLimit } from '@moldau/primitives';
 import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { EMPTY_SLICE } from '../chunk.ts';
@@ -30,7 +31,7 @@ import { replay } from './stored-batches.ts';
  * A follower's log is reopened once it holds more than this many aborted transactions in memory. Reopening
  * frees the older entries, which the leader has saved in PostgreSQL.
  */
-const MAX_ABORTED_IN_MEMORY = 10_000;
+const MAX_ABORTED_IN_MEMORY = new InternalLimit('cluster.followed-aborted', 10_000);
 
 export interface FollowedLogDeps {
   readonly sequencer: Sequencer;
@@ -111,7 +112,7 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
 
   /** True if the log should be reopened to free memory. */
   get needsReopen(): boolean {
-    return this.aborted.recent > MAX_ABORTED_IN_MEMORY;
+    return this.aborted.recent > MAX_ABORTED_IN_MEMORY.value;
   }
 
   get durableEndOffset(): number {

@@ -8,6 +8,7 @@
 //   Only the cached chunks are evicted to make room, so one reader does not evict another's unread data.
 // - A read stops at the first batch that does not fit. If the read skipped to a later batch, the consumer
 //   would mistake the gap for compaction and lose data.
+import { InternalLimit } from '@moldau/primitives';
 import { batchLastOffset } from '@moldau/protocol/records';
 import type { PooledBuffer } from '../buffer-pool.ts';
 import { ChunkCache, EMPTY_SLICE, sliceChunk } from '../chunk.ts';
@@ -20,10 +21,10 @@ import type { StoredChunk, StreamSource } from './read/read-stream.ts';
  * A smaller chunk counts as this many bytes towards the cache limit, which bounds the number of chunks.
  * Without this minimum, small chunks could accumulate, because follower fetching adds one for each commit.
  */
-const MIN_CHUNK_WEIGHT = 8 * 1024;
+const MIN_CHUNK_WEIGHT = new InternalLimit('cluster.chunk-weight', 8 * 1024, [1]);
 
 /** A read adds no further chunk beyond this size, because verification blocks the event loop. */
-const MAX_READ_BYTES = 4 * 1024 * 1024;
+const MAX_READ_BYTES = new InternalLimit('cluster.read-bytes', 4 * 1024 * 1024, [1, 2000]);
 
 export interface StoredLog extends StreamSource {
   /** The first readable offset. */
@@ -44,7 +45,7 @@ export class ReadCache {
 
   constructor(scheduler: ReadScheduler, { readCacheBytes }: Pick<ClusterLogConfig, 'readCacheBytes'>) {
     this.#scheduler = scheduler;
-    this.#cache = new ChunkCache(readCacheBytes, MIN_CHUNK_WEIGHT);
+    this.#cache = new ChunkCache(readCacheBytes, MIN_CHUNK_WEIGHT.value);
     this.#spareBytes = readCacheBytes;
     scheduler.onMemoryNeeded = (bytes) => {
       this.#spareBytes = readCacheBytes - bytes;
@@ -98,7 +99,7 @@ export class ReadCache {
   /** Closes the reader's least recently used stream of the log if the reader has too many. */
   #limitStreams(log: StoredLog, { reader }: OpenStream): void {
     const own = [...this.#streams.get(log)!].filter((stream) => stream.reader === reader);
-    if (own.length <= READ_LIMITS.streamsPerReaderAndLog) return;
+    if (own.length <= READ_LIMITS.streamsPerReaderAndLog.value) return;
     const oldest = own.filter(({ isAwaited }) => !isAwaited).sort((a, b) => a.usedMs - b.usedMs)[0]!;
     this.#scheduler.close(oldest);
   }
@@ -130,7 +131,7 @@ export class ReadCache {
     const buffers: Uint8Array[] = [];
     const memory: PooledBuffer[] = [];
     let byteLength = 0;
-    for (let offset = from; offset < limits.upToOffset && byteLength < MAX_READ_BYTES;) {
+    for (let offset = from; offset < limits.upToOffset && byteLength < MAX_READ_BYTES.value;) {
       const isFirst = byteLength === 0;
       const stream = this.#findStream(log, offset, isFirst);
       const chunk = this.#findChunk(log, stream, offset);

@@ -5,13 +5,14 @@
 // The index has one 20-byte entry per part, in big-endian byte order. Entries are sorted by position.
 //
 //   first offset f64 | position u32 | max timestamp f64
+import { InternalLimit } from '@moldau/primitives';
 import { batchBaseOffset } from '@moldau/protocol/records';
 
 import { recordsMaxTimestamp } from '../batches.ts';
 
 const ENTRY_BYTES = 20;
 /** The minimum size of every part except the last. */
-const PART_BYTES = 256 * 1024;
+const PART_BYTES = new InternalLimit('cluster.part-bytes', 256 * 1024, [1, 500, 4000]);
 
 export interface RowPart {
   readonly offset: number;
@@ -36,7 +37,7 @@ export class RowPartsBuilder {
    */
   addBatches(offset: number, maxTimestamp: number, size: number): void {
     const last = this.#parts.at(-1);
-    if (last === undefined || this.#end - last.position >= PART_BYTES)
+    if (last === undefined || this.#end - last.position >= PART_BYTES.value)
       this.#parts.push({ offset, position: this.#end, maxTimestamp });
     else last.maxTimestamp = Math.max(last.maxTimestamp, maxTimestamp);
     this.#end += size;

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
+import { Swarm } from '../../../test-support/simulation/swarm.ts';
 import { simulate, type SimulationOptions } from '../../../test-support/storage/cluster/simulation.ts';
 
 const SEEDS = 6;
@@ -14,7 +15,7 @@ async function detects(
   problem: RegExp,
 ): Promise<boolean> {
   for (let seed = 1; seed <= 60; seed++) {
-    const { problems } = await simulate({ seed, ms: 20_000, disabledChecks });
+    const { problems } = await simulate({ swarm: new Swarm(seed), ms: 20_000, disabledChecks });
     if (problems.some((found) => problem.test(found))) return true;
   }
   return false;
@@ -23,7 +24,7 @@ async function detects(
 describe('cluster simulation with leader changes and faults', () => {
   it('keeps every acknowledged batch exactly once, at its offset', async () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
-      const { problems, badReads, hedgesWon } = await simulate({ seed });
+      const { problems, badReads, hedgesWon } = await simulate({ swarm: new Swarm(seed) });
       assert.ok(badReads > 0);
       assert.ok(hedgesWon.put > 0 && hedgesWon.get > 0, `seed ${seed} hedges no request`);
       assert.deepEqual(problems, [], `seed ${seed}`);

@@ -6,6 +6,7 @@
 // Invariants:
 // - A snapshot is saved only after all batches below its offset are committed.
 // - A periodic snapshot is taken only once the log has grown by at least the size of the previous snapshot.
+import { InternalLimit } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 
 import type { LeaderEpochCache } from '../leader-epoch-cache.ts';
@@ -45,8 +46,8 @@ export interface SnapshotManagerDeps {
 
 const CHECK_INTERVAL_MS = 1000;
 /** Limits on the number and total size of the snapshots in one statement. */
-const MAX_SNAPSHOTS_PER_STATEMENT = 1000;
-const MAX_BYTES_PER_STATEMENT = 8 * 1024 * 1024;
+const MAX_SNAPSHOTS_PER_STATEMENT = new InternalLimit('cluster.saved-snapshots', 1000);
+const MAX_BYTES_PER_STATEMENT = new InternalLimit('cluster.saved-snapshot-bytes', 8 * 1024 * 1024, [1]);
 
 export class SnapshotManager {
   readonly #deps: SnapshotManagerDeps;
@@ -159,7 +160,8 @@ export class SnapshotManager {
     let bytes = 0;
     for (const snapshot of this.#pending) {
       const { log, logId, offset, content } = snapshot;
-      const isFull = toSave.size === MAX_SNAPSHOTS_PER_STATEMENT || bytes >= MAX_BYTES_PER_STATEMENT;
+      const isFull =
+        toSave.size === MAX_SNAPSHOTS_PER_STATEMENT.value || bytes >= MAX_BYTES_PER_STATEMENT.value;
       if (isFull || offset > log.durableEndOffset) {
         if (!log.inactive) remaining.push(snapshot);
         continue;

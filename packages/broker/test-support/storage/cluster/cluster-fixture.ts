@@ -24,10 +24,10 @@ export class ClusterFixture {
   /** See `ObjectIdAllocatorDeps.supportsIdChecksums`. Applies to processes that start later. */
   supportsIdChecksums: (() => Promise<boolean>) | undefined;
   readonly objects: SimulatedObjectStore;
-  readonly #config: Partial<ClusterLogConfig>;
+  readonly config: Partial<ClusterLogConfig>;
 
   constructor(config: Partial<ClusterLogConfig> = {}, seed = 1, disabledChecks: DisabledChecks = {}) {
-    this.#config = config;
+    this.config = config;
     this.scheduler = SimulatedScheduler.fromSeed(seed);
     this.sequencer = new SimulatedSequencer(disabledChecks, () => this.scheduler.clock.monotonic());
     this.maintenance = new SimulatedMaintenance(this.sequencer);
@@ -35,7 +35,7 @@ export class ClusterFixture {
   }
 
   start(config: Partial<ClusterLogConfig> = {}, clock: Clock = this.scheduler.clock): ClusterProcess {
-    return new ClusterProcess(this, { ...this.#config, ...config }, clock);
+    return new ClusterProcess(this, { ...this.config, ...config }, clock);
   }
 
   run<T>(work: Promise<T>): Promise<T> {

@@ -13,7 +13,7 @@ import { objectKey } from '../../../src/storage/cluster/object-ids.ts';
 import { assessTakeover, claimBucket } from '../../../src/storage/cluster/ownership/claim-bucket.ts';
 import { Generations } from '../../../src/storage/cluster/ownership/generations.ts';
 import type { LogEnd } from '../../../src/storage/cluster/ownership/ownership-tables.ts';
-import { Swarm } from '../../simulation/swarm.ts';
+import type { Swarm } from '../../simulation/swarm.ts';
 import { TOPIC_ID } from '../log-fixture.ts';
 import { databaseFaults } from './faulty-connection.ts';
 import {
@@ -28,6 +28,7 @@ import {
 } from './simulated-brokers.ts';
 import { SimulatedSequencer } from './simulated-sequencer.ts';
 import { type Append, ID_AT, type Leadership } from './simulation.ts';
+import { varyConfig } from './vary-config.ts';
 
 const KB = 1024;
 const GRACE_MS = 15_000;
@@ -57,7 +58,7 @@ const CONFIG = {
 };
 
 export interface CopySimulationOptions {
-  readonly seed: number;
+  readonly swarm: Swarm;
   readonly disabled?: SimulatedGuards;
   /** Default: three events drawn from the seed. */
   readonly events?: readonly EventKind[];
@@ -91,8 +92,8 @@ class CopySimulation {
   readonly #counts: Record<string, number> = {};
   #isProducing = true;
 
-  constructor({ seed, disabled = {} }: CopySimulationOptions) {
-    const scheduler = SimulatedScheduler.fromSeed(seed);
+  constructor({ swarm, disabled = {} }: CopySimulationOptions) {
+    const scheduler = SimulatedScheduler.fromSeed(swarm.seed);
     const random = scheduler.random.fork();
     const objects = new SimulatedObjectStore({ scheduler });
     this.#environment = {
@@ -100,12 +101,12 @@ class CopySimulation {
       random,
       objects,
       faults: databaseFaults(),
-      config: CONFIG,
+      config: varyConfig(swarm, CONFIG),
       disabled,
     };
     this.#graceMs = disabled.grace ? 0 : GRACE_MS;
     const postgresNow = (): number => scheduler.clock.now() + this.#postgresSkewMs;
-    if (new Swarm(seed).limit('clock-jumps', false, true))
+    if (swarm.limit('clock-jumps', false, true))
       this.#every(20_000 + random.integer(100_000), () => (this.#postgresSkewMs += CLOCK_JUMP_MS));
     const database = new SimulatedDatabase(new SimulatedSequencer({}, postgresNow));
     database.server = { ...database.server, synchronous: random.chance(0.3) };

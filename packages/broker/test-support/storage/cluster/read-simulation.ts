@@ -14,11 +14,12 @@ import type { SeededRandom } from '@moldau/runtime/simulated';
 import { hasValidCrc } from '../../../src/storage/batches.ts';
 import type { ClusterLogConfig } from '../../../src/storage/cluster/config.ts';
 import { LogError, type PartitionLog } from '../../../src/storage/partition-log.ts';
-import { Swarm } from '../../simulation/swarm.ts';
+import type { Swarm } from '../../simulation/swarm.ts';
 import { COMPACTED } from '../compaction-fixture.ts';
 import { KB, range, RecordingObserver, TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
 import { ClusterFixture, type ClusterProcess, partitionId } from './cluster-fixture.ts';
 import { ClockAndReadFaults } from './simulation.ts';
+import { varyConfig } from './vary-config.ts';
 
 const FAULT_MS = 30_000;
 const PARTITIONS = 4;
@@ -55,8 +56,8 @@ export interface ReadSimulationResult {
 }
 
 /** @throws AssertionError if the checker finds a problem */
-export function simulateReads(seed: number): Promise<ReadSimulationResult> {
-  return new ReadSimulation(seed).run();
+export function simulateReads(swarm: Swarm): Promise<ReadSimulationResult> {
+  return new ReadSimulation(swarm).run();
 }
 
 class ReadSimulation {
@@ -71,9 +72,9 @@ class ReadSimulation {
   readonly #waits: boolean;
   #isEnding = false;
 
-  constructor(seed: number) {
-    this.#waits = new Swarm(seed).limit('waits', true, false);
-    this.#fixture = new ClusterFixture(CONFIG, seed);
+  constructor(swarm: Swarm) {
+    this.#waits = swarm.limit('waits', true, false);
+    this.#fixture = new ClusterFixture(varyConfig(swarm, CONFIG), swarm.seed);
     this.#fixture.cleaner = { backoffMs: 2000, dedupeBufferBytes: 64 * KB };
     this.#random = this.#fixture.scheduler.random.fork();
     this.#processes = [this.#fixture.start(), this.#fixture.start()];
@@ -86,7 +87,7 @@ class ReadSimulation {
     faults.setRates({ rowsOfMany: 0.002, replace: 0.02 });
     objects.faults.setRates({ get: 0.002 });
     objects.tail = { probability: 0.02, ms: 450 };
-    badReads.startBadReads(objects);
+    badReads.startBadReads(this.#fixture);
     const work = Promise.all([
       this.#repeat(40, () => this.#produce()),
       this.#repeat(4000, () => this.#elect(this.#random.integer(PARTITIONS))),

@@ -300,8 +300,7 @@ export class SimulatedDatabase implements OwnershipTables {
   }
 
   async vouch(seen: OwnershipState, session: string): Promise<void> {
-    if (this.#isInstance(seen) && this.sessionRows.has(session))
-      this.sessionRows.set(session, this.server.instance);
+    if (this.sessionRows.has(session)) this.sessionRows.set(session, seen.server.instance);
   }
 
   async sessions(): Promise<ReadonlyMap<string, boolean>> {

@@ -7,6 +7,7 @@ import type { AbortedTransaction } from '../../../src/storage/aborted-transactio
 import {
   type GcLimits,
   type Maintenance,
+  MAX_OBJECTS,
   MAX_UNMERGED,
   MERGED_LOOKBACK,
   type Replacement,
@@ -21,6 +22,7 @@ import {
   type Materialization,
   toStoredRow,
 } from '../../../src/storage/cluster/sequencer/journal.ts';
+import { JOURNAL_BYTES } from '../../../src/storage/cluster/sequencer/postgres-sequencer.ts';
 import type {
   FollowResult,
   HeldPartition,
@@ -56,6 +58,8 @@ export interface SimulatedPartition {
   nextOffset: number;
   bytes: number;
   deleted: boolean;
+  /** Log IDs are array indexes, so a dropped partition stays in the array. */
+  dropped: boolean;
   rows: StoredRow[];
   snapshot: Omit<Snapshot, 'logId'> | undefined;
   aborted: AbortedTransaction[];
@@ -77,7 +81,8 @@ export interface DisabledChecks {
   readonly intent?: boolean;
 }
 
-const JOURNAL_ROWS = 20;
+/** What each row of a commit adds to the size of a page of the journal. */
+const JOURNAL_ROW_WEIGHT = 1008;
 /** How far a fencing token advances when its writer is fenced. */
 const FENCE_INCREMENT = 1_000_000;
 
@@ -135,6 +140,7 @@ export class SimulatedSequencer implements SequencerTables {
       nextOffset: 0,
       bytes: 0,
       deleted: false,
+      dropped: false,
       rows: [],
       snapshot: undefined,
       aborted: [],
@@ -146,8 +152,9 @@ export class SimulatedSequencer implements SequencerTables {
   /** Simulates the deletion of the topic. */
   remove(topicId: string, partition: number): void {
     const existing = this.#byKey.get(partitionIdKey({ topicId, partition }));
-    if (existing === undefined) return;
+    if (existing === undefined || existing.deleted) return;
     existing.deleted = true;
+    existing.leaderEpoch += 1;
     void this.advanceFencingToken(existing.writer);
   }
 
@@ -275,9 +282,15 @@ export class SimulatedSequencer implements SequencerTables {
   }
 
   async journal(upTo: JournalPosition): Promise<readonly JournalEntry[]> {
-    return this.entries
-      .filter(({ writer, fencingToken }) => writer === upTo.writer && fencingToken <= upTo.fencingToken)
-      .slice(0, JOURNAL_ROWS);
+    const page: JournalEntry[] = [];
+    let size = 0;
+    for (const entry of this.entries) {
+      if (entry.writer !== upTo.writer || entry.fencingToken > upTo.fencingToken) continue;
+      page.push(entry);
+      size += entry.bytes.length + JOURNAL_ROW_WEIGHT * entry.rows.length;
+      if (size >= JOURNAL_BYTES.value) break;
+    }
+    return page;
   }
 
   async materialize({
@@ -415,10 +428,10 @@ export class SimulatedMaintenance implements Maintenance {
   async listUnmerged(partitions: readonly RowQuery[]): Promise<readonly UnmergedRow[]> {
     return partitions.flatMap(({ logId, fromOffset }) => {
       const rows = this.#tables.partitions[logId]!.rows.filter(({ baseOffset }) => baseOffset >= fromOffset);
-      const oldest = rows.filter(({ level }) => level > 0).at(-MERGED_LOOKBACK);
+      const oldest = rows.filter(({ level }) => level > 0).at(-MERGED_LOOKBACK.value);
       const first = oldest === undefined ? 0 : rows.indexOf(oldest);
       return rows
-        .slice(first, first + MAX_UNMERGED)
+        .slice(first, first + MAX_UNMERGED.value)
         .map(({ bytes: _bytes, parts: _parts, ...row }) => ({ logId, ...row }));
     });
   }
@@ -488,12 +501,13 @@ export class SimulatedMaintenance implements Maintenance {
 
   async listDeletable({ graceMs, redeleteMs }: GcLimits, nowMs: number): Promise<readonly string[]> {
     const { objects, now } = this.#tables;
-    return [...objects].flatMap(([id, { state, sinceMs }]) => {
+    const due = [...objects].flatMap(([id, { state, sinceMs }]) => {
       const ageMs = (state === 'doomed' ? Math.min(now(), nowMs) : now()) - sinceMs;
       return (state === 'doomed' && ageMs > graceMs) || (state === 'removed' && ageMs > redeleteMs)
         ? [id]
         : [];
     });
+    return due.slice(0, MAX_OBJECTS.value);
   }
 
   async markRemoved(ids: readonly string[], { redeleteMs }: GcLimits): Promise<void> {
@@ -505,17 +519,23 @@ export class SimulatedMaintenance implements Maintenance {
     }
   }
 
-  async purge(): Promise<boolean> {
-    for (const partition of this.#tables.partitions) if (partition.deleted) partition.rows = [];
-    return false;
+  async purge(maxRows: number): Promise<boolean> {
+    let count = 0;
+    for (const { deleted, rows } of this.#tables.partitions)
+      if (deleted) count += rows.splice(0, maxRows - count).length;
+    return count > 0;
   }
 
   async listPurged(): Promise<readonly number[]> {
-    return this.#tables.partitions.flatMap(({ logId, deleted, rows }) =>
-      deleted && rows.length === 0 ? [logId] : [],
+    return this.#tables.partitions.flatMap(({ logId, deleted, dropped, rows }) =>
+      deleted && !dropped && rows.length === 0 ? [logId] : [],
     );
   }
 
-  /** Log IDs are array indexes, so a dropped partition stays in the array, marked as deleted. */
-  async dropPartitions(): Promise<void> {}
+  async dropPartitions(logIds: readonly number[]): Promise<void> {
+    for (const partition of this.#tables.partitions) {
+      if (!partition.deleted || !logIds.includes(partition.logId)) continue;
+      Object.assign(partition, { dropped: true, snapshot: undefined, aborted: [] });
+    }
+  }
 }

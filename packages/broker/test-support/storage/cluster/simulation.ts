@@ -29,10 +29,11 @@ import {
 } from '../../../src/storage/partition-log.ts';
 import { ClusterClock } from '../../../src/storage/time/cluster-clock.ts';
 import { JumpGuard } from '../../../src/storage/time/jump-guard.ts';
-import { Swarm } from '../../simulation/swarm.ts';
+import type { Swarm } from '../../simulation/swarm.ts';
 import { TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
 import { ClusterFixture, type ClusterProcess, partitionId } from './cluster-fixture.ts';
 import type { DisabledChecks } from './simulated-sequencer.ts';
+import { varyConfig } from './vary-config.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -42,6 +43,8 @@ const SYNCHRONIZE_MS = 1000;
 const BAD_READ_RATE = 0.05;
 /** After a bad response, this many responses for the object are correct. Readers share blocks and retries. */
 const CLEAN_READS_AFTER = 8;
+/** With requests of at most this size, one retry needs many more of them. */
+const TINY_READ = { bytes: 2000, cleanReadsAfter: 128 };
 
 /** Guards that a test removes, to show that the checker would notice. */
 interface RemovedClockAndReadGuards {
@@ -64,7 +67,7 @@ const KB = 1024;
 const CONFIG = { ...TEST_CONFIG, retentionMs: RETENTION_MS };
 
 export interface SimulationOptions {
-  readonly seed: number;
+  readonly swarm: Swarm;
   /** How long to inject faults, in simulated ms. */
   readonly ms?: number;
   readonly disabledChecks?: DisabledChecks & RemovedClockAndReadGuards;
@@ -137,12 +140,13 @@ export class ClockAndReadFaults {
     else this.#postgresSkew.ms = this.#postgresSkew.ms === 0 ? 8 * DAY_MS : 0;
   }
 
-  startBadReads(store: SimulatedObjectStore): void {
+  startBadReads({ objects: store, config }: ClusterFixture): void {
+    const isTiny = Math.min(config.firstReadBytes!, config.readAheadBytes!) <= TINY_READ.bytes;
     store.tamper = (key, bytes, start) => {
       const clean = this.#cleanReads.get(key) ?? 0;
       this.#cleanReads.set(key, Math.max(0, clean - 1));
       if (!key.startsWith('log/') || clean > 0 || !this.#random.chance(BAD_READ_RATE)) return bytes;
-      this.#cleanReads.set(key, CLEAN_READS_AFTER);
+      this.#cleanReads.set(key, isTiny ? TINY_READ.cleanReadsAfter : CLEAN_READS_AFTER);
       this.badReads += 1;
       return this.#corrupt(store, bytes, start);
     };
@@ -269,7 +273,7 @@ class Simulation {
   #changes = 0;
   #finished = false;
 
-  constructor({ seed, ms = 60_000, disabledChecks }: SimulationOptions) {
+  constructor({ swarm, ms = 60_000, disabledChecks }: SimulationOptions) {
     const config = {
       inlineMaxBytes: 4 * KB,
       inlineBytesPerSecond: 24 * KB,
@@ -299,9 +303,9 @@ class Simulation {
       retentionCheckIntervalMs: 3000,
       ...(disabledChecks?.readRetries === true ? { readAttempts: 1 } : {}),
     };
-    this.#swarm = new Swarm(seed);
+    this.#swarm = swarm;
     this.#ms = ms;
-    this.#fixture = new ClusterFixture(config, seed, disabledChecks);
+    this.#fixture = new ClusterFixture(varyConfig(swarm, config), swarm.seed, disabledChecks);
     this.#random = this.#fixture.scheduler.random.fork();
     this.#clocksAndReads = new ClockAndReadFaults(
       this.#fixture.scheduler.clock,
@@ -343,7 +347,7 @@ class Simulation {
     faults.setLatencies(Object.fromEntries(slowCalls.map((call) => [call, { minMs: 1, maxMs: 3000 }])));
     objects.faults.setRates({ put: 0.05, get: 0.02, remove: 0.1 });
     objects.tail = { probability: 0.05, ms: 500 };
-    this.#clocksAndReads.startBadReads(objects);
+    this.#clocksAndReads.startBadReads(this.#fixture);
     this.#repeat(4000, () => this.#clocksAndReads.skewRandomClock());
     this.#produce();
     this.#changeLeaders();

@@ -16,6 +16,7 @@
 // - Consumers never receive aborted records without the matching aborted-transaction entry. Cached copies of
 //   replaced rows are therefore dropped.
 import assert from 'node:assert';
+import { InternalLimit } from '@moldau/primitives';
 import { batchSizeInBytes } from '@moldau/protocol/records';
 import type { Clock, ObjectStore } from '@moldau/runtime';
 import { BatchCleaner, TransactionOutcomes } from '../../compaction/batch-cleaner.ts';
@@ -79,7 +80,7 @@ export interface CompactableRows extends OwnedPartition {
   onCompacted(from: number, to: number, markers: readonly number[], bytes: number): void;
 }
 
-const MAX_SPANS = 100_000;
+const MAX_SPANS = new InternalLimit('cluster.compaction-spans', 100_000, [2, 5]);
 /**
  * If the keys of a single row do not fit in the key map, the map is allowed to grow to this multiple of its
  * configured size.
@@ -197,7 +198,7 @@ export async function findCleanableRows(
   nowMs: number,
 ): Promise<CleanableRows> {
   const { config, startOffset, compactableEnd } = log;
-  const spans = await sequencer.spans(log.logId, startOffset, MAX_SPANS);
+  const spans = await sequencer.spans(log.logId, startOffset, MAX_SPANS.value);
   const cleanCount = spans.findLastIndex(({ level }) => level === 2) + 1;
   const isTooRecent = ({ maxTimestamp }: Span): boolean =>
     config.minCompactionLagMs > 0 &&

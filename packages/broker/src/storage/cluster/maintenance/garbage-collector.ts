@@ -8,6 +8,7 @@
 //   PostgreSQL's clock. Every database backup that is younger than the grace period therefore references only
 //   objects that exist.
 // - Each batch of deletions is authorized by `DeletionPolicy.authorize` after the objects have been selected.
+import { InternalLimit } from '@moldau/primitives';
 import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 
 import type { StorageLogger } from '../../partition-log.ts';
@@ -49,7 +50,7 @@ export interface GarbageCollectorOptions {
   readonly config: GcLimits & { readonly gcIntervalMs: number };
 }
 
-const PURGE_BATCH_ROWS = 5000;
+const PURGE_BATCH_ROWS = new InternalLimit('cluster.purge-batch-rows', 5000);
 
 export class GarbageCollector {
   readonly #options: GarbageCollectorOptions;
@@ -77,7 +78,7 @@ export class GarbageCollector {
   async run(): Promise<void> {
     const { materializer, maintenance, deletion, config } = this.#options;
     await materializer.materializeAbandoned();
-    while (!this.#stopped && (await maintenance.purge(PURGE_BATCH_ROWS)));
+    while (!this.#stopped && (await maintenance.purge(PURGE_BATCH_ROWS.value)));
     const purged = await maintenance.listPurged();
     const stillEmpty = purged.filter((partition) => this.#purged.has(partition));
     if (stillEmpty.length > 0) await maintenance.dropPartitions(stillEmpty);

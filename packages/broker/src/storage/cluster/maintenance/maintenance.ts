@@ -15,13 +15,14 @@
 //   all rows that referenced it are deleted. References are created only by the commit that changes 'intent'
 //   to 'used'.
 // - A reader that found a row just before the row was deleted has a grace period to read the object.
+import { InternalLimit } from '@moldau/primitives';
 import { type Database, DatabaseError, type Statement } from '../../postgres/database.ts';
 import type { OwnedPartition, RowLevel, RowLocation, Span } from '../sequencer/sequencer.ts';
 
 /** The number of already merged rows that `listUnmerged` includes before the first unmerged row. */
-export const MERGED_LOOKBACK = 16;
+export const MERGED_LOOKBACK = new InternalLimit('cluster.merged-lookback', 16);
 /** The maximum number of rows per partition that `listUnmerged` returns. */
-export const MAX_UNMERGED = 1000;
+export const MAX_UNMERGED = new InternalLimit('cluster.unmerged-rows', 1000, [3, 20]);
 
 /** Selects the rows of a partition that start at or after `fromOffset`. */
 export interface RowQuery {
@@ -124,9 +125,10 @@ export interface GcLimits {
   readonly redeleteMs: number;
 }
 
-const MAX_OBJECTS = 1000;
+/** The maximum number of objects that `listDeletable` returns. */
+export const MAX_OBJECTS = new InternalLimit('cluster.deletable-objects', 1000);
 
-/** $1: log IDs. $2: each partition's `fromOffset`. */
+/** $1: log IDs. $2: each partition's `fromOffset`. $3: MERGED_LOOKBACK. $4: MAX_UNMERGED. */
 const UNMERGED: Statement = {
   name: 'log_unmerged',
   text: `
@@ -136,9 +138,9 @@ const UNMERGED: Statement = {
       from batches
       where partition_id = asked.id and base_offset >= coalesce((
         select base_offset from batches where partition_id = asked.id and base_offset >= asked.from_offset and level > 0
-        order by base_offset desc offset ${MERGED_LOOKBACK - 1} limit 1), asked.from_offset)
+        order by base_offset desc offset $3::int - 1 limit 1), asked.from_offset)
       order by base_offset
-      limit ${MAX_UNMERGED}
+      limit $4::int
     ) b
     order by b.partition_id, b.base_offset`,
 };
@@ -206,7 +208,7 @@ const MARK_FOR_DELETION: Statement = {
     select count(*) as count from doomed`,
 };
 
-/** $1: `graceMs`. $2: `redeleteMs`. $3: the caller's time, in ms since the Unix epoch. */
+/** $1: `graceMs`. $2: `redeleteMs`. $3: the caller's time, in ms since the Unix epoch. $4: MAX_OBJECTS. */
 const LIST_DELETABLE: Statement = {
   name: 'log_doomed',
   text: `
@@ -214,7 +216,7 @@ const LIST_DELETABLE: Statement = {
     where state = 'doomed'
         and since < least(now(), to_timestamp($3::float8 / 1000)) - $1::float8 * interval '1 millisecond'
       or state = 'removed' and since < now() - $2::float8 * interval '1 millisecond'
-    limit ${MAX_OBJECTS}`,
+    limit $4::int`,
 };
 
 /**
@@ -290,6 +292,8 @@ export class PostgresMaintenance implements Maintenance {
     const rows = await this.#database.query<UnmergedDatabaseRow>(UNMERGED, [
       partitions.map(({ logId }) => logId),
       partitions.map(({ fromOffset }) => fromOffset),
+      MERGED_LOOKBACK.value,
+      MAX_UNMERGED.value,
     ]);
     return rows.map((row) => ({
       logId: row.partition_id,
@@ -351,7 +355,12 @@ export class PostgresMaintenance implements Maintenance {
   }
 
   async listDeletable({ graceMs, redeleteMs }: GcLimits, nowMs: number): Promise<readonly string[]> {
-    const rows = await this.#database.query<{ id: string }>(LIST_DELETABLE, [graceMs, redeleteMs, nowMs]);
+    const rows = await this.#database.query<{ id: string }>(LIST_DELETABLE, [
+      graceMs,
+      redeleteMs,
+      nowMs,
+      MAX_OBJECTS.value,
+    ]);
     return rows.map(({ id }) => id);
   }
 

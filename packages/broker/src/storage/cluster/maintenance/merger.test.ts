@@ -181,9 +181,9 @@ describe('moving inline bytes out of PostgreSQL', () => {
       mergedInlineMaxBytes: 0,
     });
     const log = await fixture.start().lead(0);
-    for (const commit of range(0, MAX_UNMERGED + 200)) {
-      appendMany(log, 1, { size: commit <= MAX_UNMERGED ? 4 * KB : 100 });
-      await fixture.runFor(commit <= MAX_UNMERGED ? 200 : 5000);
+    for (const commit of range(0, MAX_UNMERGED.value + 200)) {
+      appendMany(log, 1, { size: commit <= MAX_UNMERGED.value ? 4 * KB : 100 });
+      await fixture.runFor(commit <= MAX_UNMERGED.value ? 200 : 5000);
     }
     assert(inlineBytes(fixture) <= 64 * 100, `${inlineBytes(fixture)} bytes`);
   });

@@ -22,7 +22,7 @@
 // Invariants:
 // - Memory use is limited to one merge: `mergedMaxBytes` plus the gaps read between rows.
 // - Every batch is verified before its source row is deleted.
-import { forEachConcurrent } from '@moldau/primitives';
+import { forEachConcurrent, InternalLimit } from '@moldau/primitives';
 import { batchSizeInBytes } from '@moldau/protocol/records';
 import { type Clock, type ObjectStore, ObjectStoreError, type Timer } from '@moldau/runtime';
 import { Throttler } from '../../compaction/throttler.ts';
@@ -37,7 +37,7 @@ import { type Maintenance, MAX_UNMERGED, type ReplacingRow, type UnmergedRow } f
 
 const IDLE_MIN_ROWS = 4;
 /** Rows above this size are already efficient to read. */
-const SMALL_ROW_BYTES = 1024 * 1024;
+const SMALL_ROW_BYTES = new InternalLimit('cluster.small-row-bytes', 1024 * 1024, [200, 2000]);
 
 export interface MergeLimits {
   /** The maximum size of a merged row. */
@@ -55,12 +55,12 @@ const MAX_PERIODS = 1000;
 
 const totalRowBytes = (rows: Rows): number => rows.reduce((sum, { length }) => sum + length, 0);
 
-const READ_CONCURRENCY = 4;
+const READ_CONCURRENCY = new InternalLimit('cluster.merge-reads', 4, [1]);
 /**
  * The maximum number of inline bytes per query. Parsing a PostgreSQL response blocks the event loop, so
  * responses are kept small to let commits run between them.
  */
-const INLINE_BYTES_PER_QUERY = 512 * 1024;
+const INLINE_BYTES_PER_QUERY = new InternalLimit('cluster.merge-inline-bytes', 512 * 1024, [1, 500]);
 
 /** The log of one partition, as the merger sees it. */
 export interface MergeMember {
@@ -95,17 +95,17 @@ export interface MergerDeps {
   members(): Iterable<MergeMember>;
 }
 
-const PARTITIONS_PER_QUERY = 100;
+const PARTITIONS_PER_QUERY = new InternalLimit('cluster.merge-partitions', 100);
 /**
  * Limits the merge rounds for each group of PARTITIONS_PER_QUERY partitions, so that busy partitions cannot
  * starve the others.
  */
-const MAX_ROUNDS = 100;
+const MAX_ROUNDS = new InternalLimit('cluster.merge-rounds', 100);
 /**
  * A partition counts as idle only if at least this many bytes were committed since its last idle merge.
  * Otherwise a low-traffic partition would be merged after every pause.
  */
-const IDLE_MIN_BYTES = 128 * 1024;
+const IDLE_MIN_BYTES = new InternalLimit('cluster.idle-merge-bytes', 128 * 1024, [1, 2000]);
 
 /** The rows of one partition that are merged into one row. */
 interface MergeRun {
@@ -174,14 +174,14 @@ export class Merger {
   #sampleIdleness(member: MergeMember): boolean {
     const before = this.#lastSeenBytes.get(member);
     this.#lastSeenBytes.set(member, member.bytesSinceIdleMerge);
-    return before === member.bytesSinceIdleMerge && before >= IDLE_MIN_BYTES;
+    return before === member.bytesSinceIdleMerge && before >= IDLE_MIN_BYTES.value;
   }
 
   async #mergeAll(due: readonly MergeMember[], areIdle: boolean): Promise<void> {
-    for (let from = 0; from < due.length; from += PARTITIONS_PER_QUERY) {
-      let members = due.slice(from, from + PARTITIONS_PER_QUERY);
+    for (let from = 0; from < due.length; from += PARTITIONS_PER_QUERY.value) {
+      let members = due.slice(from, from + PARTITIONS_PER_QUERY.value);
       const attempted = new Map<MergeMember, number>();
-      for (let round = 0; round < MAX_ROUNDS && members.length > 0 && !this.#stopped; round++) {
+      for (let round = 0; round < MAX_ROUNDS.value && members.length > 0 && !this.#stopped; round++) {
         const { runs, revisit } = await this.#plan(members, areIdle);
         // If the same rows are selected again, the previous merge had no effect, for example because the
         // leader changed.
@@ -221,7 +221,7 @@ export class Merger {
         areIdle,
         mergePeriods(member.config, this.#deps.clock.now()),
       );
-      const isComplete = partitionRows.length < MAX_UNMERGED;
+      const isComplete = partitionRows.length < MAX_UNMERGED.value;
       if (rows !== undefined) runs.push({ member, rows, length: totalRowBytes(rows) });
       else if (isComplete) member.unmergedRows = 0;
       else this.#skipBefore.set(member, partitionRows.at(-config.mergeMinRows)!.baseOffset);
@@ -381,7 +381,7 @@ function chooseFromShortRun(
   { mergedInlineMaxBytes }: MergeLimits,
   isIdle: boolean,
 ): Rows | undefined {
-  const firstLarge = rows.findIndex(({ length }) => length > SMALL_ROW_BYTES);
+  const firstLarge = rows.findIndex(({ length }) => length > SMALL_ROW_BYTES.value);
   const small = firstLarge === -1 ? rows : rows.slice(0, firstLarge);
   const inlineBytes = totalRowBytes(small.filter(({ object }) => object === undefined));
   return inlineBytes > mergedInlineMaxBytes || (isIdle && small.length >= IDLE_MIN_ROWS) ? small : undefined;
@@ -433,7 +433,7 @@ async function readSources(
 ): Promise<ReadonlyMap<UnmergedRow, Uint8Array> | undefined> {
   const found = new Map<UnmergedRow, Uint8Array>();
   const inline = rows.filter(({ object }) => object === undefined);
-  for (const group of packBySize(inline, INLINE_BYTES_PER_QUERY)) {
+  for (const group of packBySize(inline, INLINE_BYTES_PER_QUERY.value)) {
     const bytes = await maintenance.inlineBytes(group);
     if (group.some(({ length }, i) => bytes[i]?.length !== length)) return undefined;
     for (const [i, row] of group.entries()) found.set(row, bytes[i]!);
@@ -441,10 +441,14 @@ async function readSources(
   const requests = [...Map.groupBy(rows, ({ object }) => object)].flatMap(([object, objectRows]) =>
     object === undefined ? [] : coalesce(objectRows, Infinity).map((request) => ({ object, ...request })),
   );
-  await forEachConcurrent(requests, READ_CONCURRENCY, async ({ object, position: start, length, ranges }) => {
-    const bytes = await objects.get(objectKey(object), { start, length });
-    for (const row of ranges)
-      found.set(row, bytes.subarray(row.position - start, row.position - start + row.length));
-  });
+  await forEachConcurrent(
+    requests,
+    READ_CONCURRENCY.value,
+    async ({ object, position: start, length, ranges }) => {
+      const bytes = await objects.get(objectKey(object), { start, length });
+      for (const row of ranges)
+        found.set(row, bytes.subarray(row.position - start, row.position - start + row.length));
+    },
+  );
   return found;
 }

@@ -24,7 +24,7 @@
 //   PROBATION_INTERVALS, or if the head records that no broker was running.
 // - The bucket is read before the database, so a race cannot make the database appear older than the head.
 // - If the process must stop using the database, it stores the reason in the database before it exits.
-import { sleep } from '@moldau/primitives';
+import { InternalLimit, sleep } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import { partitionIdKey, type StorageLogger } from '../../partition-log.ts';
 import { isWrittenBy, type Generation, type Generations } from './generations.ts';
@@ -55,7 +55,7 @@ const BLOCK_ATTEMPTS = 5;
  * this constant, only some generations list the offsets, so that a generation holds about this many offsets
  * on average.
  */
-const ENDS_PER_GENERATION = 5000;
+const ENDS_PER_GENERATION = new InternalLimit('cluster.ends-per-generation', 5000, [1]);
 const MAX_ENDS_GAP = 32;
 /** How long shutdown waits for the last advance, in ms. */
 const CLOSE_TIMEOUT_MS = 1500;
@@ -315,7 +315,7 @@ export class BucketOwnership {
     let endsDue = head?.endsDue ?? 0;
     const ends = exactEnds || generation >= endsDue ? await this.#logEnds(exactEnds) : undefined;
     if (ends !== undefined)
-      endsDue = generation + Math.min(MAX_ENDS_GAP, Math.ceil(ends.length / ENDS_PER_GENERATION));
+      endsDue = generation + Math.min(MAX_ENDS_GAP, Math.ceil(ends.length / ENDS_PER_GENERATION.value));
     const ownToken = newToken(random);
     const prepared = await tables.prepare(state, ownToken, candidates);
     if (prepared === undefined) return undefined;

@@ -2,6 +2,7 @@
 // Disables one guard at a time, to show that the checker of the copy simulation finds the loss.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { Swarm } from '../../../../test-support/simulation/swarm.ts';
 import { simulateCopies, type EventKind } from '../../../../test-support/storage/cluster/copy-simulation.ts';
 import type { SimulatedGuards } from '../../../../test-support/storage/cluster/simulated-brokers.ts';
 
@@ -20,7 +21,11 @@ describe('the checker of the copy simulation', () => {
   for (const [guard, event, expected, firstSeed] of MUTATIONS) {
     it(`finds the loss without the guard "${guard}"`, async () => {
       for (let seed = firstSeed; seed < firstSeed + 100; seed++) {
-        const { problems } = await simulateCopies({ seed, disabled: { [guard]: true }, events: [event] });
+        const { problems } = await simulateCopies({
+          swarm: new Swarm(seed),
+          disabled: { [guard]: true },
+          events: [event],
+        });
         if (problems.some((problem) => expected.test(problem))) return;
       }
       assert.fail('the checker found nothing in 100 seeds');

@@ -2,6 +2,7 @@
 // `npm run simulate` runs more seeds.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { Swarm } from '../../../../test-support/simulation/swarm.ts';
 import { simulateCopies } from '../../../../test-support/storage/cluster/copy-simulation.ts';
 
 const SEEDS = 3;
@@ -10,7 +11,7 @@ describe('a simulated cluster whose database is copied, restored and failed over
   it('never deletes a needed object, and never loses a batch silently', async (t) => {
     const totals = new Map<string, number>();
     for (let seed = 1; seed <= SEEDS; seed++) {
-      const { problems, counts } = await simulateCopies({ seed });
+      const { problems, counts } = await simulateCopies({ swarm: new Swarm(seed) });
       assert.deepEqual(problems, [], `seed ${seed}`);
       for (const [event, count] of Object.entries(counts))
         totals.set(event, count + (totals.get(event) ?? 0));

@@ -9,6 +9,7 @@
 //     a stale writer can recreate a generation that was pruned.
 //   - The head is never deleted.
 import { gunzipSync, gzipSync } from 'node:zlib';
+import { InternalLimit } from '@moldau/primitives';
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import type { LogEnd, OwnershipState, ServerIdentity } from './ownership-tables.ts';
 
@@ -21,7 +22,7 @@ const KEPT_GENERATIONS = 64;
  * Pruning waits until there are this many generations beyond `KEPT_GENERATIONS`, and then deletes them in one
  * request.
  */
-const PRUNE_BATCH = 32;
+const PRUNE_BATCH = new InternalLimit('cluster.prune-batch', 32);
 const DIGITS = 16;
 /** The object store returns at most this many keys per request. */
 const PAGE_KEYS = 1000;
@@ -111,7 +112,7 @@ export class Generations {
    * nothing if fewer than `PRUNE_BATCH` generations would be deleted.
    */
   async prune(): Promise<void> {
-    if (this.#listed.length < KEPT_GENERATIONS + PRUNE_BATCH) return;
+    if (this.#listed.length < KEPT_GENERATIONS + PRUNE_BATCH.value) return;
     await this.#objects.remove(this.#listed.slice(0, -KEPT_GENERATIONS));
   }
 

@@ -84,7 +84,8 @@ const BLOCK: Statement = {
     insert into acknowledged_ends as a (topic_id, partition, topic, leader_epoch, end_offset)
     select e.* from blocked, unnest($4::text[], $5::int[], $6::text[], $7::int[], $8::bigint[]) as e
     on conflict (topic_id, partition) do update
-      set leader_epoch = greatest(a.leader_epoch, excluded.leader_epoch),
+      set topic = coalesce(excluded.topic, a.topic),
+        leader_epoch = greatest(a.leader_epoch, excluded.leader_epoch),
         end_offset = greatest(a.end_offset, excluded.end_offset)`,
 };
 

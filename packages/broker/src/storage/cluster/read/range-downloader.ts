@@ -7,6 +7,7 @@
 // Invariants:
 // - Each range gets its own buffer, so a small range never keeps a large buffer in memory.
 // - The bytes are not verified here.
+import { InternalLimit } from '@moldau/primitives';
 import { type Clock, type ObjectStore, ObjectStoreError } from '@moldau/runtime';
 import type { BufferPool } from '../../buffer-pool.ts';
 import { objectKey } from '../object-ids.ts';
@@ -17,7 +18,7 @@ import { allocatePieceBuffer, type PieceBuffer } from './read-stream.ts';
  * Two ranges of one object are read with one request if at most this many bytes lie between them. Reading the
  * gap is cheaper than sending another request.
  */
-const GAP_BYTES = 128 * 1024;
+const GAP_BYTES = new InternalLimit('cluster.gap-bytes', 128 * 1024, [0, 500]);
 
 /** The assumed latency before the first request has completed. */
 const INITIAL_LATENCY_MS = 50;
@@ -120,7 +121,7 @@ export function coalesce<Range extends ByteRange>(
   for (const range of ranges.toSorted((a, b) => a.position - b.position)) {
     const last = requests.at(-1);
     const length = range.position + range.length - (last?.position ?? 0);
-    if (last !== undefined && length - range.length - last.length <= GAP_BYTES && length <= maxBytes) {
+    if (last !== undefined && length - range.length - last.length <= GAP_BYTES.value && length <= maxBytes) {
       last.length = Math.max(last.length, length);
       last.ranges.push(range);
     } else {

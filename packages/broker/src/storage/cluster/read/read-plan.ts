@@ -12,6 +12,7 @@
 // The streams of a reader take turns. When objects mix small rows of many partitions, a stream yields its
 // turn to one that will need the same object soon but must read an older object first. All streams therefore
 // advance together, and each object is read once.
+import { InternalLimit } from '@moldau/primitives';
 import { type ClusterLogConfig, READ_LIMITS } from '../config.ts';
 import type { RowRequest } from '../sequencer/sequencer.ts';
 import { type ByteRange, coalesce, type CoalescedRange, type RangeDownloader } from './range-downloader.ts';
@@ -33,16 +34,16 @@ const IDLE_MS = 2000;
 /** A stream may hold this multiple of an equal part of its reader's window. */
 const STREAM_SLACK = 4;
 /** Smaller pieces are too expensive to download separately. */
-const SMALL_PIECE_BYTES = 256 * 1024;
+const SMALL_PIECE_BYTES = new InternalLimit('cluster.small-piece-bytes', 256 * 1024, [1, 1000]);
 /** Limits the search for the oldest object that is needed. */
-const MAX_STEPS_BACK = 16;
+const MAX_STEPS_BACK = new InternalLimit('cluster.steps-back', 16, [1]);
 
 /** More rows are looked up when a stream has fewer than this many left. */
-const LOW_ROWS = 8;
+const LOW_ROWS = new InternalLimit('cluster.low-rows', 8);
 // Parsing a PostgreSQL response blocks the event loop, so these limits keep each response small.
-const MAX_STREAMS_PER_LOOKUP = 64;
-const MAX_ROWS_PER_LOOKUP = 2048;
-const MAX_INLINE_BYTES_PER_LOOKUP = 1024 * 1024;
+const MAX_STREAMS_PER_LOOKUP = new InternalLimit('cluster.lookup-streams', 64);
+const MAX_ROWS_PER_LOOKUP = new InternalLimit('cluster.lookup-rows', 2048);
+const MAX_INLINE_BYTES_PER_LOOKUP = new InternalLimit('cluster.lookup-bytes', 1024 * 1024, [1, 2000]);
 
 export type ReadConfig = Pick<ClusterLogConfig, 'readCacheBytes' | 'firstReadBytes' | 'readAheadBytes'>;
 
@@ -190,11 +191,11 @@ export class ReadPlan {
       .filter((stream) => this.#needsRows(stream))
       // An object holds partitions in the order of their log IDs.
       .sort((a, b) => priority(a) - priority(b) || a.state.source.logId - b.state.source.logId)
-      .slice(0, MAX_STREAMS_PER_LOOKUP);
+      .slice(0, MAX_STREAMS_PER_LOOKUP.value);
     // The inline rows of the lookups in flight are not counted yet, so they must fit into the reserved
     // memory.
-    const reservedBytes = (this.#maxBytes * (1 - JOIN_FRACTION)) / READ_LIMITS.lookups;
-    const inlineBytes = Math.min(MAX_INLINE_BYTES_PER_LOOKUP, reservedBytes);
+    const reservedBytes = (this.#maxBytes * (1 - JOIN_FRACTION)) / READ_LIMITS.lookups.value;
+    const inlineBytes = Math.min(MAX_INLINE_BYTES_PER_LOOKUP.value, reservedBytes);
     return streams.map((stream) => {
       const { state } = stream;
       const streamBytes = state.isSequential ? this.#streamLimit(stream) : this.#config.firstReadBytes;
@@ -202,7 +203,7 @@ export class ReadPlan {
         stream,
         logId: state.source.logId,
         offset: state.lookupOffset,
-        maxRows: Math.floor(MAX_ROWS_PER_LOOKUP / streams.length),
+        maxRows: Math.ceil(MAX_ROWS_PER_LOOKUP.value / streams.length),
         maxBytes: Math.ceil(streamBytes),
         maxInlineBytes: Math.ceil(inlineBytes / streams.length),
         isReadAhead: !state.isEmpty,
@@ -222,7 +223,7 @@ export class ReadPlan {
       return undefined;
     const hasRoom = this.#isBelow(READ_AHEAD_FRACTION);
     const usage = ([reader, { activeBytes }]: [Reader, Allocation]): number =>
-      activeBytes / this.#maxBytes + reader.downloads / READ_LIMITS.downloads;
+      activeBytes / this.#maxBytes + reader.downloads / READ_LIMITS.downloads.value;
     const readers = [...this.#allocations]
       // A reader's fetches do not wait while other partitions return data. If none of its streams can deliver
       // a batch, the reader may exceed its limit, because the next batch can be larger than that limit.
@@ -271,10 +272,10 @@ export class ReadPlan {
     const unfinished = streams.find(({ state }) => state.endsWithinBatch);
     if (unfinished !== undefined) return unfinished;
     let chosen = streams[0]!;
-    for (let step = 0; step < MAX_STEPS_BACK; step++) {
+    for (let step = 0; step < MAX_STEPS_BACK.value; step++) {
       const { object, length } = chosen.state.nextRow!;
-      if (length >= SMALL_PIECE_BYTES) break;
-      const lagging = streams.find(({ state }) => state.needsLater(object!, LOW_ROWS));
+      if (length >= SMALL_PIECE_BYTES.value) break;
+      const lagging = streams.find(({ state }) => state.needsLater(object!, LOW_ROWS.value));
       if (lagging === undefined) break;
       chosen = lagging;
     }
@@ -298,7 +299,7 @@ export class ReadPlan {
     let usedBytes = this.usedBytes + own.length;
     for (const request of all) {
       // Small pieces that are left behind now would each need their own request later.
-      if (request === own || request.length >= request.ranges.length * SMALL_PIECE_BYTES) continue;
+      if (request === own || request.length >= request.ranges.length * SMALL_PIECE_BYTES.value) continue;
       usedBytes += request.length;
       if (!this.#isBelow(JOIN_FRACTION, usedBytes, this.#downloads + requests.length)) break;
       requests.push(request);
@@ -308,7 +309,7 @@ export class ReadPlan {
 
   #needsRows(stream: ScheduledStream): boolean {
     const { state, lookup } = stream;
-    if (lookup === 'running' || lookup === 'ended' || state.queuedRows >= LOW_ROWS) return false;
+    if (lookup === 'running' || lookup === 'ended' || state.queuedRows >= LOW_ROWS.value) return false;
     if (state.queuedRows === 0 && isBlocking(stream)) return true;
     if (state.lookupOffset >= state.source.storedEnd || (lookup === 'deferred' && !state.isEmpty))
       return false;
@@ -349,7 +350,7 @@ export class ReadPlan {
   }
 
   #isBelow(fraction: number, usedBytes = this.usedBytes, downloads = this.#downloads): boolean {
-    return usedBytes < this.#maxBytes * fraction && downloads < READ_LIMITS.downloads * fraction;
+    return usedBytes < this.#maxBytes * fraction && downloads < READ_LIMITS.downloads.value * fraction;
   }
 
   #isIdle({ isAwaited, usedMs }: ScheduledStream): boolean {

@@ -98,7 +98,7 @@ describe('several readers', () => {
     const { stored, logs } = fixture;
     const stream = stored.open(logs[0]!, 0, {});
     const greedyReader = {};
-    const others = range(0, READ_LIMITS.streams).map(() => stored.open(logs[0]!, 17, greedyReader));
+    const others = range(0, READ_LIMITS.streams.value).map(() => stored.open(logs[0]!, 17, greedyReader));
     await fixture.scheduler.runFor(1);
     assert.equal(stored.isOpen(stream), true);
     assert.equal(stored.isOpen(others[0]!), false);
@@ -110,7 +110,10 @@ describe('several readers', () => {
     const reader = {};
     for (const offset of range(0, 34)) cache.prefetch(logs[0]!, offset, reader);
     const remaining = open.mock.calls.filter(({ result }) => stored.isOpen(result!));
-    assert.deepEqual([open.mock.callCount(), remaining.length], [34, READ_LIMITS.streamsPerReaderAndLog]);
+    assert.deepEqual(
+      [open.mock.callCount(), remaining.length],
+      [34, READ_LIMITS.streamsPerReaderAndLog.value],
+    );
   });
 
   it('all finish if their first reads alone exceed the memory limit', async () => {

@@ -6,6 +6,7 @@
 // - One turn of the event loop starts a limited number of downloads. That also limits the data that arrives
 //   per turn, so other requests are served in between.
 // - A stream that its reader has abandoned is closed after `READ_LIMITS.abandonedMs`.
+import { InternalLimit } from '@moldau/primitives';
 import { type Clock, ObjectStoreError, type Timer } from '@moldau/runtime';
 import { BufferPool } from '../../buffer-pool.ts';
 import { LogError, type StorageLogger } from '../../partition-log.ts';
@@ -25,8 +26,8 @@ import { type ReadFailure, ReadStream, type StoredChunk, type StreamSource } fro
 import { fairLimit, ReadWindow } from './read-window.ts';
 import { CorruptRowError, logBadRead } from './row-verification.ts';
 
-const MAX_BYTES_PER_TURN = 4 * 1024 * 1024;
-const MAX_OBJECTS_PER_TURN = 16;
+const MAX_BYTES_PER_TURN = new InternalLimit('cluster.bytes-per-turn', 4 * 1024 * 1024, [1]);
+const MAX_OBJECTS_PER_TURN = new InternalLimit('cluster.objects-per-turn', 16);
 /**
  * A plan visits every stream. Unless a read is waiting, plans are at least this far apart for each stream, so
  * that planning takes a small part of the CPU time.
@@ -257,11 +258,11 @@ export class ReadScheduler {
 
   /** Closes excess streams of the readers that have the most, so that one client cannot evict others. */
   #closeExcessStreams(): void {
-    if (this.#streams.size <= READ_LIMITS.streams) return;
+    if (this.#streams.size <= READ_LIMITS.streams.value) return;
     const counts = Array.from(this.#readers, ({ streams }) => streams.size);
-    const limit = fairLimit(counts, READ_LIMITS.streams);
+    const limit = fairLimit(counts, READ_LIMITS.streams.value);
     for (const stream of this.#streams) {
-      if (this.#streams.size <= READ_LIMITS.streams) break;
+      if (this.#streams.size <= READ_LIMITS.streams.value) break;
       if (!stream.isAwaited && stream.reader.streams.size > limit) this.close(stream);
     }
   }
@@ -275,7 +276,7 @@ export class ReadScheduler {
     this.onMemoryNeeded(plan.usedBytes);
     this.#startLookups(plan);
     for (let count = 0, bytes = 0; ; count++) {
-      if (bytes >= MAX_BYTES_PER_TURN || count === MAX_OBJECTS_PER_TURN) return this.#schedule();
+      if (bytes >= MAX_BYTES_PER_TURN.value || count === MAX_OBJECTS_PER_TURN.value) return this.#schedule();
       const download = plan.nextDownload();
       // The streams that have started downloads may now need more rows.
       if (download === undefined) return count > 0 ? this.#startLookups(plan) : undefined;
@@ -288,7 +289,7 @@ export class ReadScheduler {
   }
 
   #startLookups(plan: ReadPlan): void {
-    while (this.#lookups < READ_LIMITS.lookups) {
+    while (this.#lookups < READ_LIMITS.lookups.value) {
       const lookups = plan.nextLookups();
       if (lookups.length === 0) return;
       void this.#lookUp(lookups);

@@ -12,6 +12,7 @@
 // - Each poll reads the materialized rows and the journal from the same database snapshot, so there is no gap
 //   between them.
 // - An end offset is reported only once the data before it is as durable as an acknowledged write.
+import { InternalLimit } from '@moldau/primitives';
 import { type JournalPosition, type JournalRange, toStoredRow } from './journal.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
 import type { CommitRow, OffsetRange, RowLimits, StoredRow } from './sequencer.ts';
@@ -20,7 +21,7 @@ import type { CommitRow, OffsetRange, RowLimits, StoredRow } from './sequencer.t
  * The maximum number of bytes to prefetch per poll, across all partitions. Rows beyond this limit are fetched
  * on demand.
  */
-const PREFETCH_BYTES = 4 * 1024 * 1024;
+const PREFETCH_BYTES = new InternalLimit('cluster.prefetch-bytes', 4 * 1024 * 1024, [0, 500]);
 
 interface PendingRow extends CommitRow, JournalPosition {
   bytes: Uint8Array | undefined;
@@ -77,7 +78,9 @@ export class FollowedJournal {
 
   async #prefetch(rows: readonly PendingRow[]): Promise<void> {
     let length = 0;
-    const wanted = rows.filter((row) => row.object === undefined && (length += row.length) <= PREFETCH_BYTES);
+    const wanted = rows.filter(
+      (row) => row.object === undefined && (length += row.length) <= PREFETCH_BYTES.value,
+    );
     const ranges = await this.#readJournalBytes(wanted);
     for (const [i, bytes] of (ranges ?? []).entries()) wanted[i]!.bytes = bytes;
   }

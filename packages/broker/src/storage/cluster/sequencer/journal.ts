@@ -18,6 +18,7 @@
 // Consecutive inline rows of a partition are combined into one "run", which becomes one new row. Rows in
 // objects are unchanged. A run's bytes normally stay inline. Alternatively, the caller uploads all large runs
 // together as one new object.
+import { InternalLimit } from '@moldau/primitives';
 import { RowPartsBuilder } from '../row-parts.ts';
 import type { CommitHead, CommitRow, StoredRow } from './sequencer.ts';
 
@@ -111,7 +112,7 @@ export function toStoredRow(row: CommitRow, bytes: Uint8Array | undefined): Stor
  * The size at which a run of inline rows is split. Inline rows are kept small because they are always read in
  * full.
  */
-const INLINE_ROW_BYTES = 256 * 1024;
+const INLINE_ROW_BYTES = new InternalLimit('cluster.inline-row-bytes', 256 * 1024, [1, 1000]);
 
 /**
  * The effect of a materialization on one partition. `baseOffset` is the partition's expected end offset
@@ -154,7 +155,10 @@ export interface JournalRun {
  * Groups the rows of one writer's journal entries into runs, sorted by log ID and offset. `entries` must be
  * in fencing token order.
  */
-export function groupIntoRuns(entries: readonly JournalEntry[], maxBytes = INLINE_ROW_BYTES): JournalRun[] {
+export function groupIntoRuns(
+  entries: readonly JournalEntry[],
+  maxBytes = INLINE_ROW_BYTES.value,
+): JournalRun[] {
   const runs: JournalRun[] = [];
   const lastRuns = new Map<number, JournalRun>();
   for (const { rows, bytes } of entries) {

@@ -10,6 +10,7 @@
 // - A statement whose result determines a partition's state also writes to that partition, because PostgreSQL
 //   responds to a write only once the standby has it. A plain read could return data that is later lost in a
 //   failover.
+import { InternalLimit } from '@moldau/primitives';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { EpochEntry } from '../../leader-epoch-cache.ts';
 import { partitionIdKey } from '../../partition-log.ts';
@@ -151,7 +152,11 @@ interface AbortedRow {
 }
 
 /** The approximate maximum number of bytes that one `journal` call returns. */
-const JOURNAL_BYTES = 8 * 1024 * 1024;
+export const JOURNAL_BYTES = new InternalLimit(
+  'cluster.journal-page-bytes',
+  8 * 1024 * 1024,
+  [1, 5000, 30_000],
+);
 
 export class PostgresSequencer implements SequencerTables {
   readonly #database: Database;
@@ -253,7 +258,7 @@ export class PostgresSequencer implements SequencerTables {
     const rows = await this.#database.query<JournalRow>(JOURNAL, [
       upTo.writer,
       upTo.fencingToken,
-      JOURNAL_BYTES,
+      JOURNAL_BYTES.value,
     ]);
     return rows.map(({ writer, turn: fencingToken, objects, entries, bytes }) => ({
       writer,
