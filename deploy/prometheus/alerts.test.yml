@@ -685,20 +685,6 @@ tests:
             value: 1
       - { eval_time: 20m, expr: *firing, exp_samples: [] }
 
-  - name: a connector task keeps retrying
-    interval: 1m
-    input_series:
-      - series: 'moldau_connect_task_retrying{job="connect",instance="w",connector="c",task="0"}'
-        values: 0 1x14 0x5
-    promql_expr_test:
-      - { eval_time: 10m, expr: *firing, exp_samples: [] }
-      - eval_time: 11m
-        expr: *firing
-        exp_samples:
-          - labels: '{alertname="MoldauConnectorRetrying",severity="warning",job="connect",connector="c"}'
-            value: 1
-      - { eval_time: 16m, expr: *firing, exp_samples: [] }
-
   - name: the source of a mirror is unreachable, and another mirror lags briefly
     interval: 1m
     input_series:

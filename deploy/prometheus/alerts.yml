@@ -425,24 +425,13 @@ groups:
             Connector {{ $labels.connector }} has a failed task, which stays stopped until you restart it.
           runbook_url: docs/operations/runbook.md#moldauconnectorfailed
 
-      - alert: MoldauConnectorRetrying
-        expr: count by (namespace, job, connector) (moldau_connect_task_retrying == 1)
-        for: 10m
-        labels: { severity: warning }
-        annotations:
-          summary: A connector keeps retrying.
-          description: '{{ $value }} tasks of connector {{ $labels.connector }} make no progress.'
-          runbook_url: docs/operations/runbook.md#moldauconnectorretrying
-
       - alert: MoldauConnectorStalled
         expr: count by (namespace, job, connector) (moldau_connect_task_stalled == 1)
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: A connector is stalled.
-          description: >-
-            {{ $value }} tasks of connector {{ $labels.connector }} wait for Kafka or for a call that does not
-            return.
+          description: '{{ $value }} tasks of connector {{ $labels.connector }} make no progress.'
           runbook_url: docs/operations/runbook.md#moldauconnectorstalled
 
       - alert: MoldauSourceRetainsWal

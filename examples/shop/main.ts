@@ -10,8 +10,8 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { connect, json, type Kafka, string, topic } from '@moldau/client';
-import { formatLogEvent, runConnectors, type RunningConnectors } from '@moldau/connect';
+import { connect, formatLogEvent, json, type Kafka, type LogFields, string, topic } from '@moldau/client';
+import { runConnectors, type RunningConnectors } from '@moldau/connect';
 import { streams } from '@moldau/streams';
 import { runCartReminders } from './cart-reminders.ts';
 import { startBroker } from './local-broker.ts';
@@ -51,15 +51,16 @@ if (!topicExists) {
   await produceHistory(kafka);
 }
 const hasSlot = Promise.withResolvers<void>();
+const log = (fields: LogFields, message: string): void => {
+  if (fields.event === 'postgres.streaming') hasSlot.resolve();
+  print(formatLogEvent(fields, message));
+};
 const connectors = await runConnectors({
   kafka,
   connectors: connectorConfigs(),
-  log(event) {
-    if (event.event === 'postgres.streaming') hasSlot.resolve();
-    print(formatLogEvent(event));
-  },
+  logger: { info: log, warn: log, error: log },
 });
-const collector = connectors.status.find(({ name }) => name === 'collect')!.address!;
+const collector = connectors.status.connectors.find(({ name }) => name === 'collect')!.address!;
 const pages = new PageServer({ collector, prices: PRICES });
 pages.server.listen(Number(values.port), '127.0.0.1');
 await once(pages.server, 'listening');
@@ -162,13 +163,13 @@ async function publishUpdate({ status }: RunningConnectors): Promise<void> {
     () => (hasFailed = true),
   );
   if (latestView === undefined) return;
-  const destinations = status.flatMap(({ name, lag, state }) =>
+  const destinations = status.connectors.flatMap(({ name, lag, state }) =>
     name === 'index' || name === 'archive' ? [{ name, lag, retrying: state !== 'running' } as const] : [],
   );
   const inputTasks = stats.status.tasks.filter(({ id }) => id.startsWith('clicks-'));
   const lag = inputTasks.reduce((sum, task) => sum + task.lag, 0);
   const page = { name: 'page', lag, retrying: hasFailed } as const;
-  const stored = status.find(({ name }) => name === 'collect')!.records;
+  const stored = status.connectors.find(({ name }) => name === 'collect')!.records;
   const update: DashboardUpdate = {
     view: latestView,
     stored,

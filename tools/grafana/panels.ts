@@ -466,14 +466,11 @@ export const ROWS: readonly Row[] = [
         queries: { '{{status}}': sum('kafka_connect_connector_status', 'status', `${WORKERS}, task!=""`) },
       },
       {
-        title: 'Retrying and stalled tasks',
+        title: 'Stalled tasks',
         description:
           'Tasks that retry after an error, or that wait for Kafka or for a call that does not return.',
         unit: 'none',
-        queries: {
-          '{{connector}} retrying': top(sum('moldau_connect_task_retrying', 'connector', WORKERS)),
-          '{{connector}} stalled': top(sum('moldau_connect_task_stalled', 'connector', WORKERS)),
-        },
+        queries: { '{{connector}}': top(sum('moldau_connect_task_stalled', 'connector', WORKERS)) },
       },
       {
         title: 'Sink lag',

@@ -13,7 +13,7 @@ export type { ConnectOptions, ExactlyOnceRunOptions, Kafka } from './kafka.ts';
 export type { CloseOptions } from './cluster/close-options.ts';
 export type { ClusterHealth } from './cluster/cluster-status.ts';
 export type { BrokerStatus, ClusterStatus } from './cluster/cluster-status.ts';
-export type { LogFields, Logger } from './diagnostics/logger.ts';
+export { formatLogEvent, type LogFields, type Logger } from './diagnostics/logger.ts';
 export type { Service } from './diagnostics/service.ts';
 export type { State, Status } from './diagnostics/status.ts';
 export type { SaslExchange } from './connection/sasl/sasl-options.ts';

@@ -22,13 +22,12 @@
 //
 // An unhandled rejection or exception in a connector's background work also fails only its task.
 
-import type { Headers, HeadersToSend, StoredRecord, TopicPartition } from '@moldau/client';
+import type { Headers, HeadersToSend, Logger, StoredRecord, TopicPartition } from '@moldau/client';
 import { checkOptions, MoldauError } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 import type { DataSchema } from '@moldau/schemas/data/schema';
 import type { RawConfig } from './config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
-import type { ConnectorLogger } from './connector-log.ts';
 
 /** A record that a sink writes to its destination. */
 export interface SinkRecord extends TopicPartition {
@@ -150,7 +149,7 @@ export interface ConnectorContext<S extends ConfigDef> {
   readonly config: ParsedConfig<S>;
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: ConnectorLogger;
+  readonly logger: Logger;
   /**
    * The local paths that a worker lets its connectors use. Undefined allows every path. Pass it to
    * `openAllowedFile` or `readAllowedFile`.
@@ -410,7 +409,7 @@ export interface RunningSource {
    * source failed. Omit it if the source cannot stop on its own.
    */
   readonly ended?: Promise<void>;
-  /** The error that the source is currently retrying, if any. The task is then reported as `retrying`. */
+  /** The error that the source is currently retrying, if any. The task is then reported as `stalled`. */
   readonly lastError?: string | undefined;
   /** The progress of a finite part of the work, such as a snapshot. */
   readonly progress?: SourceProgress | undefined;

@@ -35,10 +35,11 @@ async function runSink(broker: TestBroker, config: object, count: number): Promi
     plugins: [defineSink({ name: 'own', doc: 'for the test', configDef: {}, open: () => ({ write }) })],
     connectors: { shop: { 'connector.class': 'own', topics: 'web-paid', ...config } },
   });
+  running.stopped.catch(() => {});
   await waitUntil(
     () =>
-      running.status[0]!.records + running.status[0]!.skipped >= count ||
-      running.status[0]!.state === 'failed',
+      running.status.connectors[0]!.records + running.status.connectors[0]!.skipped >= count ||
+      running.status.connectors[0]!.state === 'failed',
   );
   return records;
 }
@@ -101,7 +102,7 @@ void test("a source's records pass through the transforms and get the JsonConver
     connectors: { shop: { 'connector.class': 'own', topic: 'web-paid', ...TRANSFORMS, ...converter } },
   });
   assert.deepEqual(sent, [false, true]);
-  assert.equal(running.status[0]!.records, 1);
+  assert.equal(running.status.connectors[0]!.records, 1);
   await using kafka = connect({ brokers: broker.brokers });
   for await (const { value, headers } of kafka.consumer({
     assign: [{ topic: 'paid', partition: 0 }],

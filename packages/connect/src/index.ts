@@ -12,16 +12,11 @@ export {
   checkConnectors,
   releaseSources,
   runConnectors,
+  type ConnectorsStatus,
   type RunningConnectors,
   type RunOptions,
   verifySources,
 } from './run-connectors.ts';
-export {
-  formatLogEvent,
-  type ConnectorLogEvent,
-  type ConnectorLogger,
-  type LogFields,
-} from './connector-log.ts';
 export type { ConnectorStatus } from './running-connector.ts';
 export {
   ConnectorFailure,

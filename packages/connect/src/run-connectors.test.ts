@@ -8,15 +8,15 @@ import { test } from 'node:test';
 import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support';
+import { type LoggedEvent, recordInto } from '../test-support/recorded-log.ts';
 import { defineSink, type SinkWriter, RetriableError, type SinkRecord } from './connector.ts';
 import { runConnectors, type RunningConnectors } from './run-connectors.ts';
-import type { ConnectorLogEvent } from './connector-log.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });
 
 interface Started {
   readonly running: RunningConnectors;
-  readonly logEvents: ConnectorLogEvent[];
+  readonly logEvents: LoggedEvent[];
 }
 
 /** Runs one sink that uses `writer`. */
@@ -26,12 +26,12 @@ async function startSink(
   config: Readonly<Record<string, unknown>> = {},
 ): Promise<Started> {
   const plugins = [defineSink({ name: 'own', doc: 'for the test', configDef: {}, open: () => writer })];
-  const logEvents: ConnectorLogEvent[] = [];
+  const logEvents: LoggedEvent[] = [];
   const running = await runConnectors({
     kafka: { brokers: broker.brokers },
     plugins,
     connectors: { shop: { 'connector.class': 'own', topics: 'clicks', ...config } },
-    log: (item) => logEvents.push(item),
+    logger: recordInto(logEvents),
   });
   return { running, logEvents };
 }
@@ -65,12 +65,12 @@ void test('commits only stored records, and a restarted worker resumes after the
       return Promise.reject(new RetriableError('the disk is full'));
     },
   });
-  await waitUntil(() => attempted && two.running.status[0]!.state === 'retrying');
-  assert.equal(two.running.status[0]!.lastError, 'the disk is full');
+  await waitUntil(() => attempted && two.running.status.connectors[0]!.state === 'stalled');
+  assert.equal(two.running.status.connectors[0]!.reason, 'the disk is full');
   await two.running.close();
   assert.deepEqual(
     two.logEvents.map(({ level, event, fields }) => [level, event, fields]),
-    [['warn', 'sink.retrying', { reason: 'the disk is full' }]],
+    [['warn', 'sink.retrying', { connector: 'shop', reason: 'the disk is full' }]],
   );
 
   const last: unknown[] = [];
@@ -94,13 +94,13 @@ void test('reports a missing topic, and resumes once it is created', async () =>
   const { running, logEvents } = await startSink(broker, {
     write: (records) => Promise.resolve(void received.push(...numbers(records))),
   });
-  await waitUntil(() => running.status[0]!.state === 'stalled');
-  assert.match(running.status[0]!.lastError!, /clicks/);
+  await waitUntil(() => running.status.connectors[0]!.state === 'stalled');
+  assert.match(running.status.connectors[0]!.reason!, /clicks/);
   assert.equal(logEvents[0]!.event, 'sink.consumer_stalled');
   assert.match(String(logEvents[0]!.fields.reason), /clicks/);
   await broker.createTopic('clicks');
   await send(broker, 1);
-  await waitUntil(() => received.length === 1 && running.status[0]!.state === 'running');
+  await waitUntil(() => received.length === 1 && running.status.connectors[0]!.state === 'running');
   await running.close();
 });
 
@@ -114,13 +114,13 @@ void test('redelivers the same records in order after a retriable failure', asyn
       return calls.length < 3 ? Promise.reject(new RetriableError('away')) : Promise.resolve();
     },
   });
-  await waitUntil(() => running.status[0]!.records === 3);
+  await waitUntil(() => running.status.connectors[0]!.records === 3);
   assert.deepEqual(calls, [
     [1, 2, 3],
     [1, 2, 3],
     [1, 2, 3],
   ]);
-  assert.equal(running.status[0]!.state, 'running');
+  assert.equal(running.status.connectors[0]!.state, 'running');
   assert.equal(logEvents.at(-1)!.message, 'the destination has recovered');
   await running.close();
 });
@@ -131,10 +131,10 @@ void test('fails at a rejected record, and reports its offset and a remedy', asy
   const { running } = await startSink(broker, {
     write: (records, { reject }) => Promise.resolve(reject(records[1]!, new Error('no such field'))),
   });
-  await running.ended();
-  const { state, lastError } = running.status[0]!;
+  await assert.rejects(running.stopped);
+  const { state, reason } = running.status.connectors[0]!;
   assert.equal(state, 'failed');
-  assert.match(lastError!, /clicks-0 at offset 1 was rejected: no such field.*errors.tolerance=all/);
+  assert.match(reason!, /clicks-0 at offset 1 was rejected: no such field.*errors.tolerance=all/);
   await running.close();
 });
 
@@ -151,7 +151,7 @@ void test('redelivers the record that failed the connector after a restart', asy
     },
   });
   const first = await startSink(broker, writer(false));
-  await first.running.ended();
+  await assert.rejects(first.running.stopped);
   await first.running.close();
   await send(broker, 4);
   const written: unknown[] = [];
@@ -170,15 +170,17 @@ void test('redelivers the record that failed the connector after a restart', asy
       connectors: { archive: { 'connector.class': 'files', topics: 'clicks', directory, ...config } },
     });
   const stopped = await archive({});
-  await stopped.ended();
+  await assert.rejects(stopped.stopped);
   await stopped.close();
   // All earlier records are stored, so an operator who moves the offset past this record skips nothing else.
   const [committed] = await kafka.admin.groups.committed('connect-archive');
   assert.equal(committed?.offset, 4);
   await send(broker, 6);
   const tolerant = await archive({ 'errors.tolerance': 'all', 'flush.size': 1 });
-  await waitUntil(() => tolerant.status[0]!.records > 0 && tolerant.status[0]!.lag === 0);
-  assert.equal(tolerant.status[0]!.skipped, 1);
+  await waitUntil(
+    () => tolerant.status.connectors[0]!.records > 0 && tolerant.status.connectors[0]!.lag === 0,
+  );
+  assert.equal(tolerant.status.connectors[0]!.skipped, 1);
   await tolerant.close();
   rmSync(directory, { recursive: true });
 });
@@ -202,7 +204,7 @@ void test('writes records rejected by the destination or the converter to the de
     },
     { 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': 'letters' },
   );
-  await waitUntil(() => running.status[0]!.records === 4);
+  await waitUntil(() => running.status.connectors[0]!.records === 4);
   await running.close();
   assert.deepEqual(written, [1, 4]);
   const letters = [];
@@ -256,7 +258,7 @@ void test('closes while the destination is unavailable and all in-flight slots a
   await send(broker, 1);
   const unavailable = { write: () => Promise.reject(new RetriableError('away')) };
   const { running } = await startSink(broker, unavailable, { 'max.in.flight.requests': 1 });
-  await waitUntil(() => running.status[0]!.state === 'retrying');
+  await waitUntil(() => running.status.connectors[0]!.state === 'stalled');
   await running.close();
 });
 

@@ -5,7 +5,16 @@
 //
 // Invariant: no record is read until every config is valid.
 
-import { connect, type ConnectOptions, type Kafka, type Producer } from '@moldau/client';
+import {
+  connect,
+  type ConnectOptions,
+  type Kafka,
+  type Logger,
+  type Producer,
+  type Status,
+} from '@moldau/client';
+import { createWarningLogger, withFields } from '@moldau/client/logger';
+import { BaseService, checkLogger, mostSevereStatus } from '@moldau/client/service';
 import { checkOptions, type OptionRules } from '@moldau/primitives';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { type ConnectorDefinition, ConnectorFailure } from './connector.ts';
@@ -25,7 +34,6 @@ import { type OffsetsTopic, SourceOffsetStore } from './source/source-offsets.ts
 import { TaskScope } from './task-scope.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from './compacted-topic.ts';
 import { OffsetBackup, type SinkGroup } from './worker/offset-backup.ts';
-import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.ts';
 
 /** The connector name under which the offsets topic has the copies of the sinks' offsets. */
 const OFFSET_BACKUP_NAME = 'moldau.sink-offsets';
@@ -37,7 +45,8 @@ const RULES: OptionRules<RunOptions> = {
   plugins: 'opaque',
   directory: true,
   environment: true,
-  log: true,
+  logger: 'opaque',
+  signal: true,
 };
 
 export interface RunOptions {
@@ -53,9 +62,14 @@ export interface RunOptions {
   readonly directory?: string;
   /** The variables for `${env:NAME}` placeholders. Default: `process.env`. */
   readonly environment?: Readonly<Record<string, string | undefined>>;
-  /** Receives log events. `formatLogEvent()` turns one into a line of text. */
-  readonly log?: (event: ConnectorLogEvent) => void;
+  /** Receives the log events, which have the field `connector`. Default: the client's logger. */
+  readonly logger?: Logger;
+  /** Closes the connectors when it is aborted. */
+  readonly signal?: AbortSignal;
 }
+
+/** The state is that of the connector with the most severe one. */
+export type ConnectorsStatus = Status & { readonly connectors: readonly ConnectorStatus[] };
 
 /**
  * Starts the connectors in this process. If a connector throws while it is being opened, closes the other
@@ -66,31 +80,38 @@ export interface RunOptions {
 export async function runConnectors(options: RunOptions): Promise<RunningConnectors> {
   checkOptions('runConnectors()', options, RULES);
   const planned = await validateAndPlan(options);
+  const logger = resolveLogger(options);
   const ownsClient = !('cluster' in options.kafka);
-  const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
+  const kafka = 'cluster' in options.kafka ? options.kafka : connect({ logger, ...options.kafka });
   const offsetsReader = planned.find(
     (item) => item.kind === 'sink' && consumesTopic(item.common, OFFSETS_TOPIC.topic),
   );
-  const running = new RunningConnectors(kafka, ownsClient, options.log ?? (() => {}), offsetsReader?.name);
+  const running = new RunningConnectors(kafka, ownsClient, logger, offsetsReader?.name);
   try {
     for (const item of planned) await running.open(item);
   } catch (error) {
     await running.close();
     throw error;
   }
+  running.watch(options.signal);
   return running;
 }
 
-export class RunningConnectors {
+/**
+ * A connector that fails does not stop the others. `stopped` rejects when none is left and one has failed.
+ * The offsets of the failed sinks are then still renewed, until `close()` is called.
+ */
+export class RunningConnectors extends BaseService {
   readonly #kafka: Kafka;
   readonly #ownsClient: boolean;
-  readonly #log: (event: ConnectorLogEvent) => void;
+  readonly #logger: Logger;
+  readonly #failed = Promise.withResolvers<never>();
+  readonly #stopped = Promise.race([super.stopped, this.#failed.promise]);
   readonly #running: RunningConnector[] = [];
   readonly #sinks: SinkGroup[] = [];
   readonly #offsetBackup: OffsetBackup;
   #producer: Producer | undefined;
   #offsetsProducer: Producer | undefined;
-  #closed: Promise<void> | undefined;
   readonly #offsets = new SourceOffsetStore();
   #offsetsTopic: Promise<CompactedTopic> | undefined;
 
@@ -99,15 +120,11 @@ export class RunningConnectors {
    *
    * @param offsetsReader the name of a sink that consumes the offsets topic, if there is one
    */
-  constructor(
-    kafka: Kafka,
-    ownsClient: boolean,
-    log: (event: ConnectorLogEvent) => void,
-    offsetsReader?: string,
-  ) {
+  constructor(kafka: Kafka, ownsClient: boolean, logger: Logger, offsetsReader?: string) {
+    super();
     this.#kafka = kafka;
     this.#ownsClient = ownsClient;
-    this.#log = log;
+    this.#logger = logger;
     this.#offsetBackup = new OffsetBackup({
       kafka,
       sinks: () => this.#sinks,
@@ -126,25 +143,33 @@ export class RunningConnectors {
           set: ({ group }, copy) => stored.set({ group }, copy),
         };
       },
-      log,
+      logger,
     });
   }
 
-  get status(): readonly ConnectorStatus[] {
-    return this.#running.map((item) => item.status());
+  override get status(): ConnectorsStatus {
+    const connectors = this.#running.map((item) => item.status());
+    const hasFailed = connectors.some(({ state }) => state === 'failed');
+    return { ...(hasFailed ? this.currentStatus() : super.status), connectors };
   }
 
-  /** Resolves when all connectors have stopped. */
-  async ended(): Promise<void> {
-    await Promise.all(this.#running.map((item) => item.ended));
+  override get stopped(): Promise<void> {
+    return this.#stopped;
+  }
+
+  protected currentStatus(): Status {
+    return mostSevereStatus(
+      this.#running.map((item) => {
+        const status = item.status();
+        return status.reason === undefined
+          ? status
+          : { state: status.state, reason: `${status.name}: ${status.reason}` };
+      }),
+    );
   }
 
   /** Flushes buffered records, within a time limit, then commits offsets and stops the connectors. */
-  close(): Promise<void> {
-    return (this.#closed ??= this.#close());
-  }
-
-  async #close(): Promise<void> {
+  protected async release(): Promise<void> {
     await Promise.all(this.#running.map((item) => item.close()));
     await this.#offsetBackup.close();
     // The topic is still being opened if Kafka is unavailable, which must not delay the shutdown.
@@ -155,8 +180,22 @@ export class RunningConnectors {
     else await this.#producer?.close();
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
+  /**
+   * Called once all connectors are open.
+   *
+   * @internal
+   */
+  watch(signal: AbortSignal | undefined): void {
+    this.closeWith(signal);
+    if (this.#running.length === 0) return;
+    void Promise.all(this.#running.map(({ ended }) => ended)).then(() => this.#onAllEnded());
+  }
+
+  #onAllEnded(): void {
+    if (this.closing.aborted) return;
+    const { state, reason } = this.currentStatus();
+    if (state === 'failed') this.#failed.reject(new ConnectorFailure(reason));
+    else this.close().catch(() => {});
   }
 
   /** @internal */
@@ -172,14 +211,14 @@ export class RunningConnectors {
         transactionalIdPrefix: 'connect',
         internalTopics: ['connect-configs', 'connect-offsets', 'connect-status'],
         offsetBackup: this.#offsetBackup,
-        scope: new TaskScope(this.#kafka.cluster.clock, createConnectorLogger(connector, this.#log)),
+        scope: new TaskScope(this.#kafka.cluster.clock, withFields(this.#logger, { connector })),
       }),
     );
   }
 
   /** @internal */
-  async release(planned: PlannedSource): Promise<void> {
-    await releaseSource(planned, this.#kafka.cluster, await this.#openOffsets(), this.#log);
+  async releaseSource(planned: PlannedSource): Promise<void> {
+    await releaseSource(planned, this.#kafka.cluster, await this.#openOffsets(), this.#logger);
   }
 
   get #sharedProducer(): Producer {
@@ -208,8 +247,9 @@ export class RunningConnectors {
  */
 export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promise<void> {
   checkOptions('checkConnectors()', options, RULES);
+  const logger = resolveLogger(options);
   for (const { name, warnings } of await validateAndPlan(options))
-    logConfigWarnings(warnings, createConnectorLogger(name, options.log));
+    logConfigWarnings(warnings, withFields(logger, { connector: name }));
 }
 
 /**
@@ -221,9 +261,10 @@ export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promi
 export async function verifySources(options: Omit<RunOptions, 'kafka'>): Promise<readonly string[]> {
   checkOptions('verifySources()', options, RULES);
   const runtime = { clock: new NodeClock(), random: new NodeRandom() };
+  const logger = resolveLogger(options);
   const problems: string[] = [];
   for (const planned of await validateAndPlan(options))
-    if (planned.kind === 'source') problems.push(...(await verifySource(planned, runtime, options.log)));
+    if (planned.kind === 'source') problems.push(...(await verifySource(planned, runtime, logger)));
   return problems;
 }
 
@@ -237,7 +278,18 @@ export async function releaseSources(options: RunOptions): Promise<void> {
   checkOptions('releaseSources()', options, RULES);
   const planned = await validateAndPlan(options);
   await using running = await runConnectors({ ...options, connectors: {} });
-  for (const item of planned) if (item.kind === 'source') await running.release(item);
+  for (const item of planned) if (item.kind === 'source') await running.releaseSource(item);
+}
+
+/**
+ * Returns the `logger` option, or else the client's logger.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if the option is not a logger
+ */
+export function resolveLogger({ kafka, logger }: Partial<Pick<RunOptions, 'kafka' | 'logger'>>): Logger {
+  checkLogger(logger);
+  const ofClient = kafka !== undefined && 'cluster' in kafka ? kafka.cluster.logger : kafka?.logger;
+  return logger ?? ofClient ?? createWarningLogger(new NodeClock());
 }
 
 function validateAndPlan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnectors> {

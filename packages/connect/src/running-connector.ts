@@ -4,7 +4,7 @@
 // - A connector that fails does not stop other connectors. Its code runs only in its TaskScope.
 // - close() flushes buffered records to the destination, within a time limit.
 
-import { type Kafka, KafkaError, type Producer } from '@moldau/client';
+import { type Kafka, KafkaError, type Logger, type Producer, type Status } from '@moldau/client';
 import {
   type BufferingSinkWriter,
   ConnectorFailure,
@@ -22,20 +22,18 @@ import type { OffsetsTopic } from './source/source-offsets.ts';
 import { SourceProducer, toTransactionalId } from './source/source-producer.ts';
 import { serializeRecord } from './source/source-record.ts';
 import { SourceWrites } from './source/source-writes.ts';
-import type { ConnectorLogger } from './connector-log.ts';
 import type { TaskScope } from './task-scope.ts';
 import type { OffsetBackup } from './worker/offset-backup.ts';
 
-export interface ConnectorStatus {
+/**
+ * `stalled` means that the connector retries a failing destination or input, or waits for Kafka or for a call
+ * that does not return.
+ */
+export type ConnectorStatus = Status & ConnectorProgress;
+
+interface ConnectorProgress {
   readonly name: string;
   readonly kind: 'sink' | 'source';
-  /**
-   * The connector's state. `retrying` means that the destination is failing and the connector is retrying
-   * with backoff. `stalled` means that the connector waits for Kafka or for a call that does not return.
-   */
-  readonly state: 'running' | 'retrying' | 'stalled' | 'failed' | 'stopped';
-  /** The reason for the `retrying`, `stalled` or `failed` state. */
-  readonly lastError?: string;
   /** How the destination differs from the topics, for example after a log was rewound. */
   readonly warning?: string;
   /** Number of records written (sink) or produced (source) since the connector started. */
@@ -99,7 +97,7 @@ export async function openConnector(
   }
 }
 
-export function logConfigWarnings(warnings: readonly string[], logger: ConnectorLogger): void {
+export function logConfigWarnings(warnings: readonly string[], logger: Logger): void {
   for (const reason of warnings) logger.warn({ event: 'connector.config_warning', reason }, 'config warning');
 }
 
@@ -115,17 +113,17 @@ function openInScope<T extends { close?(): unknown }>(
   });
 }
 
-/** Returns the state of a connector. Of several reasons, the most severe one is reported. */
+/** @param stallReason why the connector makes no progress, apart from a call that does not return */
 function describeState(
   scope: TaskScope,
   maskValues: (message: string) => string,
-  { retrying, stalled }: { readonly retrying: string | undefined; readonly stalled: string | undefined },
-): Pick<ConnectorStatus, 'state' | 'lastError'> {
-  if (scope.failure !== undefined) return { state: 'failed', lastError: maskValues(scope.failure) };
-  if (scope.isOver) return { state: 'stopped' };
-  if (retrying !== undefined) return { state: 'retrying', lastError: maskValues(retrying) };
-  const reason = stalled ?? scope.stallReason;
-  return reason === undefined ? { state: 'running' } : { state: 'stalled', lastError: maskValues(reason) };
+  stallReason: string | undefined,
+): Status {
+  if (scope.failure !== undefined) return { state: 'failed', reason: maskValues(scope.failure) };
+  if (scope.isOver) return { state: 'closed' };
+  const reason = stallReason ?? scope.stallReason;
+  if (reason !== undefined) return { state: 'stalled', reason: maskValues(reason) };
+  return { state: scope.signal.aborted ? 'closing' : 'running' };
 }
 
 async function openSink(
@@ -219,10 +217,13 @@ async function openSink(
     status: () => ({
       name,
       kind: 'sink',
-      ...describeState(scope, maskValues, {
-        retrying: tasks.find((task) => task.lastError !== undefined)?.lastError,
-        stalled: restoreError ?? tasks.find((task) => task.stallReason !== undefined)?.stallReason,
-      }),
+      ...describeState(
+        scope,
+        maskValues,
+        tasks.find((task) => task.lastError !== undefined)?.lastError ??
+          restoreError ??
+          tasks.find((task) => task.stallReason !== undefined)?.stallReason,
+      ),
       ...describeRewinds(tasks.flatMap((task) => task.logRewinds)),
       records: sum((task) => task.counts.records),
       skipped: sum((task) => task.counts.skipped),
@@ -346,7 +347,7 @@ async function openSource(
     status: () => ({
       name,
       kind: 'source',
-      ...describeState(scope, maskValues, { retrying: source.lastError, stalled: writes.stallReason }),
+      ...describeState(scope, maskValues, source.lastError ?? writes.stallReason),
       records,
       skipped: 0,
       deadLetters: 0,

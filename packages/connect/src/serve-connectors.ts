@@ -8,7 +8,16 @@
 import { constants } from 'node:crypto';
 import { hostname } from 'node:os';
 import { createSecureContext } from 'node:tls';
-import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
+import {
+  connect,
+  type ConnectOptions,
+  type Kafka,
+  type Logger,
+  type Service,
+  type Status,
+} from '@moldau/client';
+import { createLogger } from '@moldau/client/logger';
+import { BaseService } from '@moldau/client/service';
 import { type HttpEnv, HttpListener } from '@moldau/http';
 import { MetricRegistry } from '@moldau/metrics';
 import { monitorProcess } from '@moldau/metrics/process';
@@ -22,7 +31,7 @@ import type { ConnectorDefinition } from './connector.ts';
 import { type Level, Loggers } from './rest/loggers.ts';
 import { createRestApp, createRestAuthenticator } from './rest/rest-app.ts';
 import { createRoutes } from './rest/routes.ts';
-import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.ts';
+import { resolveLogger } from './run-connectors.ts';
 import { errorMessage } from './sink/retry.ts';
 import { collectWorkerMetrics, CONNECT_METRICS } from './worker/worker-metrics.ts';
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
@@ -84,15 +93,16 @@ export interface ServeOptions {
   readonly environment?: Readonly<Record<string, string | undefined>>;
   /** The `version` label of the metric `moldau_build_info`. Default: `unknown`. */
   readonly version?: string;
-  /** Receives log events. `connector` is empty for events about the worker itself. */
-  readonly log?: (event: ConnectorLogEvent) => void;
+  /** Receives the log events. A connector's have the field `connector`. Default: the client's logger. */
+  readonly logger?: Logger;
+  /** Closes the worker when it is aborted. */
+  readonly signal?: AbortSignal;
 }
 
-export interface ServedConnectors extends AsyncDisposable {
+/** `status` is that of the worker. The REST API has the states of its connectors. */
+export interface ServedConnectors extends Service {
   /** The address of the REST API, as host:port. */
   readonly address: string;
-  /** Rejects when the worker fails permanently. */
-  readonly ended: Promise<never>;
   /**
    * Flushes buffered records, within a time limit, and leaves the group so that other workers take over this
    * worker's tasks.
@@ -122,7 +132,8 @@ const RULES: OptionRules<ServeOptions> = {
   converters: true,
   environment: true,
   version: true,
-  log: true,
+  logger: 'opaque',
+  signal: true,
 };
 
 /**
@@ -138,11 +149,12 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
   const access = workerAccess(options.environment ?? process.env, options.allow ?? {}, protectedPaths);
   const { credentials } = options;
   const { host } = options.listen ?? DEFAULT_LISTEN;
+  const logger = resolveLogger(options);
   // An invalid option must not leave the listener open. The client holds nothing until its first request.
   const ownsClient = !('cluster' in options.kafka);
-  const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
+  const kafka = 'cluster' in options.kafka ? options.kafka : connect({ logger, ...options.kafka });
   let isStarted = false;
-  const listener = await listen(options, () => (isStarted ? undefined : 'starting'));
+  const listener = await listen(options, logger, () => (isStarted ? undefined : 'starting'));
   if (listener.exposed && credentials === undefined && options.allowAnonymous !== true) {
     await listener.close();
     throw new ConfigError([
@@ -158,12 +170,14 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
   try {
     const loggers = new Loggers();
     const advertised = options.advertised ?? address;
-    const worker = await ConnectWorker.open(workerOptions(options, kafka, advertised, loggers, access));
+    const worker = await ConnectWorker.open(
+      workerOptions({ ...options, logger }, kafka, advertised, loggers, access),
+    );
     const { clusterId } = await kafka.admin.cluster.describe();
     const routes = createRoutes(worker, loggers, clusterId);
     const scheme = listener.tls ? 'https' : 'http';
     listener.mount('/', async () => createRestApp(worker, routes, { scheme, credentials }));
-    const stopMetrics = mountMetrics(listener, worker, options);
+    const stopMetrics = mountMetrics(listener, worker, { ...options, logger });
     isStarted = true;
     const shutdown = async (): Promise<void> => {
       listener.drain();
@@ -175,16 +189,47 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
         await close();
       }
     };
-    return { address, ended: worker.ended, close: shutdown, [Symbol.asyncDispose]: shutdown };
+    return new ServedWorker(address, worker, shutdown, options.signal);
   } catch (error) {
     await close();
     throw error;
   }
 }
 
-function listen(options: ServeOptions, notReadyReason: () => string | undefined): Promise<HttpListener> {
-  const { tls, credentials, advertised, allowedHosts = [], log } = options;
-  const logger = createConnectorLogger('', log);
+class ServedWorker extends BaseService implements ServedConnectors {
+  readonly address: string;
+  readonly #worker: ConnectWorker;
+  readonly #shutDown: () => Promise<void>;
+
+  constructor(
+    address: string,
+    worker: ConnectWorker,
+    shutDown: () => Promise<void>,
+    signal: AbortSignal | undefined,
+  ) {
+    super();
+    this.address = address;
+    this.#worker = worker;
+    this.#shutDown = shutDown;
+    worker.ended.catch((error: unknown) => this.fail(error));
+    this.closeWith(signal);
+  }
+
+  protected currentStatus(): Status {
+    return this.#worker.status;
+  }
+
+  protected release(): Promise<void> {
+    return this.#shutDown();
+  }
+}
+
+function listen(
+  options: ServeOptions,
+  logger: Logger,
+  notReadyReason: () => string | undefined,
+): Promise<HttpListener> {
+  const { tls, credentials, advertised, allowedHosts = [] } = options;
   const clock = new NodeClock();
   // Renegotiation would let an unauthenticated client force repeated handshakes.
   const secureContext =
@@ -206,10 +251,9 @@ function listen(options: ServeOptions, notReadyReason: () => string | undefined)
 function mountMetrics(
   listener: HttpListener,
   worker: ConnectWorker,
-  { version = 'unknown', log }: ServeOptions,
+  { version = 'unknown', logger }: ServeOptions & { readonly logger: Logger },
 ): () => void {
   const clock = new NodeClock();
-  const logger = createConnectorLogger('', log);
   const registry = new MetricRegistry(CONNECT_METRICS, {
     clock,
     maxSeries: () => MAX_METRIC_SERIES,
@@ -228,13 +272,13 @@ function mountMetrics(
 }
 
 function workerOptions(
-  options: ServeOptions,
+  options: ServeOptions & { readonly logger: Logger },
   kafka: Kafka,
   worker: string,
   loggers: Loggers,
   access: ConnectorAccess,
 ): WorkerOptions {
-  const { topics, log } = options;
+  const { topics } = options;
   const { clock } = kafka.cluster;
   return {
     kafka,
@@ -246,9 +290,10 @@ function workerOptions(
     plugins: options.plugins ?? [],
     converters: options.converters ?? {},
     access,
-    log: (event) => {
-      if (loggers.allows(event.connector, event.level)) log?.(event);
-    },
+    logger: createLogger((level, fields, message) => {
+      const connector = typeof fields.connector === 'string' ? fields.connector : '';
+      if (loggers.allows(connector, level)) options.logger[level](fields, message);
+    }),
     setLogLevel: (logger, level) => loggers.set(logger, level as Level, clock.now()),
   };
 }

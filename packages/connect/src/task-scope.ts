@@ -12,9 +12,8 @@
 // - The Kafka client, which all tasks share, never runs inside a scope.
 
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { KafkaError } from '@moldau/client';
+import { KafkaError, type Logger } from '@moldau/client';
 import type { Clock, Timer } from '@moldau/runtime';
-import type { ConnectorLogger } from './connector-log.ts';
 import { ConnectorFailure } from './connector.ts';
 import { asSentence, errorMessage } from './sink/retry.ts';
 
@@ -35,7 +34,7 @@ interface PendingCall {
 const currentScope = new AsyncLocalStorage<TaskScope | undefined>();
 
 export class TaskScope {
-  readonly logger: ConnectorLogger;
+  readonly logger: Logger;
   /** The clock for the connector. Its callbacks run in this scope. */
   readonly clock: Clock;
   readonly #clock: Clock;
@@ -47,7 +46,7 @@ export class TaskScope {
   #stallTimer: Timer | undefined;
   #stopTimer: Timer | undefined;
 
-  constructor(clock: Clock, logger: ConnectorLogger) {
+  constructor(clock: Clock, logger: Logger) {
     listenForUnhandledErrors();
     this.logger = logger;
     this.#clock = clock;

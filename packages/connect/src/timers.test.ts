@@ -59,7 +59,7 @@ test('a sink retries at most a minute apart, logs once a minute, and fails after
     };
     const worker = await startSink(simulation, write, { 'errors.retry.timeout': String(4 * MINUTE) });
     await simulation.sleep(2 * MINUTE);
-    assert.equal(worker.taskState('shop', 0)?.condition, 'retrying');
+    assert.equal(worker.taskState('shop', 0)?.condition, 'stalled');
     await simulation.sleep(2 * MINUTE + 10 * SECOND);
     assert.match(worker.taskState('shop', 0)!.trace!, /Retrying timed out/);
     assert(attempts.slice(1).every((at, index) => at - attempts[index]! <= 1.2 * MINUTE));
@@ -145,11 +145,11 @@ test('a renewal of offsets that fails is logged and retried', () =>
       kafka: simulation.connect('standalone'),
       plugins: [defineSink({ name: 'own', doc: '', configDef: {}, open: () => ({ write }) })],
       connectors: { shop: { 'connector.class': 'own', topics: 'clicks' } },
-      log: (event) => simulation.logged.push(event),
+      logger: simulation.logger,
     });
     await simulation.sleep(SECOND);
     await simulation.produce('clicks', 2);
-    await running.ended();
+    await assert.rejects(running.stopped);
     await cluster.stop();
     await simulation.skip(4 * DAY);
     await simulation.sleep(MINUTE);

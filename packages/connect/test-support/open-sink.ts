@@ -2,6 +2,7 @@
 // without a broker.
 
 import type { TopicPartition } from '@moldau/client';
+import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import type {
   BufferingSinkWriter,
@@ -14,7 +15,6 @@ import { trustedAccess } from '../src/connector-access.ts';
 import { planConnectors } from '../src/connector-plan.ts';
 import { toBufferingWriter } from '../src/sink/direct-writer.ts';
 import type { RawConfig } from '../src/config/parse-config.ts';
-import { createConnectorLogger, formatLogEvent } from '../src/connector-log.ts';
 
 export interface TestSink extends BufferingSinkWriter {
   /** The messages that the sink has logged. */
@@ -48,7 +48,7 @@ export async function openSink(
     allowedPaths: planned.allowedPaths,
     clock: new NodeClock(),
     random: new NodeRandom(),
-    logger: createConnectorLogger('', (event) => logged.push(formatLogEvent(event))),
+    logger: createLogger((_, fields, message) => logged.push(formatLogEvent(fields, message))),
     countPartitions: () => Promise.resolve(1),
     produce: async (topic: string, { value, headers }: { value: Uint8Array; headers: unknown }) =>
       void produced.push({ topic, value: Buffer.from(value).toString(), headers }),

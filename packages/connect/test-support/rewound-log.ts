@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { connect } from '@moldau/client';
+import { createLogger } from '@moldau/client/logger';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import type { RawConfig } from '../src/config/parse-config.ts';
@@ -43,14 +44,15 @@ export async function deliverAcrossRewinds(config: RawConfig): Promise<void> {
     const running = await runConnectors({
       kafka,
       connectors: { sink: { topics: 'clicks', ...config } },
-      log: ({ event }) => void events.push(event),
+      logger: createLogger((_, { event }) => events.push(event)),
     });
     const isDone = (): boolean =>
-      running.status[0]!.records >= numbers.length || running.status[0]!.state === 'failed';
+      running.status.connectors[0]!.records >= numbers.length ||
+      running.status.connectors[0]!.state === 'failed';
     await waitUntil(isDone);
     await running.close();
-    const { lastError, warning } = running.status[0]!;
-    assert.equal(lastError, undefined);
+    const { reason, warning } = running.status.connectors[0]!;
+    assert.equal(reason, undefined);
     const reported = warning
       ?.match(/reached offset (\d+), and continued at (\d+)/)
       ?.slice(1)

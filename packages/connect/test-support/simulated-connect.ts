@@ -4,9 +4,9 @@ import { connect, type Kafka } from '@moldau/client';
 import { SimulatedCluster } from '@moldau/broker/test-support';
 import type { Disk } from '@moldau/runtime';
 import { workerAccess } from '../src/connector-access.ts';
-import type { ConnectorLogEvent } from '../src/connector-log.ts';
 import type { ConnectorDefinition } from '../src/connector.ts';
 import { ConnectWorker, type WorkerOptions } from '../src/worker/worker.ts';
+import { type LoggedEvent, recordInto } from './recorded-log.ts';
 
 export const SECOND = 1000;
 export const MINUTE = 60 * SECOND;
@@ -22,7 +22,8 @@ export class SimulatedConnect {
   readonly cluster: SimulatedCluster;
   /** A client for the test itself. */
   readonly kafka: Kafka;
-  readonly logged: ConnectorLogEvent[] = [];
+  readonly logged: LoggedEvent[] = [];
+  readonly logger = recordInto(this.logged);
 
   private constructor(cluster: SimulatedCluster) {
     this.cluster = cluster;
@@ -61,7 +62,7 @@ export class SimulatedConnect {
       plugins,
       converters: {},
       access: workerAccess({}, {}, []),
-      log: (event) => this.logged.push(event),
+      logger: this.logger,
       setLogLevel: () => {},
       ...options,
     });

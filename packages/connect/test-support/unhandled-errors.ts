@@ -47,16 +47,15 @@ await SimulatedConnect.run(async (simulation) => {
     plugins,
     connectors: { ...connectors, sink: { ...connectors.sink, 'group.id': 'standalone' } },
   });
+  running.stopped.catch(() => {});
   await simulation.sleep(10 * SECOND);
   await Promise.all(socketsClosed);
   await simulation.sleep(SECOND);
-  const summarize = (statuses: typeof running.status): object =>
-    Object.fromEntries(
-      statuses.map(({ name, state, lastError }) => [name, lastError?.split(':')[0] ?? state]),
-    );
+  const summarize = (statuses: typeof running.status.connectors): object =>
+    Object.fromEntries(statuses.map(({ name, state, reason }) => [name, reason?.split(':')[0] ?? state]));
   const result = {
     worker: summarize(worker.assignedTasks.map(({ status }) => status!)),
-    standalone: summarize(running.status),
+    standalone: summarize(running.status.connectors),
     closed,
   };
   process.stdout.write(JSON.stringify(result));

@@ -12,6 +12,7 @@ import { type Broker, ensureUser, type RunningBrokers, startBrokers } from '@mol
 import { parseBrokerConfig, type BrokerConfig } from '@moldau/broker/config';
 import type { LogLevel } from '@moldau/broker/log-level';
 import { createLogger, type Logger } from '@moldau/broker/logger';
+import type { Service, Status } from '@moldau/client';
 import { checkOptions, MoldauError } from '@moldau/primitives';
 import { uuidToString } from '@moldau/protocol';
 import type { SchemaValidator } from '@moldau/protocol/records/schema-validator';
@@ -47,6 +48,8 @@ export interface StartBrokerOptions {
   readonly secure?: boolean;
   /** The level of the broker's log on stderr. Default: `silent`. */
   readonly log?: LogLevel;
+  /** Closes the broker when it is aborted. */
+  readonly signal?: AbortSignal;
 }
 
 const HOST = '127.0.0.1';
@@ -85,6 +88,7 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Tes
     clock: true,
     secure: true,
     log: true,
+    signal: true,
   });
   // A JavaScript caller could pass an array, which would create topics named 0, 1, …
   if (Array.isArray(options.topics))
@@ -100,6 +104,11 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Tes
     await broker.close();
     throw error;
   }
+  const { signal } = options;
+  const close = (): void => void broker.close().catch(() => {});
+  if (signal?.aborted === true) close();
+  else signal?.addEventListener('abort', close);
+  void broker.stopped.catch(() => {}).then(() => signal?.removeEventListener('abort', close));
   return broker;
 }
 
@@ -118,7 +127,7 @@ interface Run {
   readonly running: RunningBrokers;
 }
 
-export class TestBroker {
+export class TestBroker implements Service {
   /** Injects faults into requests. Faults persist across restarts. */
   readonly faults: Faults;
   readonly #clock: TestClock;
@@ -136,6 +145,8 @@ export class TestBroker {
   #addresses: readonly string[] = [];
   #fatalError: Error | undefined;
   #closed: Promise<void> | undefined;
+  #isReleased = false;
+  readonly #stopped = Promise.withResolvers<void>();
 
   /** Use `startBroker`. */
   constructor(options: StartBrokerOptions) {
@@ -148,10 +159,25 @@ export class TestBroker {
     this.#isClockManual = options.clock === 'manual';
     this.#count = options.brokers ?? 1;
     this.#logger = createLogger(options.log ?? 'silent', false, this.#clock);
+    // `close` throws the same error, which fails the test.
+    this.#stopped.promise.catch(() => {});
     this.faults = new Faults({
       clock: this.#clock,
       topicName: (id) => this.#firstBroker.context.metadata.image.topicNamesById.get(uuidToString(id)),
     });
+  }
+
+  /** `idle` between `stop` and `start`. */
+  get status(): Status {
+    const error = this.#fatalError;
+    if (error !== undefined) return { state: 'failed', reason: error.message, error };
+    if (this.#closed !== undefined) return { state: this.#isReleased ? 'closed' : 'closing' };
+    return { state: this.#run === undefined ? 'idle' : 'running' };
+  }
+
+  /** Resolves after `close`, but not after `stop`. Rejects if the broker has a fatal error. */
+  get stopped(): Promise<void> {
+    return this.#stopped.promise;
   }
 
   /** The bootstrap servers, as `host:port`. They stay the same across restarts. */
@@ -209,6 +235,7 @@ export class TestBroker {
       logger: this.#logger,
       onFatal: (reason) => {
         this.#fatalError ??= reason;
+        this.#stopped.reject(reason);
       },
       interceptor: this.#isClockManual ? withSharePolling(this.faults.interceptor) : this.faults.interceptor,
       loadScheduler: this.#scheduler.load,
@@ -328,6 +355,8 @@ export class TestBroker {
     if (this.#run !== undefined) await this.stop('kill');
     this.#clock.stop();
     await this.#network.close();
+    this.#isReleased = true;
+    this.#stopped.resolve();
     if (this.#fatalError !== undefined) throw this.#fatalError;
   }
 

@@ -152,7 +152,7 @@ async function checkFaults(f: Fixture): Promise<string> {
   await using running = await runConnectors({ kafka, connectors: { copy: sink } });
   for (const table of TABLES) {
     const original = await dump(standby, f.name, table);
-    const subject = (): string => `${table} ${running.status[0]!.lastError ?? ''}`;
+    const subject = (): string => `${table} ${running.status.connectors[0]!.reason ?? ''}`;
     await eventually(
       async () => assertSameRows(await dump(target, f.name, table), original, subject()),
       LONG,

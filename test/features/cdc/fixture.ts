@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import {
-  type ConnectorLogEvent,
   type ConnectorStatus,
   type RawConfig,
   runConnectors,
   type RunningConnectors,
   verifySources,
 } from '@moldau/connect';
+import { type LoggedEvent, recordInto } from '@moldau/connect/test-support';
 import { eventually, waitUntil } from '@moldau/runtime/test-support';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { PostgresServer } from '../../harness/postgres-server.ts';
@@ -47,7 +47,7 @@ export class Fixture implements AsyncDisposable {
   readonly name = `db${++fixtures}`;
   readonly slot = `moldau_${this.name}`;
   readonly cleanup = new AsyncDisposableStack();
-  readonly logged: ConnectorLogEvent[] = [];
+  readonly logged: LoggedEvent[] = [];
   readonly broker: TestBroker;
   readonly kafka: Kafka;
   readonly options: RunOptions;
@@ -102,8 +102,10 @@ export class Fixture implements AsyncDisposable {
     this.#source = await runConnectors({
       kafka: this.kafka,
       connectors: { [this.name]: this.config(overrides) },
-      log: (event) => this.logged.push(event),
+      logger: recordInto(this.logged),
     });
+    // The cases read a failure from the status.
+    this.#source.stopped.catch(() => {});
   }
 
   /** Like `launch`, but also waits until the source is streaming. */
@@ -118,7 +120,7 @@ export class Fixture implements AsyncDisposable {
   }
 
   get status(): ConnectorStatus {
-    return this.#source!.status[0]!;
+    return this.#source!.status.connectors[0]!;
   }
 
   /** Waits for a condition. Fails early if the source does. */
@@ -126,7 +128,11 @@ export class Fixture implements AsyncDisposable {
     const message = (): string => `${String(condition)}: ${JSON.stringify(this.#source?.status)}`;
     await waitUntil(
       () => {
-        assert.notEqual(this.#source?.status[0]!.state, 'failed', this.#source?.status[0]!.lastError ?? '');
+        assert.notEqual(
+          this.#source?.status.connectors[0]!.state,
+          'failed',
+          this.#source?.status.connectors[0]!.reason ?? '',
+        );
         return condition();
       },
       { ...TIMEOUT, message },
@@ -142,7 +148,7 @@ export class Fixture implements AsyncDisposable {
       ...TIMEOUT,
       message: () => JSON.stringify(this.status),
     });
-    assert.match(this.status.lastError!, pattern);
+    assert.match(this.status.reason!, pattern);
   }
 
   /** Follows a topic as a `read_committed` consumer. The result grows as records arrive. */
@@ -179,20 +185,21 @@ export class Fixture implements AsyncDisposable {
     const running = this.cleanup.use(
       await runConnectors({ kafka: this.kafka, connectors: { [database]: sink } }),
     );
+    running.stopped.catch(() => {});
     const assertEqual = async (columns?: readonly string[]): Promise<void> => {
       for (const table of tables) {
         const [copy, original] = await Promise.all(
           [database, this.name].map((name) => dump(this.postgres, name, table, columns)),
         );
-        const { lastError = '' } =
-          [running.status[0]!, this.status].find((each) => each.lastError !== undefined) ?? {};
-        assertSameRows(copy!, original!, `${table} ${lastError}`);
+        const { reason = '' } =
+          [running.status.connectors[0]!, this.status].find((each) => each.reason !== undefined) ?? {};
+        assertSameRows(copy!, original!, `${table} ${reason}`);
       }
     };
     return {
       waitUntilEqual: async (columns) => {
         const hasFailed = (): boolean =>
-          [running.status[0]!, this.status].some(({ state }) => state === 'failed');
+          [running.status.connectors[0]!, this.status].some(({ state }) => state === 'failed');
         await eventually(async () => (hasFailed() ? undefined : await assertEqual(columns)), {
           ...TIMEOUT,
           intervalMs: 300,

@@ -167,7 +167,7 @@ export const CASES: CaseTable = {
     await f.sql('create table t (id int primary key)');
     await f.start();
     await using standby = await runConnectors({ kafka: f.kafka, connectors: { [f.name]: f.config() } });
-    await f.until(() => /in use/.test(standby.status[0]!.lastError ?? ''));
+    await f.until(() => /in use/.test(standby.status.connectors[0]!.reason ?? ''));
     await f.sql('insert into t values (1)');
     await f.until(() => f.status.records === 1);
     await f.stop();

@@ -70,7 +70,7 @@ for (const format of ['parquet', 'avro'])
       columns: COLUMNS,
     };
     const running = await runConnectors({ kafka: { brokers: broker.brokers }, connectors: { archive } });
-    await waitUntil(() => running.status[0]!.records >= COUNT);
+    await waitUntil(() => running.status.connectors[0]!.records >= COUNT);
     await running.close();
     const files = globSync(`${directory}/clicks/*.${format}`).sort();
     const lines = (await runCommand(reader, [join(HERE, 'read_files.py'), ...files])).trim().split('\n');

@@ -8,7 +8,7 @@ import { putConnector } from './connect-worker.ts';
 import type { Fault } from './fault.ts';
 
 export const CONNECT_FAULTS: readonly Fault[] = [
-  destinationFault('destination-unavailable', 503, 'MoldauConnectorRetrying'),
+  destinationFault('destination-unavailable', 503, 'MoldauConnectorStalled'),
   destinationFault('destination-rejects', 400, 'MoldauConnectorFailed'),
   {
     name: 'missing-topic',

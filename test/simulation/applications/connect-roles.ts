@@ -70,7 +70,7 @@ async function startWorker(
     plugins: [plugin],
     converters: {},
     access: workerAccess({}, {}, []),
-    log: () => {},
+    logger: kafka.cluster.logger,
     setLogLevel: () => {},
   });
   if (worker.connectors.get(name) === undefined)

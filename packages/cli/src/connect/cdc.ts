@@ -4,8 +4,10 @@
 
 import { randomUUID } from 'node:crypto';
 import { userInfo } from 'node:os';
+import type { LogFields } from '@moldau/client';
+import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { type Command, Option } from 'commander';
-import type { ConnectorLogEvent, ConnectorStatus, RawConfig, RunningConnectors } from '@moldau/connect';
+import type { ConnectorStatus, RawConfig, RunningConnectors } from '@moldau/connect';
 import { parsePostgresUrl, type PostgresUrl, PostgresUrlError } from '@moldau/postgres';
 import { escapeControlChars } from '@moldau/primitives';
 import { waitForAbort } from '../command/abort.ts';
@@ -134,13 +136,13 @@ async function runCdc(context: CommandContext, options: CdcOptions, url: string)
   const connect = await import('@moldau/connect');
   const line = new StatusLine(context.terminal.errorInteractive);
   let hasSlot = true;
-  const log = (event: ConnectorLogEvent): void => {
+  const logger = createLogger((_, fields, message) => {
     line.clear();
-    hasSlot &&= event.event !== 'postgres.slot_missing';
-    if (event.event !== 'connector.failed')
-      context.note(describeEvent(event) ?? connect.formatLogEvent({ ...event, connector: '' }));
-  };
-  const run = { connectors: { [`cdc-${prefix}`]: config }, log };
+    hasSlot &&= fields.event !== 'postgres.slot_missing';
+    if (fields.event !== 'connector.failed')
+      context.note(describeEvent(fields) ?? formatLogEvent({ ...fields, connector: undefined }, message));
+  });
+  const run = { connectors: { [`cdc-${prefix}`]: config }, logger };
   const fail = (exitCode: ExitCode, problems: readonly string[]): ExitCode => {
     for (const problem of problems)
       context.reportError(new CommandFailure(exitCode, toCommandTerms(problem)));
@@ -164,8 +166,8 @@ async function runCdc(context: CommandContext, options: CdcOptions, url: string)
     if (options.outbox !== undefined) context.note(`Publishing the outbox to ${options.outbox}.`);
     await (await context.admin()).cluster.describe(context.call);
     await using running = await connect.runConnectors({ ...run, kafka: await context.kafka() });
-    const { state, lastError = '' } = await watch(running, line, context.signal);
-    if (state === 'failed') return fail(EXIT.failed, lastError.split('\n'));
+    const { state, reason = '' } = await watch(running, line, context.signal);
+    if (state === 'failed') return fail(EXIT.failed, reason.split('\n'));
   } catch (error) {
     if (error instanceof connect.ConfigError) return fail(EXIT.usage, error.errors);
     if (error instanceof connect.ConnectorFailure || error instanceof connect.RetriableError)
@@ -186,12 +188,12 @@ async function watch(
 ): Promise<ConnectorStatus> {
   let copy: { readonly subject: string; readonly done: number; readonly startedAt: number } | undefined;
   const timer = setInterval(() => {
-    const { progress, records, retainedBytes = 0, lastError } = running.status[0]!;
+    const { progress, records, retainedBytes = 0, reason } = running.status.connectors[0]!;
     if (progress?.subject !== copy?.subject) copy = progress && { ...progress, startedAt: performance.now() };
     if (!line.due) return;
     const text =
-      progress === undefined || lastError !== undefined
-        ? `${formatCount(records)} records, ${formatByteSize(retainedBytes)} of WAL retained${lastError === undefined ? '' : `. ${lastError}`}`
+      progress === undefined || reason !== undefined
+        ? `${formatCount(records)} records, ${formatByteSize(retainedBytes)} of WAL retained${reason === undefined ? '' : `. ${reason}`}`
         : formatProgressLine({
             ...progress,
             label: progress.subject,
@@ -203,17 +205,19 @@ async function watch(
           });
     line.draw(escapeControlChars(text).slice(0, (process.stderr.columns || 80) - 1));
   }, REDRAW_MS);
-  await Promise.race([running.ended(), waitForAbort(signal)]);
+  await Promise.race([running.stopped.catch(() => {}), waitForAbort(signal)]);
   clearInterval(timer);
   line.clear();
-  return running.status[0]!;
+  return running.status.connectors[0]!;
 }
 
 function toCommandTerms(message: string): string {
   return COMMAND_TERMS.reduce((text, [connector, command]) => text.replaceAll(connector, command), message);
 }
 
-function describeEvent({ event, fields }: ConnectorLogEvent): string | undefined {
+function describeEvent(logged: LogFields): string | undefined {
+  const { event } = logged;
+  const fields = logged as Readonly<Record<string, string | number | undefined>>;
   const texts: Readonly<Record<string, string>> = {
     'postgres.creating_slot': `Creating the replication slot ${fields.slot}. It waits for the open transactions.`,
     'postgres.table_copied': `Copied ${formatCount(Number(fields.rows))} ${fields.rows === 1 ? 'row' : 'rows'} of ${fields.table}.`,

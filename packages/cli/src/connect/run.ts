@@ -1,8 +1,9 @@
 // `moldau connect run shop.yaml`: runs the connectors defined in a file, in this process, until Ctrl-C.
 
 import { dirname, resolve } from 'node:path';
+import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import type { Command } from 'commander';
-import type { ConnectorLogEvent, RunningConnectors } from '@moldau/connect';
+import type { RunningConnectors } from '@moldau/connect';
 import { waitForAbort } from '../command/abort.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import { CommandFailure } from '../command/command-failure.ts';
@@ -24,18 +25,20 @@ export function addConnectRun(parent: Command): void {
     .action(
       commandAction<{ check?: boolean }>(async (context, options, file: string) => {
         const connectors = readConnectFile(file);
-        const { ConfigError, checkConnectors, formatLogEvent, runConnectors } =
-          await import('@moldau/connect');
+        const { ConfigError, checkConnectors, runConnectors } = await import('@moldau/connect');
         const runOptions = {
           connectors,
           directory: dirname(resolve(file)),
-          log: (event: ConnectorLogEvent) => context.note(formatLogEvent(event)),
+          logger: createLogger((_, fields, message) => context.note(formatLogEvent(fields, message))),
         };
         let running: RunningConnectors;
         try {
           // Validate the configs before connecting. Without --check, mute the warnings here, because
           // runConnectors() logs the same warnings.
-          await checkConnectors({ ...runOptions, ...(options.check === true ? {} : { log: () => {} }) });
+          await checkConnectors({
+            ...runOptions,
+            ...(options.check === true ? {} : { logger: createLogger(() => {}) }),
+          });
           if (options.check === true) {
             context.note(`${file}: all configs are valid.`);
             return EXIT.ok;
@@ -47,10 +50,11 @@ export function addConnectRun(parent: Command): void {
           return EXIT.usage;
         }
         context.note(
-          `Running ${running.status.map(({ name }) => name).join(', ')}. Press Ctrl-C to save progress and stop.`,
+          `Running ${running.status.connectors.map(({ name }) => name).join(', ')}. Press Ctrl-C to save progress and stop.`,
         );
-        await Promise.race([running.ended(), waitForAbort(context.signal)]);
-        const failed = running.status.some(({ state }) => state === 'failed');
+        // The logger has reported each failure.
+        await Promise.race([running.stopped.catch(() => {}), waitForAbort(context.signal)]);
+        const failed = running.status.state === 'failed';
         await running.close();
         return failed ? EXIT.failed : EXIT.ok;
       }),

@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import type { Address } from '@moldau/runtime';
 import { type Command, Option } from 'commander';
 import { waitForAbort } from '../command/abort.ts';
@@ -103,8 +104,7 @@ export function addConnectServe(parent: Command): void {
     .option('--plugin <file>', 'a module that exports a custom connector; may be repeated', collect)
     .action(
       commandAction<ServeOptions>(async (context, options) => {
-        const { serveConnectors, loadConnector, ConfigError, formatLogEvent } =
-          await import('@moldau/connect');
+        const { serveConnectors, loadConnector, ConfigError } = await import('@moldau/connect');
         const plugins = await Promise.all(
           (options.plugin ?? []).map(async (file) => {
             const found = await loadConnector(resolve(file), process.cwd());
@@ -142,12 +142,12 @@ export function addConnectServe(parent: Command): void {
             (path) => path !== undefined,
           ),
           converters: options.converter ?? {},
-          log: (event) => context.note(formatLogEvent(event)),
+          logger: createLogger((_, fields, message) => context.note(formatLogEvent(fields, message))),
         }).catch((error: unknown) => {
           throw error instanceof ConfigError ? usageFailure(error.message) : error;
         });
         context.note(`READY ${restCert === undefined ? 'http' : 'https'}://${worker.address}`);
-        await Promise.race([worker.ended, waitForAbort(context.signal)]);
+        await Promise.race([worker.stopped, waitForAbort(context.signal)]);
       }),
     );
 }

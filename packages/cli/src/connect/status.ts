@@ -8,7 +8,7 @@ interface State {
   readonly state: string;
   readonly worker_id: string;
   readonly trace?: string;
-  /** Why a task that has not failed makes no progress: `retrying` or `stalled`. */
+  /** `stalled` if the task makes no progress, although it has not failed. */
   readonly condition?: string;
   /** How a sink's destination differs from its topics. */
   readonly warning?: string;

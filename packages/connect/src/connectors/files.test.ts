@@ -54,7 +54,7 @@ void test('stores each record once, in partition order, in files named by offset
   const directory = createTempDirectory(t);
   await send(broker, 0, 25);
   const running = await archive(broker, directory, { 'flush.size': 10 });
-  await waitUntil(() => running.status[0]!.records === 25);
+  await waitUntil(() => running.status.connectors[0]!.records === 25);
   await running.close();
   const { names, numbers } = read(directory);
   assert.deepEqual(
@@ -73,11 +73,11 @@ void test("resumes after the archive's last record even if the group has no comm
   const directory = createTempDirectory(t);
   await send(broker, 0, 100);
   const first = await archive(broker, directory);
-  await waitUntil(() => first.status[0]!.records === 100);
+  await waitUntil(() => first.status.connectors[0]!.records === 100);
   await first.close();
   await send(broker, 100, 150);
   const second = await archive(broker, directory, { 'group.id': 'another' });
-  await waitUntil(() => second.status[0]!.records === 150);
+  await waitUntil(() => second.status.connectors[0]!.records === 150);
   await second.close();
   const { numbers } = read(directory);
   assert.deepEqual(
@@ -107,7 +107,7 @@ void test('continues after the commit file of an older version, which has no his
   writeFileSync(join(directory, '_moldau/clicks/0/00000000000000000000.json'), link);
   await send(broker, 0, 5);
   const running = await archive(broker, directory);
-  await waitUntil(() => running.status[0]!.records === 5);
+  await waitUntil(() => running.status.connectors[0]!.records === 5);
   await running.close();
   assert.deepEqual(read(directory), {
     numbers: [3, 4],
@@ -126,18 +126,21 @@ void test('a number that Parquet cannot hold rejects one record, not the whole f
   );
   const config = { 'format.class': 'parquet', columns: 'amount:long' };
   const strict = await archive(broker, directory, config);
-  await strict.ended();
+  await assert.rejects(strict.stopped);
   await strict.close();
-  assert.match(strict.status[0]!.lastError!, /offset 250.*"amount".*outside the range of int64/);
+  assert.match(strict.status.connectors[0]!.reason!, /offset 250.*"amount".*outside the range of int64/);
   assert.deepEqual(await kafka.admin.groups.committed('connect-archive'), []);
   assert.deepEqual(globSync('clicks/*', { cwd: directory }), []);
 
   const tolerant = await archive(broker, directory, { ...config, 'errors.tolerance': 'all' });
-  await waitUntil(() => tolerant.status[0]!.records === 501);
+  await waitUntil(() => tolerant.status.connectors[0]!.records === 501);
   await tolerant.close();
   const file = new Uint8Array(readFileSync(join(directory, 'clicks/clicks+0+0000000000+0000000500.parquet')))
     .buffer;
-  assert.deepEqual([(await parquetReadObjects({ file })).length, tolerant.status[0]!.skipped], [500, 1]);
+  assert.deepEqual(
+    [(await parquetReadObjects({ file })).length, tolerant.status.connectors[0]!.skipped],
+    [500, 1],
+  );
 });
 
 void test('a dry run checks that the directory can be created, and creates nothing', async (t) => {

@@ -15,7 +15,7 @@ function startCollector(broker: TestBroker, overrides: object = {}): Promise<Run
 }
 
 async function post(running: RunningConnectors, body: string, headers = {}): Promise<Response> {
-  return await fetch(running.status[0]!.address!, { method: 'POST', body, headers });
+  return await fetch(running.status.connectors[0]!.address!, { method: 'POST', body, headers });
 }
 
 void test('responds once the records are stored, and uses key.field as the key', async () => {
@@ -42,13 +42,13 @@ void test('responds once the records are stored, and uses key.field as the key',
 void test('rejects invalid requests with the matching status', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using running = await startCollector(broker, { 'max.body.bytes': 100 });
-  const address = running.status[0]!.address!;
+  const address = running.status.connectors[0]!.address!;
   assert.equal((await post(running, '{')).status, 400);
   assert.equal((await post(running, '"text"')).status, 400);
   assert.equal((await post(running, JSON.stringify({ long: 'x'.repeat(200) }))).status, 413);
   assert.equal((await fetch(address)).status, 405);
   assert.equal((await fetch(`${address}/x`, { method: 'POST' })).status, 404);
-  assert.equal(running.status[0]!.records, 0);
+  assert.equal(running.status.connectors[0]!.records, 0);
 });
 
 void test('rejects a request with over 1000 records, and limits each client address separately', async () => {
@@ -61,7 +61,7 @@ void test('rejects a request with over 1000 records, and limits each client addr
     (await post(running, '{}', { 'x-forwarded-for': addresses.join(', ') })).status;
   assert.equal((await post(running, `[${'{},'.repeat(1000)}{}]`)).status, 413);
   // This client announces a body and never sends it. That uses up its address's limit of one request.
-  const url = new URL(running.status[0]!.address!);
+  const url = new URL(running.status.connectors[0]!.address!);
   const stalled = createConnection(Number(url.port), url.hostname);
   stalled.on('error', () => {});
   await once(stalled, 'connect');
@@ -79,7 +79,7 @@ void test('allows only the configured origins, and rate-limits each address', as
     'cors.origins': 'https://shop.example',
     'max.rate': 1,
   });
-  const address = running.status[0]!.address!;
+  const address = running.status.connectors[0]!.address!;
   const preflight = (origin: string): Promise<Response> =>
     fetch(address, { method: 'OPTIONS', headers: { origin, 'access-control-request-method': 'POST' } });
   const allowed = async (origin: string): Promise<string | null> =>
@@ -118,7 +118,7 @@ void test('serves a client while idle connections and slow uploads hold every sl
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const limits = { 'max.connections': 6, 'max.requests': 2, 'address.header': 'x-client' };
   await using running = await startCollector(broker, limits);
-  const url = new URL(running.status[0]!.address!);
+  const url = new URL(running.status.connectors[0]!.address!);
   for (let index = 0; index < 12; index++) {
     const socket = createConnection(Number(url.port), url.hostname).on('error', () => {});
     t.after(() => socket.destroy());
@@ -134,7 +134,7 @@ void test('serves a client while idle connections and slow uploads hold every sl
 void test('responds with 408 and closes the connection if a request does not arrive in time', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await using running = await startCollector(broker);
-  const { port, hostname } = new URL(running.status[0]!.address!);
+  const { port, hostname } = new URL(running.status.connectors[0]!.address!);
   const { promise: received, resolve } = Promise.withResolvers<unknown>();
   subscribe('http.server.request.start', resolve);
   t.after(() => unsubscribe('http.server.request.start', resolve));

@@ -58,7 +58,7 @@ void test(
         },
       });
       const expectedCount = group === 'one' ? 7 : 14;
-      await waitUntil(() => running.status[0]!.records >= expectedCount);
+      await waitUntil(() => running.status.connectors[0]!.records >= expectedCount);
       await running.close();
     }
     const store = await openBucket({

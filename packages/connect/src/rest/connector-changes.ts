@@ -112,7 +112,7 @@ export class ConnectorChanges {
       const planned = (await this.#worker.plan(name, config)) as PlannedSource;
       await this.setTargetState(name, 'STOPPED');
       await this.#worker.fenceSource(name);
-      await releaseSource(planned, options.kafka.cluster, offsetsTopic, options.log).catch(
+      await releaseSource(planned, options.kafka.cluster, offsetsTopic, options.logger).catch(
         (error: unknown) => {
           throw new RestError(
             500,

@@ -5,6 +5,7 @@
 // Invariant: a change that the sink would ignore, because its destination stores the offsets, is refused.
 
 import { KafkaError, type TopicPartition } from '@moldau/client';
+import { withFields } from '@moldau/client/logger';
 import { isObject, toDisplayText } from '@moldau/schemas/data/json';
 import type { SinkDefinition } from '../connector.ts';
 import { findRegisteredConnector } from '../connector-registry.ts';
@@ -16,7 +17,6 @@ import type { StoredConnector } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorViews } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
-import { createConnectorLogger } from '../connector-log.ts';
 
 interface SinkPosition {
   readonly topic: string;
@@ -126,7 +126,7 @@ export class ConnectorOffsets {
     if (sinkDefinition?.resetOffsets === undefined) return;
     const { config: parsedConfig, allowedPaths, maskValues } = await this.#worker.plan(name, config);
     const { clock, random } = this.#worker.options.kafka.cluster;
-    const scope = new TaskScope(clock, createConnectorLogger(name, this.#worker.options.log));
+    const scope = new TaskScope(clock, withFields(this.#worker.options.logger, { connector: name }));
     const context = {
       name,
       config: parsedConfig,

@@ -139,7 +139,7 @@ export class ConnectorPlugins {
     const configDef = getConfigDef(planned.definition);
     const found = await (planned.kind === 'sink'
       ? verifySink(planned, kafka)
-      : verifySource(planned, kafka.cluster));
+      : verifySource(planned, kafka.cluster, this.#worker.options.logger));
     const problems = Map.groupBy(found, (problem) => {
       const quoted = Array.from(problem.matchAll(/"([^"]+)"/g), ([, key]) => key!);
       return quoted.find((key) => Object.hasOwn(configDef, key)) ?? 'connector.class';

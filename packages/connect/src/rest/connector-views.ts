@@ -102,7 +102,7 @@ function stateView({ state, worker_id, trace, condition, warning }: StoredState)
     worker_id,
     version: KAFKA_VERSION,
     ...(trace === null ? {} : { trace }),
-    condition,
+    condition: condition === undefined ? undefined : 'stalled',
     warning,
   };
 }

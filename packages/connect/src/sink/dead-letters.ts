@@ -5,7 +5,7 @@
 //
 // Invariant: a rejected record is considered handled only after its dead letter has been acknowledged.
 
-import { type Kafka, KafkaError, type Producer } from '@moldau/client';
+import { type Kafka, KafkaError, type Logger, type Producer } from '@moldau/client';
 import {
   DeadLetterDraft,
   type FailureDescription,
@@ -15,7 +15,6 @@ import {
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { isRetriableKafkaError, errorMessage, type RetryOptions, asSentence, retry } from './retry.ts';
 import type { SinkConfig } from './sink-config.ts';
-import type { ConnectorLogger } from '../connector-log.ts';
 
 /** The stage that rejected a record, with Kafka Connect's names. */
 type Stage = 'KEY_CONVERTER' | 'VALUE_CONVERTER' | 'TRANSFORMATION' | 'TASK_PUT';
@@ -34,7 +33,7 @@ export interface DeadLettersOptions {
   readonly kafka: Kafka;
   /** Hides the values of the config's placeholders in an error message. */
   readonly maskValues: (message: string) => string;
-  readonly logger: ConnectorLogger;
+  readonly logger: Logger;
 }
 
 /**

@@ -26,6 +26,7 @@ test('a sink delivers each record once after eight days without progress', () =>
       connectors: { standalone: CONFIG },
     };
     const running = await runConnectors(standalone);
+    running.stopped.catch(() => {});
     await simulation.sleep(20 * SECOND);
 
     await worker.writeConfigs(targetRecord('paused', 'PAUSED'), targetRecord('stopped', 'STOPPED'));
@@ -87,7 +88,7 @@ test('a sink logs that records were deleted while it was paused', () =>
     await simulation.sleep(5 * SECOND);
     const resets = simulation.logged.filter(({ event }) => event === 'sink.offset_reset');
     assert.deepEqual(
-      resets.map(({ level, connector, fields }) => [level, connector, fields.offset]),
+      resets.map(({ level, fields }) => [level, fields.connector, fields.offset]),
       [['warn', 'late', 2]],
     );
   }));
@@ -150,7 +151,7 @@ test('a sink continues at its position if its offsets expired while no worker ra
     });
     const restored = simulation.logged.filter(({ event }) => event === 'sink.offsets_restored');
     assert.deepEqual(
-      new Set(restored.map(({ connector }) => connector)),
+      new Set(restored.map(({ fields }) => fields.connector)),
       new Set(['earliest', 'latest', 'paused']),
     );
   }));

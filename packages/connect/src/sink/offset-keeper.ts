@@ -8,10 +8,9 @@
 // - The keeper never fetches and never commits, so it cannot change an offset.
 // - A group is empty again after its renewal, so an operator can still alter or delete its offsets.
 
-import { type Kafka, KafkaError } from '@moldau/client';
+import { type Kafka, KafkaError, type Logger } from '@moldau/client';
 import { createMembership, type GroupMetadata } from '@moldau/client/service';
 import type { Timer } from '@moldau/runtime';
-import type { ConnectorLogger } from '../connector-log.ts';
 import { errorMessage, isRejection } from './retry.ts';
 
 export interface OffsetKeeperOptions {
@@ -24,7 +23,7 @@ export interface OffsetKeeperOptions {
   readonly hasBackup: () => boolean;
   /** Called at each search for groups that are due. */
   readonly onCheck: () => void;
-  readonly logger: ConnectorLogger;
+  readonly logger: Logger;
 }
 
 /** The interval is a quarter of offsets.retention.minutes, if that is shorter. */

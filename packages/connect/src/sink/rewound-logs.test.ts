@@ -51,7 +51,7 @@ function run(simulation: SimulatedConnect, sink: SinkDefinition, config = {}): P
     kafka: simulation.connect('worker'),
     plugins: [sink],
     connectors: { shop: { 'connector.class': sink.name, topics: 'clicks', ...config } },
-    log: (event) => simulation.logged.push(event),
+    logger: simulation.logger,
   });
 }
 
@@ -77,11 +77,14 @@ for (const added of [[5], [5, 6], [5, 6, 7]])
       const backup = await simulation.backUp();
       await simulation.produce('clicks', 3, 4);
       await simulation.sleep(60 * SECOND);
-      assert.equal(running.status[0]!.warning, undefined);
+      assert.equal(running.status.connectors[0]!.warning, undefined);
       await restore(simulation, backup, ...added);
       const expected = added.map((value, index) => `${value}@${NEW + 2 + index}`);
       assert.deepEqual(destination.records, ['1@0', '2@1', '3@2', '4@3', ...expected]);
-      assert.match(running.status[0]!.warning!, /clicks-0 was rewound.*offset 4, and continued at 2\./);
+      assert.match(
+        running.status.connectors[0]!.warning!,
+        /clicks-0 was rewound.*offset 4, and continued at 2\./,
+      );
       await running.close();
     }));
 
@@ -125,7 +128,7 @@ void test('a sink that stores nothing notices a restore, even if it has read not
     const second = await run(simulation, sink);
     await simulation.sleep(20 * SECOND);
     assert.deepEqual(values, [1, 2, 3, 4, 5]);
-    assert.match(second.status[0]!.warning!, /offset 3, and continued at 2\./);
+    assert.match(second.status.connectors[0]!.warning!, /offset 3, and continued at 2\./);
     await second.close();
   }));
 
@@ -146,7 +149,7 @@ for (const isRunning of [true, false])
       if (!isRunning) running = await start();
       await simulation.sleep(60 * SECOND);
       assert.deepEqual(destination.records, ['1@0', '2@1', `3@${NEW}`, `4@${NEW + 1}`, `5@${NEW + 2}`]);
-      assert.match(running.status[0]!.warning!, /continued at 0\./);
+      assert.match(running.status.connectors[0]!.warning!, /continued at 0\./);
       await running.close();
     }));
 
@@ -158,6 +161,6 @@ void test('a destination that has only an offset continues there', () =>
     await simulation.produce('clicks', 1, 2, 3);
     const running = await run(simulation, destination.sink);
     await simulation.sleep(20 * SECOND);
-    assert.deepEqual([destination.records, running.status[0]!.warning], [['3@2'], undefined]);
+    assert.deepEqual([destination.records, running.status.connectors[0]!.warning], [['3@2'], undefined]);
     await running.close();
   }));

@@ -3,11 +3,10 @@
 //
 // Invariant: a writer gets no record before its history has been checked against the log.
 
-import type { Kafka, TopicPartition } from '@moldau/client';
+import type { Kafka, Logger, TopicPartition } from '@moldau/client';
 import { openLogReader } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { type BufferingSinkWriter, ConnectorFailure, RetriableError } from '../connector.ts';
-import type { ConnectorLogger } from '../connector-log.ts';
 import { DestinationHistory, type LogRewind } from './destination-history.ts';
 import type { OpenedWriter } from './partition-pipeline.ts';
 import { errorMessage, isRetriableKafkaError } from './retry.ts';
@@ -15,7 +14,7 @@ import { errorMessage, isRetriableKafkaError } from './retry.ts';
 export interface RewoundLogsOptions {
   readonly kafka: Kafka;
   readonly writer: BufferingSinkWriter;
-  readonly logger: ConnectorLogger;
+  readonly logger: Logger;
 }
 
 export class RewoundLogs {

@@ -79,9 +79,12 @@ void test('an unclassified error fails the task, and the failed writer is not fl
     if (step === 'flush' && flushes++ === 0) throw new RangeError('out of range');
   });
   await using running = await run(kafka, writer, TOLERANT);
-  await running.ended();
-  assert.equal(running.status[0]!.state, 'failed');
-  assert.match(running.status[0]!.lastError!, /^Unexpected error.*out of range[^]*sink-task\.test\.ts/);
+  await assert.rejects(running.stopped);
+  assert.equal(running.status.connectors[0]!.state, 'failed');
+  assert.match(
+    running.status.connectors[0]!.reason!,
+    /^Unexpected error.*out of range[^]*sink-task\.test\.ts/,
+  );
   assert.equal(flushes, 1);
   assert.equal(await committed(kafka), undefined);
 });
@@ -100,9 +103,9 @@ for (const [failing, error] of [
       if (step === failing && full) throw error;
     });
     await using running = await run(kafka, writer);
-    await waitUntil(() => running.status[0]!.lastError === 'disk full');
+    await waitUntil(() => running.status.connectors[0]!.reason === 'disk full');
     full = false;
-    await waitUntil(() => running.status[0]!.state === 'running');
+    await waitUntil(() => running.status.connectors[0]!.state === 'running');
     await running.close();
     assert.deepEqual([stored, await committed(kafka)], [['a', 'b'], 2]);
   });
@@ -113,8 +116,8 @@ void test('repeated rewinds without progress are limited by errors.retry.timeout
   await send(kafka, 'a');
   const writer = buffering([], () => assert.fail(new RewindError('conflict')));
   await using running = await run(kafka, writer, { 'errors.retry.timeout': 0 });
-  await running.ended();
-  assert.match(running.status[0]!.lastError!, /conflict.*errors\.retry\.timeout/);
+  await assert.rejects(running.stopped);
+  assert.match(running.status.connectors[0]!.reason!, /conflict.*errors\.retry\.timeout/);
 });
 
 void test('a RecordError from write rejects only the records that cause it', async () => {
@@ -128,7 +131,7 @@ void test('a RecordError from write rejects only the records that cause it', asy
     stored.push(...values);
   };
   await using running = await run(kafka, { write }, TOLERANT);
-  await waitUntil(() => running.status[0]!.records === 4);
+  await waitUntil(() => running.status.connectors[0]!.records === 4);
   assert.deepEqual(stored, ['a', 'b', 'c']);
   assert.equal((await firstDeadLetter(kafka)).headers.text('__connect.errors.offset'), '2');
 });
@@ -146,9 +149,9 @@ void test('a record is not committed if it is rejected too late for a dead lette
     discard: async () => {},
   };
   await using running = await run(kafka, { openPartition: async () => writer }, TOLERANT);
-  await waitUntil(() => running.status[0]!.records === 1);
+  await waitUntil(() => running.status.connectors[0]!.records === 1);
   await running.close();
-  assert.deepEqual([running.status[0]!.state, await committed(kafka)], ['failed', undefined]);
+  assert.deepEqual([running.status.connectors[0]!.state, await committed(kafka)], ['failed', undefined]);
 });
 
 for (const [config, dropped] of [
@@ -164,8 +167,10 @@ for (const [config, dropped] of [
     await kafka.producer().send('clicks', { key: null, value: Buffer.alloc(100_000, 'x'), timestamp: 1000 });
     const write: SinkWriter['write'] = ([record]) => Promise.reject(new RecordError(String(record!.value)));
     await using running = await run(kafka, { write }, TOLERANT);
-    await waitUntil(() => running.status[0]!.skipped === 1 || running.status[0]!.state === 'failed');
-    assert.equal(running.status[0]!.lastError, undefined);
+    await waitUntil(
+      () => running.status.connectors[0]!.skipped === 1 || running.status.connectors[0]!.state === 'failed',
+    );
+    assert.equal(running.status.connectors[0]!.reason, undefined);
     assert.equal((await firstDeadLetter(kafka)).headers.text('moldau.dlt.dropped'), dropped);
   });
 
@@ -179,6 +184,8 @@ void test('the dead-letter topic is created although automatic creation is off',
   const write = (): Promise<void> => Promise.reject(new RecordError('bad value'));
   const config = { ...TOLERANT, 'errors.deadletterqueue.topic.replication.factor': 1 };
   await using running = await run(kafka, { write }, config);
-  await waitUntil(() => running.status[0]!.skipped === 1 || running.status[0]!.state === 'failed');
-  assert.equal(running.status[0]!.state, 'running');
+  await waitUntil(
+    () => running.status.connectors[0]!.skipped === 1 || running.status.connectors[0]!.state === 'failed',
+  );
+  assert.equal(running.status.connectors[0]!.state, 'running');
 });

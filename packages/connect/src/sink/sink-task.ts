@@ -14,13 +14,7 @@
 // - A delivery failure is either retried and shown in the status, or fails the task. A failed periodic offset
 //   commit is retried at the next interval, and stalls the task if the failure persists.
 
-import {
-  type Consumer,
-  type FetchedRecords,
-  type Kafka,
-  type OwnedPartition,
-  type TopicPartition,
-} from '@moldau/client';
+import type { Consumer, FetchedRecords, Kafka, Logger, OwnedPartition, TopicPartition } from '@moldau/client';
 import type { OffsetResetMessage as OffsetReset } from '@moldau/client/diagnostics';
 import { EXTERNAL_OFFSETS_METADATA, hasMoved, toCommitMetadata } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
@@ -40,7 +34,6 @@ import { Backoff, errorMessage, retry, type RetryOptions } from './retry.ts';
 import { RewoundLogs } from './rewound-logs.ts';
 import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
 import { type SinkConfig, sinkGroupId } from './sink-config.ts';
-import type { ConnectorLogger } from '../connector-log.ts';
 import { STALL_AFTER_MS } from '../task-scope.ts';
 
 type RawConsumer = Consumer<RawConsumerRecord>;
@@ -66,7 +59,7 @@ export interface SinkTaskOptions {
   readonly topicsWithLostOffsets?: ReadonlySet<string> | undefined;
   readonly backup: TaskOffsetBackup;
   readonly maskValues: DeadLettersOptions['maskValues'];
-  readonly logger: ConnectorLogger;
+  readonly logger: Logger;
 }
 
 /** The copy of the sink's offsets. Only a member can commit to its group, so a task restores them itself. */

@@ -7,9 +7,9 @@
 // - The check ends after VERIFY_TIMEOUT_MS, even if the destination does not respond.
 
 import type { Consumer, Kafka } from '@moldau/client';
+import { createLogger } from '@moldau/client/logger';
 import type { RawRecord } from '@moldau/client/service';
 import { ConnectorFailure, RetriableError, type SinkRecord } from '../connector.ts';
-import { createConnectorLogger } from '../connector-log.ts';
 import type { PlannedSink } from '../connector-plan.ts';
 import { TaskScope } from '../task-scope.ts';
 import { convertRecords, type RawConsumerRecord } from './convert-records.ts';
@@ -34,7 +34,11 @@ export async function verifySink(planned: PlannedSink, kafka: Kafka): Promise<re
   const timer = kafka.cluster.clock.setTimer(VERIFY_TIMEOUT_MS, () =>
     reject(new RetriableError(`The destination did not respond within ${VERIFY_TIMEOUT_MS} ms.`)),
   );
-  const scope = new TaskScope(kafka.cluster.clock, createConnectorLogger(planned.name));
+  // A dry run reports its problems to the caller.
+  const scope = new TaskScope(
+    kafka.cluster.clock,
+    createLogger(() => {}),
+  );
   try {
     await Promise.race([findProblems(planned, kafka, scope, problems), timedOut]);
   } catch (error) {

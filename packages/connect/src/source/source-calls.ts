@@ -2,10 +2,11 @@
 //
 // Invariant: a source's offsets are deleted only after its resources. If that fails, it can still resume.
 
+import type { Logger } from '@moldau/client';
+import { withFields } from '@moldau/client/logger';
 import type { Clock, Random } from '@moldau/runtime';
 import type { ConfigDef } from '../config/config-def.ts';
 import { type ConnectorContext, RetriableError, type SourcePartition } from '../connector.ts';
-import { type ConnectorLogEvent, createConnectorLogger } from '../connector-log.ts';
 import type { PlannedSource } from '../connector-plan.ts';
 import { errorMessage } from '../sink/retry.ts';
 import { TaskScope } from '../task-scope.ts';
@@ -18,18 +19,16 @@ interface Runtime {
   readonly random: Random;
 }
 
-type Log = ((event: ConnectorLogEvent) => void) | undefined;
-
 /** Returns one message for each problem that would stop the source. */
 export function verifySource(
   planned: PlannedSource,
   runtime: Runtime,
-  log?: Log,
+  logger: Logger,
 ): Promise<readonly string[]> {
   return callSource(
     planned,
     runtime,
-    log,
+    logger,
     async (context) => (await planned.definition.verify?.(context)) ?? [],
   ).catch((error: unknown) => [errorMessage(error)]);
 }
@@ -39,11 +38,11 @@ export async function releaseSource(
   planned: PlannedSource,
   runtime: Runtime,
   { topic, store }: OffsetsTopic,
-  log: Log,
+  logger: Logger,
 ): Promise<void> {
   await topic.readToEnd();
   const hasOffsets = store.all(planned.name).length > 0;
-  await callSource(planned, runtime, log, async (context) =>
+  await callSource(planned, runtime, logger, async (context) =>
     planned.definition.resources?.release(context, hasOffsets),
   );
   await topic.readToEnd();
@@ -54,10 +53,10 @@ export async function releaseSource(
 async function callSource<T>(
   { name, config, allowedPaths }: PlannedSource,
   { clock, random }: Runtime,
-  log: Log,
+  logger: Logger,
   call: (context: ConnectorContext<ConfigDef>) => Promise<T>,
 ): Promise<T> {
-  const scope = new TaskScope(clock, createConnectorLogger(name, log));
+  const scope = new TaskScope(clock, withFields(logger, { connector: name }));
   const context = { name, config, clock: scope.clock, random, logger: scope.logger, allowedPaths };
   const { promise: timedOut, reject } = Promise.withResolvers<never>();
   const timer = clock.setTimer(TIMEOUT_MS, () =>

@@ -81,7 +81,7 @@ test('two processes that run the same source fence each other, and repeat no rec
         kafka,
         connectors: { count: { 'connector.class': 'numbers', topic: 'numbers' } },
         plugins: [numbers],
-        log: (event) => simulation.logged.push(event),
+        logger: simulation.logger,
       });
     const slow = simulation.connect('a');
     const request = slow.cluster.request.bind(slow.cluster);

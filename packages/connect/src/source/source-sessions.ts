@@ -3,18 +3,15 @@
 //
 // Invariant: only a RetriableError starts another session. Any other error fails the task.
 
-import { backoff, sleep } from '@moldau/primitives';
+import { SupervisedLoop } from '@moldau/client/service';
 import type { ConfigDef } from '../config/config-def.ts';
 import { RetriableError, type SourceContext } from '../connector.ts';
 import { errorMessage } from '../sink/retry.ts';
 
-const BACKOFF = { initial: 100, max: 5000 };
-
 export class SourceSessions {
   /** Resolves once the source has been stopped, and rejects with the error that has failed it. */
   readonly ended: Promise<void>;
-  /** Why the last session has ended, until the next one reports progress. */
-  lastError: string | undefined;
+  readonly #loop: SupervisedLoop;
 
   /** @param session runs until the context's signal is aborted, and calls `onProgress` while it works */
   constructor(
@@ -22,26 +19,21 @@ export class SourceSessions {
     session: (onProgress: () => void) => Promise<void>,
   ) {
     const { clock, random, logger, signal } = context;
-    let failures = 0;
-    const onProgress = (): void => {
-      if (failures > 0) logger.info({ event: 'source.recovered' }, 'source has recovered');
-      failures = 0;
-      this.lastError = undefined;
-    };
-    const run = async (): Promise<void> => {
-      while (!signal.aborted)
-        try {
-          await session(onProgress);
-        } catch (error) {
-          if (signal.aborted) return;
-          if (!(error instanceof RetriableError)) throw error;
-          const reason = errorMessage(error);
-          if (reason !== this.lastError)
-            logger.warn({ event: 'source.retrying', reason }, 'source was interrupted, will retry');
-          this.lastError = reason;
-          await sleep(clock, backoff(BACKOFF, ++failures, random), signal);
-        }
-    };
-    this.ended = run();
+    this.#loop = new SupervisedLoop({
+      clock,
+      random,
+      signal,
+      retryIf: (error) => error instanceof RetriableError,
+      describeError: errorMessage,
+      onStalled: (reason) =>
+        logger.warn({ event: 'source.retrying', reason }, 'source was interrupted, will retry'),
+      onRecovered: () => logger.info({ event: 'source.recovered' }, 'source has recovered'),
+    });
+    this.ended = this.#loop.repeat(() => session(() => this.#loop.reportProgress()));
+  }
+
+  /** Why the last session has ended, until the next one reports progress. */
+  get lastError(): string | undefined {
+    return this.#loop.status.reason;
   }
 }

@@ -1,13 +1,18 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { createLogger } from '@moldau/client/logger';
 import { SimulatedScheduler } from '@moldau/runtime/simulated';
-import { createConnectorLogger } from '../connector-log.ts';
 import { STALL_AFTER_MS, TaskScope } from '../task-scope.ts';
 import { SourceWrites } from './source-writes.ts';
 
 test('is stalled while a write gets no result, and close() waits for that write', async () => {
   const scheduler = SimulatedScheduler.fromSeed(1);
-  const writes = new SourceWrites(new TaskScope(scheduler.clock, createConnectorLogger('')));
+  const writes = new SourceWrites(
+    new TaskScope(
+      scheduler.clock,
+      createLogger(() => {}),
+    ),
+  );
   await writes.run(() => Promise.resolve());
   await scheduler.runFor(STALL_AFTER_MS);
   const { promise, resolve } = Promise.withResolvers<void>();

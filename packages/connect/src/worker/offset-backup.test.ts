@@ -32,7 +32,7 @@ async function createShop(simulation: SimulatedConnect, config = {}) {
         kafka: simulation.connect(name),
         plugins,
         connectors: { shop: { ...CONFIG, ...config } },
-        log: (event) => simulation.logged.push(event),
+        logger: simulation.logger,
       }),
     async 'a worker'(name = 'worker') {
       const worker = await simulation.startWorker(plugins, { worker: name });
@@ -174,11 +174,11 @@ test('a sink is stalled until its offsets can be restored, and can be closed mea
     await simulation.cluster.stop();
     const [closed, running] = [await start['connect run'](), await start['connect run']()];
     await simulation.sleep(MINUTE + 10 * SECOND);
-    assert.equal(running.status[0]!.state, 'stalled');
+    assert.equal(running.status.connectors[0]!.state, 'stalled');
     await closed.close();
     await simulation.cluster.start();
     await simulation.sleep(30 * SECOND);
-    assert.deepEqual([written.shop, running.status[0]!.state], [[1, 2], 'running']);
+    assert.deepEqual([written.shop, running.status.connectors[0]!.state], [[1, 2], 'running']);
   }));
 
 /** Returns two new workers, after the offsets of the paused sink have expired. */
@@ -295,7 +295,7 @@ test('a sink waits instead of failing while a member of its group prevents the r
     await member.source.poll(1);
     const running = await start['connect run']();
     await simulation.sleep(SECOND);
-    assert.equal(running.status[0]!.state, 'stalled');
+    assert.equal(running.status.connectors[0]!.state, 'stalled');
     await member.close();
     await simulation.sleep(15 * SECOND);
     assert.deepEqual(written.shop, [1, 2]);

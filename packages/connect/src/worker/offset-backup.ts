@@ -13,11 +13,16 @@
 // - A copy of offsets that were read before a reset is ignored, however late it is written.
 // - A restore commits as a member of the group. A reset needs an empty group, so it fences a late restore.
 
-import { type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
-import { createOffsetStore, EXTERNAL_OFFSETS_METADATA, uuidToString } from '@moldau/client/service';
+import { type Kafka, KafkaError, type Logger, type TopicPartition } from '@moldau/client';
+import { withFields } from '@moldau/client/logger';
+import {
+  createOffsetStore,
+  EXTERNAL_OFFSETS_METADATA,
+  SupervisedLoop,
+  uuidToString,
+} from '@moldau/client/service';
 import { Mutex, sleep } from '@moldau/primitives';
 import { isObject } from '@moldau/schemas/data/json';
-import { type ConnectorLogEvent, type ConnectorLogger, createConnectorLogger } from '../connector-log.ts';
 import { hasMembers, OffsetKeeper, runAsMember } from '../sink/offset-keeper.ts';
 import { errorMessage, isRejection } from '../sink/retry.ts';
 import type { TaskOffsetBackup } from '../sink/sink-task.ts';
@@ -29,7 +34,7 @@ export interface OffsetBackupOptions {
   readonly isResponsible: () => boolean;
   /** Called at the first use, and again after a failure that is not a rejection. */
   readonly openStore: () => Promise<CopyStore>;
-  readonly log: (event: ConnectorLogEvent) => void;
+  readonly logger: Logger;
 }
 
 export interface SinkGroup {
@@ -100,7 +105,7 @@ export class OffsetBackup {
         this.#isUpdating = true;
         void this.#updateAll(sinks(), this.#closing.signal).finally(() => (this.#isUpdating = false));
       },
-      logger: this.#logger(''),
+      logger: options.logger,
     });
   }
 
@@ -112,18 +117,23 @@ export class OffsetBackup {
   async restore(sink: SinkGroup, signal: AbortSignal, onRetry: (reason: string) => void): Promise<void> {
     // expiredOffset() needs the store even if the group has offsets now. The next use retries a failure.
     this.#openStore().catch(() => {});
-    for (;;) {
-      try {
-        if ((await this.#committed(sink, signal)).length === 0) await this.#restoreIfExpired(sink, signal);
-        return;
-      } catch (error) {
-        const wasFenced = error instanceof KafkaError && MEMBERSHIP_CODES.has(error.code);
-        if (signal.aborted || (isRejection(error) && !wasFenced)) throw error;
+    const { clock, random } = this.#options.kafka.cluster;
+    const loop = new SupervisedLoop({
+      clock,
+      random,
+      signal,
+      backoff: { initial: RESTORE_RETRY_MS, max: RESTORE_RETRY_MS, jitter: 0 },
+      retryIf: (error) =>
+        !isRejection(error) || (error instanceof KafkaError && MEMBERSHIP_CODES.has(error.code)),
+      describeError: errorMessage,
+      onStalled: (reason, error) => {
         this.#logFailure(sink, error);
-        onRetry(errorMessage(error));
-      }
-      await sleep(this.#options.kafka.cluster.clock, RESTORE_RETRY_MS, signal);
-    }
+        onRetry(reason);
+      },
+    });
+    await loop.retry(async () => {
+      if ((await this.#committed(sink, signal)).length === 0) await this.#restoreIfExpired(sink, signal);
+    });
   }
 
   /** Returns the backup as the running tasks of one sink use it. */
@@ -286,7 +296,7 @@ export class OffsetBackup {
           this.#store = undefined;
           throw error;
         }
-        const logger = this.#logger('');
+        const logger = options.logger;
         logger.warn(
           { event: 'sink.offset_backup_disabled', reason: errorMessage(error) },
           'offsets cannot be copied, so a sink that is stopped until they expire repeats or skips records',
@@ -344,8 +354,8 @@ export class OffsetBackup {
     );
   }
 
-  #logger(connector: string): ConnectorLogger {
-    return createConnectorLogger(connector, this.#options.log);
+  #logger(connector: string): Logger {
+    return withFields(this.#options.logger, { connector });
   }
 }
 

@@ -14,8 +14,8 @@ import type { TopicEntry } from '../compacted-topic.ts';
 
 export type State = 'RUNNING' | 'PAUSED' | 'STOPPED' | 'FAILED' | 'UNASSIGNED' | 'RESTARTING';
 
-/** Why a task that has not failed makes no progress. See ConnectorStatus.state. */
-export type TaskCondition = 'retrying' | 'stalled';
+/** Marks a task that makes no progress but has not failed. Older workers also stored `retrying`. */
+export type TaskCondition = 'stalled';
 
 export interface StoredState {
   readonly state: State;

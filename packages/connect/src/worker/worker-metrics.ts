@@ -43,13 +43,9 @@ export const CONNECT_METRICS = {
       TASK,
       "The WAL that PostgreSQL retains for a source task's replication slot, in bytes.",
     ),
-    moldau_connect_task_retrying: gauge(
-      TASK,
-      '1 while a running task is retrying after an error, otherwise 0.',
-    ),
     moldau_connect_task_stalled: gauge(
       TASK,
-      '1 while a task waits for Kafka or for a call of its connector that does not return, otherwise 0.',
+      '1 while a task retries after an error, or waits for Kafka or for a call that does not return.',
     ),
   }),
 };
@@ -73,7 +69,6 @@ export function collectWorkerMetrics(
     out.set('kafka_connect_connector_status', 1, connector, task, state.toLowerCase());
     out.set('moldau_connect_task_stalled', Number(condition === 'stalled'), connector, task);
     if (status === undefined) continue;
-    out.set('moldau_connect_task_retrying', Number(status.state === 'retrying'), connector, task);
     if (status.kind === 'source') {
       out.set('kafka_connect_source_task_source_record_write_total', status.records, connector, task);
       if (status.retainedBytes !== undefined)

@@ -118,15 +118,17 @@ export class WorkerTask {
     return this.#running === undefined ? 'UNASSIGNED' : 'RUNNING';
   }
 
-  /** Why the task makes no progress, although it has not failed. */
+  /** Set if the task makes no progress, although it has not failed. */
   get condition(): TaskCondition | undefined {
-    const state = this.status?.state ?? (this.#scope.stallReason === undefined ? undefined : 'stalled');
-    return state === 'retrying' || state === 'stalled' ? state : undefined;
+    const { status } = this;
+    const isStalled =
+      status === undefined ? this.#scope.stallReason !== undefined : status.state === 'stalled';
+    return isStalled ? 'stalled' : undefined;
   }
 
   /** The error of a failed task, or the reason for its condition. */
-  get lastError(): string | undefined {
-    return this.#openError ?? this.status?.lastError ?? this.#scope.stallReason;
+  get reason(): string | undefined {
+    return this.#openError ?? this.status?.reason ?? this.#scope.stallReason;
   }
 
   /** Undefined until the task has been opened. */

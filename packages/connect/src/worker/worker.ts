@@ -11,7 +11,8 @@
 // Invariant: no behaviour depends on receiving one particular message. `#reconcile` repeatedly compares the
 // topics with the running tasks, and acts only on the difference.
 
-import type { Kafka, Producer } from '@moldau/client';
+import type { Kafka, Logger, Producer, Status } from '@moldau/client';
+import { withFields } from '@moldau/client/logger';
 import { sleep } from '@moldau/primitives';
 import { resolvePlaceholders } from '@moldau/primitives/config';
 import type { Timer } from '@moldau/runtime';
@@ -43,7 +44,6 @@ import {
 import { type Leader, missingConfigRecords, missingStatusRecords, slotLoads } from './task-assignment.ts';
 import { WorkerGroup } from './worker-group.ts';
 import { type TaskSpec, type WorkerTask, WorkerTasks } from './worker-tasks.ts';
-import { type ConnectorLogEvent, createConnectorLogger } from '../connector-log.ts';
 
 export interface WorkerOptions {
   readonly kafka: Kafka;
@@ -63,7 +63,7 @@ export interface WorkerOptions {
    */
   readonly converters: RawConfig;
   readonly access: ConnectorAccess;
-  readonly log: (event: ConnectorLogEvent) => void;
+  readonly logger: Logger;
   readonly setLogLevel: (logger: string, level: string) => void;
 }
 
@@ -92,7 +92,6 @@ export class ConnectWorker {
   readonly offsets = new SourceOffsetStore();
   /** Rejects when the worker fails permanently. */
   readonly ended: Promise<never>;
-  readonly #logger = createConnectorLogger('', (event) => this.options.log(event));
   readonly #fail: (error: Error) => void;
   readonly #producer: Producer;
   readonly #tasks: WorkerTasks;
@@ -117,8 +116,7 @@ export class ConnectWorker {
     this.ended = promise;
     this.#fail = reject;
     this.#tasks = new WorkerTasks({
-      createScope: ({ connector }) =>
-        new TaskScope(this.clock, createConnectorLogger(connector, options.log)),
+      createScope: ({ connector }) => new TaskScope(this.clock, withFields(options.logger, { connector })),
       open: (spec, scope) => this.#open(spec, scope),
       onStateChange: () => this.#reconcile(),
     });
@@ -143,6 +141,13 @@ export class ConnectWorker {
 
   get clock(): Kafka['cluster']['clock'] {
     return this.options.kafka.cluster.clock;
+  }
+
+  /** The status of the worker's membership in its group. */
+  get status(): Status {
+    const reason = this.#group.stallReason;
+    if (reason !== undefined) return { state: 'stalled', reason };
+    return { state: this.#group.running ? 'running' : 'rebalancing' };
   }
 
   get offsetsTopic(): OffsetsTopic {
@@ -305,7 +310,7 @@ export class ConnectWorker {
       stopSources: () => this.#tasks.stop((task) => task.kind !== 'sink'),
       onStable: () => this.#reconcile(),
       onDuplicateId: () =>
-        this.#logger.warn(
+        this.options.logger.warn(
           { event: 'worker.duplicate_address' },
           'two workers advertise the same address, so one of them gets no tasks',
         ),
@@ -325,7 +330,7 @@ export class ConnectWorker {
           setResetId: ({ connector }, id) => this.writeStates([resetKey(connector), { id }]),
         },
       }),
-      log: this.options.log,
+      logger: this.options.logger,
     });
     this.#schedulePeriodicReconcile();
   }
@@ -402,11 +407,11 @@ export class ConnectWorker {
         this.#reportStatus(topicRecord(topic, connector, number, this.clock.now()));
   }
 
-  #liveState({ state, lastError, condition, status }: WorkerTask): StoredState {
+  #liveState({ state, reason, condition, status }: WorkerTask): StoredState {
     const { worker } = this.options;
     return {
       state,
-      trace: lastError ?? null,
+      trace: reason ?? null,
       worker_id: worker,
       generation: 0,
       condition,
@@ -436,7 +441,7 @@ export class ConnectWorker {
       this.#scheduleReconcile();
     } catch (error) {
       if (!this.#closing)
-        this.#logger.warn(
+        this.options.logger.warn(
           { event: 'worker.write_failed', topic: topic.topic, reason: errorMessage(error) },
           'write to an internal topic failed, will retry',
         );

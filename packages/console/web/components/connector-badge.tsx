@@ -8,7 +8,6 @@ const LABELS: Readonly<Record<string, string>> = defineMessages({
     PAUSED: 'Paused',
     STOPPED: 'Stopped',
     FAILED: 'Failed',
-    RETRYING: 'Failing',
     STALLED: 'Stalled',
     NEVER_COMMITTED: 'Never committed',
     NOT_COMMITTING: 'Not committing',
@@ -20,7 +19,6 @@ const LABELS: Readonly<Record<string, string>> = defineMessages({
     PAUSED: '일시 정지됨',
     STOPPED: '중지됨',
     FAILED: '실패',
-    RETRYING: '오류로 재시도 중',
     STALLED: '정체됨',
     NEVER_COMMITTED: '커밋한 적 없음',
     NOT_COMMITTING: '커밋 없음',
@@ -32,7 +30,6 @@ const LABELS: Readonly<Record<string, string>> = defineMessages({
 const COLORS: Readonly<Record<string, string>> = {
   RUNNING: 'green',
   FAILED: 'red',
-  RETRYING: 'red',
   STALLED: 'red',
   NEVER_COMMITTED: 'yellow',
   NOT_COMMITTING: 'yellow',

@@ -301,8 +301,9 @@ async function runSink(
     return [`${sink}-${topic}`, config] as const;
   });
   await using running = await runConnectors({ kafka, connectors: Object.fromEntries(connectors) });
+  running.stopped.catch(() => {});
   const unfinished = () =>
-    running.status.filter(
+    running.status.connectors.filter(
       ({ records, skipped, lag }, at) => lag > 0 || records + skipped < topics[at]!.sent.length,
     );
   const failed = () => unfinished().find(({ state }) => state === 'failed');

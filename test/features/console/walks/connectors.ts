@@ -83,14 +83,14 @@ async function walkConnector(tab: ConsoleTab, kafka: Kafka, checkKorean: () => P
   await page.getByRole('button', { name: 'Edit' }).click();
   await dialog.getByLabel('table').fill('locked');
   await tab.submitDialog();
-  await waitForState('Failing');
+  await waitForState('Stalled');
   await page.getByText('The table is locked.').waitFor();
   const connectorUrl = page.url();
   await page.goto('/connectors');
-  await page.getByRole('row', { name: /Failing/ }).waitFor();
+  await page.getByRole('row', { name: /Stalled/ }).waitFor();
   await tab.check('failing-connectors');
   await page.goto('/flow');
-  await page.locator('.flow-node[data-unhealthy]').getByText('Failing').waitFor();
+  await page.locator('.flow-node[data-unhealthy]').getByText('Stalled').waitFor();
   await tab.check('failing-flow');
   await page.goto('/');
   await page.getByText('A connector is failing').waitFor();

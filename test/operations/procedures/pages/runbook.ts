@@ -258,10 +258,9 @@ const connectors = defineProcedure({
   blocks: {
     failed: 'runbook.md#moldauconnectorfailed',
     restart: 'runbook.md#moldauconnectorfailed connect restart',
-    retrying: 'runbook.md#moldauconnectorretrying',
     stalled: 'runbook.md#moldauconnectorstalled',
   },
-  async run(site, { failed, restart, retrying, stalled }) {
+  async run(site, { failed, restart, stalled }) {
     const { host } = site;
     await site.startBroker();
     await host.start('moldau connect serve', { readyPattern: /8083/ });
@@ -270,7 +269,7 @@ const connectors = defineProcedure({
     await eventually(() => host.sh('moldau connect apply connectors.yaml'), POLLING);
     await assertShows(site, stalled, /topic.*orders/i);
     await site.produce('orders', ['{"id":1}']);
-    await assertShows(site, retrying, /ECONNREFUSED|refused/);
+    await assertShows(site, stalled, /ECONNREFUSED|refused/);
 
     const respond = `response.writeHead(fs.existsSync('${DATA}.accept') ? 200 : 400).end()`;
     const destination = `http.createServer((_, response) => ${respond}).listen(8000, () => console.log('READY now'))`;

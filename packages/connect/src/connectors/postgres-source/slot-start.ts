@@ -9,8 +9,8 @@
 //
 // Invariant: the source never continues after a gap, or on another history, unless the config says so.
 
+import type { Logger } from '@moldau/client';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
-import type { ConnectorLogger } from '../../connector-log.ts';
 import { quoteIdentifier } from '../postgres/table-definition.ts';
 import type { CaptureConfig } from './capture-config.ts';
 import type { Connection } from './server/connection.ts';
@@ -36,7 +36,7 @@ export interface SlotStartOptions {
   /** A replication connection. */
   readonly connection: Connection;
   readonly config: CaptureConfig;
-  readonly logger: ConnectorLogger;
+  readonly logger: Logger;
   readonly server: ServerState;
   readonly slot: SlotState | undefined;
   readonly stored: StoredPosition | undefined;

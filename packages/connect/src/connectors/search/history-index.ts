@@ -5,9 +5,8 @@
 // - A stored history is never replaced by an earlier one, because the document has an external version.
 // - A user that may not use the index can still write documents. The sink then warns once.
 
-import type { TopicPartition } from '@moldau/client';
+import type { Logger, TopicPartition } from '@moldau/client';
 import type { HistoryStore, StoredHistory } from '../../connector.ts';
-import type { ConnectorLogger } from '../../connector-log.ts';
 import type { HttpResponse } from '../http-client.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
 
@@ -15,7 +14,7 @@ export interface HistoryIndexOptions {
   readonly engine: SearchEngine;
   readonly index: string;
   readonly connector: string;
-  readonly logger: ConnectorLogger;
+  readonly logger: Logger;
 }
 
 const INDEX_DEFINITION = JSON.stringify({

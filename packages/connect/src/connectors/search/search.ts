@@ -1,6 +1,7 @@
 // The `search` sink: writes records as documents to Elasticsearch 7 to 9 or OpenSearch. Its configs and their
 // semantics are those of Confluent's Elasticsearch sink and Aiven's OpenSearch sink.
 
+import type { Logger } from '@moldau/client';
 import { type AllowedPaths, readAllowedFile } from '../../allowed-files.ts';
 import {
   boolean,
@@ -24,7 +25,6 @@ import type { BulkOptions } from './bulk-request.ts';
 import { HistoryIndex } from './history-index.ts';
 import { IndexCatalog, SearchEngine } from './search-engine.ts';
 import { type RejectionReason, SearchWriter, type SearchWriterOptions } from './search-writer.ts';
-import type { ConnectorLogger } from '../../connector-log.ts';
 
 const CONFIG_DEF = {
   'connection.url': urls('the addresses of the search engine; the next one is used when one is unavailable'),
@@ -290,7 +290,7 @@ function bulkOptions(config: SearchConfig): BulkOptions {
   };
 }
 
-function rejectionPolicy(config: SearchConfig, logger: ConnectorLogger): SearchWriterOptions['reject'] {
+function rejectionPolicy(config: SearchConfig, logger: Logger): SearchWriterOptions['reject'] {
   const behaviors: Readonly<Record<RejectionReason, string>> = {
     null: 'fail',
     invalid: config['drop.invalid.message'] ? 'warn' : 'fail',

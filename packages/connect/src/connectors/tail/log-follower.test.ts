@@ -1,10 +1,10 @@
 // Tests every kind of log rotation on a simulated disk, with and without a restart during the rotation.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { SimulatedClock, SimulatedDisk } from '@moldau/runtime/simulated';
 import { RetriableError, type SourceOffset, type SourceTransactions } from '../../connector.ts';
 import { LogFollower, type LogState } from './log-follower.ts';
-import { createConnectorLogger, formatLogEvent } from '../../connector-log.ts';
 
 const LOG = '/logs/access.log';
 
@@ -52,8 +52,8 @@ class LogFixture {
         return Promise.resolve(true);
       },
       rejectLongLine: (path: string) => void this.logged.push(`long line in ${path}`),
-      logger: createConnectorLogger('', (event) =>
-        this.logged.push(`${event.level} ${formatLogEvent(event)}`),
+      logger: createLogger((level, fields, message) =>
+        this.logged.push(`${level} ${formatLogEvent(fields, message)}`),
       ),
     };
     return new LogFollower({ reader, transactions, patterns: this.patterns, fromEnd });

@@ -27,12 +27,12 @@
 // - A line is never split into several records.
 
 import { createHash } from 'node:crypto';
+import type { Logger } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError, type SourceTransactions } from '../../connector.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
-import type { ConnectorLogger } from '../../connector-log.ts';
 
 export interface LogPosition {
   /** The read position, in bytes. */
@@ -70,7 +70,7 @@ export interface LogReader {
    * throws.
    */
   readonly rejectLongLine: (path: string, start: Uint8Array) => void;
-  readonly logger: ConnectorLogger;
+  readonly logger: Logger;
 }
 
 /** How long a rotated file is still polled after it last grew, in case a program is still writing to it. */

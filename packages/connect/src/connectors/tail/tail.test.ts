@@ -52,10 +52,10 @@ void test('fails with a remedy at a malformed line, or skips it with errors.tole
   const file = logFile(t);
   appendFileSync(file, '{"n":1}\nstarted\n{"n":2}\n');
   await using strict = await startTail(broker, file, { format: 'json' });
-  await strict.ended();
-  assert.equal(strict.status[0]!.state, 'failed');
+  await assert.rejects(strict.stopped);
+  assert.equal(strict.status.connectors[0]!.state, 'failed');
   assert.match(
-    strict.status[0]!.lastError!,
+    strict.status.connectors[0]!.reason!,
     /Cannot send a line of .*shop.log: .*started.*errors.tolerance=all/,
   );
   await using _tolerant = await startTail(broker, file, { format: 'json', 'errors.tolerance': 'all' });

@@ -23,11 +23,11 @@ export const ConnectorSummary = z
     state: z
       .string()
       .describe(
-        'Such as RUNNING or PAUSED. FAILED, RETRYING or STALLED if any task is in that state. ' +
+        'Such as RUNNING or PAUSED. FAILED or STALLED if any task is in that state. ' +
           'NEVER_COMMITTED or NOT_COMMITTING if a running sink has left records uncommitted for two minutes.',
       ),
     tasks: z.number().int(),
-    runningTasks: z.number().int().describe('Without the tasks that are retrying or stalled.'),
+    runningTasks: z.number().int().describe('Without the tasks that are stalled.'),
     topics: z.array(z.string()).describe('The topics that the config names, or else those that it has used.'),
     group: z.string().nullable().describe("A sink's consumer group."),
     lag: z.number().nullable().describe("The group's lag in records, if the user may see it."),

@@ -228,13 +228,13 @@ test('shows a sink that cannot reach its destination as failing, with its lag', 
   await api.request('POST', '/connectors', { name: 'stuck', config });
   await eventually(async () => {
     const { items } = await get<ListPage<ConnectorSummary>>('/connectors');
-    assert.partialDeepStrictEqual(items, [{ state: 'RETRYING', runningTasks: 0, lag: 50 }]);
+    assert.partialDeepStrictEqual(items, [{ state: 'STALLED', runningTasks: 0, lag: 50 }]);
   });
   assert.partialDeepStrictEqual((await get<Overview>('/overview')).problems, [
     { id: 'failing_connector', resource: { kind: 'connector', name: 'stuck' } },
   ]);
   assert.partialDeepStrictEqual((await get<FlowGraph>('/flow')).nodes, [
-    { name: 'stuck', connectorState: 'RETRYING', pipeline: 0, group: { lag: 50 } },
+    { name: 'stuck', connectorState: 'STALLED', pipeline: 0, group: { lag: 50 } },
     { id: 'topic:stuck' },
   ]);
 });

@@ -4,13 +4,13 @@ import type { GroupActivity } from '../../activity/activity-contract.ts';
 import { groupCondition } from '../../activity/group-condition.ts';
 
 /** The states that need attention, worst first. Only FAILED is one of Kafka Connect's. */
-const UNHEALTHY_STATES = ['FAILED', 'RETRYING', 'STALLED', 'NEVER_COMMITTED', 'NOT_COMMITTING'] as const;
+const UNHEALTHY_STATES = ['FAILED', 'STALLED', 'NEVER_COMMITTED', 'NOT_COMMITTING'] as const;
 
 export type UnhealthyState = (typeof UNHEALTHY_STATES)[number];
 
 interface ReportedStatus {
   readonly state: string;
-  /** Only a Moldau worker reports why a task makes no progress. */
+  /** Only a Moldau worker reports that a task makes no progress. */
   readonly condition?: string | undefined;
 }
 
@@ -40,6 +40,5 @@ export function stateOfSinkGroup(group: GroupActivity): UnhealthyState | undefin
 export const connectorOfGroup = (group: string): string | undefined => /^connect-(.+)$/s.exec(group)?.[1];
 
 export function taskState({ state, condition }: ReportedStatus): string {
-  if (condition === undefined) return state;
-  return condition === 'retrying' ? 'RETRYING' : 'STALLED';
+  return condition === undefined ? state : 'STALLED';
 }

@@ -190,7 +190,7 @@ test('distinguishes groups that keep up from those that are behind or stopped', 
 
 test('selects unhealthy pipelines before busy ones, and orders them before active and idle ones', () => {
   const stalled = { ...group('packers', 'z-jobs'), type: 'share', stalledSeconds: 300 };
-  const sink = { name: 'stuck', type: 'sink', topics: ['z-rows'], group: 'connect-stuck', state: 'RETRYING' };
+  const sink = { name: 'stuck', type: 'sink', topics: ['z-rows'], group: 'connect-stuck', state: 'STALLED' };
   const unhealthy = { topics: [topic('z-jobs'), topic('z-rows')], groups: [stalled], connectors: [sink] };
   const nodesOf = (other: FlowInput) => {
     const input = {
@@ -206,7 +206,7 @@ test('selects unhealthy pipelines before busy ones, and orders them before activ
       ({ pipeline, name, group, connectorState }) => [pipeline, name, connectorState ?? group?.progress],
     ),
     [
-      [0, 'stuck', 'RETRYING'],
+      [0, 'stuck', 'STALLED'],
       [0, 'z-rows', undefined],
       [1, 'packers', 'stalled'],
       [1, 'z-jobs', undefined],

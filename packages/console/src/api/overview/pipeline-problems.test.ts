@@ -42,14 +42,14 @@ test("derives a connector's state from its tasks, and then from its group", () =
       connectorState(RUNNING, [RUNNING, { ...RUNNING, condition: 'retrying' }], uncommitted),
       connectorState(RUNNING, [{ ...RUNNING, condition: 'stalled' }, { state: 'FAILED' }], undefined),
     ],
-    ['RUNNING', 'NEVER_COMMITTED', 'NOT_COMMITTING', 'PAUSED', 'RETRYING', 'FAILED'],
+    ['RUNNING', 'NEVER_COMMITTED', 'NOT_COMMITTING', 'PAUSED', 'STALLED', 'FAILED'],
   );
 });
 
 test('reports a sink once, limits the list, and reports a worker that fails', () => {
   const groups = Array.from({ length: 8 }, (_, n) => group(`connect-${n}`, { stalledSeconds: 120 }));
   const sinks = groups.map(
-    ({ name }) => ({ name, state: 'RETRYING', group: name, lag: 50 }) as ConnectorSummary,
+    ({ name }) => ({ name, state: 'STALLED', group: name, lag: 50 }) as ConnectorSummary,
   );
   const problems = listPipelineProblems(groups, sinks);
   assert.deepEqual([problems.length, problems.at(-1)!.message], [6, 'More connectors with a problem: 3.']);

@@ -17,8 +17,7 @@ const MAY_BUFFER =
   "Check its destination and the worker's log, unless it publishes files less often than that.";
 const CONNECTOR_PROBLEMS: Readonly<Record<UnhealthyState, readonly [what: string, action: string]>> = {
   FAILED: ['has failed', `${SEE_ERROR} Fix it, and restart the connector.`],
-  RETRYING: ['cannot write to its destination, and keeps retrying', SEE_ERROR],
-  STALLED: ['makes no progress', SEE_ERROR],
+  STALLED: ['makes no progress, and keeps trying', SEE_ERROR],
   NEVER_COMMITTED: ['has never committed, and records have waited for over two minutes', MAY_BUFFER],
   NOT_COMMITTING: ['has not committed for over two minutes, although records are waiting', MAY_BUFFER],
 };

@@ -1,8 +1,8 @@
 // What the initial and the incremental snapshot need from the session.
 
+import type { Logger } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
 import type { SourceTransaction } from '../../../connector.ts';
-import type { ConnectorLogger } from '../../../connector-log.ts';
 import type { CaptureConfig } from '../capture-config.ts';
 import type { EventWriter } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
@@ -14,7 +14,7 @@ import type { SnapshotPlan } from './snapshot-plan.ts';
 export interface SnapshotContext {
   readonly config: CaptureConfig;
   readonly clock: Clock;
-  readonly logger: ConnectorLogger;
+  readonly logger: Logger;
   readonly signal: AbortSignal;
   readonly server: Server;
   readonly plan: SnapshotPlan;
