@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect, formatLogEvent, json, type Kafka, type LogFields, string, topic } from '@moldau/client';
-import { runConnectors, type RunningConnectors } from '@moldau/connect';
+import { startConnectors, type RunningConnectors } from '@moldau/connect';
 import { streams } from '@moldau/streams';
 import { runCartReminders } from './cart-reminders.ts';
 import { startBroker } from './local-broker.ts';
@@ -55,7 +55,7 @@ const log = (fields: LogFields, message: string): void => {
   if (fields.event === 'postgres.streaming') hasSlot.resolve();
   print(formatLogEvent(fields, message));
 };
-const connectors = await runConnectors({
+const connectors = await startConnectors({
   kafka,
   connectors: connectorConfigs(),
   logger: { info: log, warn: log, error: log },

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { bytes, deadLetter, type Kafka, nullable, topic } from '@moldau/client';
-import { defineSink, RecordError, runConnectors } from '@moldau/connect';
+import { defineSink, RecordError, startConnectors } from '@moldau/connect';
 import { findOrigin, type RecordContent } from '@moldau/protocol/records/dead-letter';
 import { redriveDeadJobs } from '@moldau/scheduler/admin';
 import { streams } from '@moldau/streams';
@@ -109,7 +109,7 @@ const WRITERS: Readonly<Record<string, Writer>> = {
         'errors.tolerance': 'all',
         'errors.deadletterqueue.topic.name': LETTERS,
       };
-      running.use(await runConnectors({ kafka, plugins, connectors: { [GROUP]: config } }));
+      running.use(await startConnectors({ kafka, plugins, connectors: { [GROUP]: config } }));
     },
   },
 };

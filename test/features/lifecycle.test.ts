@@ -18,7 +18,7 @@ import {
   topic,
 } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
-import { defineSink, runConnectors, serveConnectors } from '@moldau/connect';
+import { defineSink, startConnectors, startConnectWorker } from '@moldau/connect';
 import { MirrorService } from '@moldau/mirror';
 import type { MirrorTarget } from '@moldau/protocol/mirror';
 import { RegistryServer } from '@moldau/registry/server';
@@ -86,7 +86,7 @@ const PROCESSORS: Readonly<Record<string, readonly [attempts: number, Start]>> =
 };
 
 const startSink: Start = async ({ kafka }, options, write) => ({
-  service: await runConnectors({
+  service: await startConnectors({
     ...options,
     kafka,
     plugins: [defineSink({ name: 'own', doc: '', configDef: {}, open: () => ({ write }) })],
@@ -98,7 +98,7 @@ const SERVICES: Readonly<Record<string, Start>> = {
   ...Object.fromEntries(Object.entries(PROCESSORS).map(([name, [, start]]) => [name, start])),
   connectors: startSink,
   'a Connect worker': async ({ kafka }, options) => ({
-    service: await serveConnectors({ ...options, kafka, listen: { host: '127.0.0.1', port: 0 } }),
+    service: await startConnectWorker({ ...options, kafka, listen: { host: '127.0.0.1', port: 0 } }),
   }),
   'a test broker': async (_, options) => ({ service: await startBroker(options) }),
   'the scheduler': async ({ kafka, connection }, options) => {

@@ -5,7 +5,7 @@ import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { defineSink, defineSource, type SinkRecord, type SourceRecord } from './connector.ts';
-import { runConnectors } from './run-connectors.ts';
+import { startConnectors } from './start-connectors.ts';
 
 /** In the form of a Kafka Connect config file. */
 const TRANSFORMS = {
@@ -30,7 +30,7 @@ const PAID = { user: 'ann', card: '4111', sum: 5 };
 async function runSink(broker: TestBroker, config: object, count: number): Promise<readonly SinkRecord[]> {
   const records: SinkRecord[] = [];
   const write = (all: readonly SinkRecord[]): Promise<void> => Promise.resolve(void records.push(...all));
-  await using running = await runConnectors({
+  await using running = await startConnectors({
     kafka: { brokers: broker.brokers },
     plugins: [defineSink({ name: 'own', doc: 'for the test', configDef: {}, open: () => ({ write }) })],
     connectors: { shop: { 'connector.class': 'own', topics: 'web-paid', ...config } },
@@ -96,7 +96,7 @@ void test("a source's records pass through the transforms and get the JsonConver
     },
   });
   const converter = { 'value.converter': 'org.apache.kafka.connect.json.JsonConverter' };
-  await using running = await runConnectors({
+  await using running = await startConnectors({
     kafka: { brokers: broker.brokers },
     plugins: [source],
     connectors: { shop: { 'connector.class': 'own', topic: 'web-paid', ...TRANSFORMS, ...converter } },

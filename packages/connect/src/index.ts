@@ -2,7 +2,7 @@
  * @moldau/connect: moves records between Kafka topics and search engines, databases, files, S3, HDFS and HTTP
  *   endpoints. It uses Kafka Connect's configs and needs no JVM.
  *
- *     await using running = await runConnectors({
+ *     await using running = await startConnectors({
  *       kafka: { brokers: ['localhost:9092'] },
  *       connectors: { archive: { 'connector.class': 'files', topics: 'clicks', directory: 'archive' } },
  *     });
@@ -11,12 +11,12 @@
 export {
   checkConnectors,
   releaseSources,
-  runConnectors,
+  startConnectors,
   type ConnectorsStatus,
   type RunningConnectors,
-  type RunOptions,
+  type ConnectorsOptions,
   verifySources,
-} from './run-connectors.ts';
+} from './start-connectors.ts';
 export type { ConnectorStatus } from './running-connector.ts';
 export {
   ConnectorFailure,
@@ -79,7 +79,11 @@ export { valueKey } from '@moldau/schemas/data/value-key';
 export { openAllowedFile, readAllowedFile } from './allowed-files.ts';
 export type { Allowlists } from './connector-access.ts';
 export { loadConnector } from './connector-registry.ts';
-export { serveConnectors, type ServedConnectors, type ServeOptions } from './serve-connectors.ts';
+export {
+  startConnectWorker,
+  type RunningConnectWorker,
+  type ConnectWorkerOptions,
+} from './start-connect-worker.ts';
 export { ConfigError, type RawConfig } from './config/parse-config.ts';
 export {
   string,

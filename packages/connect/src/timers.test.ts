@@ -17,7 +17,7 @@ import { PostgresDatabase } from './connectors/postgres/postgres-database.ts';
 import { Loggers } from './rest/loggers.ts';
 import { createRestApp } from './rest/rest-app.ts';
 import { createRoutes } from './rest/routes.ts';
-import { runConnectors } from './run-connectors.ts';
+import { startConnectors } from './start-connectors.ts';
 import { CompactedTopic } from './compacted-topic.ts';
 import { configRecord } from './worker/config-store.ts';
 
@@ -141,7 +141,7 @@ test('a renewal of offsets that fails is logged and retried', () =>
     const write = async (): Promise<void> => {
       if (++written > 1) throw new Error('a bug');
     };
-    const running = await runConnectors({
+    const running = await startConnectors({
       kafka: simulation.connect('standalone'),
       plugins: [defineSink({ name: 'own', doc: '', configDef: {}, open: () => ({ write }) })],
       connectors: { shop: { 'connector.class': 'own', topics: 'clicks' } },

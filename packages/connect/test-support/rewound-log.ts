@@ -7,7 +7,7 @@ import { createLogger } from '@moldau/client/logger';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import type { RawConfig } from '../src/config/parse-config.ts';
-import { runConnectors } from '../src/run-connectors.ts';
+import { startConnectors } from '../src/start-connectors.ts';
 
 /** The field `n` of the records in each log. A new log can be longer or shorter than the previous one. */
 const LOGS = [
@@ -41,7 +41,7 @@ export async function deliverAcrossRewinds(config: RawConfig): Promise<void> {
     const producer = kafka.producer();
     for (const n of numbers) await producer.send('clicks', { value: JSON.stringify({ n }), timestamp: 1 });
     const events: string[] = [];
-    const running = await runConnectors({
+    const running = await startConnectors({
       kafka,
       connectors: { sink: { topics: 'clicks', ...config } },
       logger: createLogger((_, { event }) => events.push(event)),

@@ -3,7 +3,7 @@
 
 import { connect as connectSocket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import { defineSink, defineSource, runConnectors, type SourceContext } from '../src/index.ts';
+import { defineSink, defineSource, startConnectors, type SourceContext } from '../src/index.ts';
 import { configRecord } from '../src/worker/config-store.ts';
 import { SECOND, SimulatedConnect } from './simulated-connect.ts';
 
@@ -42,7 +42,7 @@ await SimulatedConnect.run(async (simulation) => {
   const worker = await simulation.startWorker(plugins);
   for (const [name, config] of Object.entries(connectors))
     await worker.writeConfigs(configRecord(name, config));
-  const running = await runConnectors({
+  const running = await startConnectors({
     kafka: simulation.connect('standalone'),
     plugins,
     connectors: { ...connectors, sink: { ...connectors.sink, 'group.id': 'standalone' } },

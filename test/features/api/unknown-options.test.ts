@@ -406,11 +406,11 @@ void it('@moldau/registry rejects an unknown option', async () => {
 void it('@moldau/connect rejects an unknown option', async () => {
   const config = [['The description', BAD]];
   await assertAllReject(connectors, {
-    runConnectors: nested({ connectors: {} }, 'kafka'),
+    startConnectors: nested({ connectors: {} }, 'kafka'),
     releaseSources: nested({ connectors: {} }, 'kafka'),
     checkConnectors: [[BAD]],
     verifySources: [[BAD]],
-    serveConnectors: nested(
+    startConnectWorker: nested(
       { listen: { host: '127.0.0.1', port: 0 } },
       'kafka',
       'listen',

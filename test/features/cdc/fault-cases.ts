@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '@moldau/client';
-import { runConnectors } from '@moldau/connect';
+import { startConnectors } from '@moldau/connect';
 import { eventually, freePort, ProgramProcess } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { PostgresServer } from '../../harness/postgres-server.ts';
@@ -149,7 +149,7 @@ async function checkFaults(f: Fixture): Promise<string> {
   await stopLoad();
 
   const sink = sinkConfig(target.url(f.name), topics, { 'schema.evolution': 'basic' });
-  await using running = await runConnectors({ kafka, connectors: { copy: sink } });
+  await using running = await startConnectors({ kafka, connectors: { copy: sink } });
   for (const table of TABLES) {
     const original = await dump(standby, f.name, table);
     const subject = (): string => `${table} ${running.status.connectors[0]!.reason ?? ''}`;

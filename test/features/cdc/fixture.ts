@@ -4,7 +4,7 @@ import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import {
   type ConnectorStatus,
   type RawConfig,
-  runConnectors,
+  startConnectors,
   type RunningConnectors,
   verifySources,
 } from '@moldau/connect';
@@ -99,7 +99,7 @@ export class Fixture implements AsyncDisposable {
   async launch(overrides?: RawConfig): Promise<void> {
     await this.stop();
     this.logged.length = 0;
-    this.#source = await runConnectors({
+    this.#source = await startConnectors({
       kafka: this.kafka,
       connectors: { [this.name]: this.config(overrides) },
       logger: recordInto(this.logged),
@@ -183,7 +183,7 @@ export class Fixture implements AsyncDisposable {
       overrides,
     );
     const running = this.cleanup.use(
-      await runConnectors({ kafka: this.kafka, connectors: { [database]: sink } }),
+      await startConnectors({ kafka: this.kafka, connectors: { [database]: sink } }),
     );
     running.stopped.catch(() => {});
     const assertEqual = async (columns?: readonly string[]): Promise<void> => {

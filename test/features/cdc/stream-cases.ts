@@ -163,10 +163,10 @@ export const CASES: CaseTable = {
   },
 
   async 'a second process waits for the slot, and takes over when the first stops'(f) {
-    const { runConnectors } = await import('@moldau/connect');
+    const { startConnectors } = await import('@moldau/connect');
     await f.sql('create table t (id int primary key)');
     await f.start();
-    await using standby = await runConnectors({ kafka: f.kafka, connectors: { [f.name]: f.config() } });
+    await using standby = await startConnectors({ kafka: f.kafka, connectors: { [f.name]: f.config() } });
     await f.until(() => /in use/.test(standby.status.connectors[0]!.reason ?? ''));
     await f.sql('insert into t values (1)');
     await f.until(() => f.status.records === 1);

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
-import { runConnectors } from '@moldau/connect';
+import { startConnectors } from '@moldau/connect';
 import { startBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { runCommand } from '../../harness/run-command.ts';
@@ -69,7 +69,7 @@ for (const format of ['parquet', 'avro'])
       'format.class': format,
       columns: COLUMNS,
     };
-    const running = await runConnectors({ kafka: { brokers: broker.brokers }, connectors: { archive } });
+    const running = await startConnectors({ kafka: { brokers: broker.brokers }, connectors: { archive } });
     await waitUntil(() => running.status.connectors[0]!.records >= COUNT);
     await running.close();
     const files = globSync(`${directory}/clicks/*.${format}`).sort();

@@ -165,7 +165,7 @@ async function runCdc(context: CommandContext, options: CdcOptions, url: string)
     if (options.check === true) return EXIT.ok;
     if (options.outbox !== undefined) context.note(`Publishing the outbox to ${options.outbox}.`);
     await (await context.admin()).cluster.describe(context.call);
-    await using running = await connect.runConnectors({ ...run, kafka: await context.kafka() });
+    await using running = await connect.startConnectors({ ...run, kafka: await context.kafka() });
     const { state, reason = '' } = await watch(running, line, context.signal);
     if (state === 'failed') return fail(EXIT.failed, reason.split('\n'));
   } catch (error) {

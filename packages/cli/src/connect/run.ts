@@ -25,7 +25,7 @@ export function addConnectRun(parent: Command): void {
     .action(
       commandAction<{ check?: boolean }>(async (context, options, file: string) => {
         const connectors = readConnectFile(file);
-        const { ConfigError, checkConnectors, runConnectors } = await import('@moldau/connect');
+        const { ConfigError, checkConnectors, startConnectors } = await import('@moldau/connect');
         const runOptions = {
           connectors,
           directory: dirname(resolve(file)),
@@ -34,7 +34,7 @@ export function addConnectRun(parent: Command): void {
         let running: RunningConnectors;
         try {
           // Validate the configs before connecting. Without --check, mute the warnings here, because
-          // runConnectors() logs the same warnings.
+          // startConnectors() logs the same warnings.
           await checkConnectors({
             ...runOptions,
             ...(options.check === true ? {} : { logger: createLogger(() => {}) }),
@@ -43,7 +43,7 @@ export function addConnectRun(parent: Command): void {
             context.note(`${file}: all configs are valid.`);
             return EXIT.ok;
           }
-          running = await runConnectors({ ...runOptions, kafka: await context.kafka() });
+          running = await startConnectors({ ...runOptions, kafka: await context.kafka() });
         } catch (error) {
           if (!(error instanceof ConfigError)) throw error;
           for (const problem of error.errors) context.reportError(new CommandFailure(EXIT.usage, problem));

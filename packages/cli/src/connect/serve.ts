@@ -104,7 +104,7 @@ export function addConnectServe(parent: Command): void {
     .option('--plugin <file>', 'a module that exports a custom connector; may be repeated', collect)
     .action(
       commandAction<ServeOptions>(async (context, options) => {
-        const { serveConnectors, loadConnector, ConfigError } = await import('@moldau/connect');
+        const { startConnectWorker, loadConnector, ConfigError } = await import('@moldau/connect');
         const plugins = await Promise.all(
           (options.plugin ?? []).map(async (file) => {
             const found = await loadConnector(resolve(file), process.cwd());
@@ -117,7 +117,7 @@ export function addConnectServe(parent: Command): void {
           throw usageFailure('--rest-cert and --rest-key must be used together.');
         const credentials =
           restCredentialsFile === undefined ? undefined : readCredentials(restCredentialsFile);
-        await using worker = await serveConnectors({
+        await using worker = await startConnectWorker({
           kafka: await context.kafka(),
           listen: options.listen,
           ...(restCert === undefined

@@ -11,7 +11,7 @@ import { parquetReadObjects } from 'hyparquet';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { openSink } from '../../test-support/open-sink.ts';
 import { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from '../../test-support/rewound-log.ts';
-import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
+import { startConnectors, type RunningConnectors } from '../start-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<{ n: number }>() });
 
@@ -31,7 +31,7 @@ async function send(broker: TestBroker, from: number, to: number): Promise<void>
 }
 
 function archive(broker: TestBroker, directory: string, overrides: object = {}): Promise<RunningConnectors> {
-  return runConnectors({
+  return startConnectors({
     kafka: { brokers: broker.brokers },
     connectors: { archive: { 'connector.class': 'files', topics: 'clicks', directory, ...overrides } },
   });

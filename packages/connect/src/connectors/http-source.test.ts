@@ -7,11 +7,11 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
+import { startConnectors, type RunningConnectors } from '../start-connectors.ts';
 
 function startCollector(broker: TestBroker, overrides: object = {}): Promise<RunningConnectors> {
   const config = { 'connector.class': 'http', topic: 'clicks', port: 0, ...overrides };
-  return runConnectors({ kafka: { brokers: broker.brokers }, connectors: { collect: config } });
+  return startConnectors({ kafka: { brokers: broker.brokers }, connectors: { collect: config } });
 }
 
 async function post(running: RunningConnectors, body: string, headers = {}): Promise<Response> {

@@ -13,7 +13,7 @@ import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { openBucket } from '@moldau/runtime/node/s3';
 import { testBucket, waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
-import { runConnectors } from '../run-connectors.ts';
+import { startConnectors } from '../start-connectors.ts';
 import { writeAndFlush, openSink, sinkRecord } from '../../test-support/open-sink.ts';
 import { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from '../../test-support/rewound-log.ts';
 
@@ -40,7 +40,7 @@ void test(
         timestamp: Date.UTC(2026, 11, 20, 9),
       }));
       await kafka.producer().sendMany('clicks', records);
-      const running = await runConnectors({
+      const running = await startConnectors({
         kafka,
         connectors: {
           archive: {

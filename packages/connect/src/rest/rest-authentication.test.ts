@@ -7,7 +7,7 @@ import { request } from 'node:https';
 import { test } from 'node:test';
 import { createCa, issueCertificate } from '@moldau/broker/certificates';
 import { startBroker } from '@moldau/testing';
-import { serveConnectors } from '../serve-connectors.ts';
+import { startConnectWorker } from '../start-connect-worker.ts';
 
 const listen = { host: '127.0.0.1', port: 0 };
 const credentials = { user: 'ann', password: 'a:b' };
@@ -18,8 +18,8 @@ const withCredentials = (text: string): { headers: Record<string, string> } => (
 void test('requires authentication, including for requests that are forwarded to the leader', async () => {
   await using broker = await startBroker();
   const options = { kafka: { brokers: broker.brokers }, listen, credentials };
-  await using one = await serveConnectors(options);
-  await using two = await serveConnectors(options);
+  await using one = await startConnectWorker(options);
+  await using two = await startConnectWorker(options);
   for (const { address } of [one, two]) {
     const requestStatus = async (init?: RequestInit): Promise<number> =>
       (await fetch(`http://${address}/connectors/none`, { method: 'DELETE', ...init })).status;
@@ -39,7 +39,7 @@ void test('serves HTTPS with the configured certificate', async () => {
   const issued = issueCertificate(ca, { name: 'worker', hosts: ['127.0.0.1'], nowMs: Date.now(), days: 1 });
   await using broker = await startBroker();
   const tls = { cert: issued.certificate, key: issued.key };
-  await using worker = await serveConnectors({ kafka: { brokers: broker.brokers }, listen, tls });
+  await using worker = await startConnectWorker({ kafka: { brokers: broker.brokers }, listen, tls });
   const clientRequest = request(`https://${worker.address}/connectors`, { ca: ca.certificate }).end();
   const [response] = (await once(clientRequest, 'response')) as [IncomingMessage];
   assert.equal(response.statusCode, 200);

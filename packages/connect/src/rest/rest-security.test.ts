@@ -6,8 +6,12 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { defineSink } from '../connector.ts';
-import { checkConnectors } from '../run-connectors.ts';
-import { type ServedConnectors, serveConnectors, type ServeOptions } from '../serve-connectors.ts';
+import { checkConnectors } from '../start-connectors.ts';
+import {
+  type RunningConnectWorker,
+  startConnectWorker,
+  type ConnectWorkerOptions,
+} from '../start-connect-worker.ts';
 import { optional, secret, nonEmptyString } from '../config/config-def.ts';
 
 void describe('the REST API of a worker', () => {
@@ -30,9 +34,9 @@ void describe('the REST API of a worker', () => {
     open: () => ({ write: () => Promise.resolve() }),
   });
   let broker: TestBroker;
-  let worker: ServedConnectors;
-  const start = (options: Partial<ServeOptions>): Promise<ServedConnectors> =>
-    serveConnectors({
+  let worker: RunningConnectWorker;
+  const start = (options: Partial<ConnectWorkerOptions>): Promise<RunningConnectWorker> =>
+    startConnectWorker({
       kafka: { brokers: broker.brokers },
       listen: { host: '127.0.0.1', port: 0 },
       ...options,

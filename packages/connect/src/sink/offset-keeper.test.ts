@@ -5,7 +5,7 @@ import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simula
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { ConnectorOffsets } from '../rest/connector-offsets.ts';
 import { ConnectorViews } from '../rest/connector-views.ts';
-import { runConnectors } from '../run-connectors.ts';
+import { startConnectors } from '../start-connectors.ts';
 import { configRecord, restartRecord, targetRecord } from '../worker/config-store.ts';
 
 const CONFIG = { 'connector.class': 'memory', topics: 'payments' };
@@ -25,7 +25,7 @@ test('a sink delivers each record once after eight days without progress', () =>
       plugins,
       connectors: { standalone: CONFIG },
     };
-    const running = await runConnectors(standalone);
+    const running = await startConnectors(standalone);
     running.stopped.catch(() => {});
     await simulation.sleep(20 * SECOND);
 
@@ -43,7 +43,7 @@ test('a sink delivers each record once after eight days without progress', () =>
     for (const connector of ['failed', 'retrying', 'quiet'])
       await worker.writeConfigs(restartRecord({ connector, includeTasks: true, onlyFailed: false }));
     await running.close();
-    await runConnectors(standalone);
+    await startConnectors(standalone);
     await simulation.sleep(20 * SECOND);
     const once = [1, 2, 3];
     assert.deepEqual(written, {

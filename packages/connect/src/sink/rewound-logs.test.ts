@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import { defineSink, type PartitionWriter, type SinkDefinition, uniqueOffset } from '../connector.ts';
-import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
+import { startConnectors, type RunningConnectors } from '../start-connectors.ts';
 
 /** A destination that stores its offset and history with the records, which are `value@uniqueOffset`. */
 class Destination {
@@ -47,7 +47,7 @@ class Destination {
 }
 
 function run(simulation: SimulatedConnect, sink: SinkDefinition, config = {}): Promise<RunningConnectors> {
-  return runConnectors({
+  return startConnectors({
     kafka: simulation.connect('worker'),
     plugins: [sink],
     connectors: { shop: { 'connector.class': sink.name, topics: 'clicks', ...config } },

@@ -13,7 +13,7 @@ import {
   type SinkWriter,
   RetriableError,
 } from '../connector.ts';
-import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
+import { startConnectors, type RunningConnectors } from '../start-connectors.ts';
 
 const TOLERANT = { 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': 'letters' };
 
@@ -22,7 +22,7 @@ function run(
   writer: SinkWriter | BufferingSinkWriter,
   config = {},
 ): Promise<RunningConnectors> {
-  return runConnectors({
+  return startConnectors({
     kafka,
     plugins: [defineSink({ name: 'own', doc: 'for the test', configDef: {}, open: () => writer })],
     connectors: {

@@ -10,7 +10,7 @@ import { defineSource } from '../connector.ts';
 import { parseOffset, StreamPosition } from '../connectors/postgres-source/stream-position.ts';
 import { ConnectorOffsets } from '../rest/connector-offsets.ts';
 import { ConnectorViews } from '../rest/connector-views.ts';
-import { runConnectors } from '../run-connectors.ts';
+import { startConnectors } from '../start-connectors.ts';
 import { configRecord, targetRecord, tasksRecord } from '../worker/config-store.ts';
 import { SourceSessions } from './source-sessions.ts';
 
@@ -77,7 +77,7 @@ test('two processes that run the same source fence each other, and repeat no rec
   await SimulatedConnect.run(async (simulation) => {
     await simulation.createTopic('numbers');
     const start = (kafka: Kafka) =>
-      runConnectors({
+      startConnectors({
         kafka,
         connectors: { count: { 'connector.class': 'numbers', topic: 'numbers' } },
         plugins: [numbers],

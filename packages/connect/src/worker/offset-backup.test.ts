@@ -7,7 +7,7 @@ import type { TopicEntry } from '../compacted-topic.ts';
 import { ConnectorFailure } from '../connector.ts';
 import { ConnectorOffsets } from '../rest/connector-offsets.ts';
 import { ConnectorViews } from '../rest/connector-views.ts';
-import { runConnectors } from '../run-connectors.ts';
+import { startConnectors } from '../start-connectors.ts';
 import { configRecord, targetRecord } from './config-store.ts';
 import { offsetsKey } from './status-store.ts';
 
@@ -28,7 +28,7 @@ async function createShop(simulation: SimulatedConnect, config = {}) {
   await simulation.produce('payments', 1);
   const start = {
     'connect run': (name = 'standalone') =>
-      runConnectors({
+      startConnectors({
         kafka: simulation.connect(name),
         plugins,
         connectors: { shop: { ...CONFIG, ...config } },

@@ -10,7 +10,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Kafka } from '@moldau/client';
-import { type DataSchema, runConnectors } from '@moldau/connect';
+import { type DataSchema, startConnectors } from '@moldau/connect';
 import { CONVERTERS, planConversion } from '@moldau/connect/test-support/internals';
 import {
   BOUNDARY_VALUES,
@@ -300,7 +300,7 @@ async function runSink(
     };
     return [`${sink}-${topic}`, config] as const;
   });
-  await using running = await runConnectors({ kafka, connectors: Object.fromEntries(connectors) });
+  await using running = await startConnectors({ kafka, connectors: Object.fromEntries(connectors) });
   running.stopped.catch(() => {});
   const unfinished = () =>
     running.status.connectors.filter(

@@ -2,7 +2,7 @@
 // compares the responses. Fails on any unintended difference. See ../README.md.
 import { join } from 'node:path';
 import { connect } from '@moldau/client';
-import { serveConnectors } from '@moldau/connect';
+import { startConnectWorker } from '@moldau/connect';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { freePort, poll, waitUntil } from '@moldau/runtime/test-support';
 import { JavaPrograms } from '../../../robustness/crash/java-programs.ts';
@@ -123,7 +123,7 @@ async function run(): Promise<void> {
     onFailure: (error) => (failure = error),
   });
   try {
-    await using moldau = await serveConnectors({
+    await using moldau = await startConnectWorker({
       kafka: { brokers: moldauBroker.brokers },
       listen: { host: '127.0.0.1', port: 0 },
       allow: { paths: [directory] },

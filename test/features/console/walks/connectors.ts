@@ -8,7 +8,7 @@ import {
   nonEmptyString,
   RetriableError,
   secret,
-  serveConnectors,
+  startConnectWorker,
 } from '@moldau/connect';
 import { eventually, freePort, ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { root } from '../../../harness/install-cache.ts';
@@ -144,7 +144,7 @@ export default {
     });
     const listen = { host: '127.0.0.1', port: 0 };
     const worker = stack.use(
-      await serveConnectors({ kafka, listen, topics, group: 'walk-workers', plugins: [warehouse] }),
+      await startConnectWorker({ kafka, listen, topics, group: 'walk-workers', plugins: [warehouse] }),
     );
     const flags = [
       '-b',

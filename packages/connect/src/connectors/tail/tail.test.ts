@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { runConnectors, type RunningConnectors } from '../../run-connectors.ts';
+import { startConnectors, type RunningConnectors } from '../../start-connectors.ts';
 
 function logFile(t: TestContext): string {
   const directory = mkdtempSync(join(tmpdir(), 'moldau-tail-'));
@@ -17,7 +17,7 @@ function logFile(t: TestContext): string {
 
 function startTail(broker: TestBroker, file: string, overrides: object = {}): Promise<RunningConnectors> {
   const log = { 'connector.class': 'tail', topic: 'lines', file, 'poll.interval.ms': 10, ...overrides };
-  return runConnectors({ kafka: { brokers: broker.brokers }, connectors: { log } });
+  return startConnectors({ kafka: { brokers: broker.brokers }, connectors: { log } });
 }
 
 async function read(broker: TestBroker, count: number): Promise<readonly string[]> {

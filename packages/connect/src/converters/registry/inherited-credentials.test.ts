@@ -6,7 +6,7 @@ import { startBroker } from '@moldau/testing';
 import { defineSource } from '../../connector.ts';
 import { workerAccess } from '../../connector-access.ts';
 import { planConnectors } from '../../connector-plan.ts';
-import { runConnectors } from '../../run-connectors.ts';
+import { startConnectors } from '../../start-connectors.ts';
 
 const source = defineSource({
   name: 'one-record',
@@ -34,7 +34,7 @@ function createConfigs(url: string) {
 void it("registers a schema with the Kafka client's password and CA, but never over HTTP", async () => {
   await using broker = await startBroker({ secure: true, topics: { events: 1 } });
   await using kafka = connect(broker.connection);
-  const run = (url: string) => runConnectors({ kafka, plugins: [source], connectors: createConfigs(url) });
+  const run = (url: string) => startConnectors({ kafka, plugins: [source], connectors: createConfigs(url) });
   await assert.rejects(run('http://registry'), /in clear text/);
   await using _running = await run(broker.schemaRegistryUrl);
   assert.equal((await kafka.admin.offsets.list({ topic: 'events', partition: 0, at: 'latest' })).offset, 1);

@@ -5,7 +5,7 @@ import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { serveConnectors } from '@moldau/connect';
+import { startConnectWorker } from '@moldau/connect';
 import { NodeClock } from '@moldau/runtime/node';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { eventually } from '@moldau/runtime/test-support';
@@ -219,7 +219,10 @@ test('reports a worker or a schema registry that does not respond', async () => 
 test('shows a sink that cannot reach its destination as failing, with its lag', async () => {
   await using broker = await startBroker({ topics: { stuck: 1 } });
   const { connection } = broker;
-  await using worker = await serveConnectors({ kafka: connection, listen: { host: '127.0.0.1', port: 0 } });
+  await using worker = await startConnectWorker({
+    kafka: connection,
+    listen: { host: '127.0.0.1', port: 0 },
+  });
   await using api = await startTestConsole({}, { connection, ...withWorker(`http://${worker.address}`) });
   const get = async <Body>(path: string) => (await api.request<Body>('GET', path)).body;
   const records = Array.from({ length: 50 }, (_, n) => ({ value: n }));

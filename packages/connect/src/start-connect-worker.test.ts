@@ -5,7 +5,7 @@ import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { defineSink, defineSource } from './connector.ts';
-import { type ServedConnectors, serveConnectors } from './serve-connectors.ts';
+import { type RunningConnectWorker, startConnectWorker } from './start-connect-worker.ts';
 import { optional, secret, nonEmptyString } from './config/config-def.ts';
 
 /** The written values, by the name of the worker that wrote them. */
@@ -29,7 +29,7 @@ async function startWorker(
   written: Written,
   name: string,
   kafka?: Kafka,
-): Promise<ServedConnectors> {
+): Promise<RunningConnectWorker> {
   const values: unknown[] = [];
   written.set(name, values);
   const plugins = [
@@ -58,7 +58,7 @@ async function startWorker(
       },
     }),
   ];
-  return serveConnectors({
+  return startConnectWorker({
     kafka: kafka ?? { brokers: broker.brokers },
     listen: { host: '127.0.0.1', port: 0 },
     // A test cuts off a worker that has its own client. The others must outlast a pause of this process.
@@ -68,7 +68,11 @@ async function startWorker(
   });
 }
 
-async function request({ address }: ServedConnectors, call: string, body?: unknown): Promise<RestResponse> {
+async function request(
+  { address }: RunningConnectWorker,
+  call: string,
+  body?: unknown,
+): Promise<RestResponse> {
   const [method = '', path = ''] = call.split(' ');
   const response = await fetch(`http://${address}${path}`, {
     method,
@@ -82,7 +86,7 @@ async function request({ address }: ServedConnectors, call: string, body?: unkno
 
 /** Waits until the connector's tasks are in the given states, and returns their statuses. */
 const waitForTaskStates = (
-  from: ServedConnectors,
+  from: RunningConnectWorker,
   name: string,
   ...states: readonly string[]
 ): Promise<NonNullable<Body['tasks']>> =>

@@ -1,6 +1,6 @@
 // Runs a Connect worker with its REST API. Workers in the same group share their connectors.
 //
-//     await using worker = await serveConnectors({
+//     await using worker = await startConnectWorker({
 //       kafka: { brokers: ['localhost:9092'] },
 //       listen: { host: '127.0.0.1', port: 8083 },
 //     });
@@ -31,12 +31,12 @@ import type { ConnectorDefinition } from './connector.ts';
 import { type Level, Loggers } from './rest/loggers.ts';
 import { createRestApp, createRestAuthenticator } from './rest/rest-app.ts';
 import { createRoutes } from './rest/routes.ts';
-import { resolveLogger } from './run-connectors.ts';
+import { resolveLogger } from './start-connectors.ts';
 import { errorMessage } from './sink/retry.ts';
 import { collectWorkerMetrics, CONNECT_METRICS } from './worker/worker-metrics.ts';
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
 
-export interface ServeOptions {
+export interface ConnectWorkerOptions {
   /**
    * Connection options, or an existing client. The caller remains responsible for closing an existing client.
    */
@@ -100,7 +100,7 @@ export interface ServeOptions {
 }
 
 /** `status` is that of the worker. The REST API has the states of its connectors. */
-export interface ServedConnectors extends Service {
+export interface RunningConnectWorker extends Service {
   /** The address of the REST API, as host:port. */
   readonly address: string;
   /**
@@ -114,7 +114,7 @@ export interface ServedConnectors extends Service {
 const MAX_METRIC_SERIES = 150_000;
 const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 
-const RULES: OptionRules<ServeOptions> = {
+const RULES: OptionRules<ConnectWorkerOptions> = {
   kafka: 'opaque',
   listen: { host: true, port: true },
   tls: { cert: true, key: true },
@@ -143,8 +143,8 @@ const RULES: OptionRules<ServeOptions> = {
  * @throws ConfigError if the options are unsafe, for example a non-loopback address without `credentials` or
  *   `allowAnonymous`
  */
-export async function serveConnectors(options: ServeOptions): Promise<ServedConnectors> {
-  checkOptions('serveConnectors()', options, RULES);
+export async function startConnectWorker(options: ConnectWorkerOptions): Promise<RunningConnectWorker> {
+  checkOptions('startConnectWorker()', options, RULES);
   const protectedPaths = [...(options.protectedPaths ?? []), process.execPath, ...process.argv.slice(1, 2)];
   const access = workerAccess(options.environment ?? process.env, options.allow ?? {}, protectedPaths);
   const { credentials } = options;
@@ -196,7 +196,7 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
   }
 }
 
-class ServedWorker extends BaseService implements ServedConnectors {
+class ServedWorker extends BaseService implements RunningConnectWorker {
   readonly address: string;
   readonly #worker: ConnectWorker;
   readonly #shutDown: () => Promise<void>;
@@ -225,7 +225,7 @@ class ServedWorker extends BaseService implements ServedConnectors {
 }
 
 function listen(
-  options: ServeOptions,
+  options: ConnectWorkerOptions,
   logger: Logger,
   notReadyReason: () => string | undefined,
 ): Promise<HttpListener> {
@@ -251,7 +251,7 @@ function listen(
 function mountMetrics(
   listener: HttpListener,
   worker: ConnectWorker,
-  { version = 'unknown', logger }: ServeOptions & { readonly logger: Logger },
+  { version = 'unknown', logger }: ConnectWorkerOptions & { readonly logger: Logger },
 ): () => void {
   const clock = new NodeClock();
   const registry = new MetricRegistry(CONNECT_METRICS, {
@@ -272,7 +272,7 @@ function mountMetrics(
 }
 
 function workerOptions(
-  options: ServeOptions & { readonly logger: Logger },
+  options: ConnectWorkerOptions & { readonly logger: Logger },
   kafka: Kafka,
   worker: string,
   loggers: Loggers,

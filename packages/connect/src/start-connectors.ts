@@ -39,7 +39,7 @@ import { OffsetBackup, type SinkGroup } from './worker/offset-backup.ts';
 const OFFSET_BACKUP_NAME = 'moldau.sink-offsets';
 
 /** `connect()` checks `kafka`. The functions that do not connect ignore it, so that one object serves all. */
-const RULES: OptionRules<RunOptions> = {
+const RULES: OptionRules<ConnectorsOptions> = {
   connectors: true,
   kafka: 'opaque',
   plugins: 'opaque',
@@ -49,7 +49,7 @@ const RULES: OptionRules<RunOptions> = {
   signal: true,
 };
 
-export interface RunOptions {
+export interface ConnectorsOptions {
   /** The config of each connector, by connector name. The keys are those of Kafka Connect. */
   readonly connectors: Readonly<Record<string, RawConfig>>;
   /**
@@ -77,8 +77,8 @@ export type ConnectorsStatus = Status & { readonly connectors: readonly Connecto
  *
  * @throws ConfigError if a config is invalid. No connection has been opened at that point.
  */
-export async function runConnectors(options: RunOptions): Promise<RunningConnectors> {
-  checkOptions('runConnectors()', options, RULES);
+export async function startConnectors(options: ConnectorsOptions): Promise<RunningConnectors> {
+  checkOptions('startConnectors()', options, RULES);
   const planned = await validateAndPlan(options);
   const logger = resolveLogger(options);
   const ownsClient = !('cluster' in options.kafka);
@@ -116,7 +116,7 @@ export class RunningConnectors extends BaseService {
   #offsetsTopic: Promise<CompactedTopic> | undefined;
 
   /**
-   * Use `runConnectors` instead of calling this directly.
+   * Use `startConnectors` instead of calling this directly.
    *
    * @param offsetsReader the name of a sink that consumes the offsets topic, if there is one
    */
@@ -245,7 +245,7 @@ export class RunningConnectors extends BaseService {
  *
  * @throws ConfigError with every validation error
  */
-export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promise<void> {
+export async function checkConnectors(options: Omit<ConnectorsOptions, 'kafka'>): Promise<void> {
   checkOptions('checkConnectors()', options, RULES);
   const logger = resolveLogger(options);
   for (const { name, warnings } of await validateAndPlan(options))
@@ -258,7 +258,7 @@ export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promi
  *
  * @throws ConfigError with every validation error
  */
-export async function verifySources(options: Omit<RunOptions, 'kafka'>): Promise<readonly string[]> {
+export async function verifySources(options: Omit<ConnectorsOptions, 'kafka'>): Promise<readonly string[]> {
   checkOptions('verifySources()', options, RULES);
   const runtime = { clock: new NodeClock(), random: new NodeRandom() };
   const logger = resolveLogger(options);
@@ -274,10 +274,10 @@ export async function verifySources(options: Omit<RunOptions, 'kafka'>): Promise
  *
  * @throws ConfigError, ConnectorFailure, RetriableError or KafkaError
  */
-export async function releaseSources(options: RunOptions): Promise<void> {
+export async function releaseSources(options: ConnectorsOptions): Promise<void> {
   checkOptions('releaseSources()', options, RULES);
   const planned = await validateAndPlan(options);
-  await using running = await runConnectors({ ...options, connectors: {} });
+  await using running = await startConnectors({ ...options, connectors: {} });
   for (const item of planned) if (item.kind === 'source') await running.releaseSource(item);
 }
 
@@ -286,13 +286,16 @@ export async function releaseSources(options: RunOptions): Promise<void> {
  *
  * @throws KafkaError INVALID_ARGUMENT if the option is not a logger
  */
-export function resolveLogger({ kafka, logger }: Partial<Pick<RunOptions, 'kafka' | 'logger'>>): Logger {
+export function resolveLogger({
+  kafka,
+  logger,
+}: Partial<Pick<ConnectorsOptions, 'kafka' | 'logger'>>): Logger {
   checkLogger(logger);
   const ofClient = kafka !== undefined && 'cluster' in kafka ? kafka.cluster.logger : kafka?.logger;
   return logger ?? ofClient ?? createWarningLogger(new NodeClock());
 }
 
-function validateAndPlan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnectors> {
+function validateAndPlan(options: Omit<ConnectorsOptions, 'kafka'>): ReturnType<typeof planConnectors> {
   const { directory = process.cwd(), environment = process.env, plugins = [] } = options;
   const pluginPaths = Object.values(options.connectors).flatMap(
     (config) => pluginPath(config['connector.class'], directory) ?? [],

@@ -10,7 +10,7 @@ import { startBroker, type TestBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { type LoggedEvent, recordInto } from '../test-support/recorded-log.ts';
 import { defineSink, type SinkWriter, RetriableError, type SinkRecord } from './connector.ts';
-import { runConnectors, type RunningConnectors } from './run-connectors.ts';
+import { startConnectors, type RunningConnectors } from './start-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });
 
@@ -27,7 +27,7 @@ async function startSink(
 ): Promise<Started> {
   const plugins = [defineSink({ name: 'own', doc: 'for the test', configDef: {}, open: () => writer })];
   const logEvents: LoggedEvent[] = [];
-  const running = await runConnectors({
+  const running = await startConnectors({
     kafka: { brokers: broker.brokers },
     plugins,
     connectors: { shop: { 'connector.class': 'own', topics: 'clicks', ...config } },
@@ -165,7 +165,7 @@ void test('redelivers the record that failed the connector after a restart', asy
   await send(broker, 5);
   const directory = mkdtempSync(join(tmpdir(), 'moldau-'));
   const archive = async (config: object): Promise<RunningConnectors> =>
-    runConnectors({
+    startConnectors({
       kafka: { brokers: broker.brokers },
       connectors: { archive: { 'connector.class': 'files', topics: 'clicks', directory, ...config } },
     });
@@ -282,7 +282,7 @@ void test('releases the partitions of a killed process after ten seconds', async
   const killedClient = connect({ brokers: broker.brokers });
   let written = 0;
   const writer = { write: () => Promise.resolve(void written++) };
-  const running = await runConnectors({
+  const running = await startConnectors({
     kafka: killedClient,
     plugins: [defineSink({ name: 'own', doc: 'for the test', configDef: {}, open: () => writer })],
     connectors: { shop: { 'connector.class': 'own', topics: 'clicks' } },
