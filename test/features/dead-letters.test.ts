@@ -61,7 +61,7 @@ const WRITERS: Readonly<Record<string, Writer>> = {
     isShareGroup: false,
     start(kafka, running) {
       const consumer = kafka.consumer({ group: GROUP, topics: [INPUT], from: 'earliest' });
-      void kafka.exactlyOnce(running.use(consumer), { ...FAILING, transactionalId: GROUP }, fail);
+      void kafka.exactlyOnce(running.use(consumer), { ...FAILING, transactionalId: GROUP, handler: fail });
     },
   },
   'a worker': {

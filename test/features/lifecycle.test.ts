@@ -70,7 +70,7 @@ const PROCESSORS: Readonly<Record<string, readonly [attempts: number, Start]>> =
     3,
     async ({ kafka }, options, handler) => {
       const consumer = kafka.consumer({ ...SUBSCRIPTION, from: 'earliest' });
-      return { service: kafka.exactlyOnce(consumer, { ...options, transactionalId: 't' }, handler) };
+      return { service: kafka.exactlyOnce(consumer, { ...options, transactionalId: 't', handler }) };
     },
   ],
   'streams()': [

@@ -54,8 +54,9 @@ export type ConnectOptions = ClusterOptions;
  * Options for `kafka.exactlyOnce()`. Pass either a transactional `producer` or a `transactionalId`. Given a
  * `transactionalId`, the call creates its own producer and closes it at the end.
  */
-export type ExactlyOnceRunOptions = Omit<ExactlyOnceOptions, 'producer'> &
-  (
+export type ExactlyOnceRunOptions<R = ConsumerRecord> = Omit<ExactlyOnceOptions, 'producer'> & {
+  readonly handler: ExactlyOnceHandler<R>;
+} & (
     | { readonly producer: ExactlyOnceOptions['producer']; readonly transactionalId?: undefined }
     | { readonly transactionalId: string; readonly producer?: undefined }
   );
@@ -74,6 +75,7 @@ const ANY_PRODUCER_RULES: OptionRules<TransactionalProducerOptions> = {
 };
 
 const EXACTLY_ONCE_RULES: OptionRules<ExactlyOnceRunOptions> = {
+  handler: true,
   transactionalId: true,
   producer: 'opaque',
   maxRecords: true,
@@ -202,8 +204,7 @@ export class Kafka {
    */
   exactlyOnce<R extends ConsumerRecord>(
     consumer: ExactlyOnceConsumer<R> & Pick<Consumer, 'status'>,
-    options: ExactlyOnceRunOptions,
-    handler: ExactlyOnceHandler<R>,
+    options: ExactlyOnceRunOptions<R>,
   ): Run {
     const host = {
       signal: options?.signal,
@@ -212,16 +213,17 @@ export class Kafka {
     };
     return startRun(host, async (signal) => {
       checkOptions('exactlyOnce()', options, EXACTLY_ONCE_RULES);
-      await this.#exactlyOnce(consumer, { ...options, signal }, handler);
+      await this.#exactlyOnce(consumer, { ...options, signal });
     });
   }
 
   async #exactlyOnce<R extends ConsumerRecord>(
     consumer: ExactlyOnceConsumer<R>,
-    options: ExactlyOnceRunOptions,
-    handler: ExactlyOnceHandler<R>,
+    options: ExactlyOnceRunOptions<R>,
   ): Promise<void> {
-    const { transactionalId, producer, ...rest } = options;
+    const { transactionalId, producer, handler, ...rest } = options;
+    if (typeof handler !== 'function')
+      throw clientError('INVALID_ARGUMENT', 'exactlyOnce() requires a `handler` function');
     if (producer !== undefined)
       return await exactlyOnce(consumer, { ...rest, producer }, handler, this.#cluster);
     await using ownedProducer = this.producer({ transactionalId });

@@ -84,10 +84,13 @@ await transactional.transaction((tx) => tx.send(textTopic('input'), { value: 'co
 const done = new AbortController();
 await kafka.exactlyOnce(
   kafka.consumer({ group: 'copy', topics: [textTopic('input')], from: 'earliest', autoCommit: false }),
-  { transactionalId: 'copy', signal: done.signal },
-  async (records, tx) => {
-    for (const { value } of records) await tx.send(textTopic('output'), { value: value.toUpperCase() });
-    done.abort();
+  {
+    transactionalId: 'copy',
+    signal: done.signal,
+    handler: async (records, tx) => {
+      for (const { value } of records) await tx.send(textTopic('output'), { value: value.toUpperCase() });
+      done.abort();
+    },
   },
 );
 assert.deepEqual(await consume('output', 1, 'classic'), ['COMMITTED']);

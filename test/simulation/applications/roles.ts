@@ -169,11 +169,14 @@ export function exactlyOnce({ plan, process, credentials, group, topic, handle }
   const kafka = process.connect(credentials);
   const reader = kafka.consumer({ group, topics: [topic(TOPIC)], from: plan.from, protocol: plan.protocol });
   const transactionalId = plan.replicas === 1 ? group : process.host;
-  const ended = kafka.exactlyOnce(reader, { transactionalId }, async (records, tx) => {
-    for (const delivery of records.map(toTypedDelivery)) {
-      await handle(delivery);
-      await tx.send(OUTPUT_TOPIC, { value: JSON.stringify(delivery) });
-    }
+  const ended = kafka.exactlyOnce(reader, {
+    transactionalId,
+    handler: async (records, tx) => {
+      for (const delivery of records.map(toTypedDelivery)) {
+        await handle(delivery);
+        await tx.send(OUTPUT_TOPIC, { value: JSON.stringify(delivery) });
+      }
+    },
   });
   return consuming(kafka, reader, ended);
 }

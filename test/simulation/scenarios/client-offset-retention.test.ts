@@ -29,9 +29,10 @@ const APPLICATIONS: Record<string, Application> = {
     }
   },
   'exactlyOnce()': (kafka, onRecord) =>
-    kafka.exactlyOnce(kafka.consumer(SUBSCRIBED), { transactionalId: 'billing' }, (records) =>
-      records.forEach(({ offset }) => onRecord(offset)),
-    ),
+    kafka.exactlyOnce(kafka.consumer(SUBSCRIBED), {
+      transactionalId: 'billing',
+      handler: (records) => records.forEach(({ offset }) => onRecord(offset)),
+    }),
 };
 
 for (const [name, application] of Object.entries(APPLICATIONS)) {
@@ -222,7 +223,7 @@ test('exactlyOnce() commits the start position of a quiet partition while anothe
     const consumer = kafka.consumer({ ...SUBSCRIBED, from: 'earliest' });
     consumer.start();
     await world.until(MINUTE, () => consumer.lag.length === 2);
-    void kafka.exactlyOnce(consumer, { transactionalId: 'billing' }, send);
+    void kafka.exactlyOnce(consumer, { transactionalId: 'billing', handler: send });
     await world.sleep(7 * SECOND);
     assert.equal((await kafka.admin.groups.committed('billing')).length, 2);
   }));

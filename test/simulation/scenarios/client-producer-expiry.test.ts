@@ -43,8 +43,11 @@ test('exactlyOnce() continues after its transactional id has expired', () =>
     const kafka = await createTopics(world);
     const application = world.connect();
     const consumer = application.consumer({ group: 'g', topics: ['in'], from: 'earliest' });
-    const running = application.exactlyOnce(consumer, { transactionalId: 'copy' }, async (records, tx) => {
-      for (const { value } of records) await tx.send('out', { value });
+    const running = application.exactlyOnce(consumer, {
+      transactionalId: 'copy',
+      handler: async (records, tx) => {
+        for (const { value } of records) await tx.send('out', { value });
+      },
     });
     await kafka.producer().send('in', { value: 'a' });
     await expireTransactionalIds(world);

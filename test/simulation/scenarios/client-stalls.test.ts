@@ -113,8 +113,11 @@ test('a consumer is stalled while exactlyOnce() retries its transaction', () =>
     const consumer = kafka.consumer(SUBSCRIBED);
     let isDown = true;
     const options = { transactionalId: 'billing', retry: { attempts: Infinity, backoff: { max: SECOND } } };
-    void kafka.exactlyOnce(consumer, options, () => {
-      if (isDown) throw new Error('the database is down');
+    void kafka.exactlyOnce(consumer, {
+      ...options,
+      handler: () => {
+        if (isDown) throw new Error('the database is down');
+      },
     });
     await world.sleep(15 * SECOND);
     assert.match(describeStatus(consumer), /transactions in a row have failed: the database is down/);
@@ -127,7 +130,10 @@ test('a consumer is stalled while the handler of exactlyOnce() hangs', () =>
   simulate({}, async (world) => {
     const { kafka } = await startApplication(world);
     const consumer = kafka.consumer(SUBSCRIBED);
-    void kafka.exactlyOnce(consumer, { transactionalId: 'billing' }, () => new Promise<void>(() => {}));
+    void kafka.exactlyOnce(consumer, {
+      transactionalId: 'billing',
+      handler: () => new Promise<void>(() => {}),
+    });
     await world.sleep(10 * SECOND);
     assert.equal(describeStatus(consumer), 'running');
     await world.skip(5 * MINUTE, 30 * SECOND);

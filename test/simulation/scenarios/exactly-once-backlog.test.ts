@@ -14,11 +14,14 @@ test('exactlyOnce() works through a backlog that takes longer than the transacti
 
     const app = world.connect();
     const orders = app.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
-    void app.exactlyOnce(orders, { transactionalId: 'billing' }, async (records, tx) => {
-      for (const { value } of records) {
-        await world.sleep(2 * SECOND);
-        await tx.send('invoices', { value });
-      }
+    void app.exactlyOnce(orders, {
+      transactionalId: 'billing',
+      handler: async (records, tx) => {
+        for (const { value } of records) {
+          await world.sleep(2 * SECOND);
+          await tx.send('invoices', { value });
+        }
+      },
     });
 
     const invoices: number[] = [];

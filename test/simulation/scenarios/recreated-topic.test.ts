@@ -95,9 +95,12 @@ test('exactlyOnce() does not commit the offset of a deleted topic for its succes
       onOffsetReset: () => {},
     });
     let isHandling = false;
-    void app.exactlyOnce(consumer, { transactionalId: 'g' }, async () => {
-      isHandling = true;
-      await world.sleep(3 * SECOND);
+    void app.exactlyOnce(consumer, {
+      transactionalId: 'g',
+      handler: async () => {
+        isHandling = true;
+        await world.sleep(3 * SECOND);
+      },
     });
     await world.until(10 * SECOND, () => isHandling);
 

@@ -296,7 +296,7 @@ export class OffsetBackup {
           this.#store = undefined;
           throw error;
         }
-        const logger = options.logger;
+        const logger = this.#options.logger;
         logger.warn(
           { event: 'sink.offset_backup_disabled', reason: errorMessage(error) },
           'offsets cannot be copied, so a sink that is stopped until they expire repeats or skips records',

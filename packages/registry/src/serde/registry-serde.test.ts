@@ -199,10 +199,13 @@ describe('a registry serde', { concurrency: true }, () => {
     };
     let calls = 0;
     outage.status = 503;
-    const running = kafka.exactlyOnce(consumer, options, async (records, tx) => {
-      outage.status = ++calls === 1 ? 503 : undefined;
-      await Promise.all(records.map(({ key, value }) => tx.send(out, { key, value })));
-      if (records.at(-1)!.offset === 3) done.abort();
+    const running = kafka.exactlyOnce(consumer, {
+      ...options,
+      handler: async (records, tx) => {
+        outage.status = ++calls === 1 ? 503 : undefined;
+        await Promise.all(records.map(({ key, value }) => tx.send(out, { key, value })));
+        if (records.at(-1)!.offset === 3) done.abort();
+      },
     });
     await recover();
     await running;

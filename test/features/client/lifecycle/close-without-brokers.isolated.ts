@@ -74,10 +74,13 @@ test('closes in time during an exactlyOnce transaction', async () => {
   const calls: Promise<unknown>[] = [];
   await closeWithoutBrokers(async (kafka) => {
     const begun = Promise.withResolvers<void>();
-    const running = kafka.exactlyOnce(kafka.consumer(GROUP), { transactionalId: 'copy' }, async (_, tx) => {
-      await tx.send('copies', { value: 'copy' });
-      begun.resolve();
-      await new Promise((resolve) => tx.signal.addEventListener('abort', resolve));
+    const running = kafka.exactlyOnce(kafka.consumer(GROUP), {
+      transactionalId: 'copy',
+      handler: async (_, tx) => {
+        await tx.send('copies', { value: 'copy' });
+        begun.resolve();
+        await new Promise((resolve) => tx.signal.addEventListener('abort', resolve));
+      },
     });
     calls.push(running.catch(String));
     await begun.promise;

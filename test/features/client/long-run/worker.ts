@@ -45,13 +45,12 @@ const APPLICATIONS: Readonly<Record<Kind, () => Promise<unknown>>> = {
   'exactly-once'() {
     const [copier, reader] = [connect({ brokers }), connect({ brokers })];
     return Promise.all([
-      copier.exactlyOnce(
-        copier.consumer({ ...group, topics: [events] }),
-        { transactionalId: kind },
-        async (records, tx) => {
+      copier.exactlyOnce(copier.consumer({ ...group, topics: [events] }), {
+        transactionalId: kind,
+        handler: async (records, tx) => {
           for (const { value } of records) await tx.send(copies, { value });
         },
-      ),
+      }),
       reader.consumer({ ...group, group: 'copies', topics: [copies] }).run({ handler }),
     ]);
   },

@@ -103,11 +103,11 @@ test('a handler of run or exactlyOnce can close the client', async (t) => {
     };
     if (value === 'a') await consumer.run({ handler });
     else
-      await client.exactlyOnce(
-        consumer,
-        { transactionalId: testCluster.uniqueName('closed'), maxRecords: 1 },
-        async ([record]) => handler(record!),
-      );
+      await client.exactlyOnce(consumer, {
+        transactionalId: testCluster.uniqueName('closed'),
+        maxRecords: 1,
+        handler: async ([record]) => handler(record!),
+      });
     await client.close();
     assert.deepEqual(seen, [value]);
   }

@@ -47,22 +47,19 @@ test('dead-letters permanent handler failures and serde failures without loss or
   const typed = topicOf(input, { key: string(), value: json<{ n: number }>() });
   await using consumer = kafka.consumer({ topics: [typed], group, from: 'earliest' });
   const stop = new AbortController();
-  const running = kafka.exactlyOnce(
-    consumer,
-    {
-      transactionalId: testCluster.uniqueName('eo-letters-id'),
-      maxRecords: 20,
-      retry: { attempts: 2, backoff: { initial: 10 } },
-      onFailure: deadLetter(deadLetterTopic),
-      signal: stop.signal,
-    },
-    async (records, tx) => {
+  const running = kafka.exactlyOnce(consumer, {
+    transactionalId: testCluster.uniqueName('eo-letters-id'),
+    maxRecords: 20,
+    retry: { attempts: 2, backoff: { initial: 10 } },
+    onFailure: deadLetter(deadLetterTopic),
+    signal: stop.signal,
+    handler: async (records, tx) => {
       for (const { value } of records) {
         await tx.send(output, { value: String(value.n) });
         if (value.n % 25 === 7) throw new Error(`poison ${value.n}`);
       }
     },
-  );
+  });
   const passed = await read(output, 56);
   const failed = await read(deadLetterTopic, 4);
   const end = await consumer.endOffsets();

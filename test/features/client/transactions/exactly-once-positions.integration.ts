@@ -34,15 +34,15 @@ test('auto-commit does not overwrite offsets that transactions committed', async
   });
   const stop = new AbortController();
   let handled = 0;
-  await kafka.exactlyOnce(
-    consumer,
-    { transactionalId: testCluster.uniqueName('eo-positions-id'), signal: stop.signal },
-    (records) => {
+  await kafka.exactlyOnce(consumer, {
+    transactionalId: testCluster.uniqueName('eo-positions-id'),
+    signal: stop.signal,
+    handler: (records) => {
       handled += records.length;
       // Keep running for several auto-commit intervals after this transaction.
       if (handled === 100) setTimeout(() => stop.abort(), 1_500);
     },
-  );
+  });
   assert.equal(handled, 100);
   await consumer.commit();
   assert.equal((await consumer.committed())[0]?.offset, 100);
@@ -60,17 +60,14 @@ test('processes more data than the consumer buffer holds', async (t) => {
   });
   const stop = new AbortController();
   let handled = 0;
-  await kafka.exactlyOnce(
-    consumer,
-    {
-      transactionalId: testCluster.uniqueName('eo-positions-id'),
-      signal: AbortSignal.any([stop.signal, AbortSignal.timeout(30_000)]),
-    },
-    (records) => {
+  await kafka.exactlyOnce(consumer, {
+    transactionalId: testCluster.uniqueName('eo-positions-id'),
+    signal: AbortSignal.any([stop.signal, AbortSignal.timeout(30_000)]),
+    handler: (records) => {
       handled += records.length;
       if (handled === count) stop.abort();
     },
-  );
+  });
   assert.equal(handled, count);
 });
 
@@ -89,11 +86,11 @@ test('commits past the markers of trailing aborted transactions', async (t) => {
   const group = testCluster.uniqueName('eo-positions-group');
   await using consumer = kafka.consumer({ topics: [topic], group, from: 'earliest' });
   const stop = new AbortController();
-  const copying = kafka.exactlyOnce(
-    consumer,
-    { transactionalId: testCluster.uniqueName('eo-positions-id'), signal: stop.signal },
-    () => {},
-  );
+  const copying = kafka.exactlyOnce(consumer, {
+    transactionalId: testCluster.uniqueName('eo-positions-id'),
+    signal: stop.signal,
+    handler: () => {},
+  });
   /** Waits until the group has committed `end`. */
   const waitForCommit = async (end: number): Promise<void> => {
     await waitUntil(

@@ -127,9 +127,13 @@ class Load {
   async #copy(): Promise<void> {
     await this.#kafka.exactlyOnce(
       this.#kafka.consumer({ group: 'copy', topics: [input], from: 'earliest', autoCommit: false }),
-      { transactionalId: 'copy', signal: this.#stopCopying.signal },
-      async (records, tx) => {
-        for (const { partition, value } of records) await tx.send(output, { partition, value: value.trim() });
+      {
+        transactionalId: 'copy',
+        signal: this.#stopCopying.signal,
+        handler: async (records, tx) => {
+          for (const { partition, value } of records)
+            await tx.send(output, { partition, value: value.trim() });
+        },
       },
     );
   }
