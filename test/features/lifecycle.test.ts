@@ -62,7 +62,11 @@ const PROCESSORS: Readonly<Record<string, readonly [attempts: number, Start]>> =
   'shareConsumer.run()': [
     10,
     async ({ kafka }, options, handler) => {
-      await kafka.admin.configs.set({ type: 'group', name: 'g' }, { 'share.auto.offset.reset': 'earliest' });
+      await kafka.admin.configs.alter({
+        type: 'group',
+        name: 'g',
+        set: { 'share.auto.offset.reset': 'earliest' },
+      });
       return { service: kafka.shareConsumer(SUBSCRIPTION).run({ ...options, handler }) };
     },
   ],

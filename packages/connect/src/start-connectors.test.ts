@@ -134,7 +134,7 @@ void test('fails at a rejected record, and reports its offset and a remedy', asy
   await assert.rejects(running.stopped);
   const { state, reason } = running.status.connectors[0]!;
   assert.equal(state, 'failed');
-  assert.match(reason!, /clicks-0 at offset 1 was rejected: no such field.*errors.tolerance=all/);
+  assert.match(reason, /clicks-0 at offset 1 was rejected: no such field.*errors.tolerance=all/);
   await running.close();
 });
 

@@ -167,13 +167,13 @@ test('a sink that was retrying reports an outage of Kafka', () =>
     const worker = await simulation.startWorker([sink(() => ({ write }))]);
     await worker.writeConfigs(SINK);
     await simulation.sleep(10 * SECOND);
-    assert.equal(status(worker), 'RUNNING retrying The destination is down.');
+    assert.equal(status(worker), 'RUNNING stalled The destination is down.');
     await simulation.cluster.stop();
     await simulation.sleep(MINUTE);
     assert.match(status(worker), /^RUNNING stalled no broker can be reached/);
     await simulation.cluster.start();
     await simulation.sleep(MINUTE);
-    assert.equal(status(worker), 'RUNNING retrying The destination is down.');
+    assert.equal(status(worker), 'RUNNING stalled The destination is down.');
   }));
 
 test('a sink stops reporting the error of a partition that it has lost', () =>

@@ -109,7 +109,7 @@ void describe('@moldau/client', () => {
       // A custom serde may keep its state in the object that defines it.
       ...withoutOptions('custom', 'nullable', 'murmur2', 'seconds', 'minutes', 'hours', 'days', 'Results'),
       ...withoutOptions('MoldauError', 'KafkaError', 'PermanentError', 'SerdeNotReadyError'),
-      ...withoutOptions('DeserializationError', 'ItemErrors', 'UnacknowledgedRecords'),
+      ...withoutOptions('formatLogEvent', 'DeserializationError', 'ItemErrors', 'UnacknowledgedRecords'),
     });
   });
 
@@ -119,8 +119,8 @@ void describe('@moldau/client', () => {
       consumer: [...nested({}, 'from', 'autoCommit', 'fetch', 'onRebalance'), [{ assign: [BAD] }]],
       shareConsumer: [[BAD]],
       exactlyOnce: [
-        [{}, BAD, noop],
-        [{}, { retry: BAD }, noop],
+        [{}, BAD],
+        [{}, { retry: BAD }],
       ],
       health: [[BAD]],
       close: [[BAD]],
@@ -430,7 +430,7 @@ void it('@moldau/connect rejects an unknown option', async () => {
     url: config,
     urls: config,
     oneOf: [['The description', ['value'], BAD]],
-    ...withoutOptions('optional', 'secret', 'important', 'readablePath', 'writablePath', 'formatLogEvent'),
+    ...withoutOptions('optional', 'secret', 'important', 'readablePath', 'writablePath'),
     ...withoutOptions('loadConnector', 'openAllowedFile', 'readAllowedFile', 'ExactNumber', 'conform'),
     ...withoutOptions(
       'inferSchema',

@@ -82,7 +82,7 @@ void test('an unclassified error fails the task, and the failed writer is not fl
   await assert.rejects(running.stopped);
   assert.equal(running.status.connectors[0]!.state, 'failed');
   assert.match(
-    running.status.connectors[0]!.reason!,
+    running.status.connectors[0]!.reason,
     /^Unexpected error.*out of range[^]*sink-task\.test\.ts/,
   );
   assert.equal(flushes, 1);

@@ -27,13 +27,16 @@ async function createShop(simulation: SimulatedConnect, config = {}) {
   await simulation.createTopic('payments');
   await simulation.produce('payments', 1);
   const start = {
-    'connect run': (name = 'standalone') =>
-      startConnectors({
+    'connect run': async (name = 'standalone') => {
+      const running = await startConnectors({
         kafka: simulation.connect(name),
         plugins,
         connectors: { shop: { ...CONFIG, ...config } },
         logger: simulation.logger,
-      }),
+      });
+      running.stopped.catch(() => {});
+      return running;
+    },
     async 'a worker'(name = 'worker') {
       const worker = await simulation.startWorker(plugins, { worker: name });
       if (worker.connectors.get('shop') === undefined)
@@ -160,7 +163,7 @@ test('connect run warns once, delivers and renews the offsets if it may not keep
       await running.close();
       assert.deepEqual([written.shop, (await committed(simulation)).length], [[1], 1]);
       assert.deepEqual(warnings(simulation), ['sink.offset_backup_disabled', 'connector.failed']);
-      assert.match(simulation.logged[0]!.fields.reason!.toString(), /TOPIC_AUTHORIZATION_FAILED/);
+      assert.match(simulation.logged[0]!.fields.reason!, /TOPIC_AUTHORIZATION_FAILED/);
     },
     [...AUTHORIZER, ONE_HOUR_RETENTION],
   ));

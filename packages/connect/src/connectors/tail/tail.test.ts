@@ -55,7 +55,7 @@ void test('fails with a remedy at a malformed line, or skips it with errors.tole
   await assert.rejects(strict.stopped);
   assert.equal(strict.status.connectors[0]!.state, 'failed');
   assert.match(
-    strict.status.connectors[0]!.reason!,
+    strict.status.connectors[0]!.reason,
     /Cannot send a line of .*shop.log: .*started.*errors.tolerance=all/,
   );
   await using _tolerant = await startTail(broker, file, { format: 'json', 'errors.tolerance': 'all' });
