@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { sleep } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import {
   type AlterMirrorRequest,
@@ -156,4 +157,14 @@ test('an operation ends at its timeout, or when it is canceled', async (t) => {
   const canceled = new AbortController();
   mirror.clock.setTimer(500, () => canceled.abort());
   await assert.rejects(mirror.run(hang(canceled.signal)), /was canceled/);
+});
+
+test('an operation interrupts a round that is still waiting for its turn', async (t) => {
+  const mirror = setUp(t);
+  const running = new RunningMirror(MIRROR, mirror.environment);
+  const followTopics = t.mock.method(running.follower, 'followTopics');
+  const first = running.exclusively(1000, () => sleep(mirror.clock, 100));
+  await mirror.runFor(50);
+  await mirror.run(Promise.all([first, running.exclusively(1000, async () => {})]));
+  assert.equal(followTopics.mock.callCount(), 0);
 });

@@ -250,3 +250,43 @@ for (const [response, fields, next, isContact] of [
     // The first fetch was sent after 1 ms, and the second after 2 ms.
     assert.equal(1000 - copier.describe('a', 0)!.contactAgeMs, isContact ? 2 : 1);
   });
+
+test('an error in one partition does not delay the others', async () => {
+  const { mirror, source, copy, stateAfter } = setUp({ partitions: 2 });
+  source.log('a', 1).write('c').batches[2]![65]! ^= 1;
+  await stateAfter(5000);
+  source.log('a').write('c');
+  assert.deepEqual([await stateAfter(1000), await stateAfter(0, 1)], ['running', 'stalled']);
+  assert.deepEqual([copy.endOffset, mirror.target.log('a', 1).endOffset], [3, 2]);
+});
+
+test('ignores the offsets that it has requested before the partition was verified again', async (t) => {
+  const { source, copy, stateAfter } = setUp();
+  const deleting = Promise.withResolvers<void>();
+  const listing = Promise.withResolvers<void>();
+  t.mock.method(copy, 'deleteBefore', () => deleting.promise, { times: 1 });
+  await source.log('a').deleteBefore(1);
+  await stateAfter(1000);
+  // A new leader reports an outdated high watermark, and its ListOffsets response is late.
+  const reportOutdated = async (): Promise<void> => {
+    const { endOffset } = source.log('a');
+    source.log('a').endOffset = 1;
+    await stateAfter(0);
+    source.intercept['ListOffsets'] = async (usual) => {
+      source.log('a').endOffset = endOffset;
+      const response = await usual();
+      await listing.promise;
+      return response;
+    };
+    await stateAfter(1000);
+    source.log('a').endOffset = endOffset;
+  };
+  await reportOutdated();
+  deleting.reject(new Error('disk'));
+  source.log('a').write('c');
+  await stateAfter(1000);
+  assert.equal(copy.endOffset, 3);
+  await reportOutdated();
+  listing.resolve();
+  assert.equal(await stateAfter(3000), 'running');
+});

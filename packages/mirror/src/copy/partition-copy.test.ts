@@ -233,3 +233,94 @@ test('reports any damaged response as a MirrorError', () => {
     { numRuns: 2000 },
   );
 });
+
+test('does not skip records that the source has again when it is located a second time', () => {
+  const { copy, outOfRange } = createCopy({ initialEnd: 20, stored: [batch(0, 2)] });
+  outOfRange(10, 20);
+  outOfRange(0, 5);
+  assert.deepEqual(copy.nextFetch(), { offset: 2, lastFetchedEpoch: -1 });
+});
+
+test('sends the leader epoch again once it has copied a batch after OFFSET_OUT_OF_RANGE', () => {
+  for (const [start, fetched] of [
+    [2, [batch(0, 2)]],
+    [3, []],
+  ] as const) {
+    const { copy, respond, outOfRange } = createCopy({ stored: [batch(0, 2)] });
+    outOfRange(start, 5);
+    assert.deepEqual(copy.nextFetch(), { offset: start, lastFetchedEpoch: -1 });
+    respond(5, [...fetched, batch(3, 4, { leaderEpoch: 1 })]);
+    assert.deepEqual(copy.nextFetch(), { offset: 5, lastFetchedEpoch: 1 });
+  }
+});
+
+test('extends the copy over a filler that overlaps it, and stops at any other overlap', () => {
+  const { copy, written, respond } = createCopy();
+  respond(9, [batch(0, 2), batch(0, 2, { kept: 0 }), batch(1, 4, { kept: 0 })]);
+  assert.deepEqual(
+    [written, copy.stop, copy.nextFetch()],
+    [['0..2', 'extend to 5'], undefined, { offset: 5, lastFetchedEpoch: -1 }],
+  );
+  respond(9, [batch(4, 6)]);
+  assert.equal(copy.stop?.reason, 'diverged');
+});
+
+test('counts only consecutive empty responses that no size limit can have caused', () => {
+  const { copy, written, respond } = createCopy({ compacts: true });
+  const respondEmpty = (count: number, isIdle = true): void => {
+    for (let index = 0; index < count; index++)
+      copy.onFetched(undefined, { sentMs: 1000, nowMs: 1000, isIdle });
+  };
+  respond(9, [batch(0, 2)]);
+  respondEmpty(2);
+  respond(9, [batch(3, 4)]);
+  respondEmpty(2);
+  respondEmpty(5, false);
+  assert.deepEqual(written, ['0..2', '3..4']);
+  // The later offsets have not had three empty responses yet.
+  respond(20, []);
+  assert.equal(written.at(-1), 'extend to 9');
+});
+
+test('compares the logs, or stops after a long lag, if the responses stay empty', () => {
+  const verifying = createCopy({ stored: [batch(0, 2)], compacts: true });
+  const copying = createCopy({ compacts: true });
+  copying.respond(9, [batch(0, 2)]);
+  for (let count = 0; count < 3; count++) {
+    verifying.respond(3, []);
+    copying.respond(9, [], {}, 2 * DAY);
+  }
+  assert.deepEqual([verifying.copy.step, copying.copy.stop?.reason], ['comparing', 'expired']);
+});
+
+test('a lag counts from the first fetch, or from the last batch of a topic that was writable', () => {
+  const { copy, log, respond } = createCopy({ compacts: true });
+  assert.equal(copy.mayLackTombstones(9 * DAY), false);
+  respond(9, [batch(0, 2)], {}, 5 * DAY);
+  assert.deepEqual([copy.mayLackTombstones(6 * DAY), copy.mayLackTombstones(6 * DAY + 1)], [false, true]);
+  for (const [initialEnd, expected] of [
+    [4, true],
+    [3, false],
+  ] as const) {
+    const options = { topic: 'a', partition: 0, initialEnd, completeAsOfMs: 5 * DAY, attachedTimestamp: DAY };
+    const attached = new PartitionCopy({ ...options, log: log as unknown as MirroredLog });
+    attached.load(undefined);
+    assert.deepEqual(
+      [attached.mayLackTombstones(5 * DAY), attached.sourceEnd],
+      [expected, expected ? 4 : undefined],
+    );
+  }
+});
+
+test('rejects an error code, an old message format and a negative offset', () => {
+  const { written, respond } = createCopy();
+  const old = batch(0, 2);
+  old[16] = 1;
+  const negative = batch(0, 2);
+  negative.fill(0xff, 0, 8);
+  assert.throws(() => respond(3, [], { errorCode: ErrorCode.FENCED_LEADER_EPOCH }), /FENCED_LEADER_EPOCH/);
+  assert.throws(() => respond(3, [old]), /Kafka 0.10/);
+  assert.throws(() => respond(3, [negative]), /is invalid/);
+  assert.throws(() => respond(2, [batch(0, 2)]), /is invalid/);
+  assert.deepEqual(written, []);
+});
