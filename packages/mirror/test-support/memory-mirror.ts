@@ -50,6 +50,7 @@ export class MemoryMirror {
     isCoordinator: true as boolean,
     hasBackpressure: false as boolean,
     schemasTopic: '_schemas',
+    ca: undefined,
     apply: async (_: string, command: MirrorCommand) => this.#apply(command),
     openLog: (topic: string, partition: number) => {
       const log = this.target.log(topic, partition);

@@ -11,7 +11,7 @@ const sasl = (
   scope: string | null = null,
 ): MirrorSasl => ({ mechanism, user: 'a b', password: 'secret', tokenUrl, scope });
 const toConfig = (fields: Partial<MirrorSource>) =>
-  toSourceConfig(newMirrorSource({ brokers: ['a:1'], ...fields }));
+  toSourceConfig(newMirrorSource({ brokers: ['a:1'], ...fields }), undefined);
 
 test('stores certificates as text, and passes them to the client', () => {
   const pem = { ca: Buffer.from('ca'), cert: Buffer.from('cert'), key: Buffer.from('key') };
