@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { overrideLimits } from '@moldau/primitives';
 
-import { RecordingObserver, appendMany } from '../../../test-support/storage/log-fixture.ts';
+import {
+  RecordingObserver,
+  appendMany,
+  sliceBaseOffsets,
+  TOPIC_ID,
+} from '../../../test-support/storage/log-fixture.ts';
 import { ClusterFixture, partitionId } from '../../../test-support/storage/cluster/cluster-fixture.ts';
 
 test('replays each batch once if the leader appends while the follower is opening the partition', async (t) => {
@@ -24,4 +30,53 @@ test('replays each batch once if the leader appends while the follower is openin
   leaderAdvanced.resolve();
   await fixture.run(followed.catchUp([(await fixture.run(opening))!]));
   assert.deepEqual(observer.drainEvents(), ['restore nothing at 0', 'replay 0', 'replay 1', 'durable 2']);
+});
+
+/** Returns a follower of a leader that has written offsets 0 and 1 in epoch 0, and 2 and 3 in epoch 1. */
+async function follow() {
+  const fixture = new ClusterFixture();
+  appendMany(await fixture.start().lead(0), 2);
+  await fixture.runFor();
+  const leaderLog = await fixture.start().lead(0, 1);
+  const { followed } = fixture.start().store;
+  const observer = new RecordingObserver();
+  const log = (await fixture.run(followed.open(partitionId(0), observer)))!;
+  appendMany(leaderLog, 2, { epoch: 1 });
+  await fixture.runFor();
+  const catchUp = async (): Promise<boolean> => (await fixture.run(followed.catchUp([log]))).length === 0;
+  assert.ok(await catchUp());
+  observer.drainEvents();
+  return { fixture, leaderLog, log, observer, catchUp };
+}
+
+test("follows the leader's start offset, and serves nothing outside its log", async () => {
+  const { fixture, leaderLog, log, observer, catchUp } = await follow();
+  assert.deepEqual([log.latestEpoch, log.endOffsetForEpoch(0)], [1, { epoch: 0, endOffset: 2 }]);
+  await fixture.run(leaderLog.deleteBefore(3));
+  assert.ok((await catchUp()) && (await catchUp()));
+  assert.deepEqual(observer.drainEvents(), ['start 3']);
+  assert.deepEqual(log.epochs.entries, [{ epoch: 1, startOffset: 3 }]);
+  const limits = { maxBytes: 1000, atLeastOneBatch: true, upToOffset: Infinity };
+  const reads = [2, 3, 4].map(async (offset) => sliceBaseOffsets(await log.read(offset, limits)));
+  assert.deepEqual(await fixture.run(Promise.all(reads)), [[], [3], []]);
+});
+
+test('returns a log whose topic was deleted, or that holds too many aborted transactions', async () => {
+  const { fixture, log, catchUp } = await follow();
+  log.recordAborted({ producerId: 1, firstOffset: 0, lastOffset: 1, lastStableOffset: 2 });
+  for (const limit of [1, 0]) {
+    using _limits = overrideLimits(({ name, usual }) =>
+      name === 'cluster.followed-aborted' ? limit : usual,
+    );
+    assert.equal(await catchUp(), limit === 1);
+  }
+  fixture.sequencer.remove(TOPIC_ID, 0);
+  assert.equal(await catchUp(), false);
+});
+
+test('rejects every operation that only a leader can perform', async () => {
+  const { log } = await follow();
+  const writes = ['append', 'importBatches', 'deleteBefore', 'applyRetention', 'compact'] as const;
+  for (const name of [...writes, 'findByTimestamp', 'findMaxTimestamp'] as const)
+    await assert.rejects(async () => log[name](), { code: 'FENCED' }, name);
 });
