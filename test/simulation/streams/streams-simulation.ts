@@ -95,6 +95,7 @@ class StreamsSystem {
     const [swarm, journal] = [this.#swarm, this.#journal];
     const process = this.#world.spawn('instance');
     const kafka = process.connect();
+    const failsCalls = swarm.limit('failing-calls', false, true);
     const app = new Application(
       kafka,
       {
@@ -108,6 +109,7 @@ class StreamsSystem {
         compression: swarm.limit<'none' | 'lz4' | 'snappy'>('compression', 'none', 'lz4', 'snappy'),
         maxRecordBytes: swarm.limit('max-record-bytes', 1_000_000, 20_000),
         maxTimestampLead: swarm.limit('max-timestamp-lead', HOUR, Infinity),
+        ...(failsCalls && { retry: { attempts: Infinity, backoff: { initial: 50, max: SECOND } } }),
         ...(swarm.limit('one-replica', false, true) && { replicationFactor: 1 }),
         logger: createLogger((_, fields, message) => {
           if (fields.event !== 'streams.record_failed')
@@ -116,12 +118,18 @@ class StreamsSystem {
       },
       () => new StateDatabase(slot.disk),
     );
-    const lookUp = (): Promise<void> =>
-      process.sleep(process.runtime.random.integer(swarm.limit('call-ms', 5, 400)));
+    const lookUp = async (): Promise<void> => {
+      const { random } = process.runtime;
+      await process.sleep(random.integer(swarm.limit('call-ms', 5, 400)));
+      if (!failsCalls || random.integer(20) > 0) return;
+      // The call fails, or exceeds the short timeout.
+      if (random.integer(2) === 0) throw new Error('the lookup has failed');
+      await process.sleep(2 * SECOND);
+    };
     const counts = defineWorkload(app, lookUp, {
       hasExtraStore: this.#isUpgraded,
       concurrency: swarm.limit('concurrency', 4, 2, 50),
-      timeout: swarm.limit('call-timeout', 30 * SECOND, 5 * MINUTE),
+      timeout: swarm.limit('call-timeout', 30 * SECOND, failsCalls ? SECOND : 5 * MINUTE),
     });
     slot.running = { process, kafka, app, counts };
     journal.note(`${process.host} starts`);
