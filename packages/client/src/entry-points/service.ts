@@ -15,6 +15,7 @@ export type { GroupMetadata, Membership } from '../consumer/membership.ts';
 export {
   checkPosition,
   formatPosition,
+  formatShortPosition,
   joinMarks,
   type LogHistory,
   type LogPosition,

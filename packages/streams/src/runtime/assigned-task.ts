@@ -6,8 +6,8 @@
 // coordinator rejects those offsets from a former owner, which aborts the transaction.
 
 import type { Consumer, ConsumerRecord, FetchedRecords, OwnedPartition, PartitionLag } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/service';
 import { InternalLimit } from '@moldau/primitives';
+import { formatShortPosition, type LogHistory, type RawRecord } from '@moldau/client/service';
 import type { SealedChanges } from '../state/store.ts';
 import type { Input } from '../task/input.ts';
 import type { Task } from '../task/task.ts';
@@ -31,6 +31,8 @@ interface Channel {
   readonly place: InputPartition;
   readonly input: Input;
   handle: OwnedPartition | undefined;
+  /** The history of the input at the start, or at the last transaction. */
+  history: LogHistory;
   lag: number;
   /** The offsets in the last transaction, or -1 if there has been none. */
   sealed: { readonly offset: number; readonly settled: number };
@@ -67,13 +69,15 @@ export class AssignedTask implements TaskToRecover {
   run(task: Task, offsets: readonly StartOffset[]): void {
     this.task = task;
     this.#channels = this.inputs.map((place, index) => {
-      const { offset, isInGroup } = offsets[index]!;
+      const { offset, marks = [], isInGroup } = offsets[index]!;
       const input = task.inputs.find(({ source }) => source === place.source)!;
       input.add([], offset);
       input.isBehind = true;
+      const history = { topicId: place.topicId, marks };
       this.#consumer.seek(place, offset);
+      this.#consumer.source.seekToStored(place, { ...history, offset });
       const sealed = isInGroup ? { offset, settled: task.settledOffset(input) } : { offset: -1, settled: -1 };
-      return { place, input, handle: undefined, lag: 0, sealed };
+      return { place, input, handle: undefined, history, lag: 0, sealed };
     });
     this.#consumer.resume(this.inputs);
   }
@@ -142,28 +146,35 @@ export class AssignedTask implements TaskToRecover {
     if (task === undefined) return undefined;
     const outputs = task.takeOutputs();
     const changes: [Replica, SealedChanges][] = [];
-    const versions = [...this.replicas].map(([name, replica]) => {
+    const stores: Record<string, number> = {};
+    const checksums: Record<string, number> = {};
+    for (const [name, replica] of this.replicas) {
       const sealed = replica.store.seal();
       if (sealed !== undefined) changes.push([replica, sealed]);
-      return [name, (sealed ?? replica.store).header.version] as const;
-    });
+      const { header } = sealed ?? replica.store;
+      stores[name] = header.version;
+      checksums[name] = header.checksum;
+    }
     let hasMoved = false;
     for (const channel of this.#channels) {
       const next = { offset: channel.input.position, settled: task.settledOffset(channel.input) };
       hasMoved ||= next.offset !== channel.sealed.offset || next.settled !== channel.sealed.settled;
       channel.sealed = next;
+      if (channel.handle?.signal.aborted === false)
+        channel.history = channel.handle.history ?? channel.history;
     }
     if (!hasMoved && outputs.size === 0 && changes.length === 0) return undefined;
-    const stores = Object.fromEntries(versions);
     const waiting = this.subtopology.stores.flatMap(({ name, kind }) => {
       const progress = kind === ASYNC_STORE_KIND ? task.stores.get(name)?.progress : undefined;
       return progress !== undefined && progress.head < progress.sequence ? name : [];
     });
-    const metadata = { stores, ...(waiting.length > 0 && { waiting }) };
-    const offsets = this.#channels.map(({ place, sealed: { offset, settled } }) => {
+    const metadata = { stores, checksums, ...(waiting.length > 0 && { waiting }) };
+    const offsets = this.#channels.map(({ place, history, sealed: { offset, settled } }) => {
+      const { topicId, leaderEpoch } = place;
+      const position = formatShortPosition({ ...history, offset });
       return [
         place,
-        { offset, topicId: place.topicId, ...metadata, ...(settled < offset && { settled }) },
+        { offset, topicId, leaderEpoch, position, ...metadata, ...(settled < offset && { settled }) },
       ] as const;
     });
     return { outputs, changes, offsets };

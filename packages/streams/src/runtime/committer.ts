@@ -110,7 +110,7 @@ export class Committer {
     for (const [index, [replica, sealed]] of changes.entries()) {
       replica.store.commit(sealed);
       // The broker does not always return the offset. The previous position is safe too.
-      if (ends[index]! > 0) setPosition(replica, ends[index]!);
+      if (ends[index]! > 0) setPosition(replica, ends[index]!, ends[index]! - 1);
     }
     for (const [{ topic, partition, source }, { offset }] of parts.flatMap(({ offsets }) => offsets))
       if (source.kind === 'repartition' && offset > 0)
@@ -155,9 +155,12 @@ export class Committer {
       offsets.map(([place, committed]) => metadata.toOffsetRecord(place, committed)),
     );
     const ends = parts
-      .flatMap(({ changes }) => changes)
-      .map(async ([{ topic, partition }, sealed]) => {
-        const result = await tx.sendMany(topic, toChangelogRecords(sealed, partition));
+      .flatMap((part) => {
+        const inputs = Object.fromEntries(part.offsets.map(([{ topic }, committed]) => [topic, committed]));
+        return part.changes.map(([replica, sealed]) => ({ replica, sealed, inputs }));
+      })
+      .map(async ({ replica: { topic, partition }, sealed, inputs }) => {
+        const result = await tx.sendMany(topic, toChangelogRecords(sealed, partition, inputs));
         return (result as { partitions: { lastOffset: number }[] }).partitions[0]!.lastOffset + 1;
       });
     void tx.sendOffsets(

@@ -30,6 +30,7 @@ export interface Environment {
 export interface TopicInfo {
   readonly id: string | undefined;
   readonly partitions: number;
+  readonly leaderEpochs: readonly (number | undefined)[];
 }
 
 /** Repeats `work` while it fails with a retriable error. Rejects as soon as `signal` is aborted. */
@@ -76,8 +77,10 @@ export async function describeTopics(
 ): Promise<Map<string, TopicInfo>> {
   const found = new Map<string, TopicInfo>();
   for (const { item, value, error } of await kafka.admin.topics.describe(names, { signal })) {
-    if (error === undefined) found.set(item, { id: value.id, partitions: value.partitions.length });
-    else if (error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
+    if (error === undefined) {
+      const leaderEpochs = value.partitions.map(({ leaderEpoch }) => leaderEpoch);
+      found.set(item, { id: value.id, partitions: value.partitions.length, leaderEpochs });
+    } else if (error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error;
   }
   return found;
 }

@@ -140,6 +140,12 @@ export class GlobalTables {
         if (this.feed?.consumer === consumer) this.#open();
       },
     });
+    for (const place of places) {
+      const { offsets, histories } = this.stores.get(place.topic)!.position;
+      const history = histories?.[place.partition];
+      if (history !== undefined)
+        consumer.source.seekToStored(place, { ...history, offset: offsets[place.partition]! });
+    }
     return new Feed(consumer, ({ partition: place, records, nextOffset }) => {
       const store = this.stores.get(place.topic)!;
       for (const record of records)
@@ -152,6 +158,7 @@ export class GlobalTables {
       store.position = {
         ...store.position,
         offsets: { ...store.position.offsets, [place.partition]: nextOffset },
+        histories: { ...store.position.histories, [place.partition]: place.history },
       };
       counters.restored += records.length;
       consumer.source.done(place, nextOffset);

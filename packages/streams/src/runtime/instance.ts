@@ -12,6 +12,7 @@
 // Invariant: the tasks are closed only when no commit is in flight.
 
 import type { CustomAssignor, Status } from '@moldau/client';
+import type { OffsetResetMessage } from '@moldau/client/diagnostics';
 import type { RawRecord } from '@moldau/client/service';
 import { backoff, sleep } from '@moldau/primitives';
 import type { StreamsProgress } from '../api/application.ts';
@@ -170,7 +171,8 @@ export class Instance {
       group: topology.id,
       topics: topology.sources.map(({ topic }) => topic),
       assignors: [this.#createAssignor(description)],
-      from: 'error',
+      from: 'earliest',
+      onOffsetReset: (reset) => this.#onOffsetReset(reset),
       autoCommit: false,
       sessionTimeout: config.sessionTimeout,
       heartbeatInterval: Math.min(HEARTBEAT_MS, Math.floor(config.sessionTimeout / 3)),
@@ -198,6 +200,23 @@ export class Instance {
       kafka.admin.groups
         .removeMembers(topology.id, [{ memberId }], { signal: this.#closing.signal })
         .catch(() => {});
+  }
+
+  /** The tasks never continue at an offset that the consumer has chosen. */
+  #onOffsetReset({ topic, partition, reason, previousOffset }: OffsetResetMessage): void {
+    const { id } = this.env.topology;
+    if (reason === 'out-of-range')
+      return this.#fail(
+        dataLost(
+          id,
+          `offset ${previousOffset} of ${topic}-${partition} no longer exists, so records were deleted before they ` +
+            'were processed. To continue without them, stop every instance and run ' +
+            `"moldau groups seek ${id} --topic ${topic}:${partition} --to earliest".`,
+        ),
+      );
+    this.#consumer.pause(this.#consumer.assignment);
+    this.#mayCommit = false;
+    this.tasks?.stop();
   }
 
   #createAssignor({ revision }: Description): CustomAssignor {
@@ -425,18 +444,10 @@ export class Instance {
   }
 }
 
-/** The consumer's own advice, to seek, omits what that means for the state. */
 function explain(id: string, error: unknown): unknown {
   if (codeOf(error)?.endsWith('AUTHORIZATION_FAILED') === true)
     (error as Error).message +=
       ` The application needs to read its inputs and the group ${id}, to write its outputs and the transactional` +
       ` ids ${id}.*, and to create, read and write the topics ${id}.*.`;
-  if (codeOf(error) !== 'OFFSET_OUT_OF_RANGE' && codeOf(error) !== 'LOG_TRUNCATED') return error;
-  const { topic, partition, offset } = error as { topic: string; partition: number; offset: number };
-  return dataLost(
-    id,
-    `offset ${offset} of ${topic}-${partition} no longer exists, so records were deleted before they were ` +
-      'processed. To continue without them, stop every instance and run ' +
-      `"moldau groups seek ${id} --topic ${topic}:${partition} --to earliest".`,
-  );
+  return error;
 }

@@ -17,6 +17,12 @@ import { Feed, WOKEN } from './feed.ts';
 /** What a task commits with the offset of each input. */
 export interface OffsetMetadata {
   readonly topicId?: string | undefined;
+  /** The history of the input, from formatShortPosition(). Older versions lack this and the next two fields. */
+  readonly position?: string | undefined;
+  /** The input's leader epoch when the task was recovered. A failover changes it. */
+  readonly leaderEpoch?: number | undefined;
+  /** The checksum of each store. After a failover or a restore, a version can be used again. */
+  readonly checksums?: Readonly<Record<string, number>> | undefined;
   /** The version of each of the task's stores. */
   readonly stores: Readonly<Record<string, number>>;
   /** Set if records before the offset still wait for a call: the offset of the first one. */

@@ -1,11 +1,13 @@
 // Finds where a task continues, and brings its stores to exactly that point.
 //
-//   committed offsets --> the version of each store --> equal to the local one? -- yes --> continue
+//   committed offsets --> the version of each store --> equal to the local one? -- yes --> check the inputs
 //   (or their copy)                                        | no
 //                                                          v
-//                          restore from the checkpoint --> verify --> restore from the beginning --> verify
-//                                                                                                     |
-//                                                                                                 DATA_LOST
+//   restore from the checkpoint --> verify --> restore from the beginning --> verify --> common commit
+//                                                                                            | none
+//                                                                                        DATA_LOST
+//
+// After a failover, the offsets, their copy, each changelog and each input can end at a different moment.
 //
 // Invariants:
 // - The offsets are read first, and that read waits for the previous owner's transaction (KIP-447). The end
@@ -14,18 +16,26 @@
 // - A task never starts without a `mapAsync()` in which its records wait.
 
 import type { Consumer, TopicPartition } from '@moldau/client';
+import { checkPosition, type LogHistory, openLogReader, parsePosition } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { StreamsError } from '../streams-error.ts';
 import type { Description } from '../topology/description.ts';
 import type { Source } from '../topology/node.ts';
+import { hasState, returnToCommonCommit, type StoreState, toStoreStates } from './common-commit.ts';
 import { type Environment, listEnds, retry } from './environment.ts';
 import { dataLost } from './internal-topics.ts';
-import { type CommittedInput, type MetadataTopic, parseOffsetMetadata } from './metadata-topic.ts';
+import {
+  type CommittedInput,
+  type MetadataTopic,
+  type OffsetMetadata,
+  parseOffsetMetadata,
+} from './metadata-topic.ts';
 import { positionOf, type Replica, restart, type Restorer, setPosition } from './restorer.ts';
 
 export interface InputPartition extends TopicPartition {
   readonly source: Source;
   readonly topicId: string | undefined;
+  readonly leaderEpoch: number | undefined;
 }
 
 export interface Recovery {
@@ -47,7 +57,15 @@ export interface TaskToRecover {
 /** `isInGroup` is false if the group lacks the offset, or lacks its metadata. */
 export interface StartOffset {
   readonly offset: number;
+  readonly marks?: LogHistory['marks'];
   readonly isInGroup: boolean;
+}
+
+export interface RecoveredTask {
+  /** In the order of the inputs. */
+  readonly offsets: readonly StartOffset[];
+  /** Takes back what the stores have beyond those offsets. Call it immediately before the task is created. */
+  readonly rollBack: () => void;
 }
 
 /**
@@ -55,16 +73,18 @@ export interface StartOffset {
  *
  * @throws StreamsError DATA_LOST or INCOMPATIBLE_CHANGE, or the reason of the signal
  */
-export async function recoverTask(recovery: Recovery, task: TaskToRecover): Promise<StartOffset[]> {
+export async function recoverTask(recovery: Recovery, task: TaskToRecover): Promise<RecoveredTask> {
   const { env, signal } = recovery;
   const read = () => retry(env, signal, () => readCommitted(recovery, task));
   let committed = await read();
+  let rollBack = (): void => {};
   for (let isFromScratch = false; ;) {
     checkWaitingRecords(env, task, committed);
-    const versions = toVersions(committed);
+    const states = toStoreStates(committed);
+    const isSuspect = task.inputs.some((input, index) => mayHaveFailedOver(input, committed[index]));
     const restored = await Promise.all(
       [...task.replicas].map(async ([name, replica]) => {
-        const isIntact = await restoreStore(recovery, replica, versions.get(name));
+        const isIntact = await restoreStore(recovery, replica, states.get(name), isSuspect);
         return isIntact ? [] : replica;
       }),
     );
@@ -74,25 +94,31 @@ export async function recoverTask(recovery: Recovery, task: TaskToRecover): Prom
     const previous = JSON.stringify(committed);
     committed = await read();
     if (JSON.stringify(committed) !== previous) continue;
-    if (isFromScratch) throw dataLost(env.topology.id, describeLoss(wrong[0]!));
-    isFromScratch = true;
-    for (const replica of wrong) {
-      env.logger.warn(
-        { event: 'streams.state_discarded', store: replica.store.id },
-        'local store does not match its changelog, and is restored again',
-      );
-      restart(replica);
+    if (isFromScratch) {
+      const common = await returnToCommonCommit(recovery, task, committed);
+      if (common === undefined) throw dataLost(env.topology.id, describeLoss(wrong[0]!));
+      committed = common.inputs.map((input) => input && { ...input, isInGroup: false });
+      rollBack = common.rollBack;
+      checkWaitingRecords(env, task, committed);
+      break;
     }
+    isFromScratch = true;
+    for (const replica of wrong) discard(env, replica);
   }
   checkVersions(env, task, committed);
-  return await retry(env, signal, () =>
-    Promise.all(
-      task.inputs.map(async (input, index) => committed[index] ?? (await findStart(recovery, input))),
-    ),
+  const findOffset = (input: InputPartition, known: Committed): Promise<StartOffset> =>
+    known === undefined ? findStart(recovery, input) : checkInput(recovery, input, known);
+  const offsets = await retry(env, signal, () =>
+    Promise.all(task.inputs.map((input, index) => findOffset(input, committed[index]))),
   );
+  return { offsets, rollBack };
 }
 
-type Committed = (CommittedInput & StartOffset) | undefined;
+type Committed = (CommittedInput & { readonly isInGroup: boolean }) | undefined;
+
+function mayHaveFailedOver(input: InputPartition, committed: OffsetMetadata | undefined): boolean {
+  return committed?.leaderEpoch !== input.leaderEpoch;
+}
 
 async function readCommitted(
   { env, consumer, metadata, signal }: Recovery,
@@ -105,7 +131,10 @@ async function readCommitted(
   for (const input of task.inputs) {
     const found = inGroup.get(partitionKey(input));
     const own = found && parseOffsetMetadata(found.metadata);
-    const known = own ? { ...own, offset: found.offset } : await metadata.readOffset(input, signal);
+    // A mirror copies the group's offsets only every few seconds, and their copy continuously.
+    const copy = own && !mayHaveFailedOver(input, own) ? undefined : await metadata.readOffset(input, signal);
+    const isInGroup = own !== undefined && (copy?.offset ?? -1) <= found!.offset;
+    const known = isInGroup ? { ...own, offset: found!.offset } : copy;
     const name = `${input.topic}-${input.partition}`;
     // A seek of all the group's topics would make the records in a repartition topic count once more.
     const isRewound =
@@ -120,20 +149,16 @@ async function readCommitted(
           'offset was moved, and the state stays as it is',
         );
       results.push({
+        topicId: input.topicId,
         stores: known?.stores ?? {},
+        checksums: known?.checksums,
         waiting: known?.waiting,
         offset: found.offset,
         isInGroup: false,
       });
       continue;
     }
-    if (known !== undefined && known.topicId !== input.topicId)
-      throw dataLost(
-        env.topology.id,
-        `the topic ${input.topic} was deleted and created again. To keep the state, stop every instance ` +
-          `and run "moldau groups seek ${env.topology.id} --topic ${input.topic} --to earliest".`,
-      );
-    results.push(known && { ...known, isInGroup: own !== undefined });
+    results.push(known && { ...known, isInGroup });
   }
   return results;
 }
@@ -154,28 +179,80 @@ function checkWaitingRecords(env: Environment, task: TaskToRecover, committed: r
   );
 }
 
-/** An input can have an older version of a store, if it was not a part of every topology. */
-function toVersions(committed: readonly Committed[]): Map<string, number> {
-  const versions = committed.flatMap((each) => Object.entries(each?.stores ?? {}));
-  return new Map(versions.sort(([, a], [, b]) => a - b));
-}
-
-/** Returns whether the store then has the state of the committed `version`. */
+/**
+ * Returns whether the store then has the committed state.
+ *
+ * @param isSuspect whether the changelog can differ from a local store that matches the offsets
+ */
 async function restoreStore(
   { env, restorer, signal }: Recovery,
   replica: Replica,
-  version: number | undefined,
+  state: StoreState | undefined,
+  isSuspect: boolean,
 ): Promise<boolean> {
   const { store } = replica;
   const [end = 0] = await retry(env, signal, () => listEnds(env.kafka, [replica], signal));
-  if (store.position.topicId !== replica.topicId || positionOf(replica) > end) restart(replica);
-  const isIntact = (): boolean =>
-    store.isConsistent && store.header.version === (version ?? store.header.version);
-  if (version !== undefined && isIntact()) return true;
+  if (store.position.topicId !== replica.topicId) restart(replica);
+  else if (positionOf(replica) > end) discard(env, replica);
+  const isIntact = (): boolean => store.isConsistent && (state === undefined || hasState(store, state));
+  if (state !== undefined && !isSuspect && isIntact()) return true;
+  const { headerOffset } = store.position;
+  if (isSuspect && headerOffset !== undefined) {
+    // The store is consistent again only if the changelog still has a header that describes it.
+    store.restoreHeader({ ...store.header, entries: -1 });
+    setPosition(replica, headerOffset);
+  }
   if (positionOf(replica) < end) await restorer.restore(replica, end);
   else setPosition(replica, end);
   signal.throwIfAborted();
   return isIntact();
+}
+
+/**
+ * Returns where to continue in an input that has been processed up to a committed offset.
+ *
+ * @throws StreamsError DATA_LOST if it is unknown which of the input's records have been processed
+ */
+async function checkInput(
+  { env, signal }: Recovery,
+  input: InputPartition,
+  committed: NonNullable<Committed>,
+): Promise<StartOffset> {
+  const { id } = env.topology;
+  const { offset, topicId } = committed;
+  const name = `${input.topic}-${input.partition}`;
+  const marks = parsePosition(committed.position ?? '')?.marks ?? [];
+  const isSameTopic = topicId === input.topicId;
+  const isInGroup = committed.isInGroup && isSameTopic && !mayHaveFailedOver(input, committed);
+  if (marks.length === 0 && (isSameTopic || offset === 0)) return { offset, isInGroup };
+  const log = openLogReader(env.kafka.cluster, input, signal);
+  const { outcome, position } = await checkPosition(log, { offset, topicId, marks });
+  if (outcome === 'intact') return { offset, marks: position.marks, isInGroup };
+  if (outcome === 'replaced' && !isSameTopic)
+    throw dataLost(
+      id,
+      `the topic ${input.topic} was deleted and created again. To keep the state, stop every instance ` +
+        `and run "moldau groups seek ${id} --topic ${input.topic} --to earliest".`,
+    );
+  if (outcome === 'replaced' && marks[0]!.offset > position.offset)
+    throw dataLost(
+      id,
+      `${name} was rewound to an unknown offset before ${marks[0]!.nextOffset}. To keep the state, stop every ` +
+        'instance, and move the offset to the first new record with "moldau groups seek".',
+    );
+  env.logger.warn(
+    { event: 'streams.input_rewound', input: name, from: offset, to: position.offset },
+    'input has lost records that were processed, continuing with its new records',
+  );
+  return { offset: position.offset, marks: position.marks, isInGroup: false };
+}
+
+function discard(env: Environment, replica: Replica): void {
+  env.logger.warn(
+    { event: 'streams.state_discarded', store: replica.store.id },
+    'local store does not match its changelog, and is restored again',
+  );
+  restart(replica);
 }
 
 function describeLoss({ store, topic, partition }: Replica): string {
@@ -189,9 +266,9 @@ function describeLoss({ store, topic, partition }: Replica): string {
 
 /** Checks the stores that have state although the offsets do not mention them. */
 function checkVersions(env: Environment, task: TaskToRecover, committed: readonly Committed[]): void {
-  const versions = toVersions(committed);
+  const states = toStoreStates(committed);
   for (const [name, { store }] of task.replicas) {
-    if (versions.has(name) || store.header.version === 0) continue;
+    if (states.has(name) || store.header.version === 0) continue;
     if (committed.every((each) => each === undefined))
       throw dataLost(
         env.topology.id,

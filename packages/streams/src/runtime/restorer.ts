@@ -7,7 +7,7 @@
 
 import { type ConsumerRecord, nullable, string } from '@moldau/client';
 import { InternalLimit, partitionKey } from '@moldau/primitives';
-import { applyChangelogRecord } from '../state/changelog.ts';
+import { applyChangelogRecord, HEADER_KEY } from '../state/changelog.ts';
 import type { Store } from '../state/store.ts';
 import type { Environment } from './environment.ts';
 import { Feed } from './feed.ts';
@@ -20,6 +20,13 @@ export interface Replica {
   readonly partition: number;
 }
 
+interface Followed extends Replica {
+  readonly end: number;
+  readonly onRestored?: () => void;
+  /** Returns false for a key whose record is not applied. */
+  readonly shouldApply?: ((key: string) => boolean) | undefined;
+}
+
 type RawRecord = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
 
 const BATCHES_PER_TURN = new InternalLimit('streams.restored-batches', 4, [1]);
@@ -27,10 +34,7 @@ const TEXT = nullable(string());
 
 export class Restorer {
   readonly #env: Environment;
-  readonly #followed = new Map<
-    string,
-    Replica & { readonly end: number; readonly onRestored?: () => void }
-  >();
+  readonly #followed = new Map<string, Followed>();
   #feed: Feed<RawRecord> | undefined;
 
   constructor(env: Environment) {
@@ -48,8 +52,8 @@ export class Restorer {
   }
 
   /** Resolves when the store has every record before `end`. Never settles if the restorer is closed first. */
-  restore(replica: Replica, end: number): Promise<void> {
-    return new Promise((onRestored) => this.#add({ ...replica, end, onRestored }));
+  restore(replica: Replica, end: number, shouldApply?: Followed['shouldApply']): Promise<void> {
+    return new Promise((onRestored) => this.#add({ ...replica, end, onRestored, shouldApply }));
   }
 
   /** Returns the number of offsets that the store lacks, as far as it is known. */
@@ -82,7 +86,7 @@ export class Restorer {
     void this.#feed?.consumer.close().catch(() => {});
   }
 
-  #add(replica: Replica & { readonly end: number; readonly onRestored?: () => void }): void {
+  #add(replica: Followed): void {
     if (replica.store.position.topicId !== replica.topicId) restart(replica);
     this.#feed ??= this.#createFeed();
     this.#followed.set(partitionKey(replica), replica);
@@ -111,9 +115,14 @@ export class Restorer {
     return new Feed(consumer, ({ partition, records, nextOffset }) => {
       const replica = this.#followed.get(partitionKey(partition));
       if (replica === undefined) return;
-      for (const { key, value } of records)
-        applyChangelogRecord(replica.store, TEXT.deserialize(key) ?? '', TEXT.deserialize(value));
-      setPosition(replica, nextOffset);
+      let headerOffset: number | undefined;
+      for (const record of records) {
+        const key = TEXT.deserialize(record.key) ?? '';
+        if (key === HEADER_KEY) headerOffset = record.offset;
+        if (replica.shouldApply?.(key) !== false)
+          applyChangelogRecord(replica.store, key, TEXT.deserialize(record.value));
+      }
+      setPosition(replica, nextOffset, headerOffset);
       this.#env.counters.restored += records.length;
       consumer.source.done(partition, nextOffset);
     });
@@ -123,10 +132,14 @@ export class Restorer {
 /** Returns the next offset of the changelog that the store needs. */
 export const positionOf = ({ store, partition }: Replica): number => store.position.offsets[partition] ?? 0;
 
-export function setPosition(replica: Replica, offset: number): void {
+export function setPosition(
+  replica: Replica,
+  offset: number,
+  headerOffset = replica.store.position.headerOffset,
+): void {
   const { store, topicId, partition } = replica;
   if (offset !== positionOf(replica) || topicId !== store.position.topicId)
-    store.position = { topicId, offsets: { [partition]: offset } };
+    store.position = { topicId, offsets: { [partition]: offset }, headerOffset };
 }
 
 /** Empties the store. */

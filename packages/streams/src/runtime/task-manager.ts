@@ -232,7 +232,10 @@ export class TaskManager {
     const hasPartition = (topic: string): boolean => partition < this.partitioning!.count(topic);
     const inputs = subtopology.sources
       .filter(({ topic }) => hasPartition(topic))
-      .map((source) => ({ topic: source.topic, partition, source, topicId: topics.get(source.topic)!.id }));
+      .map((source) => {
+        const { id: topicId, leaderEpochs } = topics.get(source.topic)!;
+        return { topic: source.topic, partition, source, topicId, leaderEpoch: leaderEpochs[partition] };
+      });
     const isActive = inputs.every(({ topic }) => owners.get(topic)?.[partition] === this.generation.self);
     if (!isActive && !this.generation.standby.includes(id)) return;
     const replicas = new Map<string, Replica>();
@@ -266,9 +269,13 @@ export class TaskManager {
     const env = this.#env;
     const { clock, config, topology, counters, state } = env;
     const { signal } = this.#stopped;
-    const offsets = await recoverTask({ ...this.#options, env, restorer: this.restorer, signal }, assigned);
+    const { offsets, rollBack } = await recoverTask(
+      { ...this.#options, env, restorer: this.restorer, signal },
+      assigned,
+    );
     signal.throwIfAborted();
     const retries = new RetryPolicy(config.retry ?? {}, env.kafka.cluster.random);
+    rollBack();
     const host: TaskHost = {
       ...config,
       topology,

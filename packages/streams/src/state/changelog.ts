@@ -12,7 +12,7 @@ import { encodeKey, encodeValue } from './encoding.ts';
 import type { Header, SealedChanges, Store } from './store.ts';
 
 /** No store key has this text. */
-const HEADER_KEY = '!';
+export const HEADER_KEY = '!';
 
 interface ChangelogRecord {
   readonly partition: number;
@@ -20,14 +20,18 @@ interface ChangelogRecord {
   readonly value: string | null;
 }
 
-export function* toChangelogRecords(changes: SealedChanges, partition: number): Generator<ChangelogRecord> {
+export function* toChangelogRecords(
+  changes: SealedChanges,
+  partition: number,
+  inputs?: Header['inputs'],
+): Generator<ChangelogRecord> {
   const { slots, entries, header } = changes;
   for (let index = 0; index < slots.length; index++) {
     const entry = entries[index];
     const value = entry === undefined ? null : `${entry.timestamp} ${entry.value}`;
     yield { partition, key: slots[index]!.key, value };
   }
-  yield { partition, key: HEADER_KEY, value: JSON.stringify(header) };
+  yield { partition, key: HEADER_KEY, value: JSON.stringify({ ...header, inputs }) };
 }
 
 /** A record that another program wrote never throws. The store then fails its check against the header. */
@@ -58,9 +62,13 @@ export function applyGlobalRecord(
 
 function parseHeader(text: string | null): Header | undefined {
   try {
-    const { version, entries, checksum, observed, time, sequence, head } = JSON.parse(text!) as Header;
+    const { version, entries, checksum, observed, time, sequence, head, inputs } = JSON.parse(
+      text!,
+    ) as Header;
     const header = { version, entries, checksum, observed, time, sequence, head };
-    return Object.values(header).every(Number.isSafeInteger) ? header : undefined;
+    return Object.values(header).every(Number.isSafeInteger)
+      ? { ...header, ...(inputs && { inputs }) }
+      : undefined;
   } catch {
     return undefined;
   }

@@ -14,6 +14,7 @@
 // - `digest` describes the committed entries. Each transaction writes it to the changelog in the header.
 
 import { InternalLimit } from '@moldau/primitives';
+import type { LogHistory } from '@moldau/client/service';
 import { type Encoded } from './encoding.ts';
 import { SortedKeys } from './sorted-keys.ts';
 import { type Entry, type Row, sizeOfRow, type StateDatabase } from './state-database.ts';
@@ -40,6 +41,8 @@ export interface Progress {
 export interface Header extends Digest, Progress {
   /** The number of transactions that have changed the store. */
   readonly version: number;
+  /** What the transaction has committed for each input topic. Only a restored header has it. */
+  readonly inputs?: Readonly<Record<string, unknown>> | undefined;
 }
 
 /** Where the committed state is in the topic from which the store is restored. */
@@ -47,6 +50,10 @@ export interface Position {
   readonly topicId: string | undefined;
   /** The next offset to restore, by partition. */
   readonly offsets: Readonly<Record<number, number>>;
+  /** The offset of the last header in a changelog, if it is known. */
+  readonly headerOffset?: number | undefined;
+  /** For a global table, the history of each partition. */
+  readonly histories?: Readonly<Record<number, LogHistory | undefined>>;
   /** For a global table, when it last had every record, in ms since the Unix epoch. */
   readonly caughtUpAt?: number;
 }

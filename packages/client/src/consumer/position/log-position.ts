@@ -261,7 +261,7 @@ export function joinMarks(position: LogPosition, later: readonly BatchMark[]): r
 }
 
 /** Drops marks until `limit` remain, so that each gap is small compared with its distance from the end. */
-export function thinMarks(marks: readonly BatchMark[], limit: number): readonly BatchMark[] {
+function thinMarks(marks: readonly BatchMark[], limit: number): readonly BatchMark[] {
   const kept = [...marks];
   while (kept.length > Math.max(2, limit)) {
     const end = kept.at(-1)!.nextOffset;
@@ -313,14 +313,16 @@ export function parsePosition(text: string): LogPosition | undefined {
 }
 
 const COMMIT_PREFIX = 'moldau.position=';
-/** Every commit repeats the marks of each partition, so it has fewer than other stored positions. */
 const MAX_COMMITTED_MARKS = 8;
+
+/** Like formatPosition(), but with fewer marks, because every commit repeats those of each partition. */
+export function formatShortPosition(position: LogPosition): string {
+  return formatPosition({ ...position, marks: thinMarks(position.marks, MAX_COMMITTED_MARKS) });
+}
 
 /** Returns the last word of a commit's metadata, from which the group's next consumer checks the log. */
 export function toCommitMetadata(position: LogPosition): string {
-  return (
-    COMMIT_PREFIX + formatPosition({ ...position, marks: thinMarks(position.marks, MAX_COMMITTED_MARKS) })
-  );
+  return COMMIT_PREFIX + formatShortPosition(position);
 }
 
 /** Returns the position of a commit, unless it has none, or an operator has since moved the offset. */
