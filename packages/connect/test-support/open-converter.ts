@@ -11,7 +11,11 @@ import { planConversion } from '../src/conversion.ts';
  * @param name a short name such as `avro`, or a Java class name
  * @param config the converter's configs without the `value.converter.` prefix
  */
-export function openConverter(name: string, config: Readonly<Record<string, unknown>> = {}): Converter {
+export function openConverter(
+  name: string,
+  config: Readonly<Record<string, unknown>> = {},
+  clock = new SimulatedClock(),
+): Converter {
   const errors: string[] = [];
   const planned = planConversion(
     { 'key.converter': undefined, 'value.converter': name, transforms: [], predicates: [] },
@@ -20,5 +24,5 @@ export function openConverter(name: string, config: Readonly<Record<string, unkn
     errors,
   );
   assert.deepEqual(errors, []);
-  return planned(new SimulatedClock()).value!;
+  return planned(clock).value!;
 }

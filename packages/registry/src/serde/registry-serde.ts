@@ -9,7 +9,7 @@
 //
 // Invariants:
 // - A record is rejected only after the registry has responded for its schema id.
-// - Concurrent loads of one schema share a request, and a failed load is not cached.
+// - A refresh never makes a schema unusable that has worked.
 
 import { requireBytes, type Serde, SerdeNotReadyError } from '@moldau/client/serde';
 import { MoldauError } from '@moldau/primitives';
@@ -20,6 +20,7 @@ import {
   type SchemaDefinition,
   type SchemaReference,
 } from '@moldau/schemas/client/registry-client';
+import { SchemaCache } from '@moldau/schemas/client/schema-cache';
 import {
   readFrame,
   type RecordPart,
@@ -73,8 +74,6 @@ interface Writer {
   readonly id: number;
   readonly prefix: Uint8Array;
   readonly codec: NativeCodec;
-  /** The time at which the latest version is fetched again. */
-  refreshAt: number;
 }
 
 type Decoder = (body: Uint8Array) => unknown;
@@ -88,8 +87,8 @@ export class CachingSerde<T> implements RegistrySerde<T> {
   readonly #context: SerdeContext;
   readonly #options: Options;
   /** The writers by topic. */
-  readonly #writers: Readonly<Record<RecordPart, LoadingCache<string, Writer>>>;
-  readonly #decoders: LoadingCache<SchemaId, Decoder>;
+  readonly #writers: Readonly<Record<RecordPart, SchemaCache<string, Writer>>>;
+  readonly #decoders: SchemaCache<SchemaId, Decoder>;
   /** The codec of `options.schema`. */
   #own: NativeCodec | undefined;
 
@@ -97,11 +96,10 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     this.name = context.name;
     this.#context = context;
     this.#options = options;
-    const { maxCachedSchemas } = context;
-    const writers = (part: RecordPart) =>
-      new LoadingCache(maxCachedSchemas, (topic: string) => this.#loadWriter(topic, part));
-    this.#writers = { key: writers('key'), value: writers('value') };
-    this.#decoders = new LoadingCache(maxCachedSchemas, (id) => this.#loadDecoder(id));
+    const cache = { capacity: context.maxCachedSchemas, now: context.now };
+    const writers = { ...cache, refreshMs: options.latestRefresh };
+    this.#writers = { key: new SchemaCache(writers), value: new SchemaCache(writers) };
+    this.#decoders = new SchemaCache(cache);
   }
 
   serialize(value: T, topic?: string, part: RecordPart = 'value'): Buffer {
@@ -110,31 +108,30 @@ export class CachingSerde<T> implements RegistrySerde<T> {
         'INVALID_ARGUMENT',
         'A registry serde needs the topic. Call encode(value, topic).',
       );
-    const writers = this.#writers[part];
-    const writer = writers.get(topic);
+    const writer = this.#writers[part].get(topic);
     if (writer === undefined)
-      throw new SerdeNotReadyError(`the ${this.name} schema of the ${part}`, () => writers.load(topic));
-    return this.#write(writer, value, topic, part);
+      throw new SerdeNotReadyError(`the ${this.name} schema of the ${part}`, () => this.#writer(topic, part));
+    return Buffer.concat([writer.prefix, writer.codec.encode(value)]);
   }
 
   deserialize(...[bytes, , part = 'value', headers]: Parameters<Serde<T>['deserialize']>): T {
     const { schemaId, body } = readFrame(requireBytes(bytes), headers?.get(SCHEMA_ID_HEADERS[part]));
     const decode = this.#decoders.get(schemaId);
     if (decode === undefined)
-      throw new SerdeNotReadyError(`schema ${schemaId}`, () => this.#decoders.load(schemaId));
+      throw new SerdeNotReadyError(`schema ${schemaId}`, () => this.#decoder(schemaId));
     return decode(body) as T;
   }
 
   async encode(value: T, topic: string, part: RecordPart = 'value'): Promise<Buffer> {
-    const writers = this.#writers[part];
-    return this.#write(writers.get(topic) ?? (await writers.load(topic)), value, topic, part);
+    const writer = this.#writers[part].get(topic) ?? (await this.#writer(topic, part));
+    return Buffer.concat([writer.prefix, writer.codec.encode(value)]);
   }
 
   async decode(bytes: Uint8Array, header?: Uint8Array | null): Promise<T> {
     const { schemaId, body } = readFrame(bytes, header);
     for (;;)
       try {
-        return (this.#decoders.get(schemaId) ?? (await this.#decoders.load(schemaId)))(body) as T;
+        return (this.#decoders.get(schemaId) ?? (await this.#decoder(schemaId)))(body) as T;
       } catch (error) {
         // The response that the id is unknown has expired.
         if (!(error instanceof SerdeNotReadyError)) throw error;
@@ -142,23 +139,20 @@ export class CachingSerde<T> implements RegistrySerde<T> {
   }
 
   async prepare(topic: string, part: RecordPart = 'value'): Promise<number> {
-    const writers = this.#writers[part];
-    return (writers.get(topic) ?? (await writers.load(topic))).id;
+    return (await this.#writer(topic, part)).id;
   }
 
-  #write(writer: Writer, value: T, topic: string, part: RecordPart): Buffer {
-    if (this.#options.useLatest === true && this.#context.now() >= writer.refreshAt) {
-      writer.refreshAt = this.#nextRefresh();
-      this.#writers[part].reload(topic).catch(() => {});
-    }
-    return Buffer.concat([writer.prefix, writer.codec.encode(value)]);
+  async #writer(topic: string, part: RecordPart): Promise<Writer> {
+    return this.#writers[part].getOrLoad(topic, (cached) =>
+      this.#loadWriter(topic, part, cached !== undefined),
+    );
   }
 
-  #nextRefresh(): number {
-    return this.#context.now() + (this.#options.latestRefresh ?? 60_000);
+  async #decoder(id: SchemaId): Promise<Decoder> {
+    return this.#decoders.getOrLoad(id, (cached) => this.#loadDecoder(id, cached));
   }
 
-  async #loadWriter(topic: string, part: RecordPart): Promise<Writer> {
+  async #loadWriter(topic: string, part: RecordPart, isRefresh: boolean): Promise<Writer> {
     const { client } = this.#context;
     const { schema, references, schemaId, useLatest } = this.#options;
     const own = await this.#loadOwn();
@@ -166,7 +160,6 @@ export class CachingSerde<T> implements RegistrySerde<T> {
       id,
       prefix: writePrefix(id),
       codec,
-      refreshAt: this.#nextRefresh(),
     });
     const message = own?.recordName ?? this.#options.message;
     if (schemaId !== undefined)
@@ -181,7 +174,8 @@ export class CachingSerde<T> implements RegistrySerde<T> {
       const latest = await client.getVersion(subject).catch(explainUnregistered);
       return toWriter(latest.id, await this.#parse(await client.resolve(latest), message));
     }
-    return toWriter(await this.#findId(subject, await this.#definition(schema!, references)), own!);
+    const definition = await this.#definition(schema!, references, isRefresh);
+    return toWriter(await this.#findId(subject, definition, isRefresh), own!);
   }
 
   #subject(topic: string, part: RecordPart, recordName: string | undefined): string {
@@ -197,9 +191,11 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     return subject;
   }
 
-  async #findId(subject: string, definition: SchemaDefinition): Promise<number> {
+  async #findId(subject: string, definition: SchemaDefinition, isRefresh: boolean): Promise<number> {
     const { client } = this.#context;
     const { autoRegister = true, normalize } = this.#options;
+    if (autoRegister && isRefresh)
+      return (await client.registerIfMissing(subject, definition, { normalize })).id;
     const found = autoRegister
       ? await client.register(subject, definition, { normalize })
       : await client.lookup(subject, definition, { normalize }).catch(explainUnregistered);
@@ -209,19 +205,20 @@ export class CachingSerde<T> implements RegistrySerde<T> {
   /** Registers or looks up the local references of a schema, and returns what a request needs. */
   async #definition(
     schema: string | object,
-    references: Options['references'] = [],
+    references: Options['references'],
+    isRefresh: boolean,
   ): Promise<SchemaDefinition> {
     const { client, type } = this.#context;
     const { autoRegister = true, normalize } = this.#options;
     const registered: SchemaReference[] = [];
-    for (const reference of references) {
+    for (const reference of references ?? []) {
       if (!isLocal(reference)) {
         registered.push(reference);
         continue;
       }
       const { name, subject = name } = reference;
-      const definition = await this.#definition(reference.schema, reference.references);
-      if (autoRegister) await client.register(subject, definition, { normalize });
+      const definition = await this.#definition(reference.schema, reference.references, isRefresh);
+      if (autoRegister) await this.#findId(subject, definition, isRefresh);
       const { version } = await client.lookup(subject, definition, { normalize }).catch(explainUnregistered);
       registered.push({ name, subject, version });
     }
@@ -267,7 +264,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     return new (await loadFormat())(schema, { ...this.#options, message });
   }
 
-  async #loadDecoder(id: SchemaId): Promise<Decoder> {
+  async #loadDecoder(id: SchemaId, cached: Decoder | undefined): Promise<Decoder> {
     const { client, loadFormat } = this.#context;
     // A failure of these two steps is not the record's fault, so it must fail the load.
     await loadFormat();
@@ -277,7 +274,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
       schema = await client.resolveId(id);
     } catch (cause) {
       if (!(cause instanceof RegistryError && ['NOT_FOUND', 'REJECTED'].includes(cause.code))) throw cause;
-      return this.#rejectingDecoder(id, cause);
+      return cached ?? this.#rejectingDecoder(id, cause);
     }
     try {
       const writer = await this.#parse(schema);
@@ -301,7 +298,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
 
   #expire(id: SchemaId): SerdeNotReadyError {
     this.#decoders.delete(id);
-    return new SerdeNotReadyError(`schema ${id}`, () => this.#decoders.load(id));
+    return new SerdeNotReadyError(`schema ${id}`, () => this.#decoder(id));
   }
 }
 
@@ -321,44 +318,4 @@ function isLocal(reference: SchemaReference | LocalReference): reference is Loca
 
 function toText(schema: string | object): string {
   return typeof schema === 'string' ? schema : JSON.stringify(schema);
-}
-
-/** A cache whose entries are loaded asynchronously. When it is full, it evicts the oldest entry. */
-class LoadingCache<Key, Value> {
-  readonly #capacity: number;
-  readonly #load: (key: Key) => Promise<Value>;
-  readonly #values = new Map<Key, Value>();
-  readonly #loading = new Map<Key, Promise<Value>>();
-
-  constructor(capacity: number, load: (key: Key) => Promise<Value>) {
-    this.#capacity = capacity;
-    this.#load = load;
-  }
-
-  get(key: Key): Value | undefined {
-    return this.#values.get(key);
-  }
-
-  delete(key: Key): void {
-    this.#values.delete(key);
-  }
-
-  async load(key: Key): Promise<Value> {
-    return this.#values.get(key) ?? this.reload(key);
-  }
-
-  /** Loads the entry even if it is cached. A failure leaves the cached value in place. */
-  reload(key: Key): Promise<Value> {
-    const loading =
-      this.#loading.get(key) ??
-      this.#load(key)
-        .then((value) => {
-          this.#values.set(key, value);
-          if (this.#values.size > this.#capacity) this.#values.delete(this.#values.keys().next().value!);
-          return value;
-        })
-        .finally(() => this.#loading.delete(key));
-    this.#loading.set(key, loading);
-    return loading;
-  }
 }

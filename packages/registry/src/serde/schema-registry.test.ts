@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { z } from 'zod';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { writePrefix } from '@moldau/schemas/client/wire-format';
 import { avroRecord, MemoryRegistry } from '../../test-support/memory-registry.ts';
 import { SchemaRegistry } from './schema-registry.ts';
@@ -128,6 +129,35 @@ test('writes with a registered schema, a fixed id or the latest version, and reg
   assert.deepEqual(await written(), [0, 0, 0, 0, 1, 2]);
   while ((await latest.prepare('t')) === 1) await setImmediate();
   assert.deepEqual(await written(), [0, 0, 0, 0, 2, 2, 0]);
+});
+
+test('follows a registry that has lost a schema, and has given its id to another', async () => {
+  const [lost, restored] = [new MemoryRegistry(), new MemoryRegistry()];
+  const current = { server: lost };
+  const request: MemoryRegistry['request'] = (...args) => current.server.request(...args);
+  const { registry } = open('', { clock: lost.clock, request } as MemoryRegistry);
+  const [writer, reader] = [registry.avro(V1), registry.avro()];
+  assert.deepEqual(await reader.decode(await writer.encode({ id: 1 }, 't')), { id: 1 });
+  current.server = restored;
+  const other = await registry.avro(avroRecord('other')).encode({ other: 1 }, 'u');
+  lost.clock.advance(60_000);
+  await waitUntil(async () => (await writer.prepare('t')) === 2);
+  await waitUntil(async () => Object.hasOwn((await reader.decode(other)) as object, 'other'));
+});
+
+test('does not bring back a soft-deleted schema when it refreshes the id', async () => {
+  const { registry, requests, server } = open();
+  const serde = registry.avro(V1);
+  await serde.prepare('t');
+  await registry.deleteSubject('t-value');
+  requests.length = 0;
+  // A second request shows that the first refresh has ended.
+  await waitUntil(async () => {
+    server.clock.advance(60_000);
+    await serde.prepare('t');
+    return requests.length >= 2;
+  });
+  assert.deepEqual(await registry.listSubjects(), []);
 });
 
 test("reads a GUID from the header, and converts the record to the reader's schema", async () => {

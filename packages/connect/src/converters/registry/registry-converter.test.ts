@@ -1,6 +1,8 @@
 // Tests the converters against the schema registry of a test broker.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { SimulatedClock } from '@moldau/runtime/simulated';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { writeFrame } from '@moldau/schemas/client/wire-format';
 import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { type Data, type DataSchema, TIMESTAMP } from '@moldau/schemas/data/schema';
@@ -179,4 +181,19 @@ void test('applies value.subject.name.strategy and use.schema.id', async () => {
   const byId = converter('avro', registry, { 'auto.register.schemas': false, 'use.schema.id': 1 });
   assert.deepEqual(await byId.write(data, 'other'), bytes);
   assert.deepEqual(await registry.client.listSubjects(), ['shop.Click']);
+});
+
+void test('registers its schema again after the registry has lost it', async () => {
+  await using registry = await startTestRegistry();
+  const clock = new SimulatedClock();
+  const writing = openConverter('avro', { 'schema.registry.url': registry.url }, clock);
+  const write = async () => (await writing.write({ schema: CLICK, value: VALUE }, 'clicks'))!;
+  await write();
+  await registry.client.deleteSubject('clicks-value');
+  await registry.client.deleteSubject('clicks-value', { permanent: true });
+  clock.advance(60_000);
+  await write();
+  await waitUntil(async () => (await registry.client.listSubjects()).length === 1);
+  const { id } = await registry.client.getVersion('clicks-value');
+  await waitUntil(async () => Buffer.from(await write()).readInt32BE(1) === id);
 });

@@ -15,6 +15,7 @@ import {
   RegistryError,
   type ResolvedSchema,
 } from '@moldau/schemas/client/registry-client';
+import { SchemaCache } from '@moldau/schemas/client/schema-cache';
 import {
   prefixLength,
   readFrame,
@@ -43,11 +44,15 @@ export interface RegistryOptions {
   readonly strategy: SubjectNameStrategy;
   /** The maximum number of cached schemas. Reading and writing each have a cache of this size. */
   readonly cacheSize: number;
+  /** Returns monotonic time in ms. */
+  readonly now: () => number;
 }
 
 interface WriterSchema {
   readonly id: number;
   readonly codec: Codec;
+  /** With `use.latest.version`, the version that was the latest. */
+  readonly version?: number;
 }
 
 const schemaText = memoizeBySchema((schema) => JSON.stringify(schema));
@@ -56,16 +61,17 @@ export class RegistryConverter implements Converter {
   readonly #registry: RegistryClient;
   readonly #loadFormat: () => Promise<SchemaFormat>;
   readonly #options: RegistryOptions;
-  readonly #readers: AsyncCache<Codec>;
-  readonly #writers: AsyncCache<WriterSchema>;
+  readonly #readers: SchemaCache<SchemaId, Codec>;
+  readonly #writers: SchemaCache<string | number, WriterSchema>;
   #format: Promise<SchemaFormat> | undefined;
 
   constructor(registry: RegistryClient, loadFormat: () => Promise<SchemaFormat>, options: RegistryOptions) {
     this.#registry = registry;
     this.#loadFormat = () => (this.#format ??= loadFormat());
     this.#options = options;
-    this.#readers = new AsyncCache(options.cacheSize);
-    this.#writers = new AsyncCache(options.cacheSize);
+    const cache = { capacity: options.cacheSize, now: options.now };
+    this.#readers = new SchemaCache(cache);
+    this.#writers = new SchemaCache(cache);
   }
 
   read(bytes: Uint8Array): Data | Promise<Data> {
@@ -74,7 +80,7 @@ export class RegistryConverter implements Converter {
         `The record does not start with the magic byte 0 and a schema id. Check that "${this.#options.part}.converter" matches the producer's serializer.`,
       );
     const { schemaId: id, body } = readFrame(bytes);
-    const codec = this.#readers.get(id, async () =>
+    const codec = this.#readers.getOrLoad(id, async () =>
       this.#createCodec(id, await this.#ask(this.#registry.resolveId(id))),
     );
     return codec instanceof Promise ? codec.then((loaded) => loaded.read(body)) : codec.read(body);
@@ -101,14 +107,23 @@ export class RegistryConverter implements Converter {
     });
     if (schema === undefined || !register) {
       if (schemaId !== undefined)
-        return this.#writers.get(schemaId, async () =>
+        return this.#writers.getOrLoad(schemaId, async () =>
           toWriterSchema(schemaId, await this.#ask(registry.resolveId(schemaId))),
         );
       if (latest) {
         const subject = this.#subjectName(topic, schema);
-        return this.#writers.get(subject, async () => {
-          const version = await this.#ask(registry.getVersion(subject));
-          return toWriterSchema(version.id, await this.#ask(registry.resolve(version)));
+        return this.#writers.getOrLoad(subject, async (cached) => {
+          // As in Confluent's converters, a task keeps its version for as long as the registry has it.
+          const versions =
+            cached === undefined ? [] : await registry.listVersions(subject, { deleted: true });
+          const kept = versions.find((version) => version === cached?.version);
+          const found = await this.#ask(
+            kept === undefined
+              ? registry.getVersion(subject)
+              : registry.getVersion(subject, kept, { deleted: true }),
+          );
+          const writer = await toWriterSchema(found.id, await this.#ask(registry.resolve(found)));
+          return { ...writer, version: found.version };
         });
       }
     }
@@ -117,10 +132,11 @@ export class RegistryConverter implements Converter {
       throw new DataError(
         `The record has no schema. Register one under subject "${subject}" and set ${part}.converter.use.latest.version=true.`,
       );
-    return this.#writers.get(`${subject} ${schemaText(schema)}`, async () => {
+    return this.#writers.getOrLoad(`${subject} ${schemaText(schema)}`, async (cached) => {
       const text = (await this.#loadFormat()).schemaFor(schema);
       const request = [subject, { schema: text, schemaType: type }, { normalize }] as const;
-      const { id } = await this.#ask(register ? registry.register(...request) : registry.lookup(...request));
+      const registration = cached === undefined ? 'register' : 'registerIfMissing';
+      const { id } = await this.#ask(registry[register ? registration : 'lookup'](...request));
       return toWriterSchema(id, { type, text, references: [] });
     });
   }
@@ -170,32 +186,4 @@ export class RegistryConverter implements Converter {
 
 function encodeWithHeader({ id, codec }: WriterSchema, data: Data): Uint8Array {
   return writeFrame(id, codec.write(data));
-}
-
-/** Caches loaded values and loads in progress. It is cleared when it is full. */
-class AsyncCache<T extends object> {
-  readonly #capacity: number;
-  readonly #entries = new Map<string | number, T | Promise<T>>();
-
-  constructor(capacity: number) {
-    this.#capacity = capacity;
-  }
-
-  get(key: string | number, load: () => Promise<T>): T | Promise<T> {
-    const cached = this.#entries.get(key);
-    if (cached !== undefined) return cached;
-    if (this.#entries.size >= this.#capacity) this.#entries.clear();
-    const loading = load().then(
-      (value) => {
-        this.#entries.set(key, value);
-        return value;
-      },
-      (error: unknown) => {
-        this.#entries.delete(key);
-        throw error;
-      },
-    );
-    this.#entries.set(key, loading);
-    return loading;
-  }
 }

@@ -130,7 +130,7 @@ const IGNORE_DEFAULT = {
 function open(
   type: SchemaType,
   config: ParsedConfig<typeof REGISTRY_CONFIG_DEF>,
-  { part, allowedPaths, kafkaCredentials = {} }: ConverterContext,
+  { part, clock, allowedPaths, kafkaCredentials = {} }: ConverterContext,
   loadFormat: () => Promise<SchemaFormat>,
 ): Converter {
   const {
@@ -161,6 +161,7 @@ function open(
     schemaId: schemaId < 0 ? undefined : schemaId,
     strategy: config[`${part}.subject.name.strategy`] ?? config['subject.name.strategy'] ?? 'topic',
     cacheSize: config['schemas.cache.config'],
+    now: () => clock.monotonic(),
   });
 }
 
