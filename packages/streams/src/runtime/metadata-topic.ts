@@ -17,7 +17,7 @@ import { Feed, WOKEN } from './feed.ts';
 /** What a task commits with the offset of each input. */
 export interface OffsetMetadata {
   readonly topicId?: string | undefined;
-  /** The history of the input, from formatShortPosition(). Older versions lack this and the next two fields. */
+  /** The history of the input, from formatShortPosition(). Older commits lack it, and the next two. */
   readonly position?: string | undefined;
   /** The input's leader epoch when the task was recovered. A failover changes it. */
   readonly leaderEpoch?: number | undefined;

@@ -58,6 +58,19 @@ void test('produces the signature from the example in the Standard Webhooks spec
   });
 });
 
+void test('repeats the id for the same record, but not for another record at the same offset', async (t) => {
+  const { url, received } = await receiver(t, () => 204);
+  const sink = await openSink({ 'connector.class': 'webhook', 'http.url': url });
+  const first = sinkRecord(7, null, { n: 1 });
+  for (const record of [first, { ...first }, { ...first, value: { n: 2 } }, { ...first, timestamp: 1 }])
+    await writeAndFlush(await sink.openPartition(first, t.signal), [record]);
+  const ids = received.map(({ headers }) => headers['webhook-id']);
+  assert.deepEqual(
+    ids.map((id) => ids.indexOf(id)),
+    [0, 0, 2, 3],
+  );
+});
+
 void test('posts records one by one, or in batches with the configured framing', async (t) => {
   const { url, received } = await receiver(t, () => 204);
   await post(url, { 'http.headers.authorization': 'Bearer x', 'http.headers.additional': 'x-shop:moonjar' });
