@@ -5,7 +5,7 @@
 // Without arguments, the quick tier runs. A pattern selects files of every tier.
 //
 // The tests get their own TMPDIR, which is deleted at exit, also after a signal.
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -60,7 +60,8 @@ const unmatched = patterns.find((pattern) => !all.some((file) => file.includes(p
 if (files.length === 0 || unmatched !== undefined)
   exitWithUsage(`No test file matches "${unmatched ?? process.argv.slice(2).join(' ')}".`);
 
-const scratch = mkdtempSync(join(tmpdir(), 'moldau-tests-'));
+// On macOS, the temporary directory is behind a symbolic link, and some tests compare paths.
+const scratch = mkdtempSync(join(realpathSync(tmpdir()), 'moldau-tests-'));
 // The mode of /tmp, because PostgreSQL runs as another user.
 chmodSync(scratch, 0o1777);
 // Windows reads TEMP.

@@ -77,7 +77,7 @@ for (const [name, body] of Object.entries({
     assert.deepEqual(runSuite(PASS + body).outcome, [1, '1 passed, 1 failed, 0 skipped']);
   });
 
-test('cleans up and fails after a signal', () => {
+test('cleans up and fails after a signal', { skip: process.platform === 'win32' }, () => {
   const { outcome, stdout, directories } = runSuite(
     `${SCRATCH} suite.cleanup.defer(() => console.log('stopped'));
      process.kill(process.pid, 'SIGHUP'); await new Promise(() => setInterval(() => {}, 1000));`,

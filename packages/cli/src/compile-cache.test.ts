@@ -9,9 +9,10 @@ import { ensurePrivateDirectory } from './compile-cache.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'moldau-compile-cache-test-'));
 after(() => rmSync(root, { recursive: true }));
-const uid = process.geteuid!();
+const uid = process.geteuid?.() ?? 0;
+const posixOnly = { skip: process.platform === 'win32' };
 
-test('rejects a symbolic link, and a directory that another user owns or can write', () => {
+test('rejects a symbolic link, and a directory that another user owns or can write', posixOnly, () => {
   const [path, link] = [join(root, 'cache'), join(root, 'link')];
   assert.equal(ensurePrivateDirectory(path, uid), true);
   assert.equal(ensurePrivateDirectory(path, uid + 1), false);
@@ -21,7 +22,7 @@ test('rejects a symbolic link, and a directory that another user owns or can wri
   assert.equal(ensurePrivateDirectory(path, uid), false);
 });
 
-test("the command caches code in its private directory, and not in Node's shared one", () => {
+test("the command caches code in its private directory, and not in Node's shared one", posixOnly, () => {
   const shared = mkdtempSync(join(root, 'tmp-'));
   const main = fileURLToPath(new URL('main.ts', import.meta.url));
   execFileSync(process.execPath, [main, '--version'], { env: { TMPDIR: shared } });

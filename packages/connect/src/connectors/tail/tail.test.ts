@@ -79,21 +79,25 @@ void test('skips a line that the broker rejects, and keeps the lines around it',
   assert.deepEqual(paths.sort(), ['/a', '/b']);
 });
 
-void test('reads each regular file once, despite FIFOs, link loops and links that lead elsewhere', async (t) => {
-  await using broker = await startBroker({ topics: { lines: 1 } });
-  const [file, outside] = [logFile(t), logFile(t)];
-  const directory = dirname(file);
-  appendFileSync(file, 'one\n');
-  appendFileSync(outside, 'outside\n');
-  appendFileSync(join(directory, 'z.log'), 'last\n');
-  execFileSync('mkfifo', [join(directory, 'a.log')]);
-  symlinkSync('b.log', join(directory, 'b.log'));
-  symlinkSync(file, join(directory, 'current.log'));
-  symlinkSync(outside, join(directory, 'd.log'));
-  symlinkSync('/dev/zero', join(directory, 'e.log'));
-  const confined = await startTail(broker, join(directory, '*.log'));
-  assert.deepEqual(await read(broker, 2), ['one', 'last']);
-  await confined.close();
-  await using _following = await startTail(broker, join(directory, '*.log'), { 'follow.symlinks': true });
-  assert.deepEqual(await read(broker, 3), ['one', 'last', 'outside']);
-});
+void test(
+  'reads each regular file once, despite FIFOs, link loops and links that lead elsewhere',
+  { skip: process.platform === 'win32' },
+  async (t) => {
+    await using broker = await startBroker({ topics: { lines: 1 } });
+    const [file, outside] = [logFile(t), logFile(t)];
+    const directory = dirname(file);
+    appendFileSync(file, 'one\n');
+    appendFileSync(outside, 'outside\n');
+    appendFileSync(join(directory, 'z.log'), 'last\n');
+    execFileSync('mkfifo', [join(directory, 'a.log')]);
+    symlinkSync('b.log', join(directory, 'b.log'));
+    symlinkSync(file, join(directory, 'current.log'));
+    symlinkSync(outside, join(directory, 'd.log'));
+    symlinkSync('/dev/zero', join(directory, 'e.log'));
+    const confined = await startTail(broker, join(directory, '*.log'));
+    assert.deepEqual(await read(broker, 2), ['one', 'last']);
+    await confined.close();
+    await using _following = await startTail(broker, join(directory, '*.log'), { 'follow.symlinks': true });
+    assert.deepEqual(await read(broker, 3), ['one', 'last', 'outside']);
+  },
+);
