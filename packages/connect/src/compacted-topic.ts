@@ -6,9 +6,10 @@
 // Invariants:
 // - write() resolves only after this worker has applied the record.
 // - Records are applied in partition order. Existing records are applied before open() resolves.
+// - Once the topic was deleted or truncated, nothing more is applied, and every call fails.
 
-import { type Consumer, type Kafka, KafkaError, type Producer } from '@moldau/client';
-import type { Clock } from '@moldau/runtime';
+import { type Kafka, KafkaError, type Producer } from '@moldau/client';
+import { messageOf, recordsOf, StaleStateError, StateReader, SupervisedLoop } from '@moldau/client/service';
 import { ConnectorFailure } from './connector.ts';
 
 export interface CompactedTopicSpec {
@@ -30,34 +31,17 @@ export type TopicEntry = readonly [key: string, value: unknown];
 /** Applies a record. `isReplay` is true for records that existed at startup. A null value is a tombstone. */
 export type RecordHandler = (key: string, value: unknown, isReplay: boolean) => void;
 
-interface Waiter {
-  readonly partition: number;
-  readonly next: number;
-  readonly complete: (error?: Error) => void;
-}
-
-const MAX_POLL_RECORDS = 1000;
-/** How often readToEnd() checks for transaction markers, which the consumer skips without a batch. */
-const MARKER_CHECK_MS = 50;
-/** How often write() and readToEnd() check whether their consumer is stalled. */
-const STALL_CHECK_MS = 30_000;
-
 export class CompactedTopic {
   readonly topic: string;
   readonly partitions: number;
-  /** Settles when the read loop stops. Resolves after close(), and rejects if the read loop fails. */
-  readonly ended: Promise<void>;
-  readonly #clock: Clock;
-  readonly #admin: Kafka['admin'];
+  readonly #cluster: Kafka['cluster'];
   readonly #producer: Producer;
-  readonly #consumer: Consumer;
+  readonly #reader: StateReader;
   readonly #onRecord: RecordHandler;
-  /** The offset after the last applied record, by partition. */
-  readonly #positions = new Map<number, number>();
-  #waiters: readonly Waiter[] = [];
-  #isReplay = true;
-  /** Why the read loop has stopped. */
-  #stopError: Error | undefined;
+  /** Its reason is the error for later calls. */
+  readonly #stopped = new AbortController();
+  #following: Promise<void> | undefined;
+  #failure: { readonly error: unknown } | undefined;
 
   private constructor(
     topic: string,
@@ -68,17 +52,17 @@ export class CompactedTopic {
   ) {
     this.topic = topic;
     this.partitions = partitions;
-    this.#clock = kafka.cluster.clock;
-    this.#admin = kafka.admin;
+    this.#cluster = kafka.cluster;
     this.#producer = producer;
     this.#onRecord = onRecord;
-    this.#consumer = kafka.consumer({
-      assign: Array.from({ length: partitions }, (_, partition) => ({ topic, partition })),
-      from: 'earliest',
+    this.#reader = new StateReader(kafka.cluster, {
+      topic,
+      partitions: Array.from({ length: partitions }, (_, partition) => partition),
+      signal: this.#stopped.signal,
+      apply: (batch) => {
+        for (const { key, value } of recordsOf(batch)) this.#applyRecord(key, value);
+      },
     });
-    this.ended = this.#read();
-    // Prevents an unhandled rejection. The caller observes the error through `ended`.
-    this.ended.catch(() => {});
   }
 
   /**
@@ -95,12 +79,19 @@ export class CompactedTopic {
     const partitions = await ensureTopic(kafka, spec);
     const topic = new CompactedTopic(spec.topic, partitions, kafka, producer, onRecord);
     // A crashed source of this process can have left an open transaction, which only that source aborts.
-    await topic.readToEnd('read_committed').catch((error: unknown) => {
-      topic.close().catch(() => {});
+    await topic.readToEnd('last-stable').catch(async (error: unknown) => {
+      await topic.close();
       throw error;
     });
-    topic.#isReplay = false;
+    topic.#following = topic.#follow();
+    // Prevents an unhandled rejection. The caller observes the error through `ended`.
+    topic.#following.catch(() => {});
     return topic;
+  }
+
+  /** Settles when the read loop stops. Resolves after close(), and rejects if the read loop fails. */
+  get ended(): Promise<void> {
+    return this.#following!;
   }
 
   /**
@@ -110,121 +101,91 @@ export class CompactedTopic {
    */
   async write(entry: TopicEntry): Promise<void> {
     const { partition, offset } = await this.#producer.send(this.topic, toTopicRecord(entry));
-    await this.#unlessStalled(this.#waitForOffset(partition, offset + 1), (reason) => {
-      const message = `the record was stored, but cannot be read back: ${reason}`;
-      return new KafkaError('TIMED_OUT', { message, topic: this.topic, partition, offset });
-    });
+    await this.#read(
+      () => this.#reader.readTo(partition, offset + 1),
+      (reason) => {
+        const message = `the record was stored, but cannot be read back: ${reason}`;
+        return new KafkaError('TIMED_OUT', { message, topic: this.topic, partition, offset });
+      },
+    );
   }
 
   async close(): Promise<void> {
-    await this.#consumer.close();
+    this.#stopped.abort(new Error(`The worker has stopped reading ${this.topic}.`));
+    await this.#following?.catch(() => {});
   }
 
   /**
    * Resolves when all records up to the topic's current end offsets have been applied. By default, it waits
    * for open transactions, because committed records can follow theirs.
    *
-   * @throws KafkaError if the offsets cannot be listed, or an Error if the records cannot be fetched
+   * @throws KafkaError, or ConnectorFailure if the topic no longer has the records that were applied
    */
-  async readToEnd(isolation: 'read_committed' | 'read_uncommitted' = 'read_uncommitted'): Promise<void> {
-    const topicPartitions = Array.from({ length: this.partitions }, (_, partition) => ({
-      topic: this.topic,
-      partition,
-    }));
-    const [begins, ends] = await Promise.all([
-      this.#consumer.beginningOffsets(topicPartitions),
-      this.#admin.offsets
-        .list(
-          topicPartitions.map((each) => ({ ...each, at: 'latest' as const })),
-          { isolation },
-        )
-        .then((results) => results.orThrow().map(({ offset }, at) => ({ ...topicPartitions[at]!, offset }))),
-    ]);
-    const begin = new Map(begins.map(({ partition, offset }) => [partition, offset]));
-    const nonEmpty = ends.filter(({ partition, offset }) => offset > (begin.get(partition) ?? 0));
-    const checkMarkers = (): void => {
-      timer = this.#clock.setTimer(MARKER_CHECK_MS, checkMarkers);
-      if (this.#stopError !== undefined) return;
-      for (const each of nonEmpty) this.#advance(each.partition, this.#consumer.position(each) ?? 0);
-    };
-    let timer = this.#clock.setTimer(0, checkMarkers);
-    await this.#unlessStalled(
-      Promise.all(nonEmpty.map(({ partition, offset }) => this.#waitForOffset(partition, offset))),
-      (reason) => new Error(`Cannot read the topic ${this.topic} to its end: ${reason}`),
-    ).finally(() => timer.cancel());
+  readToEnd(end: 'last-stable' | 'high-watermark' = 'high-watermark'): Promise<void> {
+    return this.#read(
+      () => this.#reader.readToEnd(end),
+      (reason) => {
+        const message = `cannot read the topic ${this.topic} to its end: ${reason}`;
+        return new KafkaError('TIMED_OUT', { message, retriable: true });
+      },
+    );
   }
 
-  /** The consumer retries forever, for example with a rejected password, and nothing else would report it. */
-  async #unlessStalled(reading: Promise<unknown>, toError: (reason: string) => Error): Promise<void> {
-    const stalled = Promise.withResolvers<never>();
-    const check = (): void => {
-      const { status } = this.#consumer;
-      if (status.state !== 'stalled') timer = this.#clock.setTimer(STALL_CHECK_MS, check);
-      else stalled.reject(toError(status.reason));
-    };
-    let timer = this.#clock.setTimer(STALL_CHECK_MS, check);
+  /** @param toTimeout returns the error for a transient failure that has lasted too long */
+  async #read(reading: () => Promise<void>, toTimeout: (reason: string) => Error): Promise<void> {
+    const { signal } = this.#stopped;
     try {
-      await Promise.race([reading, stalled.promise]);
-    } finally {
-      timer.cancel();
-    }
-  }
-
-  #waitForOffset(partition: number, next: number): Promise<void> {
-    if ((this.#positions.get(partition) ?? 0) >= next) return Promise.resolve();
-    if (this.#stopError !== undefined) return Promise.reject(this.#stopError);
-    return new Promise((resolve, reject) => {
-      const complete = (error?: Error): void => (error === undefined ? resolve() : reject(error));
-      this.#waiters = [...this.#waiters, { partition, next, complete }];
-    });
-  }
-
-  async #read(): Promise<void> {
-    try {
-      await this.#readAll();
+      signal.throwIfAborted();
+      await reading();
     } catch (error) {
-      if (error instanceof KafkaError) this.#stopError = error;
-      throw error;
-    } finally {
-      this.#stopError ??= new Error(`The worker has stopped reading ${this.topic}.`);
-      for (const { complete } of this.#waiters) complete(this.#stopError);
+      if (error instanceof StaleStateError) this.#fail(error);
+      signal.throwIfAborted();
+      throw isTemporary(error) ? toTimeout(messageOf(error)) : error;
     }
   }
 
-  async #readAll(): Promise<void> {
-    const { source } = this.#consumer;
-    for (;;) {
-      const batch = await source.poll(MAX_POLL_RECORDS);
-      if (batch === undefined) return;
-      for (const { key, value } of batch.records) this.#applyRecord(key, value);
-      source.done(batch.partition, batch.nextOffset);
-      this.#advance(batch.partition.partition, batch.nextOffset);
-    }
+  async #follow(): Promise<void> {
+    const { clock, random, closed } = this.#cluster;
+    const signal = AbortSignal.any([this.#stopped.signal, closed]);
+    const loop = new SupervisedLoop({ clock, random, signal, retryIf: isTemporary });
+    await loop.repeat(() => this.#reader.poll()).catch((error: unknown) => this.#fail(error));
+    if (this.#failure !== undefined) throw this.#failure.error;
   }
 
-  #advance(partition: number, position: number): void {
-    this.#positions.set(partition, position);
-    const isReached = (waiter: Waiter): boolean => waiter.partition === partition && position >= waiter.next;
-    const done = this.#waiters.filter(isReached);
-    this.#waiters = this.#waiters.filter((waiter) => !isReached(waiter));
-    for (const { complete } of done) complete();
+  #fail(cause: unknown): void {
+    const error =
+      cause instanceof StaleStateError
+        ? new ConnectorFailure(
+            `The topic ${this.topic} no longer matches what this worker has read: ${cause.message}. ` +
+              'Restart the worker to load the topic again.',
+            { cause },
+          )
+        : cause;
+    this.#failure ??= { error };
+    this.#stopped.abort(error);
   }
 
-  #applyRecord(key: unknown, value: unknown): void {
-    if (!(key instanceof Uint8Array)) return;
+  #applyRecord(key: Uint8Array | null, value: Uint8Array | null): void {
+    if (key === null) return;
     let parsed: unknown = null;
     try {
-      if (value instanceof Uint8Array) parsed = JSON.parse(Buffer.from(value).toString());
+      if (value !== null) parsed = JSON.parse(Buffer.from(value).toString());
     } catch {
       // Ignore a record whose value is not JSON. Neither Moldau nor Kafka Connect writes such records.
       return;
     }
-    this.#onRecord(Buffer.from(key).toString(), parsed, this.#isReplay);
+    this.#onRecord(Buffer.from(key).toString(), parsed, this.#following === undefined);
   }
 }
 
 export function toTopicRecord([key, value]: TopicEntry): { key: Uint8Array; value: Uint8Array | null } {
   return { key: Buffer.from(key), value: value === null ? null : Buffer.from(JSON.stringify(value)) };
+}
+
+/** An operator can repair a rejected password while the worker runs. */
+function isTemporary(error: unknown): boolean {
+  if (!(error instanceof KafkaError)) return false;
+  return error.retriable || error.code === 'CONNECTION_FAILED' || error.code === 'SASL_AUTHENTICATION_FAILED';
 }
 
 /** Creates the topic or verifies that it is compacted, and returns its partition count. */

@@ -80,7 +80,7 @@ test('a worker reports a failed task although it cannot write to the status topi
     assert.equal(worker.taskState('shop', 0)?.state, 'FAILED');
   }));
 
-test('opening an internal topic fails if its consumer stalls before the end', () =>
+test('opening an internal topic fails if its reader stalls before the end', () =>
   SimulatedConnect.run(async (simulation) => {
     const spec = { topic: 'configs', partitions: 1 };
     const producer = simulation.kafka.producer();
@@ -91,11 +91,11 @@ test('opening an internal topic fails if its consumer stalls before the end', ()
     const disconnect = (): void => cluster.network.partition('worker', cluster.address().host);
     const kafka = simulation.connect('worker');
     await assert.rejects(CompactedTopic.open(kafka, kafka.producer(), spec, disconnect), {
-      message: /^Cannot read the topic configs to its end: /,
+      message: /cannot read the topic configs to its end: ./,
     });
   }));
 
-test('a write to an internal topic times out if its consumer stalls before reading it back', () =>
+test('a write to an internal topic times out if its reader stalls before reading it back', () =>
   SimulatedConnect.run(async (simulation) => {
     const spec = { topic: 'configs', partitions: 1 };
     const producer = simulation.kafka.producer();

@@ -35,7 +35,7 @@ export type Target =
   | { readonly coordinator: CoordinatorType; readonly key: string };
 
 /** Key of a connection that is dedicated to one consumer or group member. See connection-keys.ts. */
-export type DedicatedConnectionKey = `${'fetch' | 'group'} ${number}`;
+export type DedicatedConnectionKey = `${'fetch' | 'group' | 'state'} ${number}`;
 
 export interface RequestOptions {
   /**

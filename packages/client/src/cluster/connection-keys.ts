@@ -1,9 +1,9 @@
-// Allocates connection keys to the consumers and group members of one client. Requests with different keys
+// Allocates connection keys to the consumers, group members and state readers of one client. Requests with different keys
 // use different connections to a broker. Fetch and JoinGroup are long polls, so they would block each other
 // on a shared connection.
 //
 // Invariants:
-// - A key is leased to at most one consumer or group member at a time.
+// - A key is leased to at most one of them at a time.
 // - Released keys are reused, so the number of keys never exceeds the peak number of concurrent leases of
 //   each kind.
 
@@ -16,7 +16,10 @@ export interface ConnectionKeyLease {
   release(): void;
 }
 
-export function acquireConnectionKey(cluster: Cluster, kind: 'fetch' | 'group'): ConnectionKeyLease {
+export function acquireConnectionKey(
+  cluster: Cluster,
+  kind: 'fetch' | 'group' | 'state',
+): ConnectionKeyLease {
   let keys = keysInUse.get(cluster);
   if (keys === undefined) keysInUse.set(cluster, (keys = new Set()));
   let index = 0;

@@ -2,13 +2,11 @@
 
 export { CONNECT_ASSIGNOR, GROUP_STALLED_AFTER_MS, uuidToString } from '@moldau/protocol';
 export { EXTERNAL_OFFSETS_METADATA } from '../admin/groups/external-offsets.ts';
-export { acquireConnectionKey } from '../cluster/connection-keys.ts';
 export { checkLogger } from '../cluster/cluster-options.ts';
 export type { ScramOptions } from '../connection/sasl/scram.ts';
 export { hasMoved } from '../consumer/assigned-partition.ts';
 export type { CommonConsumerOptions } from '../consumer/consumer-options.ts';
 export { LazyHeaders, NO_HEADERS } from '../consumer/fetch/fetched-record.ts';
-export { AbortedTransactions } from '../consumer/fetch/partition-buffer.ts';
 export { createMembership, createOffsetStore } from '../consumer/group/group-membership.ts';
 export { isInHandler, runInHandlerScope, runOutsideHandlers } from '../consumer/handler-scope.ts';
 export type { GroupMetadata, Membership } from '../consumer/membership.ts';
@@ -30,6 +28,7 @@ export {
   DeadLetterDraft,
   type FailureDescription,
   findOrigin,
+  type RecordContent,
   redrive,
 } from '@moldau/protocol/records/dead-letter';
 export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts';
@@ -37,9 +36,12 @@ export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
 export { checkOnFailure } from '../consumer/run/on-failure.ts';
 export { isScheduledRetry, RETRY_RULES, RetryPolicy } from '../consumer/run/retry-policy.ts';
 export { BaseService } from '../diagnostics/service.ts';
-export { failedStatus, mostSevereStatus } from '../diagnostics/status.ts';
+export { failedStatus, messageOf, mostSevereStatus } from '../diagnostics/status.ts';
 export { OUTBOX_PREFIX, parseOutboxMessage } from '../outbox/outbox-message.ts';
 export { partitionForKey } from '../producer/partitioner.ts';
 export { serializeHeaders } from '../producer/record-serialization.ts';
 export { withAbort } from '../producer/send-many.ts';
+export { PartitionCursor, recordsOf, StaleStateError, type StateBatch } from '../service/partition-cursor.ts';
+export { StateReader } from '../service/state-reader.ts';
+export { type Leader, StateTopic } from '../service/state-topic.ts';
 export { SupervisedLoop } from '../service/supervised-loop.ts';

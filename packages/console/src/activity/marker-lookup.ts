@@ -8,11 +8,13 @@
 // - An offset is fetched only if two samples in a row asked for it, so a busy partition causes no fetch.
 // - One sample fetches at most MAX_FETCHES offsets. A denied fetch is not repeated.
 import { type Kafka, KafkaError, type TopicPartition } from '@moldau/client';
+import { PartitionCursor, StateTopic } from '@moldau/client/service';
 import { partitionName } from './activity-source.ts';
 
 const MAX_FETCHES = 20;
-/** A fetch of a marker returns no record, so the lookup ends after this time. */
 const FETCH_TIMEOUT_MS = 500;
+/** A broker can need a moment to load the batch from object storage. */
+const FETCH_WAIT_MS = 50;
 
 type Position = TopicPartition & { readonly offset: number };
 
@@ -39,23 +41,21 @@ export class MarkerLookup {
     return (position) => known.get(positionKey(position)) === true;
   }
 
-  async #fetch({ topic, partition, offset }: Position): Promise<boolean | undefined> {
-    await using consumer = this.#kafka.consumer({
-      assign: [{ topic, partition, offset }],
-      isolation: 'read_uncommitted',
-      fetch: { maxWait: FETCH_TIMEOUT_MS / 10 },
-    });
-    const timeout = new AbortController();
-    const timer = this.#kafka.cluster.clock.setTimer(FETCH_TIMEOUT_MS, () => timeout.abort());
+  async #fetch(position: Position): Promise<boolean | undefined> {
+    const { cluster } = this.#kafka;
+    const topic = new StateTopic(cluster, position.topic, { signal: cluster.closed });
+    const cursor = new PartitionCursor(position, cluster.clock, { startOffset: position.offset });
+    let isMarker: boolean | undefined;
     try {
-      const fetched = await consumer.source.poll(1, timeout.signal);
-      return fetched?.records[0]?.offset !== offset;
+      await topic.withLeader(position.partition, cluster.clock.monotonic() + FETCH_TIMEOUT_MS, (leader) =>
+        topic.fetch(leader, [cursor], FETCH_WAIT_MS, (_, [batch]) => {
+          isMarker = batch && batch.kind === 'marker';
+        }),
+      );
+      return isMarker;
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
-      if (!timeout.signal.aborted) return error.retriable ? undefined : false;
-      return (consumer.position({ topic, partition }) ?? offset) > offset || undefined;
-    } finally {
-      timer.cancel();
+      return error.retriable ? undefined : false;
     }
   }
 }

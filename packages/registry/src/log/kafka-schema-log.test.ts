@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { connect, type ConnectOptions } from '@moldau/client';
+import { StateTopic } from '@moldau/client/service';
 import type { Clock } from '@moldau/runtime';
 import { eventually } from '@moldau/runtime/test-support';
 import { startBroker, type StartBrokerOptions } from '@moldau/testing';
+import { appendBatch } from './append-batch.ts';
 import { MAX_WAITING_UPDATES, openSchemaLog, type SchemaLogOptions } from './kafka-schema-log.ts';
 import { encodeBatch } from './log-batches.ts';
-import { LogPartition } from './log-partition.ts';
 import { LogUnavailableError, UpdateTooLargeError } from './schema-log.ts';
 
 const TOPIC = '_schemas';
@@ -110,9 +111,9 @@ test('starts a new epoch when the leader keeps rejecting an unused token', async
   broker.faults.reject({ api: 'Produce', error: 'OUT_OF_ORDER_SEQUENCE_NUMBER', times: 3 });
   assert.equal(await next(), 1);
   // A delayed request of the old epoch must not be appended.
-  const partition = new LogPartition(kafka.cluster, TOPIC, new AbortController().signal);
+  const topic = new StateTopic(kafka.cluster, TOPIC, { signal: new AbortController().signal });
   const late = encodeBatch([{ key: 'late', value: 'v' }], { epoch: 0, sequence: 1 }, Date.now());
-  await partition.produce(late, Infinity);
+  await appendBatch(kafka, topic, late, Infinity);
   await next();
   assert.deepEqual(keys, range(3));
 });
@@ -120,9 +121,9 @@ test('starts a new epoch when the leader keeps rejecting an unused token', async
 test('stays at the highest epoch instead of wrapping', async (t) => {
   const { broker, kafka, open } = await setUp(t);
   const { next, keys } = await open();
-  const partition = new LogPartition(kafka.cluster, TOPIC, new AbortController().signal);
+  const topic = new StateTopic(kafka.cluster, TOPIC, { signal: new AbortController().signal });
   const first = encodeBatch([{ key: '0', value: 'v' }], { epoch: 32_766, sequence: 0 }, Date.now());
-  await partition.produce(first, Infinity);
+  await appendBatch(kafka, topic, first, Infinity);
   // The fourth attempt has the highest epoch.
   broker.faults.reject({ api: 'Produce', error: 'OUT_OF_ORDER_SEQUENCE_NUMBER', times: 4 });
   await next();
@@ -136,9 +137,9 @@ test('rejects the delayed request of a process that was paused for longer than p
   const { log, next, keys } = await open();
   await next();
   await broker.clock.advance(5000);
-  const partition = new LogPartition(kafka.cluster, TOPIC, new AbortController().signal);
+  const topic = new StateTopic(kafka.cluster, TOPIC, { signal: new AbortController().signal });
   const late = encodeBatch([{ key: 'late', value: 'v' }], { epoch: 0, sequence: 0 }, broker.clock.now());
-  await partition.produce(late, Infinity);
+  await appendBatch(kafka, topic, late, Infinity);
   await log.sync();
   assert.deepEqual(keys, ['0']);
 });

@@ -16,11 +16,11 @@
 // - A log that was paused does not continue past compacted records, because they can include tombstones.
 
 import type { Kafka, Logger } from '@moldau/client';
+import { StaleStateError, StateReader } from '@moldau/client/service';
 import { backoff, Mutex, sleep } from '@moldau/primitives';
-import { concatRecords } from '@moldau/protocol/records';
 import type { Timer } from '@moldau/runtime';
-import { decodeBatches, encodeBatch, isSameRecords, type LogBatch, type WriteToken } from './log-batches.ts';
-import { LogPartition, LogReplacedError } from './log-partition.ts';
+import { appendBatch } from './append-batch.ts';
+import { decodeBatch, encodeBatch, isSameRecords, type LogBatch, type WriteToken } from './log-batches.ts';
 import {
   type ApplyRecord,
   type LogRecord,
@@ -33,6 +33,7 @@ import { DEFAULT_SCHEMAS_TOPIC, ensureSchemasTopic } from './schemas-topic.ts';
 
 /** Longer than a broker failover, and shorter than the timeout of most HTTP clients. */
 const DEFAULT_TIMEOUT_MS = 20_000;
+const ATTEMPT_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 1000;
 export const MAX_WAITING_UPDATES = 1000;
 const CONFLICT_BACKOFF = { initial: 1, max: 10, jitter: 1 };
@@ -74,16 +75,13 @@ export class KafkaSchemaLog implements SchemaLog {
   readonly #options: SchemaLogOptions;
   readonly #topic: string;
   readonly #timeoutMs: number;
-  readonly #partition: LogPartition;
+  readonly #reader: StateReader;
   readonly #closed = new AbortController();
   readonly #updates = new Mutex();
   readonly #reads = new Mutex();
   #waitingUpdates = 0;
   /** The read that has not sent its request yet. Later callers of `sync` can share only this one. */
   #nextRead: Promise<void> | undefined;
-  #position = 0;
-  /** When the latest complete read began. It is wall-clock time, which advances while a host sleeps. */
-  #readAtMs = Infinity;
   #appliedCount = 0;
   #token: WriteToken = { epoch: 0, sequence: 0 };
   #pending: PendingWrite | undefined;
@@ -96,7 +94,22 @@ export class KafkaSchemaLog implements SchemaLog {
     this.#options = options;
     this.#topic = options.topic ?? DEFAULT_SCHEMAS_TOPIC;
     this.#timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
-    this.#partition = new LogPartition(kafka.cluster, this.#topic, this.#closed.signal);
+    this.#reader = new StateReader(kafka.cluster, {
+      topic: this.#topic,
+      partitions: [0],
+      signal: this.#closed.signal,
+      timeoutMs: this.#timeoutMs,
+      attemptTimeoutMs: ATTEMPT_TIMEOUT_MS,
+      // The topic's `delete.retention.ms` can be short, and loading it again is cheap.
+      maxLagMs: this.#timeoutMs,
+      maxLoadMs: Infinity,
+      apply: (batch) => this.#applyBatch(decodeBatch(batch)),
+      onRecordsDeleted: (startOffset) =>
+        options.logger.warn(
+          { event: 'registry.records_deleted', topic: this.#topic, startOffset },
+          'first records of the schemas topic were deleted',
+        ),
+    });
   }
 
   /** False if the latest attempt to read the topic failed. */
@@ -146,10 +159,10 @@ export class KafkaSchemaLog implements SchemaLog {
     for (let attempt = 1; ; attempt++) {
       this.#checkDeadline(deadline);
       await this.sync();
-      const position = this.#position;
+      const position = this.#reader.position(0);
       // Another caller's sync can apply records while an asynchronous `decide` runs.
       const [decision] = await Promise.allSettled([(async () => await decide())()]);
-      if (position === this.#position) {
+      if (position === this.#reader.position(0)) {
         if (decision.status === 'rejected') throw decision.reason;
         const { records, result } = decision.value;
         if (records.length === 0 || (await this.#append(records, deadline))) return result;
@@ -175,7 +188,7 @@ export class KafkaSchemaLog implements SchemaLog {
           stalls < MAX_STALLS
             ? encodeBatch(records, token, clock.now())
             : encodeBatch([NOOP], { epoch, sequence: 0 }, clock.now());
-        await this.#partition.produce(batch, deadline).catch((error: unknown) => {
+        await appendBatch(this.#kafka, this.#reader.topic, batch, deadline).catch((error: unknown) => {
           throw error instanceof UpdateRejectedError ? error : this.#onFailure(error);
         });
         await this.sync();
@@ -195,40 +208,13 @@ export class KafkaSchemaLog implements SchemaLog {
   }
 
   async #readToEnd(): Promise<void> {
-    const { clock } = this.#kafka.cluster;
-    const startMs = clock.now();
-    let deadline = this.#newDeadline();
+    const deadline = this.#newDeadline();
     this.#checkDeadline(deadline);
-    if (this.#options.readOnly === true && !(await this.#partition.wasCreated(deadline))) return;
-    const end = await this.#partition.offset('end', deadline);
-    if (end < this.#position) throw this.#truncatedError();
-    while (this.#position < end) {
-      const position = this.#position;
-      const fetched = await this.#partition.fetch(position, deadline);
-      if (fetched === undefined) {
-        if (this.#appliedCount > 0) throw this.#truncatedError();
-        this.#position = await this.#partition.offset('start', deadline);
-        // Compaction does not move the start offset.
-        this.#options.logger.warn(
-          { event: 'registry.records_deleted', topic: this.#topic, startOffset: this.#position },
-          'first records of the schemas topic were deleted',
-        );
-      } else {
-        const bytes = concatRecords(fetched.records);
-        for (const batch of decodeBatches(bytes, position, fetched.abortedTransactions ?? [])) {
-          // A recent reader can only have missed records that later records replace.
-          if (batch.isCompacted && clock.now() - this.#readAtMs > this.#timeoutMs)
-            throw new RecordsMissedError(`The topic ${this.#topic} must be loaded again. Retry.`);
-          this.#applyBatch(batch);
-        }
-      }
-      if (this.#position > position) deadline = this.#newDeadline();
-      this.#checkDeadline(deadline);
-    }
-    this.#readAtMs = startMs;
+    if (this.#options.readOnly === true && !(await this.#reader.topic.wasCreated(deadline))) return;
+    await this.#reader.readToEnd('last-stable');
   }
 
-  #applyBatch({ records, nextOffset, nextToken }: LogBatch): void {
+  #applyBatch({ records, nextToken }: LogBatch): void {
     const pending = this.#pending;
     if (nextToken !== undefined && pending !== undefined && pending.outcome === undefined) {
       if (!isSameRecords(pending.records, records)) pending.outcome = 'lost';
@@ -237,7 +223,6 @@ export class KafkaSchemaLog implements SchemaLog {
     for (const record of records) if (record.key !== NOOP.key) this.#options.apply(record, record.offset);
     this.#appliedCount += records.length;
     this.#token = nextToken ?? this.#token;
-    this.#position = nextOffset;
   }
 
   #schedulePoll(): void {
@@ -253,8 +238,8 @@ export class KafkaSchemaLog implements SchemaLog {
     const { logger, onInvalidated } = this.#options;
     const topic = this.#topic;
     if (this.#closed.signal.aborted) return toLogError(err);
-    if (err instanceof LogReplacedError) {
-      if (err instanceof RecordsMissedError)
+    if (err instanceof StaleStateError) {
+      if (err.code === 'READER_TOO_SLOW')
         logger.warn({ event: 'registry.records_missed', topic }, 'unread records were compacted, reloading');
       else
         logger.warn(
@@ -285,14 +270,7 @@ export class KafkaSchemaLog implements SchemaLog {
         `The operation on the topic ${this.#topic} did not complete within ${this.#timeoutMs} ms.`,
       );
   }
-
-  #truncatedError(): LogReplacedError {
-    return new LogReplacedError(`The topic ${this.#topic} no longer contains the offset ${this.#position}.`);
-  }
 }
-
-/** Compaction has removed records that the log has not read. */
-class RecordsMissedError extends LogReplacedError {}
 
 /**
  * Creates the topic if it is missing, and applies all its records. The log then polls the topic once per
@@ -313,5 +291,9 @@ export async function openSchemaLog(kafka: Kafka, options: SchemaLogOptions): Pr
 
 function toLogError(cause: unknown): LogUnavailableError {
   if (cause instanceof LogUnavailableError) return cause;
+  if (cause instanceof StaleStateError)
+    return new LogUnavailableError(`The schemas topic must be loaded again: ${cause.message}. Retry.`, {
+      cause,
+    });
   return new LogUnavailableError(`The schemas topic is unavailable: ${(cause as Error).message}`, { cause });
 }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Kafka } from '@moldau/client';
-import { LazyHeaders } from '@moldau/client/service';
-import { SimulatedScheduler } from '@moldau/runtime/simulated';
+import { overrideLimits } from '@moldau/primitives';
+import { MemoryCluster } from '../../test-support/memory-cluster.ts';
 import { redriveDeadJobs } from './dead-jobs.ts';
 
 /** Returns the headers of a dead letter. */
@@ -13,41 +13,22 @@ const from = (topic: string, group = 'g'): Record<string, string> => ({
   'moldau.dlt.group': group,
 });
 
-/** The dead-letter topic has `letters` from offset 0 on. Each poll returns one. */
-function setUp(
-  letters: Record<string, string>[],
-  { end = letters.length, lastPosition = Infinity, reads = 'a' } = {},
-) {
-  const simulation = SimulatedScheduler.fromSeed(1);
+/** The dead-letter topic has `letters` from offset 0 on. Each fetch returns one. */
+function setUp(letters: Record<string, string>[], { end = letters.length, reads = 'a' } = {}) {
+  const memory = new MemoryCluster();
   const events: string[] = [];
-  let offset = 0;
-  const poll = (_count: number, signal: AbortSignal) => {
-    if (offset === letters.length)
-      return new Promise((_, reject) => signal.addEventListener('abort', reject));
-    const headers = LazyHeaders.of(
-      Object.entries(letters[offset]!).map(([name, text]) => [name, Buffer.from(text)]),
-    );
-    const record = {
-      topic: 'dlq.g',
-      partition: 0,
-      offset,
-      timestamp: 1,
-      key: null,
-      value: Buffer.from(`${offset}`),
-      headers,
-    };
-    return Promise.resolve({ records: [record], nextOffset: ++offset });
-  };
+  for (const [offset, texts] of letters.entries()) {
+    const headers = Object.entries(texts).map(([key, text]) => ({ key, value: Buffer.from(text) }));
+    memory.append([{ key: null, value: Buffer.from(`${offset}`), headers }]);
+  }
+  const topic = { id: memory.topicId, partitions: [{ partition: 0, leader: 1, leaderEpoch: 0 }] };
   const send = async (topic: string, { value }: { value: Buffer }): Promise<void> => {
     if (topic === 'denied') throw new Error('denied');
     events.push(`send ${value.toString()} to ${topic}`);
   };
   const disposable = { [Symbol.asyncDispose]: async () => {} };
   const kafka = {
-    cluster: {
-      clock: simulation.clock,
-      topics: async () => new Map([['dlq.g', { partitions: [{ partition: 0 }] }]]),
-    },
+    cluster: { ...memory.kafka.cluster, topics: async () => new Map([['dlq.g', topic]]) },
     admin: {
       groups: { describe: async () => ({ group: 'g', members: [] }) },
       shareGroups: { offsets: async () => [{ topic: reads }] },
@@ -57,10 +38,13 @@ function setUp(
       },
     },
     producer: () => ({ send, ...disposable }),
-    consumer: () => ({ source: { poll, done: () => {} }, position: () => lastPosition, ...disposable }),
   } as unknown as Kafka;
   const call = { signal: new AbortController().signal, timeout: 1000 };
-  return { events, redrive: (...to: string[]) => simulation.run(redriveDeadJobs(kafka, 'g', to, call)) };
+  const redrive = async (...to: string[]) => {
+    using _limits = overrideLimits(({ name, usual }) => (name === 'client.state-fetch-bytes' ? 1 : usual));
+    return await memory.run(redriveDeadJobs(kafka, 'g', to, call));
+  };
+  return { memory, events, redrive };
 }
 
 test("sends back only the group's own jobs of the named topics, and keeps the others", async () => {
@@ -91,8 +75,10 @@ test('does not delete a dead letter whose copy has failed, and does nothing for 
 
 test('deletes the markers at the end, but not the records that have not arrived', async () => {
   const markers = setUp([from('a')], { end: 3 });
+  markers.memory.append([{ key: null, value: null }], { producerId: 1 });
+  markers.memory.endTransaction(1, 'abort');
   await markers.redrive('a');
-  const stalled = setUp([from('a')], { end: 3, lastPosition: 2 });
+  const stalled = setUp([from('a')], { end: 3 });
   await assert.rejects(stalled.redrive('a'), { code: 'TIMED_OUT' });
   assert.deepEqual([markers.events.at(-1), stalled.events.at(-1)], ['delete before 3', 'delete before 1']);
 });

@@ -9,7 +9,6 @@
 // - A worker can forge dead-letter headers and its subscription, so neither chooses a destination.
 
 import {
-  type ConsumerRecord,
   type Kafka,
   KafkaError,
   type Producer,
@@ -19,20 +18,22 @@ import {
   defaultDeadLetterTopic,
   LazyHeaders,
   MAX_FAILED_RECORD_BYTES,
+  type RecordContent,
+  recordsOf,
   redrive,
   restoreRetry,
   retryHeaders,
   retryTopic,
+  StateReader,
 } from '@moldau/client/service';
-import { InternalLimit, invariant } from '@moldau/primitives';
+import { invariant } from '@moldau/primitives';
 import { readsRetryTopic, topicsOf } from './queues.ts';
 import type { CallOptions } from './schedules.ts';
 
-/** After this time without a record, the rest of a partition holds only markers or an open transaction. */
-const IDLE_MS = 5000;
-const POLL_RECORDS = new InternalLimit('scheduler.redrive-records', 1000);
-
-type DeadLetter = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
+interface DeadLetter extends TopicPartition {
+  readonly timestamp: number;
+  readonly content: RecordContent;
+}
 
 interface Destination {
   readonly group: string;
@@ -90,29 +91,24 @@ async function* drainPartition(
   if (start >= end) return;
   // Deleting nothing checks the permission before any job is duplicated.
   await admin.topics.deleteRecords({ ...at, before: start }, call);
-  await using consumer = kafka.consumer({ assign: [{ ...at, offset: start }], from: 'earliest' });
-  /** Resolves to undefined if only transaction markers and aborted records are left. */
-  const poll = async () => {
-    const idle = new AbortController();
-    const timer = cluster.clock.setTimer(IDLE_MS, () => idle.abort());
-    try {
-      return await consumer.source.poll(POLL_RECORDS.value, AbortSignal.any([call.signal, idle.signal]));
-    } catch (cause) {
-      if (!idle.signal.aborted) throw cause;
-      if ((consumer.position(at) ?? start) >= end) return undefined;
-      const message = `no dead letter has arrived for ${IDLE_MS} ms`;
-      throw new KafkaError('TIMED_OUT', { ...at, message, hint: 'Redrive again to continue.', cause });
-    } finally {
-      timer.cancel();
-    }
-  };
+  const letters: DeadLetter[] = [];
+  const reader = new StateReader(cluster, {
+    topic: at.topic,
+    partitions: [at.partition],
+    startOffset: start,
+    signal: call.signal,
+    apply: (batch) => {
+      for (const { offset, timestamp, key, value, headers } of recordsOf(batch)) {
+        const content = { key, value, headers: headers.map((each) => [each.key, each.value] as const) };
+        if (offset < end) letters.push({ ...at, timestamp, content });
+      }
+    },
+  });
   let position = start;
   while (position < end) {
-    const polled = await poll();
-    const letters = polled?.records.filter(({ offset }) => offset < end) ?? [];
-    yield letters;
-    position = Math.min(end, polled?.nextOffset ?? end);
-    if (polled !== undefined) consumer.source.done(polled.partition, polled.nextOffset);
+    await reader.readTo(at.partition, position + 1);
+    yield letters.splice(0);
+    position = Math.min(end, reader.position(at.partition));
     await admin.topics.deleteRecords({ ...at, before: position }, call);
   }
 }
@@ -122,7 +118,7 @@ async function redriveJob(
   letter: DeadLetter,
   { group, topics, readsRetries }: Destination,
 ): Promise<'redriven' | 'kept'> {
-  const content = { key: letter.key, value: letter.value, headers: [...letter.headers] };
+  const { content } = letter;
   const keep = async (): Promise<'kept'> => {
     await producer.send(letter.topic, { ...content, partition: letter.partition });
     return 'kept';

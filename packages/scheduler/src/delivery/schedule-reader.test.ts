@@ -16,7 +16,7 @@ async function open(cluster: MemoryCluster, maxBytes = 1_000_000, floor = NO_FLO
 }
 
 test('is loaded once it has read what the log had at the start, and then uses long polls', async () => {
-  using _limits = overrideLimits(({ name, usual }) => (name === 'scheduler.fetch-bytes' ? 1 : usual));
+  using _limits = overrideLimits(({ name, usual }) => (name === 'client.state-fetch-bytes' ? 1 : usual));
   const cluster = new MemoryCluster();
   for (const id of 'ab') cluster.schedule(id, HOUR);
   const { reader, follow, lastWaitMs } = await open(cluster);

@@ -71,11 +71,12 @@ test('remembers the strongest codec', async () => {
   }
 });
 
-test('retries a transient error up to ten times, and no other error', async () => {
+test('retries a transient error for a limited time, and no other error', async () => {
   const { cluster, read, append } = await open();
   append('a');
-  cluster.fetchErrors.push(...Array<number>(19).fill(ErrorCode.NOT_LEADER_OR_FOLLOWER));
+  cluster.fetchErrors.push(...Array<number>(100).fill(ErrorCode.NOT_LEADER_OR_FOLLOWER));
   await assert.rejects(read(), { code: 'NOT_LEADER_OR_FOLLOWER' });
+  cluster.fetchErrors.length = 9;
   assert.equal(await read(), 'a');
   cluster.fetchErrors.push(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
   await assert.rejects(read(), { code: 'TOPIC_AUTHORIZATION_FAILED' });

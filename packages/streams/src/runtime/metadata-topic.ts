@@ -7,12 +7,11 @@
 // A broker deletes the offsets of a group that has been empty for a week. The copy lets the application
 // continue where it stopped, instead of processing records twice or skipping them.
 
-import { type Kafka, nullable, string, topic } from '@moldau/client';
-import { Mutex, partitionKey, sleep } from '@moldau/primitives';
+import type { Kafka } from '@moldau/client';
+import { recordsOf, StaleStateError, StateReader, withAbort } from '@moldau/client/service';
+import { partitionKey } from '@moldau/primitives';
 import { StreamsError } from '../streams-error.ts';
 import { type Description, parseDescription } from '../topology/description.ts';
-import { listEnds } from './environment.ts';
-import { Feed, WOKEN } from './feed.ts';
 
 /** What a task commits with the offset of each input. */
 export interface OffsetMetadata {
@@ -38,15 +37,19 @@ export interface CommittedInput extends OffsetMetadata {
 export const METADATA_PARTITIONS = 2;
 const [DESCRIPTION_PARTITION, OFFSETS_PARTITION] = [0, 1];
 const DESCRIPTION_KEY = 'topology';
-/** A poll does not end when the position passes transaction markers. */
-const POSITION_CHECK_MS = 20;
+
+const decoder = new TextDecoder();
+
+/** The latest value of each key of a partition, as far as `reader` has read it. */
+interface Table {
+  readonly reader: StateReader;
+  readonly values: ReadonlyMap<string, string | null>;
+}
 
 export class MetadataTopic {
   readonly name: string;
   readonly #kafka: Kafka;
-  readonly #mutex = new Mutex();
-  readonly #offsets = new Map<string, string | null>();
-  #offsetsEnd = 0;
+  #offsets: Table | undefined;
 
   constructor(kafka: Kafka, id: string) {
     this.#kafka = kafka;
@@ -55,8 +58,8 @@ export class MetadataTopic {
 
   /** @throws StreamsError INCOMPATIBLE_CHANGE if the description cannot be understood */
   async readDescription(signal?: AbortSignal): Promise<Description | undefined> {
-    const values = new Map<string, string | null>();
-    await this.#read(DESCRIPTION_PARTITION, 0, values, signal);
+    const { reader, values } = this.#openTable(DESCRIPTION_PARTITION, signal ?? this.#kafka.cluster.closed);
+    await reader.readToEnd('high-watermark');
     const text = values.get(DESCRIPTION_KEY);
     const description = text ? parseDescription(text) : undefined;
     if (!text || description !== undefined) return description;
@@ -79,54 +82,45 @@ export class MetadataTopic {
   }
 
   /** Returns the last offset that was committed before this call, if there is one. */
-  readOffset(
+  async readOffset(
     input: { topic: string; partition: number },
     signal: AbortSignal,
   ): Promise<CommittedInput | undefined> {
-    return this.#mutex.run(async () => {
-      this.#offsetsEnd = await this.#read(OFFSETS_PARTITION, this.#offsetsEnd, this.#offsets, signal);
-      const copy = parseOffsetMetadata(this.#offsets.get(partitionKey(input)) ?? '') as
-        | CommittedInput
-        | undefined;
-      return Number.isSafeInteger(copy?.offset) && copy!.offset >= 0 ? copy : undefined;
-    });
+    const values = await withAbort(this.#readOffsets(), signal, 'reading the offsets');
+    const copy = parseOffsetMetadata(values.get(partitionKey(input)) ?? '') as CommittedInput | undefined;
+    return Number.isSafeInteger(copy?.offset) && copy!.offset >= 0 ? copy : undefined;
   }
 
   toOffsetRecord(input: { topic: string; partition: number }, committed: CommittedInput) {
     return { partition: OFFSETS_PARTITION, key: partitionKey(input), value: JSON.stringify(committed) };
   }
 
-  /** Reads a partition from `from` to its end into `values`, and returns the end. */
-  async #read(
-    partition: number,
-    from: number,
-    values: Map<string, string | null>,
-    signal: AbortSignal | undefined,
-  ): Promise<number> {
-    const kafka = this.#kafka;
-    const place = { topic: this.name, partition };
-    const [end = 0] = await listEnds(kafka, [place], signal);
-    if (end <= from) return from;
-    const typed = topic(this.name, { key: nullable(string()), value: nullable(string()) });
-    const assign = [{ topic: typed, partition, ...(from > 0 && { offset: from }) }];
-    const consumer = kafka.consumer({ assign, from: 'earliest', onOffsetReset: () => {} });
-    const feed = new Feed(consumer, ({ partition: handle, records, nextOffset }) => {
-      for (const { key, value } of records) values.set(key ?? '', value);
-      consumer.source.done(handle, nextOffset);
-    });
-    try {
-      while ((feed.pull(Infinity), (consumer.position(place) ?? 0) < end)) {
-        signal?.throwIfAborted();
-        const woken = new AbortController();
-        const timeout = sleep(kafka.cluster.clock, POSITION_CHECK_MS, woken.signal).then(() =>
-          woken.abort(WOKEN),
-        );
-        await Promise.all([feed.wait(woken), timeout]);
+  /** All tasks share the table, so that each record is read once. */
+  async #readOffsets(): Promise<Table['values']> {
+    for (;;) {
+      const table = (this.#offsets ??= this.#openTable(OFFSETS_PARTITION, this.#kafka.cluster.closed));
+      try {
+        await table.reader.readToEnd('high-watermark');
+        return table.values;
+      } catch (error) {
+        if (!(error instanceof StaleStateError)) throw error;
+        if (this.#offsets === table) this.#offsets = undefined;
       }
-      return end;
-    } finally {
-      void consumer.close().catch(() => {});
     }
+  }
+
+  #openTable(partition: number, signal: AbortSignal): Table {
+    const values = new Map<string, string | null>();
+    const reader = new StateReader(this.#kafka.cluster, {
+      topic: this.name,
+      partitions: [partition],
+      signal,
+      apply: (batch) => {
+        for (const { key, value } of recordsOf(batch))
+          if (key !== null) values.set(decoder.decode(key), value && decoder.decode(value));
+      },
+    });
+    return { reader, values };
   }
 }
 

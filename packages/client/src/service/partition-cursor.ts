@@ -1,0 +1,267 @@
+// The position of a reader in one partition of a state topic. It turns Fetch responses into batches, and
+// notices when what was read no longer describes the partition. The module does no I/O.
+//
+//   what has happened                       how the cursor notices it
+//   the log was truncated                   the end is before the position
+//   ... and has grown again                 under a new leader, the last batch that was read has another epoch
+//   compaction can have removed tombstones  offsets are missing, and the reader was behind for too long
+//
+// Invariant: a batch has the kind `records` only if its records are committed.
+
+import { ErrorCode } from '@moldau/protocol';
+import type { PartitionData } from '@moldau/protocol/messages/fetch';
+import {
+  batchBaseOffset,
+  batchIsControl,
+  batchIsTransactional,
+  batchLeaderEpoch,
+  batchNextOffset,
+  batchPositions,
+  batchProducerId,
+  batchRecordCount,
+  checkBatch,
+  concatRecords,
+  openBatch,
+  type RecordCursor,
+} from '@moldau/protocol/records';
+import type { Clock } from '@moldau/runtime';
+import { AbortedTransactions } from '../consumer/fetch/partition-buffer.ts';
+import { brokerError, KafkaError } from '../errors/kafka-error.ts';
+import type { TopicPartition } from '../record.ts';
+
+/** Half the default of `delete.retention.ms`. */
+const DEFAULT_MAX_LAG_MS = 12 * 60 * 60 * 1000;
+
+export interface CursorOptions {
+  /** The first offset to read. Default: the start of the log. */
+  readonly startOffset?: number;
+  /**
+   * How long a reader can stay behind the end without missing a tombstone, in ms. It must be shorter than the
+   * topic's `delete.retention.ms`. Default: 12 hours.
+   */
+  readonly maxLagMs?: number;
+  /** The same limit until the reader first reaches the end. Default: `maxLagMs`. */
+  readonly maxLoadMs?: number;
+}
+
+/** A batch that the reader has not passed yet. */
+export interface StateBatch {
+  /** Only `records` has state. The other kinds just advance the position. */
+  readonly kind: 'records' | 'aborted' | 'marker';
+  /** The response, in which the batch starts at the index `at`. */
+  readonly bytes: Uint8Array;
+  readonly at: number;
+  /** The records before this offset were already read. */
+  readonly fromOffset: number;
+  readonly nextOffset: number;
+}
+
+/** The monotonic clock stops while a machine is suspended, and the wall clock can jump back. */
+interface Instant {
+  readonly wallMs: number;
+  readonly monotonicMs: number;
+}
+
+/** What the cursor has asked for. */
+export interface CursorFetch {
+  readonly offset: number;
+  readonly leaderEpoch: number;
+  /**
+   * Set if the fetch starts at the last offset that was read, to check that a new leader has the same batch:
+   * the epoch of that batch.
+   */
+  readonly checkedEpoch: number | undefined;
+  readonly sentAt: Instant;
+}
+
+export class PartitionCursor implements TopicPartition {
+  readonly topic: string;
+  readonly partition: number;
+  /** The next offset to read. The caller advances it when it has applied records. */
+  position: number;
+  /** The high watermark in the latest response, or undefined before the first. */
+  highWatermark: number | undefined;
+  /** The last stable offset in the latest response. */
+  lastStableOffset = 0;
+  readonly #clock: Clock;
+  readonly #maxLagMs: number;
+  readonly #startsAtLogStart: boolean;
+  /** The epoch of the leader that has sent the latest response. */
+  #leaderEpoch: number | undefined;
+  /** When `lastStableOffset` was requested. Undefined once the reader is known to have reached it. */
+  #endRequestedAt: Instant | undefined;
+  #lastBatch:
+    | { readonly baseOffset: number; readonly nextOffset: number; readonly epoch: number }
+    | undefined;
+  /** Until then, the topic keeps every tombstone that the reader needs. */
+  #safeUntil: Instant;
+
+  constructor({ topic, partition }: TopicPartition, clock: Clock, options: CursorOptions = {}) {
+    const { maxLagMs = DEFAULT_MAX_LAG_MS, maxLoadMs = maxLagMs } = options;
+    this.topic = topic;
+    this.partition = partition;
+    this.position = options.startOffset ?? 0;
+    this.#startsAtLogStart = options.startOffset === undefined;
+    this.#clock = clock;
+    this.#maxLagMs = maxLagMs;
+    this.#safeUntil = after(this.#now(), maxLoadMs);
+  }
+
+  /** Whether an open transaction hid records in the latest response. */
+  get isBlocked(): boolean {
+    const { position, lastStableOffset, highWatermark } = this;
+    return highWatermark !== undefined && position >= lastStableOffset && position < highWatermark;
+  }
+
+  /** Returns whether the leader with this epoch must still show that it has the last batch that was read. */
+  needsCheck(leaderEpoch: number): boolean {
+    return this.nextFetch(leaderEpoch).checkedEpoch !== undefined;
+  }
+
+  /** Returns the next fetch from the leader with this epoch. */
+  nextFetch(leaderEpoch: number): CursorFetch {
+    const { position } = this;
+    const last = this.#lastBatch;
+    const isInLastBatch = last !== undefined && position > last.baseOffset && position <= last.nextOffset;
+    const sentAt = this.#now();
+    return isInLastBatch && leaderEpoch !== this.#leaderEpoch
+      ? { offset: position - 1, leaderEpoch, checkedEpoch: last.epoch, sentAt }
+      : { offset: position, leaderEpoch, checkedEpoch: undefined, sentAt };
+  }
+
+  /**
+   * Returns the unread batches of a successful response.
+   *
+   * @throws StaleStateError, or KafkaError CORRUPT_MESSAGE if the first unread batch is corrupt
+   */
+  onFetched(fetch: CursorFetch, data: PartitionData): StateBatch[] {
+    if (this.#endRequestedAt !== undefined && this.position >= this.lastStableOffset)
+      this.#extendSafety(this.#endRequestedAt);
+    const batches = this.#readBatches(fetch, data);
+    this.#leaderEpoch = fetch.leaderEpoch;
+    this.#endRequestedAt = fetch.sentAt;
+    this.highWatermark = data.highWatermark;
+    this.lastStableOffset = data.lastStableOffset;
+    return batches;
+  }
+
+  /**
+   * Handles OFFSET_OUT_OF_RANGE. Returns true if nothing was read yet, so the caller can move the position to
+   * the start of the log.
+   *
+   * @throws StaleStateError if the log no longer has the position
+   */
+  onOutOfRange(fetch: CursorFetch): boolean {
+    const isBeforeStart = this.#startsAtLogStart && this.position === 0;
+    if (fetch.checkedEpoch === undefined && !isBeforeStart) throw this.#offsetRemoved(fetch.offset);
+    // After a check, the log can start exactly at the position. The next fetch shows whether it does.
+    this.#lastBatch = undefined;
+    return isBeforeStart;
+  }
+
+  /**
+   * Returns a function that takes the result of a ListOffsets request for the end. Call this method before
+   * the request is sent. The function throws StaleStateError if the log was truncated.
+   */
+  beforeListingEnd(): (endOffset: number) => void {
+    const { position } = this;
+    const sentAt = this.#now();
+    return (endOffset) => {
+      if (endOffset < position) throw this.#offsetRemoved(position);
+      if (endOffset === position) this.#extendSafety(sentAt);
+    };
+  }
+
+  /**
+   * The cursor calls this when offsets are missing. A reader that was recently at the end can only have missed
+   * records that later records replace.
+   *
+   * @throws StaleStateError if the reader has been behind the end for too long
+   */
+  checkLag(): void {
+    const now = this.#now();
+    if (now.wallMs <= this.#safeUntil.wallMs && now.monotonicMs <= this.#safeUntil.monotonicMs) return;
+    const message = 'the reader was behind for so long that compaction can have removed a tombstone';
+    throw new StaleStateError('READER_TOO_SLOW', message, this);
+  }
+
+  #readBatches(fetch: CursorFetch, data: PartitionData): StateBatch[] {
+    const bytes = concatRecords(data.records);
+    const aborted = new AbortedTransactions(data.abortedTransactions ?? []);
+    const batches: StateBatch[] = [];
+    let fromOffset = this.position;
+    for (const at of batchPositions(bytes)) {
+      const failure = checkBatch(bytes, at, bytes.length, 'log');
+      if (failure !== undefined && batches.length > 0) break;
+      if (failure !== undefined) throw this.#corrupt(failure);
+      const baseOffset = batchBaseOffset(bytes, at);
+      const nextOffset = batchNextOffset(bytes, at);
+      const epoch = batchLeaderEpoch(bytes, at);
+      const hasFetchedOffset = baseOffset <= fetch.offset && fetch.offset < nextOffset;
+      if (hasFetchedOffset && epoch !== (fetch.checkedEpoch ?? epoch))
+        throw this.#offsetRemoved(fetch.offset);
+      const kind = classify(bytes, at, aborted);
+      if (nextOffset <= fromOffset) continue;
+      if (baseOffset > fromOffset || batchRecordCount(bytes, at) < nextOffset - baseOffset) this.checkLag();
+      batches.push({ kind, bytes, at, fromOffset, nextOffset });
+      this.#lastBatch = { baseOffset, nextOffset, epoch };
+      fromOffset = nextOffset;
+    }
+    return batches;
+  }
+
+  #extendSafety(reachedEndAt: Instant): void {
+    this.#safeUntil = after(reachedEndAt, this.#maxLagMs);
+    this.#endRequestedAt = undefined;
+  }
+
+  #now(): Instant {
+    return { wallMs: this.#clock.now(), monotonicMs: this.#clock.monotonic() };
+  }
+
+  #offsetRemoved(offset: number): StaleStateError {
+    return new StaleStateError('OFFSET_REMOVED', `the log no longer has the offset ${offset}`, this);
+  }
+
+  #corrupt(failure: string): KafkaError {
+    const { topic, partition, position: offset } = this;
+    const message = `a batch is corrupt: ${failure}`;
+    return brokerError(ErrorCode.CORRUPT_MESSAGE, { message, topic, partition, offset, retriable: false });
+  }
+}
+
+/** What was read no longer describes the topic. The caller must discard it, and read the topic again. */
+export class StaleStateError extends KafkaError {
+  override readonly name: string = 'StaleStateError';
+  declare readonly code: 'TOPIC_DELETED' | 'OFFSET_REMOVED' | 'READER_TOO_SLOW';
+
+  constructor(
+    code: StaleStateError['code'],
+    message: string,
+    { topic, partition }: { readonly topic: string; readonly partition?: number },
+  ) {
+    super(code, { message, topic, partition });
+  }
+}
+
+/** Yields the unread, committed records of a batch. Each one is valid only until the next. */
+export function* recordsOf({ kind, bytes, at, fromOffset }: StateBatch): Generator<RecordCursor> {
+  if (kind !== 'records') return;
+  const record = openBatch(bytes, at);
+  while (record.next()) if (record.offset >= fromOffset) yield record;
+}
+
+/** Must be called for every batch of a response, in order. */
+function classify(bytes: Uint8Array, at: number, aborted: AbortedTransactions): StateBatch['kind'] {
+  const producerId = batchProducerId(bytes, at);
+  const lastOffset = batchNextOffset(bytes, at) - 1;
+  if (batchIsControl(bytes, at)) {
+    aborted.onControlBatch(producerId, lastOffset, openBatch(bytes, at));
+    return 'marker';
+  }
+  return batchIsTransactional(bytes, at) && aborted.isAborted(producerId, lastOffset) ? 'aborted' : 'records';
+}
+
+function after({ wallMs, monotonicMs }: Instant, ms: number): Instant {
+  return { wallMs: wallMs + ms, monotonicMs: monotonicMs + ms };
+}
