@@ -35,8 +35,8 @@ const packages: Record<string, readonly string[]> = {
   scheduler: ['client', 'metrics', 'primitives', 'protocol', 'runtime'],
   mirror: ['client', 'metrics', 'primitives', 'protocol', 'runtime'],
   streams: ['client', 'primitives', 'runtime'],
-  connect: ['client', 'http', 'metrics', 'postgres', 'primitives', 'runtime', 'schemas'],
-  console: ['client', 'http', 'mirror', 'primitives', 'runtime', 'scheduler', 'schemas'],
+  connect: ['client', 'http', 'metrics', 'postgres', 'primitives', 'protocol', 'runtime', 'schemas'],
+  console: ['client', 'http', 'mirror', 'primitives', 'protocol', 'runtime', 'scheduler', 'schemas'],
   cli: [
     'console',
     'broker',

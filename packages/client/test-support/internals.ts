@@ -4,6 +4,7 @@ export type { ClusterOptions } from '../src/cluster/cluster-options.ts';
 export type { Cluster } from '../src/cluster/cluster.ts';
 export { openConnection } from '../src/connection/open-connection.ts';
 export { Authenticator } from '../src/connection/sasl/authenticator.ts';
+export type { CommonConsumerOptions } from '../src/consumer/consumer-options.ts';
 export { createConsumer } from '../src/consumer/consumer.ts';
 export { CONSUMER_GROUP_HEARTBEAT } from '../src/consumer/group/consumer-protocol/running-consumer-protocol-member.ts';
 export { createOffsetStore } from '../src/consumer/group/group-membership.ts';

@@ -9,7 +9,14 @@
 // - Once the topic was deleted or truncated, nothing more is applied, and every call fails.
 
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
-import { messageOf, recordsOf, StaleStateError, StateReader, SupervisedLoop } from '@moldau/client/service';
+import {
+  ensureStateTopic,
+  messageOf,
+  recordsOf,
+  StaleStateError,
+  StateReader,
+  SupervisedLoop,
+} from '@moldau/client/service';
 import { ConnectorFailure } from './connector.ts';
 
 export interface CompactedTopicSpec {
@@ -190,27 +197,21 @@ function isTemporary(error: unknown): boolean {
 
 /** Creates the topic or verifies that it is compacted, and returns its partition count. */
 async function ensureTopic(
-  { admin }: Kafka,
+  kafka: Kafka,
   { topic, partitions, replicationFactor }: CompactedTopicSpec,
 ): Promise<number> {
+  // Every start reads the whole topic, and the active segment is never compacted.
+  const configs = { 'segment.bytes': 16 * 1024 * 1024 };
+  const spec = {
+    topic,
+    partitions,
+    configs,
+    ...(replicationFactor === undefined ? {} : { replicationFactor }),
+  };
   try {
-    const created = await admin.topics.create({
-      topic,
-      partitions,
-      ...(replicationFactor === undefined ? {} : { replicationFactor }),
-      // Every start reads the whole topic, and the active segment is never compacted.
-      configs: { 'cleanup.policy': 'compact', 'segment.bytes': String(16 * 1024 * 1024) },
-    });
-    return created.partitions > 0 ? created.partitions : partitions;
+    return await ensureStateTopic(kafka, spec);
   } catch (error) {
-    if (!(error instanceof KafkaError) || error.code !== 'TOPIC_ALREADY_EXISTS') throw error;
+    if (!(error instanceof KafkaError) || error.code !== 'INVALID_CONFIG') throw error;
+    throw new ConnectorFailure(error.message, { cause: error });
   }
-  const configs = await admin.configs.describe({ type: 'topic', name: topic }, { names: ['cleanup.policy'] });
-  const policy = configs.get('cleanup.policy')?.value;
-  if (policy !== 'compact')
-    throw new ConnectorFailure(
-      `The topic ${topic} has cleanup.policy=${policy}, so retention would delete connectors, ` +
-        'offsets and statuses. Set it to compact, or configure another topic.',
-    );
-  return (await admin.topics.describe(topic)).partitions.length;
 }

@@ -1,5 +1,6 @@
 // The error class of this package. Errors of the Kafka client pass through unchanged.
 
+import { messageOf } from '@moldau/client/service';
 import { escapeControlChars, MoldauError } from '@moldau/primitives';
 
 /**
@@ -36,18 +37,9 @@ export class StreamsError extends MoldauError {
   }
 }
 
-/** Returns the message of any thrown value. */
-export function messageOf(error: unknown): string {
-  return error instanceof Error && typeof error.message === 'string' ? error.message : inspectThrown(error);
-}
-
 /** Like `messageOf()`, for an error that can quote a record. The result is one short line. */
 export function quoteFailure(error: unknown): string {
   return escapeControlChars(messageOf(error).slice(0, MAX_QUOTED_LENGTH));
 }
 
 const MAX_QUOTED_LENGTH = 500;
-
-function inspectThrown(value: unknown): string {
-  return typeof value === 'object' && value !== null ? 'an object that is not an Error' : String(value);
-}

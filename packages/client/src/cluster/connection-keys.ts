@@ -1,6 +1,6 @@
-// Allocates connection keys to the consumers, group members and state readers of one client. Requests with different keys
-// use different connections to a broker. Fetch and JoinGroup are long polls, so they would block each other
-// on a shared connection.
+// Allocates connection keys to the consumers, group members and state readers of one client. Requests with
+// different keys use different connections to a broker. Fetch and JoinGroup are long polls, so they would
+// block each other on a shared connection.
 //
 // Invariants:
 // - A key is leased to at most one of them at a time.

@@ -50,7 +50,11 @@ export function failedStatus(error: unknown): Status {
   return { state: 'failed', reason: messageOf(error), error };
 }
 
-/** Returns the message of anything that was thrown. */
+/** Returns the message of anything that was thrown. Never throws. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  try {
+    return String(error instanceof Error ? error.message : error);
+  } catch {
+    return 'the thrown value cannot be converted to a string';
+  }
 }

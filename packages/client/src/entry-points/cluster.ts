@@ -1,10 +1,11 @@
-// Cluster connections without the producer, consumer or admin client, for the CLI and mirrors. Not a public
-// API.
+// Cluster connections without the producer, consumer or admin client, for the CLI, the console and mirrors.
+// Not a public API.
 
 export { waitAtMost } from '../cluster/close-options.ts';
 export type { ApiCodecs, BrokerInfo, Target, TopicInfo } from '../cluster/cluster.ts';
 export { openCluster, type OpenCluster } from '../cluster/open-cluster.ts';
 export { freeResponse } from '../connection/framing.ts';
+export type { ScramOptions } from '../connection/sasl/scram.ts';
 export {
   FetchSessionHandler,
   isSessionError,

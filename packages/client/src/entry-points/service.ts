@@ -1,15 +1,39 @@
-// Internals that the packages built on the client need. Not a public API.
+// The layer between the client and the services that are built on it: the registry, the scheduler, mirrors,
+// streams and Connect. The console uses it to show and repair their data. Not a public API.
+//
+// It has one implementation of each mechanism that is not specific to one service. Add an export only to one
+// of the groups below. See docs/decisions/service-layer.md.
 
-export { CONNECT_ASSIGNOR, GROUP_STALLED_AFTER_MS, uuidToString } from '@moldau/protocol';
-export { EXTERNAL_OFFSETS_METADATA } from '../admin/groups/external-offsets.ts';
+// Running: the lifecycle, the status, supervised loops, and the options that every service has.
 export { checkLogger } from '../cluster/cluster-options.ts';
-export type { ScramOptions } from '../connection/sasl/scram.ts';
+export { checkOnFailure } from '../consumer/run/on-failure.ts';
+export { isScheduledRetry, RETRY_RULES, RetryPolicy } from '../consumer/run/retry-policy.ts';
+export { BaseService } from '../diagnostics/service.ts';
+export { failedStatus, messageOf, mostSevereStatus } from '../diagnostics/status.ts';
+export { withAbort } from '../producer/send-many.ts';
+export { SupervisedLoop } from '../service/supervised-loop.ts';
+
+// State topics.
+export { createTopicIfMissing, ensureStateTopic } from '../service/ensure-state-topic.ts';
+export { PartitionCursor, recordsOf, StaleStateError, type StateBatch } from '../service/partition-cursor.ts';
+export { StateReader } from '../service/state-reader.ts';
+export { type Leader, StateTopic } from '../service/state-topic.ts';
+
+// Failed records: dead letters, and the retry topic of a group.
+export {
+  DeadLetterDraft,
+  type FailureDescription,
+  findOrigin,
+  type RecordContent,
+  redrive,
+} from '@moldau/protocol/records/dead-letter';
+export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
+export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts';
+export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
+
+// Positions that are stored outside the log.
+export { EXTERNAL_OFFSETS_METADATA } from '../admin/groups/external-offsets.ts';
 export { hasMoved } from '../consumer/assigned-partition.ts';
-export type { CommonConsumerOptions } from '../consumer/consumer-options.ts';
-export { LazyHeaders, NO_HEADERS } from '../consumer/fetch/fetched-record.ts';
-export { createMembership, createOffsetStore } from '../consumer/group/group-membership.ts';
-export { isInHandler, runInHandlerScope, runOutsideHandlers } from '../consumer/handler-scope.ts';
-export type { GroupMetadata, Membership } from '../consumer/membership.ts';
 export {
   checkPosition,
   formatPosition,
@@ -22,26 +46,13 @@ export {
   toCommitMetadata,
 } from '../consumer/position/log-position.ts';
 export { openLogReader } from '../consumer/position/log-reader.ts';
-export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '../consumer/retry-topic.ts';
+
+// Group membership without a consumer, to divide work.
+export { createMembership, createOffsetStore } from '../consumer/group/group-membership.ts';
+export type { GroupMetadata, Membership } from '../consumer/membership.ts';
+
+// Records as bytes, with the producer's partitioning.
+export { LazyHeaders, NO_HEADERS } from '../consumer/fetch/fetched-record.ts';
 export type { RawRecord } from '../consumer/record-source.ts';
-export {
-  DeadLetterDraft,
-  type FailureDescription,
-  findOrigin,
-  type RecordContent,
-  redrive,
-} from '@moldau/protocol/records/dead-letter';
-export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts';
-export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
-export { checkOnFailure } from '../consumer/run/on-failure.ts';
-export { isScheduledRetry, RETRY_RULES, RetryPolicy } from '../consumer/run/retry-policy.ts';
-export { BaseService } from '../diagnostics/service.ts';
-export { failedStatus, messageOf, mostSevereStatus } from '../diagnostics/status.ts';
-export { OUTBOX_PREFIX, parseOutboxMessage } from '../outbox/outbox-message.ts';
 export { partitionForKey } from '../producer/partitioner.ts';
 export { serializeHeaders } from '../producer/record-serialization.ts';
-export { withAbort } from '../producer/send-many.ts';
-export { PartitionCursor, recordsOf, StaleStateError, type StateBatch } from '../service/partition-cursor.ts';
-export { StateReader } from '../service/state-reader.ts';
-export { type Leader, StateTopic } from '../service/state-topic.ts';
-export { SupervisedLoop } from '../service/supervised-loop.ts';

@@ -3,8 +3,8 @@
 //
 //   what has happened                       how the cursor notices it
 //   the log was truncated                   the end is before the position
-//   ... and has grown again                 under a new leader, the last batch that was read has another epoch
-//   compaction can have removed tombstones  offsets are missing, and the reader was behind for too long
+//   ... and has grown again                 under a new leader, the last batch that was read has another
+//   epoch compaction can have removed tombstones  offsets are missing, and the reader was behind for too long
 //
 // Invariant: a batch has the kind `records` only if its records are committed.
 
@@ -173,8 +173,8 @@ export class PartitionCursor implements TopicPartition {
   }
 
   /**
-   * The cursor calls this when offsets are missing. A reader that was recently at the end can only have missed
-   * records that later records replace.
+   * The cursor calls this when offsets are missing. A reader that was recently at the end can only have
+   * missed records that later records replace.
    *
    * @throws StaleStateError if the reader has been behind the end for too long
    */

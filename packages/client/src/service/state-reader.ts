@@ -20,7 +20,9 @@ const FETCH_WAIT_MS = 500;
 export interface StateReaderOptions extends StateTopicOptions, CursorOptions {
   readonly topic: string;
   readonly partitions: readonly number[];
-  /** Receives each batch, including markers and aborted batches. `recordsOf()` yields only committed records. */
+  /**
+   * Receives each batch, including markers and aborted batches. `recordsOf()` yields only committed records.
+   */
   readonly apply: (batch: StateBatch) => void;
   /** How long a call may make no progress, in ms. Default: 30,000. */
   readonly timeoutMs?: number;
@@ -57,7 +59,8 @@ export class StateReader {
   /**
    * Resolves when every record before the current end has been applied.
    *
-   * @param end with `high-watermark`, the call waits for open transactions, which committed records can follow
+   * @param end with `high-watermark`, the call waits for open transactions, which committed records can
+   * follow
    */
   async readToEnd(end: 'last-stable' | 'high-watermark'): Promise<void> {
     const deadline = this.#cluster.clock.monotonic() + this.#timeoutMs;

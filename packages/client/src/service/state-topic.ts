@@ -2,7 +2,8 @@
 // purpose: it hides markers, batch headers and the exact position, and it continues in a recreated topic.
 //
 // Invariants:
-// - All records come from one incarnation of the topic. Once that is deleted, calls fail with StaleStateError.
+// - All records come from one incarnation of the topic. Once that is deleted, calls fail with
+//   StaleStateError.
 // - `retry()` repeats a transient failure, after a metadata refresh, until its deadline has passed.
 
 import { backoff, InternalLimit, sleep } from '@moldau/primitives';
@@ -52,7 +53,9 @@ export interface StateTopicOptions {
   readonly signal: AbortSignal;
   /** The id of the incarnation to read. Default: that of the first successful fetch. */
   readonly id?: Uint8Array;
-  /** After this time without a response, a request is sent to the current leader again. Default: 10,000 ms. */
+  /**
+   * After this time without a response, a request is sent to the current leader again. Default: 10,000 ms.
+   */
   readonly attemptTimeoutMs?: number;
   /** Called if the first records of a partition were deleted before any was read. */
   readonly onRecordsDeleted?: (startOffset: number) => void;
@@ -97,7 +100,9 @@ export class StateTopic {
     return (await this.#cluster.topics([this.name], options)).has(this.name);
   }
 
-  /** Calls `attempt` until it succeeds, it fails with an error that is not transient, or the deadline passes. */
+  /**
+   * Calls `attempt` until it succeeds, it fails with an error that is not transient, or the deadline passes.
+   */
   async retry<T>(deadline: number, attempt: () => Promise<T>): Promise<T> {
     const { clock, random } = this.#cluster;
     for (let failures = 1; ; failures++) {
@@ -264,7 +269,9 @@ export class StateTopic {
   }
 }
 
-/** `instanceof` does not work, because the application's client and a service can each bundle their own class. */
+/**
+ * `instanceof` does not work, because the application's client and a service can each bundle their own class.
+ */
 function isTransient(error: unknown): boolean {
   const { retriable, code } = (error ?? {}) as Partial<KafkaError>;
   return retriable === true || code === 'CONNECTION_FAILED';

@@ -7,6 +7,7 @@
 
 import { type Kafka, KafkaError, type Logger, type Producer } from '@moldau/client';
 import {
+  createTopicIfMissing,
   DeadLetterDraft,
   type FailureDescription,
   type RawRecord,
@@ -129,15 +130,14 @@ export class DeadLetters {
     const { kafka, config } = this.#options;
     const replicationFactor = config['errors.deadletterqueue.topic.replication.factor'];
     try {
-      await kafka.admin.topics.create({
+      await createTopicIfMissing(kafka, {
         topic,
         partitions: 1,
         ...(replicationFactor > 0 ? { replicationFactor } : {}),
       });
     } catch (error) {
       // A principal without permission to create the topic might still have permission to write to it.
-      if (!(error instanceof KafkaError && /^TOPIC_ALREADY_EXISTS$|_AUTHORIZATION_FAILED$/.test(error.code)))
-        throw error;
+      if (!(error instanceof KafkaError && error.code.endsWith('_AUTHORIZATION_FAILED'))) throw error;
     }
     this.#topicChecked = true;
   }

@@ -11,6 +11,7 @@
 // - The records of a topic are sent in the order in which the source has passed them.
 
 import { type Kafka, KafkaError, type Transaction, type TransactionalProducer } from '@moldau/client';
+import { createTopicIfMissing } from '@moldau/client/service';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { isObject } from '@moldau/schemas/data/json';
 import { toTopicRecord } from '../compacted-topic.ts';
@@ -204,17 +205,12 @@ export class SourceProducer {
       const value = config[`topic.creation.default.${name}`];
       return value === undefined ? [] : [[name, value] as const];
     });
-    if (!(await kafka.cluster.topics([topic], { allowMissing: true })).has(topic))
-      await kafka.admin.topics
-        .create({
-          topic,
-          ...(partitions >= 0 && { partitions }),
-          ...(replicationFactor >= 0 && { replicationFactor }),
-          configs: Object.fromEntries(configs),
-        })
-        .catch((error: unknown) => {
-          if (!(error instanceof KafkaError && error.code === 'TOPIC_ALREADY_EXISTS')) throw error;
-        });
+    await createTopicIfMissing(kafka, {
+      topic,
+      ...(partitions >= 0 && { partitions }),
+      ...(replicationFactor >= 0 && { replicationFactor }),
+      configs: Object.fromEntries(configs),
+    });
     if (this.#knownTopics.size === MAX_KNOWN_TOPICS) this.#knownTopics.clear();
     this.#knownTopics.add(topic);
   }

@@ -15,13 +15,9 @@
 
 import { type Kafka, KafkaError, type Logger, type TopicPartition } from '@moldau/client';
 import { withFields } from '@moldau/client/logger';
-import {
-  createOffsetStore,
-  EXTERNAL_OFFSETS_METADATA,
-  SupervisedLoop,
-  uuidToString,
-} from '@moldau/client/service';
+import { createOffsetStore, EXTERNAL_OFFSETS_METADATA, SupervisedLoop } from '@moldau/client/service';
 import { Mutex, sleep } from '@moldau/primitives';
+import { uuidToString } from '@moldau/protocol';
 import { isObject } from '@moldau/schemas/data/json';
 import { hasMembers, OffsetKeeper, runAsMember } from '../sink/offset-keeper.ts';
 import { errorMessage, isRejection } from '../sink/retry.ts';

@@ -11,7 +11,8 @@
 // a rebalance, because their own consumer groups guarantee one owner per partition.
 
 import type { CustomAssignor, Kafka, SubscribedMember } from '@moldau/client';
-import { CONNECT_ASSIGNOR, createMembership, type Membership } from '@moldau/client/service';
+import { createMembership, type Membership } from '@moldau/client/service';
+import { CONNECT_ASSIGNOR } from '@moldau/protocol';
 import { assignSlots, type SlotAssignment, type SlotLoad } from './task-assignment.ts';
 
 export interface WorkerGroupOptions {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';
 import { describeActivity } from '@moldau/client/admin';
-import { GROUP_STALLED_AFTER_MS } from '@moldau/client/service';
+import { GROUP_STALLED_AFTER_MS } from '@moldau/protocol';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import { eventually } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';

@@ -8,7 +8,7 @@
 import { KafkaError, type Kafka, type TopicPartition } from '@moldau/client';
 import type { GroupDescription } from '@moldau/client/admin';
 import type { TopicInfo } from '@moldau/client/cluster';
-import { CONNECT_ASSIGNOR, GROUP_STALLED_AFTER_MS } from '@moldau/client/service';
+import { CONNECT_ASSIGNOR, GROUP_STALLED_AFTER_MS } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import type { ClusterSample, GroupActivity, LagSample, TopicActivity } from './activity-contract.ts';
 import {

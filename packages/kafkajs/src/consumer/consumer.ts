@@ -12,7 +12,7 @@
 // - The consumer never restarts after `stop` or `disconnect`.
 
 import { waitAtMost } from '@moldau/client/cluster';
-import { type CommonConsumerOptions, isInHandler, runOutsideHandlers } from '@moldau/client/service';
+import { type CommonConsumerOptions, isInHandler, runOutsideHandlers } from '@moldau/client/kafkajs-support';
 import { partitionKey, sleep } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { ClientConnection } from '../client-connection.ts';

@@ -20,7 +20,7 @@
 
 import type { Consumer as ClientConsumer, OwnedPartition, RecordSource } from '@moldau/client';
 import { waitAtMost } from '@moldau/client/cluster';
-import { runInHandlerScope } from '@moldau/client/service';
+import { runInHandlerScope } from '@moldau/client/kafkajs-support';
 import { partitionKey, sleep } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import { asFinalError, asKafkaJSError } from '../error-mapping.ts';

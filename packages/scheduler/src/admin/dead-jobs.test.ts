@@ -22,9 +22,9 @@ function setUp(letters: Record<string, string>[], { end = letters.length, reads 
     memory.append([{ key: null, value: Buffer.from(`${offset}`), headers }]);
   }
   const topic = { id: memory.topicId, partitions: [{ partition: 0, leader: 1, leaderEpoch: 0 }] };
-  const send = async (topic: string, { value }: { value: Buffer }): Promise<void> => {
+  const send = async (topic: string, { value }: { value: Uint8Array }): Promise<void> => {
     if (topic === 'denied') throw new Error('denied');
-    events.push(`send ${value.toString()} to ${topic}`);
+    events.push(`send ${Buffer.from(value).toString()} to ${topic}`);
   };
   const disposable = { [Symbol.asyncDispose]: async () => {} };
   const kafka = {

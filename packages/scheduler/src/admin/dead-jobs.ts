@@ -8,12 +8,7 @@
 // - A dead letter is deleted only after its copy is acknowledged. An interruption can duplicate a job.
 // - A worker can forge dead-letter headers and its subscription, so neither chooses a destination.
 
-import {
-  type Kafka,
-  KafkaError,
-  type Producer,
-  type TopicPartition,
-} from '@moldau/client';
+import { type Kafka, KafkaError, type Producer, type TopicPartition } from '@moldau/client';
 import {
   defaultDeadLetterTopic,
   LazyHeaders,

@@ -8,10 +8,11 @@
 // - The concurrency limit holds for all tasks of an instance together.
 // - A record that waits for a retry holds back the later calls for its key, but holds no permit.
 
+import { messageOf } from '@moldau/client/service';
 import { Fifo, InternalLimit, KeyedMutex, sleep } from '@moldau/primitives';
 import { decodeValue, type Encoded, encodeKey, encodeTime, encodeValue } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
-import { messageOf, StreamsError } from '../streams-error.ts';
+import { StreamsError } from '../streams-error.ts';
 import {
   type Backlog,
   CallFailure,

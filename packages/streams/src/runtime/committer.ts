@@ -8,10 +8,10 @@
 // - A failed transaction is never repeated. Its outcome can be unknown, so the tasks are recovered instead.
 
 import { seconds, type Transaction, type TransactionalProducer } from '@moldau/client';
-import type { GroupMetadata } from '@moldau/client/service';
+import { type GroupMetadata, messageOf } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { toChangelogRecords } from '../state/changelog.ts';
-import { messageOf, StreamsError } from '../streams-error.ts';
+import { StreamsError } from '../streams-error.ts';
 import type { TaskCommit } from './assigned-task.ts';
 import { codeOf, type Environment, retry } from './environment.ts';
 import { RECORD_OVERHEAD_BYTES } from './internal-topics.ts';

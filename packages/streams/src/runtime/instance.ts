@@ -13,10 +13,9 @@
 
 import type { CustomAssignor, Status } from '@moldau/client';
 import type { OffsetResetMessage } from '@moldau/client/diagnostics';
-import type { RawRecord } from '@moldau/client/service';
+import { messageOf, type RawRecord } from '@moldau/client/service';
 import { backoff, sleep } from '@moldau/primitives';
 import type { StreamsProgress } from '../api/application.ts';
-import { messageOf } from '../streams-error.ts';
 import type { Description } from '../topology/description.ts';
 import type { InputConsumer } from './assigned-task.ts';
 import {

@@ -13,8 +13,9 @@
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
+import { messageOf } from '@moldau/client/service';
 import { InternalLimit } from '@moldau/primitives';
-import { messageOf, StreamsError } from '../streams-error.ts';
+import { StreamsError } from '../streams-error.ts';
 import type { Encoded } from './encoding.ts';
 
 export interface Entry {

@@ -4,9 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { createAdmin } from '@moldau/client/admin';
-import { createConsumer } from '@moldau/client/test-support/internals';
+import { type CommonConsumerOptions, createConsumer } from '@moldau/client/test-support/internals';
 import { type Consumer, type ConsumerRecord, type KafkaError, string, topic } from '@moldau/client';
-import type { CommonConsumerOptions } from '@moldau/client/service';
 
 import { clusterForFile, RECENT } from '../cluster-under-test.ts';
 import { RawProducer } from './raw-producer.ts';

@@ -19,6 +19,7 @@
 
 import { DeadLetterDraft, type FailureDescription } from '@moldau/protocol/records/dead-letter';
 import { checkOptions } from '../../errors/check-options.ts';
+import { messageOf } from '../../diagnostics/status.ts';
 import { KafkaError } from '../../errors/kafka-error.ts';
 import type { HeadersToSend, HeaderValue, RecordToSend, StoredRecord } from '../../record.ts';
 import type { RawRecord } from '../record-source.ts';
@@ -131,24 +132,19 @@ export function describeError(error: unknown): {
   stack?: string;
   cause?: string;
 } {
-  if (!(error instanceof Error)) return { message: safeString(error) };
+  if (!(error instanceof Error)) return { message: messageOf(error) };
   const code: unknown = 'code' in error ? error.code : undefined;
   return {
     name: error.name,
     ...(typeof code === 'string' || typeof code === 'number' ? { code: String(code) } : {}),
-    message: safeString(error.message),
-    ...(error.cause === undefined ? {} : { cause: safeString(error.cause) }),
+    message: messageOf(error),
+    ...(error.cause === undefined ? {} : { cause: describeCause(error.cause) }),
     ...(error.stack === undefined ? {} : { stack: error.stack }),
   };
 }
 
-/** Like `String()`, but never throws. */
-function safeString(value: unknown): string {
-  try {
-    return String(value);
-  } catch {
-    return 'the thrown value cannot be converted to a string';
-  }
+function describeCause(cause: unknown): string {
+  return cause instanceof Error ? `${cause.name}: ${messageOf(cause)}` : messageOf(cause);
 }
 
 function toHeaderPairs(headers: HeadersToSend): (readonly [string, HeaderValue])[] {

@@ -6,7 +6,7 @@
 // - Every change is counted before it is filtered, so a position stays valid when the config changes.
 // - A change that was published before the restart adds no event.
 
-import { OUTBOX_PREFIX, parseOutboxMessage } from '@moldau/client/service';
+import { OUTBOX_PREFIX, parseOutboxMessage } from '@moldau/client/outbox-message';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
 import { MAX_MESSAGE_BYTES } from '../postgres/bounded-client.ts';

@@ -10,7 +10,7 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { connect, type ConnectOptions, type Kafka, type KafkaError } from '@moldau/client';
-import type { ScramOptions } from '@moldau/client/service';
+import type { ScramOptions } from '@moldau/client/cluster';
 import type { Credentials } from '@moldau/http';
 import { isRevoked, type Revocable, type RevocationList } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';

@@ -1,0 +1,4 @@
+// What `@moldau/kafkajs` needs to run KafkaJS's handlers on the consumer. Not a public API.
+
+export type { CommonConsumerOptions } from '../consumer/consumer-options.ts';
+export { isInHandler, runInHandlerScope, runOutsideHandlers } from '../consumer/handler-scope.ts';
