@@ -11,7 +11,8 @@ const options = (config: Partial<KafkaConfig>): ReturnType<typeof toConnectOptio
 
 describe('the KafkaJS config', () => {
   it('has defaults', async () => {
-    assert.deepEqual(await options({}), {
+    const { logger: _, ...defaults } = await options({});
+    assert.deepEqual(defaults, {
       brokers,
       clientId: 'kafkajs',
       connectTimeout: 1_000,
@@ -20,6 +21,21 @@ describe('the KafkaJS config', () => {
       retryBackoff: { initial: 100, max: 1_000 },
       reconnectBackoff: { initial: 300, max: 1_000 },
     });
+  });
+
+  it("passes the client's warnings to the KafkaJS logger", async () => {
+    const messages: string[] = [];
+    const logger = createLogger({
+      level: logLevel.INFO,
+      creator:
+        () =>
+        ({ log }) =>
+          void messages.push(log.message),
+    });
+    const client = await toConnectOptions({ brokers }, { logger });
+    client.logger!.warn({ event: 'consumer.stalled', reason: 'down' }, 'stalled');
+    client.logger!.info({ event: 'consumer.recovered' }, 'recovered');
+    assert.deepEqual(messages, ['stalled: down']);
   });
 
   it('derives the advertised-address timeout from the connection retries', async () => {

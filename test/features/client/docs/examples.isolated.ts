@@ -15,6 +15,10 @@ const root = join(import.meta.dirname, '../../../..');
 const directory = join(root, '.cache', `docs-examples-${process.pid}`);
 const run = promisify(execFile);
 const RUN_TIMEOUT_MS = 60_000;
+/** Some examples fail a record on purpose. Any other output on stderr fails the test. */
+const EXPECTED_WARNINGS = ['handler_failed', 'record_skipped', 'record_dead_lettered'].map(
+  (event) => `--disable-warning=consumer.${event}`,
+);
 
 after(() => rmSync(directory, { recursive: true, force: true }));
 mkdirSync(directory, { recursive: true });
@@ -35,7 +39,7 @@ for (const page of globSync(['README.md', 'docs/**/*.md', 'packages/*/README.md'
         await using broker = await startBroker();
         const withBroker = program.replaceAll('localhost:9092', broker.brokers[0] ?? '');
         writeFileSync(file, withBroker.replaceAll('http://localhost:8081', broker.schemaRegistryUrl));
-        const { stdout, stderr } = await run(process.execPath, [file], {
+        const { stdout, stderr } = await run(process.execPath, [...EXPECTED_WARNINGS, file], {
           timeout: RUN_TIMEOUT_MS,
           cwd: root,
         });
