@@ -15,6 +15,7 @@ import { JavaLoad } from './load/java.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
 import { checkDataDir, coresInUse, machine, UnsuitableDisk } from './machine.ts';
 import { type Failure, type Group, GROUPS, type Measurement, type Sample, summarize } from './measurement.ts';
+import { backupBench } from './scale/backup-bench.ts';
 import { mirrorBench } from './mirror/mirror-bench.ts';
 import { applyDefaults, comparisonFlags, type ComparisonOptions, readOptions } from './options.ts';
 import { pairedBench } from './paired/paired-bench.ts';
@@ -204,6 +205,7 @@ const SUBCOMMANDS = new Map<string, Benchmark>([
   ['cdc', cdcBench],
   ['client', clientBench],
   ['compressed', compressedBench],
+  ['backup', backupBench],
   ['connect', connectorBench],
   ['console', consoleBench],
   ['growth', growthBench],

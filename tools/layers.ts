@@ -73,6 +73,7 @@ const modules: Record<string, readonly string[]> = {
     'index.ts',
     'entry-points',
     'process', // startup and shutdown, which wire everything together
+    'backup',
     'network',
     'collectors', // read the state of lower modules: consumer lag and state metrics
     'api',

@@ -604,6 +604,19 @@ tests:
             value: 1
       - { eval_time: 11m, expr: *firing, exp_samples: [] }
 
+  - name: a backup falls behind, and then catches up
+    interval: 1m
+    input_series:
+      - { series: 'moldau_backup_age_seconds{job="m",instance="a"}', values: 5 65+60x14 5x5 }
+    promql_expr_test:
+      - { eval_time: 10m, expr: *firing, exp_samples: [] }
+      - eval_time: 11m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauBackupStale",severity="warning",job="m",instance="a"}'
+            value: 1
+      - { eval_time: 16m, expr: *firing, exp_samples: [] }
+
   - name: one process drops series, and a collector of another fails
     interval: 1m
     input_series:

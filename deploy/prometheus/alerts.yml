@@ -370,6 +370,16 @@ groups:
             Replace the certificate of listener {{ $labels.listener }} on {{ $labels.instance }}.
           runbook_url: docs/operations/runbook.md#moldaucertificateexpiring
 
+      - alert: MoldauBackupStale
+        expr: moldau_backup_age_seconds > 60
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The continuous backup is falling behind.
+          description: >-
+            A restore of {{ $labels.instance }} would lose the last {{ $value | humanizeDuration }}.
+          runbook_url: docs/operations/runbook.md#moldaubackupstale
+
       - alert: MoldauMetricsIncomplete
         expr: moldau_metrics_dropped_series > 0 or rate(moldau_metrics_collector_errors_total[2m]) > 0
         for: 15m

@@ -68,6 +68,15 @@ export const SIMULATIONS = {
     regressions: [1_000_001, 1_000_002, 3_147_257_057],
     run: async (swarm) => (await (await loadBroker()).runShareSimulation(swarm)).violations,
   },
+  backups: {
+    description: 'Transfers between accounts with a continuous backup, and a restore of each of its points',
+    weight: 0.5,
+    regressions: [1_000_001],
+    run: async (swarm) => {
+      await (await loadBroker()).runBackupSimulation(swarm);
+      return [];
+    },
+  },
   machines: {
     description: 'The workload of `cluster` on three machines with the cluster engine',
     weight: 1,

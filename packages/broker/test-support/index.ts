@@ -1,5 +1,6 @@
 // Scaffolding for the tests of other packages and for the suites in test/.
 
+export { runBackupSimulation } from './backup/backup-simulation.ts';
 export { runMachinesSimulation, runMachinesTransactions } from './machines/machines-simulation.ts';
 export { SimulatedMachines } from './machines/simulated-machines.ts';
 export {

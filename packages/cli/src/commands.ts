@@ -558,6 +558,10 @@ export const COMMANDS: CommandTable = {
     summary: 'copy all data from a data directory to a cluster, or the reverse',
     add: async (parent) => (await import('./migrate.ts')).addMigrate(parent),
   },
+  restore: {
+    summary: 'build a data directory from the continuous backup of a single node',
+    add: async (parent) => (await import('./restore.ts')).addRestore(parent),
+  },
   'dump-log': {
     summary: 'print the contents of log files and report corruption',
     add: async (parent) => (await import('./dump-log.ts')).addDumpLog(parent),

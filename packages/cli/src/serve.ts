@@ -4,7 +4,7 @@
 // Exit codes: 0 clean shutdown, 1 failed startup, fatal error or failed shutdown, 2 invalid arguments or
 // configs.
 import { readFileSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { resolve, sep } from 'node:path';
 import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
 import { LOG_LEVELS, type LogLevel } from '@moldau/broker/log-level';
 import { createLogger, type Logger } from '@moldau/broker/logger';
@@ -13,6 +13,7 @@ import { NodeClock } from '@moldau/runtime/node';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collect, parseAddress, parseDuration } from './command/option-values.ts';
 import type { SecureMode } from './secure/secure-mode.ts';
+import { isBucketUrl, parseBackupLocation, readKeyFile } from './serve/backup-location.ts';
 import {
   type BrokerHost,
   type BrokerSpec,
@@ -32,6 +33,9 @@ import { registryAddress, toRegistryConfigs } from './serve/registry-service.ts'
 const DEFAULT_LEASE = '6s';
 const MIN_LEASE_MS = 1000;
 const MAX_PROCESSES = 128;
+const DEFAULT_BACKUP_RETENTION = '7d';
+/** The broker makes a full copy once per retention period, and looks for expired data hourly. */
+const MIN_BACKUP_RETENTION_MS = 3_600_000;
 
 /** The options for the advertised address, the rack and cluster mode. */
 interface DeploymentOptions {
@@ -44,6 +48,10 @@ interface DeploymentOptions {
   readonly lease: number;
   readonly readOnly?: boolean;
   readonly processes: number | 'auto';
+  readonly backup?: string;
+  readonly backupRetention?: number;
+  /** The secret that was read from --backup-key-file. */
+  readonly backupKeyFile?: string;
 }
 
 /**
@@ -124,6 +132,7 @@ export function addServe(program: Command): void {
     )
     .action((options: ServeOptions) => serve(options));
   addDeploymentOptions(command);
+  addBackupOptions(command);
   addHttpOptions(command);
 }
 
@@ -234,7 +243,8 @@ async function prepareBrokers(
   deps: HostDeps,
 ): Promise<() => Promise<BrokerHost>> {
   const { brokers, durability, processes, logLevel } = options;
-  const spec = { ...location, brokers, durability, cluster: toClusterOptions(options) };
+  const backup = toBackupSpec(options, location.data);
+  const spec = { ...location, brokers, durability, backup, cluster: toClusterOptions(options) };
   if (processes !== 1) {
     const { describeMachine, planProcesses } = await import('./serve/processes/process-plan.ts');
     const addresses = { http: httpAddress(options), registry: registryAddress(options) };
@@ -421,7 +431,7 @@ function addDeploymentOptions(command: Command): void {
         'cluster mode: the bucket that stores the records, s3://name or s3://name/prefix',
       ).env('MOLDAU_BUCKET'),
     )
-    .option('--s3-endpoint <url>', 'cluster mode: the endpoint of an S3-compatible object store')
+    .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store, for --bucket or --backup')
     .addOption(
       new Option(
         '--lease <duration>',
@@ -442,6 +452,49 @@ function addDeploymentOptions(command: Command): void {
         .argParser(parseProcesses)
         .default(1),
     );
+}
+
+function addBackupOptions(command: Command): void {
+  command
+    .option(
+      '--backup <location>',
+      'single node: back up continuously to s3://name/prefix or a directory, for "moldau restore"',
+      parseBackupLocation,
+    )
+    .option(
+      '--backup-retention <duration>',
+      `how far back the backup can be restored (default: ${DEFAULT_BACKUP_RETENTION})`,
+      parseBackupRetention,
+    )
+    .option(
+      '--backup-key-file <file>',
+      'encrypt the password configs in the backup with this key, instead of leaving them out',
+      readKeyFile,
+    );
+}
+
+function parseBackupRetention(text: string): number {
+  const retentionMs = parseDuration(text);
+  if (retentionMs < MIN_BACKUP_RETENTION_MS) throw new InvalidArgumentError('It must be at least 1 hour.');
+  return retentionMs;
+}
+
+function toBackupSpec(options: DeploymentOptions, data: string): BrokerSpec['backup'] {
+  const { backup: location, backupRetention, backupKeyFile: secret, s3Endpoint: endpoint } = options;
+  if (location === undefined) {
+    if (backupRetention === undefined && secret === undefined) return undefined;
+    throw new Error('--backup-retention and --backup-key-file require --backup');
+  }
+  if (options.cluster !== undefined)
+    throw new Error('--backup is for a single node. To back up a cluster, back up its PostgreSQL database');
+  if (`${location}${sep}`.startsWith(`${data}${sep}`))
+    throw new Error(`--backup must be outside the data directory ${data}`);
+  return {
+    location,
+    endpoint,
+    secret,
+    retentionMs: backupRetention ?? parseDuration(DEFAULT_BACKUP_RETENTION),
+  };
 }
 
 function parseProcesses(text: string): number | 'auto' {
@@ -478,8 +531,10 @@ function toClusterOptions(options: DeploymentOptions): BrokerSpec['cluster'] {
     if (readOnly === true) throw new Error('--read-only requires --cluster');
     if (options.processes !== 1)
       throw new Error('--processes requires --cluster, because only one process can use the local engine');
-    if (bucket === undefined && s3Endpoint === undefined) return undefined;
-    throw new Error('--bucket and --s3-endpoint require --cluster');
+    if (bucket !== undefined) throw new Error('--bucket requires --cluster');
+    if (s3Endpoint !== undefined && !isBucketUrl(options.backup ?? ''))
+      throw new Error('--s3-endpoint requires --cluster, or --backup with a bucket');
+    return undefined;
   }
   if (bucket === undefined) throw new Error('--cluster requires --bucket, for example --bucket s3://name');
   return { postgres: cluster, bucket, endpoint: s3Endpoint, leaseMs: lease, readOnly };

@@ -49,3 +49,9 @@ export const GROUP_STALLED_AFTER_MS = 120_000;
  * 1 MiB grows when it is embedded in JSON.
  */
 export const SCHEMAS_MAX_BATCH_BYTES = 4 * 1024 * 1024;
+
+/**
+ * The key of a record in the schemas topic whose value is `{"maxId":N}`. The registry then assigns only ids
+ * above N, in every context. A restore writes this record. Other registries ignore it.
+ */
+export const SCHEMA_ID_FLOOR_KEY = '{"keytype":"NOOP","subject":":.__GLOBAL:__moldau_max_id","magic":0}';

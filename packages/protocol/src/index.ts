@@ -19,6 +19,7 @@ export {
   isExtensionApi,
   isMirroredOffset,
   MIRRORED_OFFSET,
+  SCHEMA_ID_FLOOR_KEY,
   SCHEMAS_MAX_BATCH_BYTES,
 } from './conventions.ts';
 export { ApiKey, type ApiName, APIS } from './generated/apis.ts';

@@ -14,7 +14,7 @@ import { BUCKET, Services, UPLOAD_LARGE_BATCHES } from '../../harness/services.t
 
 /**
  * `small-disk` is the local engine on a file system of its own, which a test can fill. `low-limits` is the
- * local engine with a small heap, a low series limit and a TLS listener.
+ * local engine with a small heap, a low series limit, a TLS listener and a backup.
  */
 export type DeploymentName = 'cluster' | 'local' | 'small-disk' | 'low-limits';
 
@@ -124,7 +124,8 @@ async function customCommand(
     `ssl.keystore.location=${data}.pem`,
     'moldau.metrics.max.series=2000',
   ]);
-  const serve = [...serveCommand(root, [...SMALL_HEAP, MEMORY_LEAK]), ...flags, ...configs, '--data', data];
+  const paths = ['--data', data, '--backup', `${data}.backup`];
+  const serve = [...serveCommand(root, [...SMALL_HEAP, MEMORY_LEAK]), ...flags, ...configs, ...paths];
   return ['env', '-C', root, ...serve];
 }
 

@@ -1,7 +1,7 @@
-// Faults that exhaust a resource of a broker process: connections, files, series, heap, CPU time and the
-// validity of a certificate.
+// Faults that exhaust a resource of a broker process: connections, files, series, heap, CPU time, the
+// validity of a certificate and the location of the backup.
 import { once } from 'node:events';
-import { readdirSync } from 'node:fs';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { runCommand } from '../../harness/run-command.ts';
 import type { Fault } from './fault.ts';
@@ -23,6 +23,19 @@ export const RESOURCE_FAULTS: readonly Fault[] = [
         labels: { MoldauCertificateExpiring: { listener: 'SSL' } },
         remove: () => deployment.replaceCertificate(90),
       };
+    },
+  },
+  {
+    ...LOW_LIMITS,
+    name: 'unwritable-backup',
+    fires: ['MoldauBackupStale'],
+    consequences: [],
+    async inject(deployment) {
+      // Every object is first written to this directory.
+      const staging = `${deployment.brokers[0]!.data}.backup/.tmp`;
+      rmSync(staging, { recursive: true, force: true, maxRetries: 3 });
+      writeFileSync(staging, '');
+      return { remove: async () => rmSync(staging) };
     },
   },
   {

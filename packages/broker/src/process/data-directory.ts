@@ -4,9 +4,11 @@
 //   <data>/moldau.json  { "format": 1 }, written on first use
 //   <data>/clock.json   the wall clock at the last checkpoint (time/local-clock.ts)
 //   <data>/mirror.key   encrypts the credentials of mirrors (mirror-target.ts)
+//   <data>/backup.json  proves that this directory wrote the backup (backup/ownership.ts)
 //   <data>/metadata/    the metadata log
 //   <data>/logs/        the partitions and the write-ahead log
 //   <data>/adopting/    staging area of `moldau adopt`; leftovers are removed on open
+//   <data>/restoring/   staging area of `moldau restore`; the directory cannot be opened while it exists
 //
 // Invariants: no data is read or written before the lock is held and the version has been checked.
 import { shellQuote } from '@moldau/primitives/shell-quote';
@@ -22,6 +24,8 @@ import {
 const DATA_FORMAT = 1;
 
 const MAX_VERSION_FILE_BYTES = 4096;
+
+export const RESTORE_DIRECTORY = 'restoring';
 
 export interface DataDirectory {
   readonly metadata: string;
@@ -46,6 +50,7 @@ export async function openDataDirectory(
   await makeDurableDirectory(disk, directory);
   const lock = await acquireLock(disk, directory);
   try {
+    await checkNoRestore(disk, directory);
     await checkVersion(disk, directory);
     await checkEngine(disk, directory, isCluster);
     await disk.removeTree(`${directory}/adopting`);
@@ -61,15 +66,14 @@ export async function openDataDirectory(
  * - `LOCKED`: another process holds the lock on the directory.
  * - `UNSUPPORTED_FORMAT`: the format version is unsupported or unreadable.
  * - `ENGINE_MISMATCH`: the directory was created by a different storage engine (local or cluster).
+ * - `RESTORE_INCOMPLETE`: `moldau restore` has failed or was interrupted.
  */
+type DataDirectoryErrorCode = 'LOCKED' | 'UNSUPPORTED_FORMAT' | 'ENGINE_MISMATCH' | 'RESTORE_INCOMPLETE';
+
 export class DataDirectoryError extends Error {
   override readonly name = 'DataDirectoryError';
-  readonly code: 'LOCKED' | 'UNSUPPORTED_FORMAT' | 'ENGINE_MISMATCH';
-  constructor(
-    code: 'LOCKED' | 'UNSUPPORTED_FORMAT' | 'ENGINE_MISMATCH',
-    message: string,
-    options?: { cause?: unknown },
-  ) {
+  readonly code: DataDirectoryErrorCode;
+  constructor(code: DataDirectoryErrorCode, message: string, options?: { cause?: unknown }) {
     super(message, options);
     this.code = code;
   }
@@ -87,6 +91,15 @@ async function acquireLock(disk: Disk, directory: string): Promise<DiskLock> {
       { cause: error },
     );
   }
+}
+
+async function checkNoRestore(disk: Disk, directory: string): Promise<void> {
+  if (!(await disk.exists(`${directory}/${RESTORE_DIRECTORY}`))) return;
+  throw new DataDirectoryError(
+    'RESTORE_INCOMPLETE',
+    `the data directory ${directory} contains an incomplete restore. Run "moldau restore" again, or use ` +
+      'another directory.',
+  );
 }
 
 async function checkVersion(disk: Disk, directory: string): Promise<void> {

@@ -7,6 +7,7 @@ import type { ProcessContext } from '../api/context.ts';
 import { CachedProbe } from '../instrumentation/health/cached-probe.ts';
 import {
   assessHealth,
+  type BackupFacts,
   type CertificateExpiry,
   HEALTH_CHECKS,
   type HealthFacts,
@@ -52,6 +53,7 @@ export class ProcessHealth {
   readonly #disk: CachedProbe<HealthFacts['disk']>;
   readonly #certificates = new Map<string, () => number>();
   #identityProblems = (): readonly IdentityProblem[] => [];
+  #backup = (): BackupFacts | undefined => undefined;
   #services = (): ServiceFacts => ({});
   /** When each unopened partition was first seen, in monotonic time. */
   #unopenedSince = new Map<string, number>();
@@ -98,6 +100,11 @@ export class ProcessHealth {
     this.#identityProblems = problems;
   }
 
+  /** Includes the continuous backup in the report. */
+  watchBackup(describe: () => BackupFacts): void {
+    this.#backup = describe;
+  }
+
   /** Includes the HTTP listener and the schema registry in the report. */
   watchServices(describe: () => ServiceFacts): void {
     this.#services = describe;
@@ -130,6 +137,7 @@ export class ProcessHealth {
       offlinePartitions: this.#findOfflinePartitions(),
       certificates: this.#expiries,
       identity: this.#identityProblems(),
+      backup: this.#backup(),
       registryError: this.#services().registryError,
     });
   }

@@ -13,6 +13,7 @@ import type { SchemaValidator } from '@moldau/protocol/records/schema-validator'
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import { availableCores } from '@moldau/runtime/node/files';
 import type { ProcessContext } from '../api/context.ts';
+import type { Backup, BackupSources } from '../backup/backup.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
 import { ClientMetricsSubscriptions, defaultPushIntervalMs } from '../config/client-metrics-config.ts';
@@ -125,6 +126,8 @@ export interface StartOptions {
   readonly loadMirrors?:
     | ((running: RunningBrokers, target: MirrorTarget) => Promise<LoadedMirrors>)
     | undefined;
+  /** Starts the continuous backup, which needs the local engine. `stop` closes it. */
+  readonly startBackup?: ((sources: BackupSources) => Backup) | undefined;
   /** A test hook that sees every request before the request's handler does. */
   readonly interceptor?: RequestInterceptor;
 }
@@ -207,6 +210,9 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     );
     const { partitions } = shared;
     cleanup.push(async () => partitions.close());
+    // The backup starts last, but stops after the listeners, so that its last point has all records.
+    let backup: Backup | undefined = undefined;
+    cleanup.push(async () => backup?.close());
     storage.reportUnopened?.(() => partitions.unopened());
     const dynamicConfig = new DynamicBrokerConfig(
       config,
@@ -322,6 +328,11 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       });
       shared.mirrors.host = host;
       cleanup.push(() => host.close());
+    }
+    backup = options.startBackup?.({ ...shared, disk: options.runtime.disk, dir: options.dir });
+    if (backup !== undefined) {
+      health.watchBackup(() => backup.status);
+      metrics.register((out) => backup.collectMetrics(out));
     }
     return running;
   });

@@ -191,7 +191,8 @@ export interface PartitionLog {
   importBatches(batches: readonly AppendedBatch[]): void;
   /**
    * Reads complete batches, starting with the batch that contains `offset`. Returns synchronously if they are
-   * in memory. `offset` must be between `startOffset` and `durableEndOffset`.
+   * in memory. `offset` must be between `startOffset` and `durableEndOffset`. The local engine also accepts a
+   * lower offset. It then returns the deleted batches if it still has them, and otherwise later ones or none.
    * @throws LogError `CORRUPT`, `OFFLINE` or `IO`, either synchronously or as a rejection
    */
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice>;
@@ -240,6 +241,11 @@ export interface PartitionLog {
    * `read` and the end of `abortedTransactions`, the list may therefore be incomplete for the batches read.
    */
   readonly compactionPasses: number;
+  /**
+   * No compaction has read or changed a batch at or after this offset. It rises before a pass starts. Only
+   * the local engine has this property.
+   */
+  readonly compactedBelow?: number;
   /**
    * Advances the log start offset (DeleteRecords) and resolves once the change is durable. Segments entirely
    * below `offset` are deleted.

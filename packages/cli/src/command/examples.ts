@@ -6,6 +6,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   serve: [
     'moldau serve --secure',
     'moldau serve --data /var/lib/moldau --listen 0.0.0.0:9092 --set advertised.listeners=PLAINTEXT://kafka.example:9092',
+    'moldau serve --backup s3://backups/shop',
     'moldau serve --cluster postgres://moldau@db.example/moldau --bucket s3://records --processes auto',
   ],
   console: ['moldau console -b localhost:9092', 'moldau console --profile prod --read-only'],
@@ -156,6 +157,10 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   migrate: [
     'moldau migrate --from ./data --to postgres://moldau@db.example/moldau --bucket s3://records',
     'moldau migrate --from postgres://moldau@db.example/moldau --bucket s3://records --to ./data',
+  ],
+  restore: [
+    'moldau restore s3://backups/shop --data ./data',
+    'moldau restore /mnt/backups/shop --data ./data --at 2027-01-05T09:30Z',
   ],
   'bench produce': ['moldau bench produce -n 1000000 -s 1kB'],
   'bench consume': ['moldau bench consume moldau-bench -n 1000000'],

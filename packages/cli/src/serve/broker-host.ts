@@ -15,6 +15,7 @@ import type { MetricFamily } from '@moldau/metrics';
 import type { Revocable } from '@moldau/primitives';
 import type { Acls, AclSource, RegistryAudit } from '@moldau/registry/server';
 import type { Address, Clock } from '@moldau/runtime';
+import type { BackupLocation } from './backup-location.ts';
 
 /** The inputs of `parseBrokerConfig`. */
 export interface ConfigSource {
@@ -32,8 +33,16 @@ export interface BrokerSpec {
   readonly durability: 'fsync' | 'os';
   /** Undefined for the local engine. */
   readonly cluster: Omit<ClusterStorageOptions, 'program'> | undefined;
+  /** Undefined without --backup. */
+  readonly backup?: BackupSpec | undefined;
   /** Undefined without --secure. */
   readonly securityDirectory?: string | undefined;
+}
+
+export interface BackupSpec extends BackupLocation {
+  readonly retentionMs: number;
+  /** The content of --backup-key-file. */
+  readonly secret: string | undefined;
 }
 
 export interface HostDeps {

@@ -1,14 +1,15 @@
 // Runs brokers in this process. Both `moldau serve` and its child processes use this module.
 //
 // Invariant: the cluster engine, and the code for HTTP authentication, schema validation, the scheduler,
-// mirrors and the console, are loaded only if they are used.
+// mirrors, the backup and the console, are loaded only if they are used.
 import { ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
 import type { BrokerConfig } from '@moldau/broker/config';
 import type { ConsoleAccess } from '@moldau/broker/console-access';
 import { NodeNetwork, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
 import { describeVersion, VERSION } from '../version.ts';
-import type { AclSnapshot, BrokerHost, BrokerSpec, HostDeps } from './broker-host.ts';
+import { openBackupLocation } from './backup-location.ts';
+import type { AclSnapshot, BackupSpec, BrokerHost, BrokerSpec, HostDeps } from './broker-host.ts';
 import { scheduleStartupGc, tuneGarbageCollection } from './garbage-collection.ts';
 import { startMetrics } from './metrics-service.ts';
 
@@ -22,13 +23,14 @@ export async function prepareLocalBrokers(
   config: BrokerConfig,
   { clock, logger }: HostDeps,
 ): Promise<() => Promise<LocalBrokers>> {
-  const { cluster, data, ...options } = spec;
+  const { cluster, backup, data, ...options } = spec;
   const storage =
     cluster &&
     (await import('@moldau/broker/cluster-engine')).clusterStorageEngine({
       ...cluster,
       program: describeVersion(),
     });
+  const startBackup = backup && (await prepareBackup(backup));
   return async () => {
     const engine = cluster === undefined ? 'local' : 'cluster';
     tuneGarbageCollection(engine);
@@ -45,6 +47,7 @@ export async function prepareLocalBrokers(
       },
       dir: data,
       storage,
+      startBackup,
       version: VERSION,
       config,
       logger,
@@ -89,6 +92,17 @@ export async function prepareLocalBrokers(
     await startMetrics(running, { engine, clock, logger });
     scheduleStartupGc();
     return await createHost(running);
+  };
+}
+
+async function prepareBackup(spec: BackupSpec): Promise<Parameters<typeof startBrokers>[0]['startBackup']> {
+  const { Backup } = await import('@moldau/broker/backup');
+  return (sources) => {
+    const { clock, random, disk } = sources;
+    return new Backup(
+      { ...spec, openStore: () => openBackupLocation(spec, { clock, random, disk }) },
+      sources,
+    );
   };
 }
 

@@ -37,7 +37,7 @@ import { RegistryError, schemaNotFound, subjectNotFound } from './registry-error
 import { isLive, type RegistryState } from './registry-state.ts';
 import { type Probe, SchemaMatcher, sortByName } from './schema-matcher.ts';
 import { checkWritable } from './scope-changes.ts';
-import { checkSubject, contextOf, DEFAULT_CONTEXT, qualify } from './subject-name.ts';
+import { checkSubject, contextOf, DEFAULT_CONTEXT, GLOBAL_CONTEXT, qualify } from './subject-name.ts';
 
 const MAX_VERSIONS_PER_SUBJECT = 10_000;
 
@@ -306,7 +306,8 @@ export class Registration {
   }
 
   #nextId(context: string): number {
-    const id = this.#state.maxId(context) + 1;
+    // The global context has no schemas. Its highest id is a floor for all contexts (SCHEMA_ID_FLOOR_KEY).
+    const id = Math.max(this.#state.maxId(context), this.#state.maxId(GLOBAL_CONTEXT)) + 1;
     if (id > MAX_INT32)
       throw notPermitted(`Context '${context}' has used the highest id. Use another context.`);
     return id;

@@ -1,8 +1,11 @@
-// Tests of backup-and-restore.md, and of the migration in cluster.md.
+// Tests of backup-and-restore.md and continuous-backup.md, and of the migration in cluster.md.
 import assert from 'node:assert/strict';
+import { eventually } from '@moldau/runtime/test-support';
 import { UPLOAD_LARGE_BATCHES } from '../../../harness/services.ts';
+import { POLLING } from '../fixture/host.ts';
 import { DATA, DATABASE_URL } from '../fixture/site.ts';
 import { CLUSTER, defineProcedure, LOCAL, type Procedure } from '../procedure.ts';
+import { assertShows } from './runbook.ts';
 
 const PAGE = 'backup-and-restore.md';
 /** The second record is stored in an object, and the first in PostgreSQL. */
@@ -23,6 +26,51 @@ const singleProcess = defineProcedure({
     await site.waitUntilReady();
     await site.produce('orders', ['new']);
     assert.deepEqual(await site.consume('orders'), ['saved', 'new']);
+  },
+});
+
+const continuous = defineProcedure({
+  name: 'back-up-continuously',
+  modes: ['local'],
+  blocks: {
+    start: 'continuous-backup.md#starting-the-backup',
+    restore: 'continuous-backup.md#restoring moldau restore s3:',
+    resume: 'continuous-backup.md#restoring shop-2',
+    diagnosis: 'runbook.md#moldaubackupstale',
+    recover: 'continuous-backup.md#bringing-back-a-deleted-topic moldau restore',
+    mirror: 'continuous-backup.md#bringing-back-a-deleted-topic moldau mirror',
+  },
+  async run(site, blocks) {
+    const { host } = site;
+    const kcat = 'kcat -q -m 30 -b 127.0.0.1:9092';
+    await site.startServices();
+    const original = await host.start(blocks.start);
+    await site.produce('orders', ['saved'], kcat);
+    await eventually(async () => {
+      await host.sh('rm -rf drill; moldau restore s3://my-backups/shop --data drill --topic orders');
+      await host.sh('grep -rq saved drill/logs');
+    }, POLLING);
+    const beforeDeletion = new Date().toISOString();
+    await host.sh('moldau topics delete orders --yes');
+
+    const [recover, serve] = blocks.recover.commands;
+    await host.run(recover!, { replace: { '-10m': beforeDeletion } });
+    const second = await host.start(serve!);
+    await host.run(blocks.mirror);
+    await second.terminate();
+    await site.produce('orders', ['lost'], kcat);
+    assert.deepEqual(await site.consume('orders', kcat), ['saved', 'lost']);
+    await original.terminate();
+
+    await host.run(blocks.restore, { replace: { '2027-01-05T09:30Z': beforeDeletion } });
+    const intruder = await host.start(blocks.resume, { replace: { 'shop-2': 'shop' } });
+    await assertShows(site, blocks.diagnosis, /another data directory/, { replace: { HOST: '127.0.0.1' } });
+    await intruder.terminate();
+    const restored = await host.start(blocks.resume);
+    await site.produce('orders', ['new'], kcat);
+    assert.deepEqual(await site.consume('orders', kcat), ['saved', 'new']);
+    await restored.terminate();
+    await host.sh('moldau restore s3://my-backups/shop-2 --data again && grep -rq new again/logs/orders-0');
   },
 });
 
@@ -126,4 +174,4 @@ const migrate = defineProcedure({
   },
 });
 
-export const BACKUP_PROCEDURES: readonly Procedure[] = [cluster, singleProcess, secrets, migrate];
+export const BACKUP_PROCEDURES: readonly Procedure[] = [cluster, singleProcess, continuous, secrets, migrate];

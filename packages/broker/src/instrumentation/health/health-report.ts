@@ -15,6 +15,7 @@ export const HEALTH_CHECKS = [
   'identity',
   'certificate',
   'schema_registry',
+  'backup',
 ] as const;
 
 const DAY_MS = 86_400_000;
@@ -25,6 +26,7 @@ const CRITICAL_FREE_BYTES = 64 * MIB;
 const LOW_FREE_FRACTION = 0.1;
 const LOW_FREE_BYTES = 10_240 * MIB;
 const CERTIFICATE_WARNING_MS = 14 * DAY_MS;
+const MAX_BACKUP_AGE_MS = 60_000;
 const MAX_NAMED_PARTITIONS = 5;
 const MAX_NAMED_BROKERS = 3;
 
@@ -53,6 +55,15 @@ export interface ServiceFacts {
   readonly registryError?: string | undefined;
 }
 
+export interface BackupFacts {
+  /** How long ago the broker had the newest restorable state. Without a point, this is the uptime. */
+  readonly ageMs: number;
+  /** False until the backup is known to have a point that can be restored. */
+  readonly hasPoint: boolean;
+  /** Why the last attempt failed. Undefined once a later one has succeeded. */
+  readonly error: string | undefined;
+}
+
 export interface HealthFacts extends Pick<ServiceFacts, 'registryError'> {
   readonly nowMs: number;
   /** Why the last probe of PostgreSQL failed. Undefined if it succeeded, and for the local engine. */
@@ -72,6 +83,8 @@ export interface HealthFacts extends Pick<ServiceFacts, 'registryError'> {
   readonly certificates: readonly CertificateExpiry[];
   /** Empty or absent for the local engine. */
   readonly identity?: readonly IdentityProblem[];
+  /** Undefined without `--backup`. */
+  readonly backup?: BackupFacts | undefined;
 }
 
 export interface HealthProblem {
@@ -104,6 +117,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     ...facts.certificates.map((certificate) => checkCertificate(certificate, facts.nowMs)),
     ...(facts.identity ?? []).map(toIdentityProblem),
     checkRegistry(facts),
+    checkBackup(facts),
   ];
   return toHealthReport(problems.filter((problem) => problem !== undefined));
 }
@@ -236,6 +250,24 @@ function checkRegistry({ registryError }: HealthFacts): HealthProblem | undefine
     severity: 'critical',
     message: `The schema registry is unavailable. ${registryError}`,
     action: 'Restore or correct its topic, but do not delete it. The registry recovers by itself.',
+  };
+}
+
+function checkBackup({ backup }: HealthFacts): HealthProblem | undefined {
+  if (backup === undefined) return undefined;
+  const { ageMs, hasPoint, error } = backup;
+  // A short outage is no problem, unless the backup has not worked since the startup.
+  if (ageMs <= MAX_BACKUP_AGE_MS && (hasPoint || error === undefined)) return undefined;
+  const state = hasPoint
+    ? `The newest point of the backup is ${Math.floor(ageMs / 1000)} seconds old.`
+    : 'The backup has not stored a point since the broker started.';
+  return {
+    id: 'backup',
+    severity: 'warning',
+    message: `${state} ${error ?? 'The upload is in progress.'}`,
+    action:
+      'Check the location of --backup, its credentials and its bandwidth. The broker retries and catches up ' +
+      'by itself, and clients are not affected.',
   };
 }
 

@@ -211,6 +211,15 @@ const HEALTH_METRICS = defineMetrics('Health', {
     ['listener'],
     "When a listener's certificate or its CA expires, since the Unix epoch.",
   ),
+  moldau_backup_age_seconds: gauge(
+    [],
+    'How long ago the broker had the newest state that the backup can restore. Only with `--backup`.',
+  ),
+  moldau_backup_uploaded_bytes_total: counter([], 'Bytes added to the backup. Only with `--backup`.'),
+  moldau_backup_failures_total: counter(
+    [],
+    'Failed attempts to extend the backup or to delete its expired parts. Only with `--backup`.',
+  ),
 });
 
 /** The supervisor of `moldau serve --processes` reports these. */

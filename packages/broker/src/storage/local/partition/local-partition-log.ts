@@ -101,6 +101,10 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     return this.state.compaction.passes;
   }
 
+  get compactedBelow(): number {
+    return this.state.compaction.mark?.gapsBelow ?? 0;
+  }
+
   get offlineError(): LogError | undefined {
     return this.state.offlineError;
   }

@@ -1,0 +1,294 @@
+// Tier: ci, because it simulates many hours.
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
+import {
+  type BackupFixture,
+  findPartition,
+  HOUR_MS,
+  POINT_MS,
+  put,
+  simulateBackup,
+} from '../../test-support/backup/backup-fixture.ts';
+import { createTopic, deleteTopic } from '../../test-support/requests/topics.ts';
+import type { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
+import { CHECKPOINT_INTERVAL, manifestKey } from './manifest.ts';
+
+const COMPACTED = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'delete.retention.ms': '0' };
+const NO_CLEANER_RUNS = ['log.cleaner.backoff.ms=100000000'];
+
+async function backupProblem(node: SimulatedCluster): Promise<string | undefined> {
+  return (await node.running.health.report()).problems.find(({ id }) => id === 'backup')?.message;
+}
+
+const listGenerations = ({ manifests }: BackupFixture): number[] => [
+  ...new Set(manifests.map(({ generation }) => generation)),
+];
+
+/** Rolls the segment of the topic `t` with a record of the key `roll`, and compacts the log. */
+async function rollAndCompact(node: SimulatedCluster): Promise<void> {
+  await node.sleep(5);
+  await put(node, 't', 'roll');
+  assert((await findPartition(node, 't').log.compact(node.now())).compacted);
+}
+
+describe('uploads', () => {
+  test('uploads only the new batches, also after a restart and beyond a checkpoint', () =>
+    simulateBackup({ limits: { intervalMs: 100 } }, async (fixture, client) => {
+      const { primary } = fixture;
+      await createTopic(client, 'idle');
+      await put(primary, 'idle', 'old');
+      await createTopic(client, 't');
+      const values: string[] = [];
+      while (fixture.store.requests.put < 2 * CHECKPOINT_INTERVAL + 50) {
+        values.push(`v${values.length}`);
+        await put(primary, 't', values.at(-1)!);
+        await primary.sleep(200);
+      }
+      fixture.crash('powerCut');
+      await primary.start();
+      await put(primary, 't', 'last');
+      await primary.stop();
+      const { manifests } = fixture;
+      assert(manifests.length > CHECKPOINT_INTERVAL);
+      const uploaded = manifests.flatMap(({ objects }) => objects).reduce((sum, { bytes }) => sum + bytes, 0);
+      await primary.start();
+      const stored = ['t', 'idle'].map((topic) => findPartition(primary, topic).log.sizeInBytes);
+      assert.equal(uploaded, stored[0]! + stored[1]!);
+      assert.deepEqual(await fixture.restoreValues('t'), [...values, 'last']);
+      assert.deepEqual(await fixture.restoreValues('idle'), ['old']);
+    }));
+
+  test('writes nothing while the broker is idle, and stays healthy', () =>
+    simulateBackup({}, async ({ primary, store }, client) => {
+      await createTopic(client, 't');
+      await put(primary, 't', 'a');
+      await primary.sleep(POINT_MS);
+      const before = { ...store.requests };
+      await primary.sleep(3.5 * HOUR_MS);
+      assert.deepEqual(store.requests, { ...before, get: before.get + 3, list: before.list + 3 * 6 });
+      assert.equal(await backupProblem(primary), undefined);
+    }));
+
+  test('serves producers without the store, reports the age, and catches up', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const { primary, store } = fixture;
+      await createTopic(client, 't');
+      await primary.sleep(POINT_MS);
+      store.setAvailable(false);
+      await put(primary, 't', 'a');
+      await primary.sleep(120_000);
+      assert.match((await backupProblem(primary))!, /^The newest point of the backup is 12\d seconds old/);
+      const metrics = await primary.running.metrics.collect();
+      assert.match(
+        JSON.stringify(metrics.find(({ name }) => name === 'moldau_backup_age_seconds')),
+        /12\d\./,
+      );
+      await primary.stop();
+      assert.match(primary.logged.join('\n'), /stopping before the backup has the newest changes/);
+      await primary.start();
+      await put(primary, 't', 'b');
+      await primary.sleep(15_000);
+      assert.match((await backupProblem(primary))!, /has not stored a point since the broker started/);
+      store.setAvailable(true);
+      await primary.sleep(120_000);
+      assert.equal(await backupProblem(primary), undefined);
+      assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
+    }));
+
+  for (const code of ['LOST', 'LATE'] as const)
+    test(`recognizes its own manifest after a ${code} write and a crash`, () =>
+      simulateBackup({}, async (fixture, client) => {
+        const { primary, store } = fixture;
+        await createTopic(client, 't');
+        await primary.sleep(POINT_MS);
+        store.faults.fail({ operation: 'put', path: 'manifests', code });
+        await put(primary, 't', 'a');
+        await primary.sleep(POINT_MS);
+        store.faults.fail({ operation: 'put', path: 'manifests', code: 'FAILED', times: 10 });
+        fixture.crash('powerCut');
+        await primary.start();
+        await put(primary, 't', 'b');
+        await primary.sleep(600_000);
+        assert.equal(await backupProblem(primary), undefined);
+        assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
+      }));
+
+  test('copies a partition again if a power failure has taken back backed-up records', () =>
+    simulateBackup({ durability: 'os' }, async (fixture, client) => {
+      const { primary, store } = fixture;
+      await createTopic(client, 't');
+      await put(primary, 't', 'synced');
+      await primary.stop();
+      await primary.start();
+      const padding = '.'.repeat(50_000);
+      await put(primary, 't', `lost${padding}`);
+      await primary.sleep(POINT_MS);
+      store.setAvailable(false);
+      fixture.crash('powerCut');
+      await primary.start();
+      assert.equal(findPartition(primary, 't').highWatermark, 1);
+      await put(primary, 't', 'new');
+      store.setAvailable(true);
+      await primary.sleep(60_000);
+      assert.deepEqual(await fixture.restoreValues('t'), ['synced', 'new']);
+    }));
+});
+
+describe('compaction', () => {
+  test('stores no point whose records were replaced by newer ones during the upload', () =>
+    simulateBackup({ config: NO_CLEANER_RUNS, limits: { objectBytes: 1 } }, async (fixture, client) => {
+      const { primary, store } = fixture;
+      await createTopic(client, 'first');
+      await createTopic(client, 't', 1, COMPACTED);
+      await primary.sleep(POINT_MS);
+      for (let i = 0; i < 10; i++) await put(primary, 'first', 'delays the round');
+      await put(primary, 't', 'old', 'key');
+      const puts = store.requests.put;
+      while (store.requests.put === puts) await primary.sleep(1);
+      const pointMs = primary.now();
+      await put(primary, 't', 'new', 'key');
+      await rollAndCompact(primary);
+      await primary.sleep(2 * POINT_MS);
+      assert.deepEqual(await fixture.restoreValues('first', { atMs: pointMs }), []);
+      assert.deepEqual(await fixture.restoreValues('t'), ['new', 'roll']);
+    }));
+
+  test('continues a copy after one pass over records that it has not read', () =>
+    simulateBackup({ config: NO_CLEANER_RUNS }, async (fixture, client) => {
+      const { primary } = fixture;
+      await createTopic(client, 't', 1, COMPACTED);
+      await put(primary, 't', 'a', 'key');
+      await primary.sleep(POINT_MS);
+      await put(primary, 't', null, 'key');
+      await rollAndCompact(primary);
+      await primary.sleep(POINT_MS);
+      assert.deepEqual(await fixture.restoreValues('t'), ['a', '', 'roll']);
+    }));
+
+  test('copies a partition again if a tombstone was removed before it was read', () =>
+    simulateBackup({ config: NO_CLEANER_RUNS }, async (fixture, client) => {
+      const { primary } = fixture;
+      await createTopic(client, 't', 1, COMPACTED);
+      await put(primary, 't', 'a', 'key');
+      await primary.sleep(POINT_MS);
+      await put(primary, 't', null, 'key');
+      await rollAndCompact(primary);
+      await rollAndCompact(primary);
+      await primary.sleep(POINT_MS);
+      assert.deepEqual(await fixture.restoreValues('t'), ['roll', 'roll']);
+    }));
+});
+
+describe('generations', () => {
+  test('deletes a deleted topic after at most two retention periods, and no point within one', () =>
+    simulateBackup({ retentionMs: 2 * HOUR_MS }, async (fixture, client) => {
+      const { primary, store } = fixture;
+      await createTopic(client, 't');
+      await createTopic(client, 'personal');
+      await put(primary, 'personal', 'erase me');
+      await primary.sleep(POINT_MS);
+      await deleteTopic(client, 'personal');
+      const hasErased = () => store.objects.values().some((bytes) => Buffer.from(bytes).includes('erase me'));
+      for (let hour = 0; hour < 6; hour++) {
+        if (hour < 4) assert(hasErased());
+        await put(primary, 't', `hour ${hour}`);
+        await primary.sleep(HOUR_MS);
+        if (hour < 2) continue;
+        const values = await fixture.restoreValues('t', { atMs: primary.now() - 2 * HOUR_MS });
+        assert.equal(values.at(-1), `hour ${hour - 2}`);
+      }
+      assert(!hasErased());
+      await assert.rejects(fixture.restore({ atMs: primary.now() - 6 * HOUR_MS }), /Its earliest point is/);
+    }));
+
+  test('keeps the only full copy of an idle broker, however old it is', () =>
+    simulateBackup({ retentionMs: HOUR_MS, limits: { intervalMs: 60_000 } }, async (fixture, client) => {
+      await createTopic(client, 't');
+      await fixture.primary.sleep(POINT_MS);
+      await put(fixture.primary, 't', 'a');
+      await fixture.primary.sleep(6 * HOUR_MS);
+      assert.deepEqual(listGenerations(fixture), [2]);
+      assert.deepEqual(await fixture.restoreValues('t'), ['a']);
+    }));
+
+  test('stores points while the next full copy fails, and resumes that copy after a crash', () => {
+    const limits = { objectBytes: 100, roundBytes: 300 };
+    return simulateBackup({ retentionMs: HOUR_MS, limits }, async (fixture, client) => {
+      const { primary, store } = fixture;
+      await createTopic(client, 't');
+      for (let i = 0; i < 20; i++) await put(primary, 't', `v${i}`);
+      store.faults.fail({ operation: 'put', path: '000002/manifests', code: 'FAILED', after: 1, times: 1e9 });
+      await primary.sleep(HOUR_MS + 60_000);
+      fixture.crash('processCrash');
+      await primary.start();
+      await put(primary, 't', 'recent');
+      await primary.sleep(2 * POINT_MS);
+      assert.equal(fixture.manifests.at(-1)!.point, null);
+      assert.equal((await fixture.restoreValues('t')).at(-1), 'recent');
+      store.faults.clear();
+      await primary.sleep(2 * POINT_MS);
+      assert.deepEqual(listGenerations(fixture), [1, 2]);
+      assert.notEqual(fixture.manifests.at(-1)!.point, null);
+      assert.equal((await fixture.restoreValues('t')).length, 21);
+    });
+  });
+
+  test('starts a new full copy when a manifest has disappeared', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const { primary, store } = fixture;
+      await createTopic(client, 't');
+      await put(primary, 't', 'a');
+      await primary.sleep(2 * POINT_MS);
+      await put(primary, 't', 'b');
+      await primary.sleep(POINT_MS);
+      await store.remove([manifestKey(1, 0)]);
+      await primary.sleep(HOUR_MS);
+      assert.match(primary.logged.join('\n'), /missing or invalid manifests/);
+      assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
+    }));
+});
+
+describe('ownership', () => {
+  const intruders: Record<string, (fixture: BackupFixture, node: SimulatedCluster) => Promise<unknown>> = {
+    'a second node': async () => {},
+    'a restored node': (fixture, node) => fixture.restoreInto(node),
+    'an outdated copy of the data directory': async (fixture, node) => {
+      await fixture.restoreInto(node);
+      const tokens = await readFileIfExists(fixture.primary.disk, '/data/backup.json');
+      await replaceFileAtomically(node.disk, '/data/backup.json', tokens!);
+    },
+  };
+  for (const [name, prepare] of Object.entries(intruders))
+    test(`${name} changes nothing, even while the owner is stopped`, () =>
+      simulateBackup({ retentionMs: HOUR_MS }, async (fixture, client) => {
+        const { primary, store } = fixture;
+        await createTopic(client, 't');
+        await primary.sleep(POINT_MS);
+        const intruder = fixture.createNode(true);
+        await prepare(fixture, intruder);
+        await put(primary, 't', 'a');
+        await primary.stop();
+        const before = { ...store.requests };
+        await intruder.start();
+        await createTopic(await intruder.connect(), 'other');
+        await intruder.sleep(3 * HOUR_MS);
+        assert.match((await backupProblem(intruder))!, /written from another data directory/);
+        await intruder.stop();
+        assert.deepEqual([store.requests.put, store.requests.remove], [before.put, before.remove]);
+        await primary.start();
+        await put(primary, 't', 'b');
+        await primary.stop();
+        assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
+      }));
+
+  test('only one of two nodes that start together gets an empty location', () =>
+    simulateBackup({}, async (fixture) => {
+      const second = fixture.createNode(true);
+      await second.start();
+      await second.sleep(3 * POINT_MS);
+      const problems = [await backupProblem(fixture.primary), await backupProblem(second)];
+      assert.equal(problems.filter((problem) => problem?.includes('another data directory')).length, 1);
+      assert(problems.includes(undefined));
+    }));
+});

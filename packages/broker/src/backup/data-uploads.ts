@@ -1,0 +1,108 @@
+// Packs the batches of one upload round into data objects, and uploads several objects at a time.
+//
+// Invariants:
+// - Batches are copied, so a slow upload retains no memory of the logs.
+// - At most MAX_CONCURRENT_UPLOADS + 1 buffers exist. Later rounds reuse them.
+// - After a failure, no further upload starts.
+import { crc32c } from '@moldau/protocol/records';
+import type { ObjectStore, Random } from '@moldau/runtime';
+import type { LogSlice } from '../storage/partition-log.ts';
+import { checkObjectSize } from './backup-store.ts';
+import { type Chunk, dataKey, type DataObject, MAX_OBJECT_BYTES, type RecordsObject } from './manifest.ts';
+
+const MAX_CONCURRENT_UPLOADS = 2;
+const NAME_BYTES = 8;
+
+export interface UploadContext {
+  readonly objects: ObjectStore;
+  readonly random: Random;
+  readonly signal: AbortSignal;
+  readonly objectBytes: number;
+  /** Buffers of `objectBytes` that no round is using. */
+  readonly spareBuffers: Uint8Array[];
+}
+
+interface OpenObject {
+  readonly buffer: Uint8Array;
+  readonly chunks: Chunk[];
+  bytes: number;
+}
+
+/** The asynchronous methods throw an ObjectStoreError if an upload has failed. */
+export class DataUploads {
+  /** The bytes that have been added so far. */
+  bytes = 0;
+  readonly #context: UploadContext;
+  readonly #generation: number;
+  readonly #sequence: number;
+  readonly #objects: RecordsObject[] = [];
+  readonly #running: Promise<void>[] = [];
+  #open: OpenObject | undefined;
+
+  constructor(context: UploadContext, generation: number, sequence: number) {
+    this.#context = context;
+    this.#generation = generation;
+    this.#sequence = sequence;
+  }
+
+  /** Adds batches of the partition `key`, which end before `endOffset`. */
+  async addBatches(key: string, slice: LogSlice, endOffset: number): Promise<void> {
+    if (this.#open !== undefined && this.#open.bytes + slice.byteLength > this.#open.buffer.length)
+      await this.#uploadOpenObject();
+    const open = (this.#open ??= { buffer: this.#takeBuffer(slice.byteLength), chunks: [], bytes: 0 });
+    for (const buffer of slice.buffers) {
+      open.buffer.set(buffer, open.bytes);
+      open.bytes += buffer.length;
+    }
+    const earlier = open.chunks.at(-1)?.key === key ? open.chunks.pop() : undefined;
+    open.chunks.push({ key, bytes: (earlier?.bytes ?? 0) + slice.byteLength, endOffset });
+    this.bytes += slice.byteLength;
+  }
+
+  async addMetadata(content: Uint8Array): Promise<DataObject> {
+    checkObjectSize('metadata', content.length, MAX_OBJECT_BYTES);
+    this.bytes += content.length;
+    return await this.#startUpload(content, () => {});
+  }
+
+  /** Resolves to the objects with batches, once all objects are stored. */
+  async finish(): Promise<readonly RecordsObject[]> {
+    await this.#uploadOpenObject();
+    await Promise.all(this.#running);
+    return this.#objects;
+  }
+
+  /** Resolves once no upload is running. Never rejects. */
+  async settle(): Promise<void> {
+    await Promise.allSettled(this.#running);
+  }
+
+  #takeBuffer(minBytes: number): Uint8Array {
+    const { objectBytes, spareBuffers } = this.#context;
+    if (minBytes <= objectBytes) return spareBuffers.pop() ?? Buffer.allocUnsafeSlow(objectBytes);
+    checkObjectSize('a batch', minBytes, MAX_OBJECT_BYTES);
+    return Buffer.allocUnsafeSlow(minBytes);
+  }
+
+  async #uploadOpenObject(): Promise<void> {
+    if (this.#open === undefined) return;
+    const { buffer, bytes, chunks } = this.#open;
+    const { objectBytes, spareBuffers } = this.#context;
+    this.#open = undefined;
+    const object = await this.#startUpload(buffer.subarray(0, bytes), () => {
+      if (buffer.length === objectBytes) spareBuffers.push(buffer);
+    });
+    this.#objects.push({ ...object, chunks });
+  }
+
+  async #startUpload(content: Uint8Array, onSettled: () => void): Promise<DataObject> {
+    const { objects, random, signal } = this.#context;
+    if (this.#running.length === MAX_CONCURRENT_UPLOADS) await this.#running.shift();
+    const name = Buffer.from(random.bytes(NAME_BYTES)).toString('hex');
+    const object = { sequence: this.#sequence, name, bytes: content.length, crc: crc32c(content) };
+    const upload = objects.put(dataKey(this.#generation, object), [content], { signal });
+    upload.then(onSettled, onSettled);
+    this.#running.push(upload);
+    return object;
+  }
+}

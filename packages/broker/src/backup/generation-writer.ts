@@ -1,0 +1,246 @@
+// Writes one generation of a backup. Each round copies what a new consistent point adds to the generation:
+//
+//   read the new batches --> upload data objects --> store the token --> create the manifest
+//
+// A round ends after `roundBytes`, or goes on without a partition whose records have changed since the point.
+// Its manifest then has no new point, but the next round keeps what it has copied. A full copy is a series of
+// such rounds, so no point has to stay readable for long.
+//
+// Invariants:
+// - A manifest has a new point only if every copy ends exactly at that point.
+// - The writer's state changes only after the manifest is stored. A failed round can simply be repeated.
+// - A copy is continued only if the log has the copy's last batch and all tombstones after it.
+import type { CooperativeScheduler } from '@moldau/primitives';
+import { batchCrc, batchLastOffset, batchPositions } from '@moldau/protocol/records';
+import type { MetadataImage } from '../metadata-image/image.ts';
+import {
+  type ConsistentPoint,
+  findSafePasses,
+  mayLackTombstones,
+  type PartitionPoint,
+  readAtPoint,
+} from '../partition/consistent-point.ts';
+import { type LogSlice, partitionIdKey, type PartitionLog } from '../storage/partition-log.ts';
+import { checkObjectSize, type GenerationState } from './backup-store.ts';
+import { DataUploads, type UploadContext } from './data-uploads.ts';
+import {
+  CHECKPOINT_INTERVAL,
+  encodeManifest,
+  type Manifest,
+  manifestKey,
+  MAX_MANIFEST_BYTES,
+  type PartitionCopy,
+  type StoredPoint,
+} from './manifest.ts';
+import type { Ownership } from './ownership.ts';
+
+const READ_BYTES = 1024 * 1024;
+/** Stands for `safePasses` if this process has not read the log yet. */
+const NO_SAFE_PASSES = -1;
+
+export interface WriterContext extends UploadContext {
+  readonly ownership: Ownership;
+  readonly scheduler: CooperativeScheduler;
+  readonly roundBytes: number;
+  readonly schemasTopic: string | null;
+  encodeMetadata(image: MetadataImage): Promise<Uint8Array>;
+  onUploaded(bytes: number): void;
+}
+
+/**
+ * - `complete`: the point can be restored.
+ * - `more`: the round has reached its size limit.
+ * - `overtaken`: deletion or compaction has changed records of the point before they were read.
+ */
+export type RoundOutcome = 'complete' | 'more' | 'overtaken';
+
+interface TrackedCopy {
+  readonly copy: PartitionCopy;
+  /** The open log that is known to continue the copy. Undefined after a restart. */
+  readonly log: PartitionLog | undefined;
+  /** See `findSafePasses`. */
+  readonly safePasses: number;
+}
+
+interface Round {
+  readonly sequence: number;
+  readonly uploads: DataUploads;
+  readonly updates: Map<string, TrackedCopy>;
+  outcome: RoundOutcome;
+}
+
+export class GenerationWriter {
+  readonly generation: number;
+  readonly #context: WriterContext;
+  readonly #copies = new Map<string, TrackedCopy>();
+  #head: Manifest | undefined;
+  /** The version of the newest point's image. Undefined until this writer has stored a point. */
+  #imageVersion: number | undefined;
+
+  /** @param state undefined for a new generation */
+  constructor(context: WriterContext, generation: number, state?: GenerationState) {
+    this.#context = context;
+    this.generation = generation;
+    this.#head = state?.manifest;
+    for (const [key, copy] of state?.copies ?? [])
+      this.#copies.set(key, { copy, log: undefined, safePasses: NO_SAFE_PASSES });
+  }
+
+  /** The last manifest that is known to be stored. */
+  get head(): Manifest | undefined {
+    return this.#head;
+  }
+
+  /**
+   * Runs one round. It makes no request if the generation already has the point's state.
+   * @throws ObjectStoreError, LogError, DiskError or BackupError
+   */
+  async write(point: ConsistentPoint): Promise<RoundOutcome> {
+    const sequence = this.#head === undefined ? 0 : this.#head.sequence + 1;
+    const uploads = new DataUploads(this.#context, this.generation, sequence);
+    const round: Round = { sequence, uploads, updates: new Map(), outcome: 'complete' };
+    try {
+      for (const partition of point.partitions) {
+        if (round.outcome === 'more') break;
+        if (this.#isUpToDate(partition)) continue;
+        await this.#context.scheduler.yieldIfNeeded(this);
+        await this.#copyPartition(partition, round);
+      }
+      await this.#commit(point, round);
+    } finally {
+      await uploads.settle();
+    }
+    return round.outcome;
+  }
+
+  #isUpToDate({ partition, startOffset, endOffset }: PartitionPoint): boolean {
+    const tracked = this.#copies.get(partitionIdKey(partition.id));
+    if (tracked === undefined) return endOffset === 0;
+    const { copy, log } = tracked;
+    return log === partition.log && copy.startOffset === startOffset && copy.endOffset === endOffset;
+  }
+
+  async #copyPartition(point: PartitionPoint, round: Round): Promise<void> {
+    const { startOffset } = point;
+    const { log } = point.partition;
+    const key = partitionIdKey(log.id);
+    const { copy, safePasses } = (await this.#findContinuableCopy(point)) ?? {
+      copy: { key, since: round.sequence, startOffset, endOffset: startOffset, lastCrc: 0 },
+      safePasses: log.compactionPasses,
+    };
+    let endOffset = Math.max(copy.endOffset, startOffset);
+    let { lastCrc } = copy;
+    const readBytes = Math.min(READ_BYTES, this.#context.objectBytes);
+    while (endOffset < point.endOffset) {
+      if (round.uploads.bytes >= this.#context.roundBytes) {
+        round.outcome = 'more';
+        break;
+      }
+      const read = await readAtPoint(point, endOffset, readBytes, safePasses);
+      if (read.state !== 'exact') round.outcome = 'overtaken';
+      if (read.state === 'lost') break;
+      const last = describeLastBatch(read.slice);
+      endOffset = last?.endOffset ?? point.endOffset;
+      lastCrc = last?.crc ?? lastCrc;
+      try {
+        if (last !== undefined) await round.uploads.addBatches(key, read.slice, endOffset);
+      } finally {
+        release(read.slice);
+      }
+    }
+    round.updates.set(key, {
+      copy: { ...copy, startOffset, endOffset, lastCrc },
+      log,
+      safePasses: findSafePasses(point, endOffset, safePasses),
+    });
+  }
+
+  async #findContinuableCopy(point: PartitionPoint): Promise<TrackedCopy | undefined> {
+    const { log } = point.partition;
+    const tracked = this.#copies.get(partitionIdKey(log.id));
+    if (tracked === undefined) return undefined;
+    const { copy } = tracked;
+    // A repair, or a power failure with `--durability os`, can have taken back what the copy has.
+    if (copy.startOffset > point.startOffset || copy.endOffset > point.endOffset) return undefined;
+    if (copy.endOffset <= point.startOffset) return undefined;
+    const isKnownLog = tracked.log === log;
+    if (!isKnownLog && !(await hasLastBatch(log, copy))) return undefined;
+    const previous = isKnownLog ? tracked.safePasses : NO_SAFE_PASSES;
+    const safePasses = findSafePasses(point, copy.endOffset, previous);
+    return mayLackTombstones(log, copy.endOffset, safePasses) ? undefined : { copy, log, safePasses };
+  }
+
+  async #commit(point: ConsistentPoint, round: Round): Promise<void> {
+    const { sequence, uploads, updates, outcome } = round;
+    const hasPoint = this.#head !== undefined && this.#head.point?.sequence === this.#head.sequence;
+    if (updates.size === 0 && hasPoint && this.#imageVersion === point.image.version) return;
+    const storedPoint = outcome === 'complete' ? await this.#storePoint(point, round) : this.#head?.point;
+    const objects = await uploads.finish();
+    const isCheckpoint = sequence % CHECKPOINT_INTERVAL === 0;
+    const listed = isCheckpoint ? this.#listAllCopies(point, updates) : updates;
+    const { ownership, signal } = this.#context;
+    signal.throwIfAborted();
+    const manifest: Manifest = {
+      generation: this.generation,
+      sequence,
+      token: await ownership.claim(this.generation, this.#head),
+      totalBytes: (this.#head?.totalBytes ?? 0) + uploads.bytes,
+      point: storedPoint ?? null,
+      copies: Array.from(listed.values(), ({ copy }) => copy),
+      objects,
+    };
+    const content = encodeManifest(manifest);
+    checkObjectSize('a manifest', content.length, MAX_MANIFEST_BYTES);
+    const key = manifestKey(this.generation, sequence);
+    await this.#context.objects.put(key, [content], { ifAbsent: true, signal });
+    this.#head = manifest;
+    if (outcome === 'complete') this.#imageVersion = point.image.version;
+    if (isCheckpoint) this.#copies.clear();
+    for (const [partitionKey, tracked] of listed) this.#copies.set(partitionKey, tracked);
+    this.#context.onUploaded(uploads.bytes + content.length);
+  }
+
+  async #storePoint({ image, timeMs }: ConsistentPoint, { sequence, uploads }: Round): Promise<StoredPoint> {
+    const previous = this.#head?.point;
+    const unchanged = this.#imageVersion === image.version ? previous?.metadata : undefined;
+    return {
+      sequence,
+      timeMs,
+      firstTimeMs: previous?.firstTimeMs ?? timeMs,
+      metadata: unchanged ?? (await uploads.addMetadata(await this.#context.encodeMetadata(image))),
+      schemasTopic: this.#context.schemasTopic,
+    };
+  }
+
+  /** Omits the copies of deleted topics. */
+  #listAllCopies({ partitions }: ConsistentPoint, updates: Round['updates']): Map<string, TrackedCopy> {
+    const copies = new Map<string, TrackedCopy>();
+    for (const { partition } of partitions) {
+      const key = partitionIdKey(partition.id);
+      const tracked = updates.get(key) ?? this.#copies.get(key);
+      if (tracked !== undefined) copies.set(key, tracked);
+    }
+    return copies;
+  }
+}
+
+async function hasLastBatch(log: PartitionLog, { endOffset, lastCrc }: PartitionCopy): Promise<boolean> {
+  // A corrupt log cannot be compared. It accepts no appends, and its copy is better than none.
+  if (log.offlineError !== undefined) return true;
+  const slice = await log.read(endOffset - 1, { maxBytes: 1, atLeastOneBatch: true, upToOffset: endOffset });
+  const last = describeLastBatch(slice);
+  release(slice);
+  return last?.endOffset === endOffset && last.crc === lastCrc;
+}
+
+function describeLastBatch({ buffers }: LogSlice): { endOffset: number; crc: number } | undefined {
+  const bytes = buffers.at(-1);
+  if (bytes === undefined) return undefined;
+  let position = 0;
+  for (const next of batchPositions(bytes)) position = next;
+  return { endOffset: batchLastOffset(bytes, position) + 1, crc: batchCrc(bytes, position) };
+}
+
+function release({ memory = [] }: LogSlice): void {
+  for (const buffer of memory) buffer.release();
+}

@@ -1,0 +1,246 @@
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { ErrorCode, SCHEMA_ID_FLOOR_KEY } from '@moldau/protocol';
+import { crc32c } from '@moldau/protocol/records';
+import { SimulatedObjectStore } from '@moldau/runtime/simulated';
+import {
+  type BackupFixture,
+  findPartition,
+  POINT_MS,
+  put,
+  readCommitted,
+  simulateBackup,
+} from '../../test-support/backup/backup-fixture.ts';
+import { createTopic, deleteTopic, newProducerId, produce } from '../../test-support/requests/topics.ts';
+import {
+  addPartitions,
+  connectToTxnCoordinator,
+  endTransaction,
+  initProducerWithRetry,
+  transactional,
+} from '../../test-support/requests/transactions.ts';
+import type { SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
+import type { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
+import type { MetadataImage } from '../metadata-image/image.ts';
+import { dataKey, encodeManifest, type Manifest, manifestKey } from './manifest.ts';
+
+const imageOf = (node: SimulatedCluster): MetadataImage => node.running.brokers[0]!.context.metadata.image;
+
+/** Stores one point for each value of the topic `t`, and returns their manifests. */
+async function storePoints(fixture: BackupFixture, client: SimulatedClient, values: string[]) {
+  const manifests: Manifest[] = [];
+  await createTopic(client, 't');
+  for (const value of values) {
+    await put(fixture.primary, 't', value);
+    await fixture.primary.sleep(POINT_MS);
+    manifests.push(fixture.manifests.at(-1)!);
+  }
+  return manifests;
+}
+
+/** Returns a copy of the backup in which some objects are replaced, or missing if their value is null. */
+async function alter(fixture: BackupFixture, changes: Record<string, Uint8Array | null>) {
+  const objects = new SimulatedObjectStore();
+  for (const [key, bytes] of fixture.store.objects)
+    if (changes[key] !== null) await objects.put(key, [changes[key] ?? bytes]);
+  return objects;
+}
+
+describe('contents', () => {
+  test('restores the last point at or before a time, with a topic that was deleted later', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const [first, second] = await storePoints(fixture, client, ['a', 'b']);
+      await createTopic(client, 'other');
+      await fixture.primary.sleep(POINT_MS);
+      const beforeDeletionMs = fixture.primary.now();
+      await deleteTopic(client, 't');
+      await fixture.primary.sleep(POINT_MS);
+      assert.deepEqual(await fixture.restoreValues('t', { atMs: first!.point!.timeMs }), ['a']);
+      assert.deepEqual(await fixture.restoreValues('t', { atMs: second!.point!.timeMs - 1 }), ['a']);
+      await assert.rejects(fixture.restore({ topics: ['t'] }), /The topic t did not exist at/);
+      const { node } = await fixture.restore({ atMs: beforeDeletionMs, topics: ['t'] });
+      assert.deepEqual([...imageOf(node).topics.keys()].sort(), ['_schemas', 't']);
+      assert.equal((await readCommitted(node, 't', 0)).length, 2);
+    }));
+
+  test('restores users, ACLs and configs, and passwords only with the key', () =>
+    simulateBackup({ secret: 'the key' }, async (fixture) => {
+      const { metadata } = fixture.primary.running.brokers[0]!.context;
+      const acl = { resourceType: 2, resourceName: 't', patternType: 3, principal: 'User:a', host: '*' };
+      const user = {
+        user: 'a',
+        mechanism: 1,
+        iterations: 4096,
+        salt: 'AA',
+        storedKey: 'AA',
+        serverKey: 'AA',
+      };
+      const configs = {
+        'log.retention.ms': '5000000',
+        'listener.name.x.ssl.keystore.location': '/keys',
+        'listener.name.x.ssl.keystore.password': 'hunter2',
+      };
+      await metadata.propose(() => ({
+        changes: [
+          { kind: 'acls-changed', added: [{ ...acl, operation: 3, permissionType: 3 }], removed: [] },
+          { kind: 'scram-credentials-changed', added: [user], removed: [] },
+          { kind: 'configs-changed', resource: 'broker', name: '7', configs },
+        ],
+        response: undefined,
+      }));
+      await fixture.primary.sleep(POINT_MS);
+      for (const bytes of fixture.store.objects.values()) assert(!Buffer.from(bytes).includes('hunter2'));
+      const restored = imageOf((await fixture.restore({ secret: 'the key' })).node);
+      assert.equal(restored.clusterId, metadata.image.clusterId);
+      for (const field of ['acls', 'scramCredentials'] as const)
+        assert.deepEqual([...restored[field]], [...metadata.image[field]]);
+      assert.deepEqual(Object.fromEntries(restored.brokerConfigs.get('7')!), configs);
+      await assert.rejects(fixture.restore({ secret: 'another' }), /The key does not decrypt/);
+      const { node, report } = await fixture.restore();
+      assert.deepEqual([...imageOf(node).brokerConfigs.get('7')!.keys()], ['log.retention.ms']);
+      assert.equal(report.omittedConfigs.length, 2);
+    }));
+});
+
+describe('the new history', () => {
+  test('never repeats a leader epoch, producer id or schema id, even if a point is restored twice', () =>
+    simulateBackup({}, async (fixture, client) => {
+      await storePoints(fixture, client, ['a']);
+      fixture.store.faults.fail({ operation: 'put', code: 'FAILED', times: 1e9 });
+      let highest = [0, await newProducerId(client), 0];
+      for (let restores = 0; restores < 2; restores++) {
+        const { node } = await fixture.restore();
+        const [floor] = await readCommitted(node, '_schemas', 0);
+        assert.equal(floor!.key, SCHEMA_ID_FLOOR_KEY);
+        assert.equal(findPartition(node, '_schemas').config.log.compacts, true);
+        const used = [
+          imageOf(node).topics.get('t')!.partitions[0]!.leaderEpoch,
+          imageOf(node).nextProducerId,
+          (JSON.parse(floor!.value) as { maxId: number }).maxId,
+        ];
+        for (const [i, value] of used.entries()) assert(value > highest[i]! + 50, `${value} is too low`);
+        highest = used;
+        await node.sleep(60_000);
+      }
+    }));
+
+  test('skips a schema id that is higher than the clock', () =>
+    simulateBackup({}, async (fixture, client) => {
+      await createTopic(client, '_schemas');
+      await put(fixture.primary, '_schemas', '{"id":900000000}');
+      await fixture.primary.sleep(POINT_MS);
+      assert.match((await fixture.restoreValues('_schemas')).at(-1)!, /^{"maxId":90001\d{4}}$/);
+    }));
+
+  test('does not let a running producer commit a transaction whose other records were lost', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const { primary } = fixture;
+      await createTopic(client, 't', 2);
+      const producer = await initProducerWithRetry(
+        primary,
+        await connectToTxnCoordinator(primary, client, 'id'),
+        'id',
+      );
+      await addPartitions(client, producer, 't', [0, 1]);
+      const options = { version: 11, transactionalId: 'id' };
+      const { errorCode } = await produce(client, 't', transactional(['debit'], producer), options);
+      assert.equal(errorCode, ErrorCode.NONE);
+      await primary.sleep(POINT_MS);
+      const { node } = await fixture.restore();
+      await node.sleep(1000);
+      const { error } = await endTransaction(await node.connect(), producer, true, 4);
+      assert.equal(error, 'INVALID_PRODUCER_ID_MAPPING');
+      assert.deepEqual(await readCommitted(node, 't', 0), []);
+      const next = await initProducerWithRetry(node, await node.connect(), 'id');
+      assert(next.producerId > producer.producerId);
+    }));
+});
+
+describe('the data directory', () => {
+  test('is left alone unless it is empty', () =>
+    simulateBackup({}, async (fixture, client) => {
+      await storePoints(fixture, client, ['a']);
+      await fixture.primary.stop();
+      await assert.rejects(fixture.restoreInto(fixture.primary), /is not empty/);
+    }));
+
+  test('is complete or refused after a power failure at any moment, and can be restored again', () =>
+    simulateBackup({}, async (fixture, client) => {
+      await storePoints(fixture, client, ['a']);
+      const objects = await alter(fixture, {});
+      const outcomes = new Set<string>();
+      for (let delayMs = 0.5; !outcomes.has('complete'); delayMs += 1) {
+        const node = fixture.createNode(false);
+        void fixture.restoreInto(node, { objects });
+        await node.sleep(delayMs);
+        node.powerCut();
+        const isRefused = await node.disk.exists('/data/restoring');
+        if (!isRefused && !(await node.disk.exists('/data/metadata'))) continue;
+        outcomes.add(isRefused ? 'refused' : 'complete');
+        if (isRefused) {
+          await assert.rejects(node.start(), /incomplete restore/);
+          await fixture.restoreInto(node, { objects });
+        }
+        await node.start();
+        assert.equal((await readCommitted(node, 't', 0)).length, 1);
+        node.processCrash();
+      }
+      assert(outcomes.has('refused'));
+    }));
+});
+
+describe('damage', () => {
+  test('any corrupt or missing object is refused with the last usable time', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const [first, second] = await storePoints(fixture, client, ['a', 'b', 'c']);
+      const usable = new Date(first!.point!.timeMs).toISOString();
+      for (const key of [manifestKey(1, second!.sequence), dataKey(1, second!.objects[0]!)]) {
+        const bytes = fixture.store.objects.get(key)!;
+        for (const damaged of [null, bytes.subarray(0, -1), bytes.with(30, bytes[30]! ^ 1)]) {
+          const objects = await alter(fixture, { [key]: damaged });
+          const message = new RegExp(`is damaged. The object ${key} .* last usable time is ${usable}`);
+          await assert.rejects(fixture.restore({ objects }), { code: 'DAMAGED', message });
+          assert.deepEqual(await fixture.restoreValues('t', { objects, atMs: Date.parse(usable) }), ['a']);
+        }
+      }
+    }));
+
+  test('forged objects with valid checksums are refused', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const manifest = (await storePoints(fixture, client, ['a']))[0]!;
+      const { metadata } = manifest.point!;
+      const [object] = manifest.objects;
+      const [copy] = manifest.copies;
+      const forge = (change: Partial<Manifest>, objects: Record<string, Uint8Array> = {}) =>
+        alter(fixture, {
+          ...objects,
+          [manifestKey(1, manifest.sequence)]: encodeManifest({ ...manifest, ...change }),
+        });
+      const forgeMetadata = (from: string, to: string) => {
+        const text = Buffer.from(fixture.store.objects.get(dataKey(1, metadata))!).toString();
+        const content = Buffer.from(text.replace(from, to));
+        const forged = { ...metadata, bytes: content.length, crc: crc32c(content) };
+        return forge(
+          { point: { ...manifest.point!, metadata: forged } },
+          { [dataKey(1, metadata)]: content },
+        );
+      };
+      const zeros = new Uint8Array(object!.bytes);
+      const forgeries = [
+        forgeMetadata('"name":"t"', '"name":"../../t"'),
+        forgeMetadata('"topics":[', '"topics":[null,'),
+        forge({ objects: [{ ...object!, name: '../../key' }] }),
+        forge({ point: { ...manifest.point!, metadata: { ...metadata, bytes: 2 ** 40 } } }),
+        forge({ copies: [{ ...copy!, endOffset: 2 ** 52 }] }),
+        forge({ copies: [null as never] }),
+        forge({ objects: [{ ...object!, crc: crc32c(zeros) }] }, { [dataKey(1, object!)]: zeros }),
+      ];
+      for (const objects of await Promise.all(forgeries))
+        await assert.rejects(fixture.restore({ objects }), { code: 'DAMAGED' });
+    }));
+
+  test('an empty location is reported', () =>
+    simulateBackup({}, (fixture) =>
+      assert.rejects(fixture.restore({ objects: new SimulatedObjectStore() }), /There is no complete backup/),
+    ));
+});

@@ -1,0 +1,177 @@
+// A simulated broker with a continuous backup, and further brokers on restores of that backup.
+import assert from 'node:assert/strict';
+import { batchLastOffset, batchPositions, buildBatch, openBatch } from '@moldau/protocol/records';
+import { SimulatedNetwork, SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
+import { restore, type RestoreOptions, type RestoreReport } from '@moldau/storage-tools/restore';
+import { Backup, type BackupOptions } from '../../src/backup/backup.ts';
+import { decodeManifest, type Manifest } from '../../src/backup/manifest.ts';
+import { silentLogger } from '../../src/instrumentation/logger.ts';
+import type { Partition } from '../../src/partition/partition.ts';
+import { concatRecords } from '../batches.ts';
+import { fetch, produce } from '../requests/topics.ts';
+import { consumedRecords } from '../requests/transactions.ts';
+import type { SimulatedClient } from '../simulation/simulated-client.ts';
+import { SimulatedCluster } from '../simulation/simulated-cluster.ts';
+
+/** Longer than the default interval between two points, and a round. */
+export const POINT_MS = 6000;
+export const HOUR_MS = 3_600_000;
+const READ_COMMITTED = 1;
+
+export interface FixtureOptions extends Partial<Omit<BackupOptions, 'openStore'>> {
+  readonly seed?: number;
+  readonly config?: readonly string[];
+  readonly durability?: 'fsync' | 'os';
+}
+
+export type RestoreRequest = Partial<Pick<RestoreOptions, 'atMs' | 'topics' | 'secret' | 'objects'>>;
+
+export interface CommittedRecord {
+  readonly offset: number;
+  readonly key: string;
+  /** Empty for a tombstone. */
+  readonly value: string;
+}
+
+export class BackupFixture {
+  readonly scheduler: SimulatedScheduler;
+  readonly store: SimulatedObjectStore;
+  readonly primary: SimulatedCluster;
+  readonly #network: SimulatedNetwork;
+  readonly #options: FixtureOptions;
+  readonly #views = new Map<SimulatedCluster, { kill(): void }>();
+  #nodes = 0;
+
+  constructor(options: FixtureOptions = {}) {
+    this.#options = options;
+    this.scheduler = SimulatedScheduler.fromSeed(options.seed ?? 1);
+    this.#network = new SimulatedNetwork({ scheduler: this.scheduler });
+    this.store = new SimulatedObjectStore({ scheduler: this.scheduler, timeoutMs: 1000 });
+    this.primary = this.createNode(true);
+  }
+
+  /** The manifests in the store, oldest first. */
+  get manifests(): Manifest[] {
+    return [...this.store.objects.keys()].sort().flatMap((key) => {
+      const [, generation, high, low] = /^generations\/(\d+)\/manifests\/(\d+)\/(\d+)$/.exec(key) ?? [];
+      if (generation === undefined) return [];
+      return [decodeManifest(this.store.objects.get(key)!, Number(generation), Number(`${high}${low}`))];
+    });
+  }
+
+  /** Returns a broker with an empty disk, which has not been started. */
+  createNode(hasBackup: boolean): SimulatedCluster {
+    const { config = [], durability = 'fsync', ...options } = this.#options;
+    const openStore = async () => {
+      const view = this.store.forProcess();
+      this.#views.set(node, view);
+      return view;
+    };
+    const node: SimulatedCluster = new SimulatedCluster({
+      shared: { scheduler: this.scheduler, network: this.#network, hostPrefix: `n${this.#nodes++}-` },
+      config,
+      durability,
+      startBackup: hasBackup
+        ? (sources) => new Backup({ retentionMs: 24 * HOUR_MS, ...options, openStore }, sources)
+        : undefined,
+    });
+    return node;
+  }
+
+  crash(kind: 'powerCut' | 'processCrash', node = this.primary): void {
+    this.#views.get(node)?.kill();
+    node[kind]();
+  }
+
+  restoreInto(node: SimulatedCluster, request: RestoreRequest = {}): Promise<RestoreReport> {
+    return restore({
+      objects: this.store,
+      dir: '/data',
+      disk: node.disk,
+      clock: this.scheduler.clock,
+      random: node.random,
+      logger: silentLogger(),
+      ...request,
+    });
+  }
+
+  /** Restores the backup to a new disk, and starts a broker without a backup on it. */
+  async restore(request?: RestoreRequest): Promise<{ node: SimulatedCluster; report: RestoreReport }> {
+    const node = this.createNode(false);
+    const report = await this.restoreInto(node, request);
+    await node.start();
+    return { node, report };
+  }
+
+  /** Returns the committed values of partition 0 after a restore. */
+  async restoreValues(topic: string, request?: RestoreRequest): Promise<string[]> {
+    const { node } = await this.restore(request);
+    const records = await readCommitted(node, topic, 0);
+    await node.stop();
+    return records.map(({ value }) => value);
+  }
+}
+
+/** Starts the primary, and runs `body` in the simulation. */
+export async function simulateBackup(
+  options: FixtureOptions,
+  body: (fixture: BackupFixture, client: SimulatedClient) => Promise<void>,
+): Promise<void> {
+  const fixture = new BackupFixture(options);
+  const run = async (): Promise<void> => {
+    await fixture.primary.start();
+    await body(fixture, await fixture.primary.connect());
+  };
+  await fixture.scheduler.run(run(), { limitMs: 24 * HOUR_MS });
+}
+
+export function findPartition(node: SimulatedCluster, topic: string, index = 0): Partition {
+  const { metadata, partitions } = node.running.brokers[0]!.context;
+  return partitions.get(metadata.image.topics.get(topic)!.id, index)!;
+}
+
+/** Produces one record to partition 0. */
+export async function put(
+  node: SimulatedCluster,
+  topic: string,
+  value: string | null,
+  key = value,
+): Promise<void> {
+  const client = await node.connect();
+  const batch = buildBatch({ records: [toRecord(node, key, value)] });
+  assert.equal((await produce(client, topic, batch)).errorCode, 0);
+  client.disconnect();
+}
+
+export const toRecord = (node: SimulatedCluster, key: string | null, value: string | null) => ({
+  timestamp: Math.floor(node.now()),
+  key: key === null ? null : Buffer.from(key),
+  value: value === null ? null : Buffer.from(value),
+});
+
+/** Reads a partition as a `read_committed` consumer would. Fails if a transaction is open. */
+export async function readCommitted(
+  node: SimulatedCluster,
+  topic: string,
+  partition: number,
+): Promise<CommittedRecord[]> {
+  const { logStartOffset, highWatermark, lastStableOffset } = findPartition(node, topic, partition);
+  assert.equal(lastStableOffset, highWatermark, `${topic}-${partition} has an open transaction`);
+  const client = await node.connect();
+  const records: CommittedRecord[] = [];
+  for (let next = logStartOffset; next < highWatermark;) {
+    const data = await fetch(client, topic, next, { partition, isolationLevel: READ_COMMITTED });
+    const bytes = concatRecords(data.records);
+    assert(data.errorCode === 0 && bytes.length > 0, `cannot read ${topic}-${partition} at ${next}`);
+    const keys = new Map<number, string>();
+    for (const position of batchPositions(bytes)) {
+      for (const cursor = openBatch(bytes, position); cursor.next();)
+        keys.set(cursor.offset, Buffer.from(cursor.key ?? []).toString());
+      next = batchLastOffset(bytes, position) + 1;
+    }
+    for (const { offset, value } of consumedRecords(data))
+      if (offset >= logStartOffset) records.push({ offset, key: keys.get(offset)!, value });
+  }
+  client.disconnect();
+  return records;
+}

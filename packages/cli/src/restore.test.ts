@@ -1,0 +1,74 @@
+// Tier: ci, because it starts brokers as processes.
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { after, test, type TestContext } from 'node:test';
+import { promisify } from 'node:util';
+import { freePort, testBucket } from '@moldau/runtime/test-support';
+import { createTempDirectory, ServeProcess } from '../test-support/serve-process.ts';
+
+const MAIN = join(import.meta.dirname, 'main.ts');
+const bucket = await testBucket('restore');
+after(() => bucket.drop());
+
+async function moldau(args: readonly string[], input = ''): Promise<string> {
+  const running = promisify(execFile)(process.execPath, [MAIN, ...args]);
+  running.child.stdin!.end(input);
+  return (await running).stdout;
+}
+
+async function register(registry: string, subject: string): Promise<number> {
+  const response = await fetch(`http://${registry}/subjects/${subject}/versions`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ schema: JSON.stringify({ type: 'fixed', name: 'F', size: subject.length }) }),
+  });
+  assert.equal(response.status, 200);
+  return ((await response.json()) as { id: number }).id;
+}
+
+async function checkRestore(t: TestContext, location: string, ...flags: string[]): Promise<void> {
+  const directory = createTempDirectory(t);
+  const registry = `127.0.0.1:${await freePort()}`;
+  const listen = ['--listen', '127.0.0.1:0', '--http', 'off', '--schema-registry', registry];
+  const primary = new ServeProcess(t, join(directory, 'old'), ...listen, '--backup', location, ...flags);
+  await moldau(['produce', 'orders', '-b', await primary.ready()], 'one\ntwo\n');
+  const id = await register(registry, 'orders-value');
+  await primary.terminate();
+
+  const data = join(directory, 'new');
+  assert.match(await moldau(['restore', location, '--data', data, ...flags]), /^Restored \d+ topics/);
+  await assert.rejects(moldau(['restore', location, '--data', data, ...flags]), /is not empty/);
+  const restored = new ServeProcess(t, data, ...listen);
+  const consume = ['consume', 'orders', '--from', 'earliest', '--exit', '-b', await restored.ready()];
+  assert.equal(await moldau(consume), 'one\ntwo\n');
+  assert.equal(await register(registry, 'orders-value'), id);
+  for (const subject of ['new-value', ':.new-context:value'])
+    assert((await register(registry, subject)) > id + 10_000, `${subject} can have got a lost id`);
+}
+
+test('restores records and schemas from a directory, and skips the lost schema ids', (t) =>
+  checkRestore(t, createTempDirectory(t)));
+
+test('restores from a bucket', { skip: bucket.missing }, async (t) => {
+  const { bucket: url, endpoint, credentials } = bucket.options;
+  const { env } = process;
+  t.after(() => void (process.env = env));
+  process.env = {
+    ...env,
+    AWS_ACCESS_KEY_ID: credentials!.accessKeyId,
+    AWS_SECRET_ACCESS_KEY: credentials!.secretAccessKey,
+  };
+  await checkRestore(t, url, '--s3-endpoint', endpoint!);
+});
+
+test('rejects backup options that cannot be applied', async (t) => {
+  const data = createTempDirectory(t);
+  for (const [flags, stderr] of [
+    [['--backup', join(data, 'backup')], /must be outside the data directory/],
+    [['--backup', 'gs://bucket'], /Expected s3:\/\/name\/prefix or a directory/],
+    [['--backup-retention', '2d'], /require --backup/],
+    [['--backup', 's3://name', '--cluster', 'postgres://db/moldau'], /for a single node/],
+  ] as const)
+    await assert.rejects(moldau(['serve', '--data', data, ...flags]), { code: 2, stderr });
+});
