@@ -16,9 +16,8 @@
 // - A log that was paused does not continue past compacted records, because they can include tombstones.
 
 import type { Kafka, Logger } from '@moldau/client';
-import { StaleStateError, StateReader } from '@moldau/client/service';
+import { StaleStateError, StateReader, SupervisedLoop } from '@moldau/client/service';
 import { backoff, Mutex, sleep } from '@moldau/primitives';
-import type { Timer } from '@moldau/runtime';
 import { appendBatch } from './append-batch.ts';
 import { decodeBatch, encodeBatch, isSameRecords, type LogBatch, type WriteToken } from './log-batches.ts';
 import {
@@ -85,7 +84,6 @@ export class KafkaSchemaLog implements SchemaLog {
   #appliedCount = 0;
   #token: WriteToken = { epoch: 0, sequence: 0 };
   #pending: PendingWrite | undefined;
-  #pollTimer: Timer | undefined;
   #isAvailable = true;
 
   /** Use `openSchemaLog`. */
@@ -120,7 +118,7 @@ export class KafkaSchemaLog implements SchemaLog {
   async start(): Promise<void> {
     if (this.#options.readOnly !== true) await ensureSchemasTopic(this.#kafka, this.#topic, this.#timeoutMs);
     await this.#readToEnd();
-    this.#schedulePoll();
+    void this.#poll();
   }
 
   sync(): Promise<void> {
@@ -150,7 +148,7 @@ export class KafkaSchemaLog implements SchemaLog {
   }
 
   async close(): Promise<void> {
-    this.#stop();
+    this.#closed.abort();
     await this.#reads.idle();
   }
 
@@ -225,12 +223,16 @@ export class KafkaSchemaLog implements SchemaLog {
     this.#token = nextToken ?? this.#token;
   }
 
-  #schedulePoll(): void {
-    if (this.#closed.signal.aborted) return;
-    const schedule = (): void => this.#schedulePoll();
-    this.#pollTimer = this.#kafka.cluster.clock.setTimer(POLL_INTERVAL_MS, () => {
-      this.sync().then(schedule, schedule);
-    });
+  /** `sync` logs its own failures, because requests call it too. */
+  async #poll(): Promise<void> {
+    const { clock, random } = this.#kafka.cluster;
+    const { signal } = this.#closed;
+    const steady = { initial: POLL_INTERVAL_MS, max: POLL_INTERVAL_MS, jitter: 0 };
+    await sleep(clock, POLL_INTERVAL_MS, signal);
+    await new SupervisedLoop({ clock, random, signal, backoff: steady }).repeat(
+      () => this.sync(),
+      POLL_INTERVAL_MS,
+    );
   }
 
   /** Logs the first failure of a series, and returns the error for the caller. */
@@ -246,17 +248,12 @@ export class KafkaSchemaLog implements SchemaLog {
           { event: 'registry.topic_replaced', topic, err },
           'schemas topic was deleted or truncated',
         );
-      this.#stop();
+      this.#closed.abort();
       onInvalidated();
     } else if (this.#isAvailable)
       logger.warn({ event: 'registry.topic_unavailable', topic, err }, 'schemas topic is unavailable');
     this.#isAvailable = false;
     return toLogError(err);
-  }
-
-  #stop(): void {
-    this.#closed.abort();
-    this.#pollTimer?.cancel();
   }
 
   #newDeadline(): number {
