@@ -46,7 +46,7 @@ const START = {
 const totals = { files: 0, passedTests: 0 };
 
 function findFiles(pattern: string): string[] {
-  return globSync(pattern, { cwd: `${root}/test/client` })
+  return globSync(pattern, { cwd: `${root}/test/features/client` })
     .filter((file) => only.length === 0 || only.some((part) => file.includes(part)))
     .filter((file) => !except.some((part) => file.includes(part)))
     .sort();

@@ -36,16 +36,25 @@ export function topicName(topic: AnyTopic | string): string {
 }
 
 /**
- * Runs for every record, so it allocates nothing and first compares the names that most records have.
+ * Runs for every record, so it allocates nothing. Comparing the common names is much faster than a lookup.
  *
  * @throws KafkaError INVALID_ARGUMENT if the record has an unknown field
  */
 export function checkRecordFields(record: AnyRecord): void {
-  for (const name in record) {
-    if (name === 'value' || name === 'key' || name === 'headers' || Object.hasOwn(RECORD_RULES, name))
-      continue;
-    return checkOptions<UntypedRecord>('a record', record, RECORD_RULES);
-  }
+  for (const name in record)
+    switch (name as keyof typeof RECORD_RULES) {
+      case 'value':
+      case 'key':
+      case 'headers':
+      case 'partition':
+      case 'timestamp':
+      case 'topic':
+      case 'offset':
+      case 'leaderEpoch':
+        continue;
+      default:
+        if (!Object.hasOwn(RECORD_RULES, name)) checkOptions<UntypedRecord>('a record', record, RECORD_RULES);
+    }
 }
 
 /** A key or value whose serde is not ready. */
