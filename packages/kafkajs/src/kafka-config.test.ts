@@ -43,6 +43,11 @@ describe('the KafkaJS config', () => {
     assert.equal(advertisedTimeout, 1_300);
   });
 
+  it('drops the fields of ssl that Node.js ignores, because the client would reject them', async () => {
+    const ssl = { ca: 'ca', enabled: true };
+    assert.deepEqual((await options({ ssl })).tls, { ca: 'ca' });
+  });
+
   it('accepts a function for brokers', async () => {
     assert.deepEqual((await options({ brokers: async () => ['c:1'] })).brokers, ['c:1']);
     await assert.rejects(options({ brokers: () => [] }), KafkaJSNonRetriableError);

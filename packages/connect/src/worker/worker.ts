@@ -20,7 +20,7 @@ import { type RawConfig, SECRET_MASK, toConfigString } from '../config/parse-con
 import type { ConnectorAccess } from '../connector-access.ts';
 import { getConfigDef, planConnectors, type PlannedSink } from '../connector-plan.ts';
 import { findRegisteredConnector } from '../connector-registry.ts';
-import type { ConnectorDefinition } from '../connector.ts';
+import { type ConnectorDefinition, ConnectorFailure } from '../connector.ts';
 import { type ConnectorStatus, openConnector, type RunningConnector } from '../running-connector.ts';
 import { changedDestination, maskConnectorConfig } from '../secrets.ts';
 import { errorMessage } from '../sink/retry.ts';
@@ -290,7 +290,7 @@ export class ConnectWorker {
       open(topics.states, STATE_PARTITIONS, (key, value) => this.states.apply(key, value)),
     ]);
     if (configs.partitions !== 1)
-      throw new Error(
+      throw new ConnectorFailure(
         `The topic ${configs.topic} has ${configs.partitions} partitions, but it must have exactly one ` +
           'so that all workers read changes in the same order. Configure another topic.',
       );
