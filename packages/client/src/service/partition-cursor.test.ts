@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { newPartitionData } from '@moldau/protocol/messages/fetch';
 import { buildBatch, setBatchBaseOffset, setBatchLeaderEpoch } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
+import { type LogReader, markOf } from '../consumer/position/log-position.ts';
 import { PartitionCursor, recordsOf } from './partition-cursor.ts';
 
 const MAX_LAG_MS = 1000;
@@ -41,23 +42,31 @@ test('omits the records before the position', () => {
   assert.deepEqual(respond([batch(0), batch(2), batch(4)], 6), [3, 4, 5]);
 });
 
-test('checks once that a new leader has the last batch', () => {
+test('checks its last batch once for each connection and leader', async () => {
   const { cursor, respond } = setUp();
   respond([batch(0)], 2);
-  assert.deepEqual([cursor.nextFetch(0).offset, cursor.nextFetch(1).offset], [2, 1]);
-  assert.deepEqual(respond([batch(0), batch(2, 1)], 4, 1), [2, 3]);
-  assert.equal(cursor.nextFetch(1).offset, 4);
-  // The log was truncated to offset 2, and has grown again.
-  assert.throws(() => respond([batch(2, 2), batch(4, 2)], 6, 2), { code: 'OFFSET_REMOVED' });
+  let reads = 0;
+  const logOf = (bytes: Uint8Array): LogReader => ({
+    describe: async () => ({ topicId: undefined, leaderEpoch: 0, startOffset: 0, endOffset: 2 }),
+    batchAt: async () => (reads++, markOf(bytes, 0)),
+    async *scan() {
+      yield markOf(bytes, 0);
+    },
+  });
+  const connection = Symbol('first');
+  for (const leaderEpoch of [0, 0, 1, 1]) await cursor.check(leaderEpoch, connection, logOf(batch(0)));
+  assert.equal(reads, 2);
+  // A restored log has other records with the same offsets and the same epoch.
+  const restored = buildBatch({ records: [{ timestamp: 0 }, { timestamp: 0, value: Uint8Array.of(1) }] });
+  setBatchLeaderEpoch(restored, 0, 0);
+  await assert.rejects(cursor.check(1, Symbol('second'), logOf(restored)), { code: 'OFFSET_REMOVED' });
 });
 
-test('continues at the position if the checked batch was compacted or deleted', () => {
+test('accepts an offset that is out of range only before it has read anything', () => {
   const { cursor, respond } = setUp();
+  cursor.onOutOfRange(cursor.nextFetch(0));
   respond([batch(0)], 2);
-  assert.deepEqual(respond([batch(2, 1)], 4, 1), [2, 3]);
-  assert.equal(cursor.onOutOfRange(cursor.nextFetch(2)), false);
-  assert.equal(cursor.nextFetch(2).offset, 4);
-  assert.throws(() => cursor.onOutOfRange(cursor.nextFetch(2)), { code: 'OFFSET_REMOVED' });
+  assert.throws(() => cursor.onOutOfRange(cursor.nextFetch(0)), { code: 'OFFSET_REMOVED' });
 });
 
 test('rejects an end before the position', () => {

@@ -1,10 +1,10 @@
 // The position of a reader in one partition of a state topic. It turns Fetch responses into batches, and
-// notices when what was read no longer describes the partition. The module does no I/O.
+// notices when what was read no longer describes the partition. It does no I/O of its own.
 //
 //   what has happened                       how the cursor notices it
 //   the log was truncated                   the end is before the position
-//   ... and has grown again                 under a new leader, the last batch that was read has another
-//   epoch compaction can have removed tombstones  offsets are missing, and the reader was behind for too long
+//   ... and has grown again                 its marks are checked after a reconnect or a leader change
+//   compaction can have removed tombstones  offsets are missing, and the reader was behind for too long
 //
 // Invariant: a batch has the kind `records` only if its records are committed.
 
@@ -14,11 +14,11 @@ import {
   batchBaseOffset,
   batchIsControl,
   batchIsTransactional,
-  batchLeaderEpoch,
   batchNextOffset,
   batchPositions,
   batchProducerId,
   batchRecordCount,
+  batchSizeInBytes,
   checkBatch,
   concatRecords,
   openBatch,
@@ -26,11 +26,19 @@ import {
 } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import { AbortedTransactions } from '../consumer/fetch/partition-buffer.ts';
+import {
+  addMarks,
+  type BatchMark,
+  checkPosition,
+  type LogReader,
+} from '../consumer/position/log-position.ts';
 import { brokerError, KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 
 /** Half the default of `delete.retention.ms`. */
 const DEFAULT_MAX_LAG_MS = 12 * 60 * 60 * 1000;
+/** The number of checked connections that a cursor remembers. */
+const MAX_CONNECTIONS = 64;
 
 export interface CursorOptions {
   /** The first offset to read. Default: the start of the log. */
@@ -66,11 +74,6 @@ interface Instant {
 export interface CursorFetch {
   readonly offset: number;
   readonly leaderEpoch: number;
-  /**
-   * Set if the fetch starts at the last offset that was read, to check that a new leader has the same batch:
-   * the epoch of that batch.
-   */
-  readonly checkedEpoch: number | undefined;
   readonly sentAt: Instant;
 }
 
@@ -86,13 +89,11 @@ export class PartitionCursor implements TopicPartition {
   readonly #clock: Clock;
   readonly #maxLagMs: number;
   readonly #startsAtLogStart: boolean;
-  /** The epoch of the leader that has sent the latest response. */
-  #leaderEpoch: number | undefined;
+  #marks: readonly BatchMark[] = [];
+  /** The leader that is known to have what was read, and the connections that lead to it. */
+  #checked = { leaderEpoch: -1, connections: new Set<symbol>() };
   /** When `lastStableOffset` was requested. Undefined once the reader is known to have reached it. */
   #endRequestedAt: Instant | undefined;
-  #lastBatch:
-    | { readonly baseOffset: number; readonly nextOffset: number; readonly epoch: number }
-    | undefined;
   /** Until then, the topic keeps every tombstone that the reader needs. */
   #safeUntil: Instant;
 
@@ -113,20 +114,25 @@ export class PartitionCursor implements TopicPartition {
     return highWatermark !== undefined && position >= lastStableOffset && position < highWatermark;
   }
 
-  /** Returns whether the leader with this epoch must still show that it has the last batch that was read. */
-  needsCheck(leaderEpoch: number): boolean {
-    return this.nextFetch(leaderEpoch).checkedEpoch !== undefined;
+  /**
+   * Checks that the sender of a response has what was read, unless that is known. Call it before the response
+   * is used.
+   *
+   * @throws StaleStateError, or the error of `log`
+   */
+  async check(leaderEpoch: number, connection: symbol, log: LogReader): Promise<void> {
+    const position = { topicId: undefined, marks: this.#marks, offset: this.position };
+    if (leaderEpoch === this.#checked.leaderEpoch && this.#checked.connections.has(connection)) return;
+    if (position.marks.length > 0 && (await checkPosition(log, position)).outcome !== 'intact')
+      throw this.#offsetRemoved(position.offset);
+    if (leaderEpoch !== this.#checked.leaderEpoch || this.#checked.connections.size >= MAX_CONNECTIONS)
+      this.#checked = { leaderEpoch, connections: new Set() };
+    this.#checked.connections.add(connection);
   }
 
   /** Returns the next fetch from the leader with this epoch. */
   nextFetch(leaderEpoch: number): CursorFetch {
-    const { position } = this;
-    const last = this.#lastBatch;
-    const isInLastBatch = last !== undefined && position > last.baseOffset && position <= last.nextOffset;
-    const sentAt = this.#now();
-    return isInLastBatch && leaderEpoch !== this.#leaderEpoch
-      ? { offset: position - 1, leaderEpoch, checkedEpoch: last.epoch, sentAt }
-      : { offset: position, leaderEpoch, checkedEpoch: undefined, sentAt };
+    return { offset: this.position, leaderEpoch, sentAt: this.#now() };
   }
 
   /**
@@ -137,8 +143,13 @@ export class PartitionCursor implements TopicPartition {
   onFetched(fetch: CursorFetch, data: PartitionData): StateBatch[] {
     if (this.#endRequestedAt !== undefined && this.position >= this.lastStableOffset)
       this.#extendSafety(this.#endRequestedAt);
-    const batches = this.#readBatches(fetch, data);
-    this.#leaderEpoch = fetch.leaderEpoch;
+    const batches = this.#readBatches(data);
+    const last = batches.at(-1);
+    if (last !== undefined)
+      this.#marks = addMarks(
+        this.#marks,
+        last.bytes.subarray(0, last.at + batchSizeInBytes(last.bytes, last.at)),
+      );
     this.#endRequestedAt = fetch.sentAt;
     this.highWatermark = data.highWatermark;
     this.lastStableOffset = data.lastStableOffset;
@@ -146,17 +157,13 @@ export class PartitionCursor implements TopicPartition {
   }
 
   /**
-   * Handles OFFSET_OUT_OF_RANGE. Returns true if nothing was read yet, so the caller can move the position to
-   * the start of the log.
+   * Handles OFFSET_OUT_OF_RANGE. If nothing was read yet, the caller moves the position to the start of the
+   * log.
    *
    * @throws StaleStateError if the log no longer has the position
    */
-  onOutOfRange(fetch: CursorFetch): boolean {
-    const isBeforeStart = this.#startsAtLogStart && this.position === 0;
-    if (fetch.checkedEpoch === undefined && !isBeforeStart) throw this.#offsetRemoved(fetch.offset);
-    // After a check, the log can start exactly at the position. The next fetch shows whether it does.
-    this.#lastBatch = undefined;
-    return isBeforeStart;
+  onOutOfRange(fetch: CursorFetch): void {
+    if (!this.#startsAtLogStart || this.position > 0) throw this.#offsetRemoved(fetch.offset);
   }
 
   /**
@@ -185,7 +192,7 @@ export class PartitionCursor implements TopicPartition {
     throw new StaleStateError('READER_TOO_SLOW', message, this);
   }
 
-  #readBatches(fetch: CursorFetch, data: PartitionData): StateBatch[] {
+  #readBatches(data: PartitionData): StateBatch[] {
     const bytes = concatRecords(data.records);
     const aborted = new AbortedTransactions(data.abortedTransactions ?? []);
     const batches: StateBatch[] = [];
@@ -196,15 +203,10 @@ export class PartitionCursor implements TopicPartition {
       if (failure !== undefined) throw this.#corrupt(failure);
       const baseOffset = batchBaseOffset(bytes, at);
       const nextOffset = batchNextOffset(bytes, at);
-      const epoch = batchLeaderEpoch(bytes, at);
-      const hasFetchedOffset = baseOffset <= fetch.offset && fetch.offset < nextOffset;
-      if (hasFetchedOffset && epoch !== (fetch.checkedEpoch ?? epoch))
-        throw this.#offsetRemoved(fetch.offset);
       const kind = classify(bytes, at, aborted);
       if (nextOffset <= fromOffset) continue;
       if (baseOffset > fromOffset || batchRecordCount(bytes, at) < nextOffset - baseOffset) this.checkLag();
       batches.push({ kind, bytes, at, fromOffset, nextOffset });
-      this.#lastBatch = { baseOffset, nextOffset, epoch };
       fromOffset = nextOffset;
     }
     return batches;

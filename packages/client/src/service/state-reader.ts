@@ -84,13 +84,8 @@ export class StateReader {
 
   async #listEnds(leader: Leader, end: 'last-stable' | 'high-watermark'): Promise<[number, number][]> {
     const checks = leader.partitions.map(({ partition }) => this.#cursor(partition).beforeListingEnd());
-    const ends = [...(await this.topic.listOffsets(leader, end))];
+    const ends = [...(await this.topic.listOffsets(leader, end, this.#cursors))];
     for (const [index, [, offset]] of ends.entries()) checks[index]!(offset);
-    // The end alone does not show that a new leader has the same records.
-    if (
-      leader.partitions.some(({ partition, leaderEpoch }) => this.#cursor(partition).needsCheck(leaderEpoch))
-    )
-      await this.#fetchFrom(leader);
     return ends;
   }
 

@@ -23,6 +23,7 @@ import {
 } from '@moldau/protocol/messages/list-offsets';
 import type { Cluster, PartitionInfo, RequestOptions } from '../cluster/cluster.ts';
 import { acquireConnectionKey } from '../cluster/connection-keys.ts';
+import { openLogReader } from '../consumer/position/log-reader.ts';
 import { brokerError, type KafkaError } from '../errors/kafka-error.ts';
 import { withAbort } from '../producer/send-many.ts';
 import {
@@ -155,8 +156,14 @@ export class StateTopic {
   /**
    * Returns an offset of each of the leader's partitions. A new leader can report an outdated end in a Fetch
    * response, but not in a ListOffsets response (KIP-207).
+   *
+   * @param cursors are checked against the leader's log, because an offset does not show what precedes it
    */
-  async listOffsets(leader: Leader, which: keyof typeof OFFSET_QUERIES): Promise<Map<number, number>> {
+  async listOffsets(
+    leader: Leader,
+    which: keyof typeof OFFSET_QUERIES,
+    cursors: readonly PartitionCursor[] = [],
+  ): Promise<Map<number, number>> {
     const { timestamp, isolationLevel } = OFFSET_QUERIES[which];
     const partitions = leader.partitions.map(({ partition, leaderEpoch }) =>
       newListOffsetsPartition({ partitionIndex: partition, timestamp, currentLeaderEpoch: leaderEpoch }),
@@ -167,7 +174,12 @@ export class StateTopic {
       topics: [{ name: this.name, partitions }],
       timeoutMs: leader.options.timeout,
     });
-    const { message } = await this.#cluster.request(leader.id, LIST_OFFSETS, request, leader.options);
+    const { message, connection } = await this.#cluster.request(
+      leader.id,
+      LIST_OFFSETS,
+      request,
+      leader.options,
+    );
     const offsets = new Map<number, number>();
     for (const { partition } of leader.partitions) {
       const result = message.topics[0]?.partitions.find(({ partitionIndex }) => partitionIndex === partition);
@@ -175,6 +187,7 @@ export class StateTopic {
         throw this.#error(result?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR, partition);
       offsets.set(partition, result.offset);
     }
+    await this.#check(leader, cursors, connection);
     return offsets;
   }
 
@@ -195,7 +208,15 @@ export class StateTopic {
       const info = leader.partitions.find(({ partition }) => partition === cursor.partition);
       if (info !== undefined) fetches.set(cursor, cursor.nextFetch(info.leaderEpoch));
     }
-    const results = await this.#sendFetch(leader, fetches, waitMs);
+    const { results, connection } = await this.#sendFetch(leader, fetches, waitMs);
+    const served = new Set(
+      results.flatMap((data) => (data.errorCode === ErrorCode.NONE ? data.partitionIndex : [])),
+    );
+    await this.#check(
+      leader,
+      cursors.filter(({ partition }) => served.has(partition)),
+      connection,
+    );
     const beforeStart: PartitionCursor[] = [];
     let failure: KafkaError | undefined;
     for (const [cursor, fetch] of fetches) {
@@ -205,7 +226,10 @@ export class StateTopic {
       else if (data.errorCode === ErrorCode.NONE) onBatches(cursor, cursor.onFetched(fetch, data));
       else if (data.errorCode !== ErrorCode.OFFSET_OUT_OF_RANGE)
         failure ??= this.#error(data.errorCode, cursor.partition);
-      else if (cursor.onOutOfRange(fetch)) beforeStart.push(cursor);
+      else {
+        cursor.onOutOfRange(fetch);
+        beforeStart.push(cursor);
+      }
     }
     if (failure !== undefined) throw failure;
     if (beforeStart.length > 0) await this.#skipToStart(leader, beforeStart);
@@ -215,7 +239,7 @@ export class StateTopic {
     leader: Leader,
     fetches: ReadonlyMap<PartitionCursor, CursorFetch>,
     maxWaitMs: number,
-  ): Promise<readonly PartitionData[]> {
+  ): Promise<{ readonly results: readonly PartitionData[]; readonly connection: symbol }> {
     const { signal } = this.#options;
     const topicId = this.#id!;
     const partitions = Array.from(fetches, ([{ partition }, { offset, leaderEpoch }]) =>
@@ -240,14 +264,28 @@ export class StateTopic {
         ...(isZeroUuid(topicId) ? { maxVersion: FETCH_BY_NAME_VERSION } : {}),
       })
       .finally(() => lease.release());
-    const { message } = await withAbort(response, signal, 'fetch');
+    const { message, connection } = await withAbort(response, signal, 'fetch');
     if (message.errorCode !== ErrorCode.NONE) throw this.#error(message.errorCode, undefined);
     const results = message.responses[0]?.partitions ?? [];
     if (!this.#isIdFixed && results.some(({ errorCode }) => errorCode === ErrorCode.NONE)) {
       this.#id = topicId;
       this.#isIdFixed = true;
     }
-    return results;
+    return { results, connection };
+  }
+
+  async #check(leader: Leader, cursors: readonly PartitionCursor[], connection: symbol): Promise<void> {
+    const epochs = new Map(leader.partitions.map(({ partition, leaderEpoch }) => [partition, leaderEpoch]));
+    const { signal, timeout } = leader.options;
+    for (const cursor of cursors) {
+      const leaderEpoch = epochs.get(cursor.partition);
+      if (leaderEpoch !== undefined)
+        await cursor.check(
+          leaderEpoch,
+          connection,
+          openLogReader(this.#cluster, cursor, { signal, timeout }),
+        );
+    }
   }
 
   async #skipToStart(leader: Leader, cursors: readonly PartitionCursor[]): Promise<void> {

@@ -39,7 +39,7 @@ export class RewoundLogs {
   async open(partition: TopicPartition, signal: AbortSignal): Promise<OpenedWriter> {
     const writer = await this.#options.writer.openPartition(partition, signal);
     try {
-      const log = openLogReader(this.#options.kafka.cluster, partition, signal);
+      const log = openLogReader(this.#options.kafka.cluster, partition, { signal });
       const history = await DestinationHistory.check(writer, log);
       const { rewind, generation } = history;
       if (rewind !== undefined && writer.start === undefined)

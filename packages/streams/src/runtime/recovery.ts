@@ -225,7 +225,7 @@ async function checkInput(
   const isSameTopic = topicId === input.topicId;
   const isInGroup = committed.isInGroup && isSameTopic && !mayHaveFailedOver(input, committed);
   if (marks.length === 0 && (isSameTopic || offset === 0)) return { offset, isInGroup };
-  const log = openLogReader(env.kafka.cluster, input, signal);
+  const log = openLogReader(env.kafka.cluster, input, { signal });
   const { outcome, position } = await checkPosition(log, { offset, topicId, marks });
   if (outcome === 'intact') return { offset, marks: position.marks, isInGroup };
   if (outcome === 'replaced' && !isSameTopic)

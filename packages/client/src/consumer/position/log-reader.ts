@@ -14,7 +14,7 @@ import {
   newFetchTopic,
 } from '@moldau/protocol/messages/fetch';
 import { batchPositions, concatRecords } from '@moldau/protocol/records';
-import type { Cluster, PartitionInfo } from '../../cluster/cluster.ts';
+import type { Cluster, PartitionInfo, RequestOptions } from '../../cluster/cluster.ts';
 import { brokerError, clientError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
 import { scanCompleteBatches } from '../fetch/batch-scan.ts';
@@ -35,24 +35,31 @@ const LAST_VERSION_WITH_NAMES = 12;
 const ONE_BATCH_BYTES = 1;
 const SCAN_BYTES = 1024 * 1024;
 
+/** They apply to each request. */
+type ReaderOptions = Pick<RequestOptions, 'signal' | 'timeout'>;
+
 /** Returns a reader whose methods throw KafkaError. After a retriable one, repeat the whole check. */
-export function openLogReader(cluster: Cluster, partition: TopicPartition, signal?: AbortSignal): LogReader {
-  return new LeaderLogReader(cluster, partition, signal);
+export function openLogReader(
+  cluster: Cluster,
+  partition: TopicPartition,
+  options: ReaderOptions,
+): LogReader {
+  return new LeaderLogReader(cluster, partition, options);
 }
 
 class LeaderLogReader implements LogReader {
   readonly #cluster: Cluster;
   readonly #partition: TopicPartition;
-  readonly #signal: AbortSignal | undefined;
+  readonly #options: ReaderOptions;
 
-  constructor(cluster: Cluster, { topic, partition }: TopicPartition, signal: AbortSignal | undefined) {
+  constructor(cluster: Cluster, { topic, partition }: TopicPartition, options: ReaderOptions) {
     this.#cluster = cluster;
     this.#partition = { topic, partition };
-    this.#signal = signal;
+    this.#options = options;
   }
 
   async describe(): Promise<LogState> {
-    const options = { isolation: 'read_uncommitted', signal: this.#signal } as const;
+    const options = { ...this.#options, isolation: 'read_uncommitted' } as const;
     const list = async (at: 'earliest' | 'latest'): Promise<number> => {
       const found = await listOffsets(this.#cluster, [{ ...this.#partition, at }], options);
       return found.get(partitionKey(this.#partition))!.offset;
@@ -93,7 +100,7 @@ class LeaderLogReader implements LogReader {
     });
     const topics = [newFetchTopic({ topic, partitions: [requested] })];
     const request = newFetchRequest({ maxWaitMs: 0, minBytes: 0, maxBytes, topics });
-    const options = { signal: this.#signal, maxVersion: LAST_VERSION_WITH_NAMES };
+    const options = { ...this.#options, maxVersion: LAST_VERSION_WITH_NAMES };
     const { message } = await this.#cluster.request(leader, FETCH_API, request, options);
     const data = message.responses[0]?.partitions[0];
     if (data?.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE) return undefined;
@@ -111,7 +118,7 @@ class LeaderLogReader implements LogReader {
 
   async #leader(): Promise<PartitionInfo> {
     const { topic, partition } = this.#partition;
-    const topics = await this.#cluster.topics([topic], { signal: this.#signal });
+    const topics = await this.#cluster.topics([topic], this.#options);
     const info = topics.get(topic)?.partitions[partition];
     if (info !== undefined && info.leader >= 0) return info;
     void this.#cluster.refreshMetadata().catch(() => {});

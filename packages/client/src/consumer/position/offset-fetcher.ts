@@ -317,7 +317,7 @@ export class OffsetFetcher {
     const check: PositionCheck =
       position.marks.length === 0
         ? { outcome: 'intact', position }
-        : await checkPosition(openLogReader(this.#cluster, partition, signal), position);
+        : await checkPosition(openLogReader(this.#cluster, partition, { signal }), position);
     if (isOutdated()) return;
     partition.validations++;
     partition.storedTopicId = undefined;
