@@ -20,7 +20,7 @@ import {
   type SchemaDefinition,
   type SchemaReference,
 } from '@moldau/schemas/client/registry-client';
-import { SchemaCache } from '@moldau/schemas/client/schema-cache';
+import { registerIfMissing, SchemaCache } from '@moldau/schemas/client/schema-cache';
 import {
   readFrame,
   type RecordPart,
@@ -195,7 +195,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     const { client } = this.#context;
     const { autoRegister = true, normalize } = this.#options;
     if (autoRegister && isRefresh)
-      return (await client.registerIfMissing(subject, definition, { normalize })).id;
+      return (await registerIfMissing(client, subject, definition, { normalize })).id;
     const found = autoRegister
       ? await client.register(subject, definition, { normalize })
       : await client.lookup(subject, definition, { normalize }).catch(explainUnregistered);

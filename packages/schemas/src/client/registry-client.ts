@@ -268,23 +268,6 @@ export class RegistryClient {
   }
 
   /**
-   * Returns the id of a schema, and registers the schema only if the subject does not have it at all. Unlike
-   * `register()`, it does not bring back a soft-deleted version.
-   */
-  async registerIfMissing(
-    subject: string,
-    schema: SchemaDefinition,
-    options: Normalize = {},
-  ): Promise<{ id: number }> {
-    try {
-      return await this.lookup(subject, schema, { ...options, deleted: true });
-    } catch (error) {
-      if (!(error instanceof RegistryError && error.code === 'NOT_FOUND')) throw error;
-      return this.register(subject, schema, options);
-    }
-  }
-
-  /**
    * Checks a schema without registering it.
    *
    * @param options.version the version to compare with. Default: those that a registration would check.

@@ -7,6 +7,8 @@
 // - A cached value is returned without waiting, even while the registry is unavailable.
 // - Concurrent loads of one key share a request, and a failed load changes nothing.
 
+import { type RegistryClient, RegistryError } from './registry-client.ts';
+
 export interface SchemaCacheOptions {
   /** When the cache is full, it evicts the oldest entry. */
   readonly capacity: number;
@@ -72,5 +74,23 @@ export class SchemaCache<Key, Value> {
 
   #nextRefresh(): number {
     return this.#options.now() + (this.#options.refreshMs ?? DEFAULT_REFRESH_MS);
+  }
+}
+
+/**
+ * Returns the id of a schema for a refresh, and registers the schema only if the subject has lost it. Unlike
+ * `register()`, it does not bring back a soft-deleted version.
+ *
+ * @throws RegistryError
+ */
+export async function registerIfMissing(
+  client: RegistryClient,
+  ...[subject, schema, options]: Parameters<RegistryClient['register']>
+): Promise<{ readonly id: number }> {
+  try {
+    return await client.lookup(subject, schema, { ...options, deleted: true });
+  } catch (error) {
+    if (!(error instanceof RegistryError && error.code === 'NOT_FOUND')) throw error;
+    return await client.register(subject, schema, options);
   }
 }

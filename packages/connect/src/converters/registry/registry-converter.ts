@@ -15,7 +15,7 @@ import {
   RegistryError,
   type ResolvedSchema,
 } from '@moldau/schemas/client/registry-client';
-import { SchemaCache } from '@moldau/schemas/client/schema-cache';
+import { registerIfMissing, SchemaCache } from '@moldau/schemas/client/schema-cache';
 import {
   prefixLength,
   readFrame,
@@ -135,8 +135,9 @@ export class RegistryConverter implements Converter {
     return this.#writers.getOrLoad(`${subject} ${schemaText(schema)}`, async (cached) => {
       const text = (await this.#loadFormat()).schemaFor(schema);
       const request = [subject, { schema: text, schemaType: type }, { normalize }] as const;
-      const registration = cached === undefined ? 'register' : 'registerIfMissing';
-      const { id } = await this.#ask(registry[register ? registration : 'lookup'](...request));
+      const registerSchema = (): Promise<{ readonly id: number }> =>
+        cached === undefined ? registry.register(...request) : registerIfMissing(registry, ...request);
+      const { id } = await this.#ask(register ? registerSchema() : registry.lookup(...request));
       return toWriterSchema(id, { type, text, references: [] });
     });
   }
