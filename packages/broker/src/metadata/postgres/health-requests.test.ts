@@ -35,11 +35,11 @@ describe('a health request', () => {
       else if (++polls === 1) throw new DatabaseError('UNAVAILABLE', 'down');
       return polls === 3 && values[0] === 'a' ? [{ request: 7 }] : [];
     });
-    const check = async (): Promise<string[]> => ['disk'];
+    const check = async () => ({ problems: ['disk'], storeWorks: true });
     const stop = serveHealthRequests({ database, clock: scheduler.clock, session: () => 'a', check });
     await scheduler.runFor(5500);
     stop();
     await scheduler.runFor(5000);
-    assert.deepEqual([polls, responses], [5, [['a', 7, ['disk']]]]);
+    assert.deepEqual([polls, responses], [5, [['a', 7, ['disk'], true]]]);
   });
 });
