@@ -98,12 +98,17 @@ const startSink: Start = async ({ kafka }, options, write) => ({
   }),
 });
 
-const SERVICES: Readonly<Record<string, Start>> = {
+/** The services that run on the application's client. */
+const ON_THE_CLIENT: Readonly<Record<string, Start>> = {
   ...Object.fromEntries(Object.entries(PROCESSORS).map(([name, [, start]]) => [name, start])),
   connectors: startSink,
   'a Connect worker': async ({ kafka }, options) => ({
     service: await startConnectWorker({ ...options, kafka, listen: { host: '127.0.0.1', port: 0 } }),
   }),
+};
+
+const SERVICES: Readonly<Record<string, Start>> = {
+  ...ON_THE_CLIENT,
   'a test broker': async (_, options) => ({ service: await startBroker(options) }),
   'the scheduler': async ({ kafka, connection }, options) => {
     await kafka.producer().send(input, { key: 'k', value: 'later', delay: 3_600_000 });
@@ -187,6 +192,16 @@ for (const [name, start] of Object.entries(SERVICES))
       await late.stopped;
       assert.deepEqual([service.status.state, late.status.state], ['closed', 'closed']);
     });
+  });
+
+for (const [name, start] of Object.entries(ON_THE_CLIENT))
+  it(`closing the client closes ${name}`, async () => {
+    await using environment = await createEnvironment();
+    const { service } = await start(environment, {}, succeed);
+    await waitUntilRunning(service);
+    await environment.kafka.close();
+    await service.stopped;
+    assert.equal(service.status.state, 'closed');
   });
 
 for (const [name, [defaultAttempts, start]] of Object.entries(PROCESSORS))

@@ -12,6 +12,7 @@ import {
   connect,
   type ConnectOptions,
   type Kafka,
+  KafkaError,
   type Logger,
   type Service,
   type Status,
@@ -211,7 +212,12 @@ class ServedWorker extends BaseService implements RunningConnectWorker {
     this.address = address;
     this.#worker = worker;
     this.#shutDown = shutDown;
-    worker.ended.catch((error: unknown) => this.fail(error));
+    worker.ended.catch((error: unknown) => {
+      const isClientClosed = error instanceof KafkaError && error.code === 'CLOSED';
+      if (isClientClosed) this.close().catch(() => {});
+      else this.fail(error);
+    });
+    this.closeWith(worker.options.kafka.cluster.closed);
     this.closeWith(signal);
   }
 

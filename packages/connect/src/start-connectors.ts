@@ -186,6 +186,7 @@ export class RunningConnectors extends BaseService {
    * @internal
    */
   watch(signal: AbortSignal | undefined): void {
+    this.closeWith(this.#kafka.cluster.closed);
     this.closeWith(signal);
     if (this.#running.length === 0) return;
     void Promise.all(this.#running.map(({ ended }) => ended)).then(() => this.#onAllEnded());
