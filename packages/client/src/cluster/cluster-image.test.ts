@@ -8,8 +8,10 @@ import {
   newMetadataResponseTopic,
 } from '@moldau/protocol/messages/metadata';
 
+import type { Clock } from '@moldau/runtime';
 import { KafkaError } from '../errors/kafka-error.ts';
 import { EMPTY_IMAGE, mergeMetadata } from './cluster-image.ts';
+import { DISPUTE_MS, DisputedLeaders, MAX_GAP_MS } from './disputed-leaders.ts';
 import type { ClusterImage } from './cluster.ts';
 
 const keepAll = (): boolean => true;
@@ -20,6 +22,7 @@ function mergeResponse(
   leaderId: number,
   leaderEpoch: number,
   errorCode = 0,
+  disputes?: DisputedLeaders,
 ): ClusterImage {
   const partitions = [newMetadataResponsePartition({ partitionIndex: 2, leaderId, leaderEpoch })];
   const topic = newMetadataResponseTopic({
@@ -28,7 +31,7 @@ function mergeResponse(
     partitions,
     errorCode,
   });
-  return mergeMetadata(before, newMetadataResponse({ topics: [topic] }), keepAll).image;
+  return mergeMetadata(before, newMetadataResponse({ topics: [topic] }), keepAll, disputes).image;
 }
 
 const leaders = (image: ClusterImage): number[] | undefined =>
@@ -45,6 +48,21 @@ it('ignores older leader epochs and fills partition gaps', () => {
 it('accepts a lower epoch of the same leader, which can have been restored', () => {
   const image = mergeResponse(mergeResponse(EMPTY_IMAGE, 1, 5, 7), 1, 5, 3);
   assert.equal(image.topics.get('t')!.partitions[2]!.leaderEpoch, 3);
+});
+
+it('accepts another leader with a lower epoch only once frequent responses have all named it', () => {
+  let nowMs = 0;
+  const disputes = new DisputedLeaders({ monotonic: () => nowMs } as Clock);
+  let image = mergeResponse(EMPTY_IMAGE, 1, 5, 7);
+  const respond = (afterMs: number, leader: number, epoch: number): number | undefined => {
+    nowMs += afterMs;
+    image = mergeResponse(image, 1, leader, epoch, 0, disputes);
+    return leaders(image)?.[2];
+  };
+  const half = DISPUTE_MS / 2;
+  for (let refresh = 0; refresh < 5; refresh++) assert.equal(respond(MAX_GAP_MS + 1, 6, 3), 5);
+  assert.deepEqual([respond(half, 6, 3), respond(1, 5, 7)], [5, 5]);
+  assert.deepEqual([respond(half, 6, 3), respond(half, 6, 3), respond(half, 6, 3)], [5, 5, 6]);
 });
 
 it('resets leader epochs when the topic id changes', () => {

@@ -3,7 +3,8 @@
 //
 // Invariants:
 // - A lagging broker that reports a former leader of a partition is ignored (KIP-320). The epoch of the same
-//   leader can decrease, because that leader can have been restored from a backup.
+//   leader can decrease, because that leader can have been restored from a backup. Another leader with
+//   a lower epoch is accepted only after a lasting dispute (disputed-leaders.ts).
 // - A topic with the same name but a new id is a new topic, and its epochs start over (KIP-516).
 // - A bogus partition index in a response cannot cause a large allocation.
 
@@ -16,6 +17,7 @@ import type {
 
 import { clientError } from '../errors/kafka-error.ts';
 import type { BrokerInfo, ClusterImage, PartitionInfo, TopicInfo } from './cluster.ts';
+import type { DisputedLeaders } from './disputed-leaders.ts';
 
 export const EMPTY_IMAGE: ClusterImage = {
   clusterId: null,
@@ -45,6 +47,7 @@ export function mergeMetadata(
   previous: ClusterImage,
   response: MetadataResponse,
   keep: (topic: string) => boolean,
+  disputes?: DisputedLeaders,
 ): MergedMetadata {
   const errors = new Map<string, number>();
   const topics = new Map<string, TopicInfo>();
@@ -59,7 +62,8 @@ export function mergeMetadata(
         : topic.errorCode;
     if (errorCode !== 0) errors.set(name, errorCode);
     if (errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) topics.delete(name);
-    else if (errorCode === 0 && keep(name)) topics.set(name, mergeTopic(previous.topics.get(name), topic));
+    else if (errorCode === 0 && keep(name))
+      topics.set(name, mergeTopic(previous.topics.get(name), topic, disputes));
   }
   const image: ClusterImage = {
     clusterId: response.clusterId,
@@ -81,7 +85,11 @@ function toBrokerMap(response: MetadataResponse): Map<number, BrokerInfo> {
  *
  * @throws KafkaError PROTOCOL_ERROR if a partition index is out of range
  */
-export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataResponseTopic): TopicInfo {
+export function mergeTopic(
+  previous: TopicInfo | undefined,
+  topic: MetadataResponseTopic,
+  disputes?: DisputedLeaders,
+): TopicInfo {
   const cached = isTopicRecreated(previous?.id, topic.topicId) ? undefined : previous;
   let count = 0;
   for (const { partitionIndex } of topic.partitions) {
@@ -100,7 +108,11 @@ export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataRespo
   );
   for (const received of topic.partitions) {
     const { partitionIndex } = received;
-    partitions[partitionIndex] = pickNewer(cached?.partitions[partitionIndex], toPartitionInfo(received));
+    partitions[partitionIndex] = pickNewer(
+      cached?.partitions[partitionIndex],
+      toPartitionInfo(received),
+      disputes,
+    );
   }
   return {
     name: topic.name ?? '',
@@ -147,9 +159,14 @@ export function sameEndpoint(first: BrokerInfo | undefined, other: BrokerInfo): 
   return first !== undefined && first.host === other.host && first.port === other.port;
 }
 
-function pickNewer(cached: PartitionInfo | undefined, received: PartitionInfo): PartitionInfo {
+function pickNewer(
+  cached: PartitionInfo | undefined,
+  received: PartitionInfo,
+  disputes: DisputedLeaders | undefined,
+): PartitionInfo {
   if (cached === undefined || cached.leader === received.leader) return received;
-  return received.leaderEpoch >= 0 && received.leaderEpoch < cached.leaderEpoch ? cached : received;
+  if (received.leaderEpoch < 0 || received.leaderEpoch >= cached.leaderEpoch) return received;
+  return (disputes?.dispute(cached) ?? true) ? cached : received;
 }
 
 function toPartitionInfo(received: MetadataResponsePartition): PartitionInfo {

@@ -31,6 +31,7 @@ import type { Timer } from '@moldau/runtime';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import { mergeMetadata, mergeTopic, updateLeader } from './cluster-image.ts';
 import type { BrokerInfo, Cluster, ClusterImage, TopicInfo } from './cluster.ts';
+import { DisputedLeaders } from './disputed-leaders.ts';
 import { cancellableSleep, unreachableError, waitFor, type WaitOptions } from './wait.ts';
 
 const metadataApi = { request: metadataRequest, response: metadataResponse };
@@ -73,6 +74,7 @@ interface TrackedTopic {
 export class MetadataCache {
   readonly #options: MetadataCacheOptions;
   readonly #tracked = new Map<string, TrackedTopic>();
+  readonly #disputes: DisputedLeaders;
   #image: ClusterImage;
   #waiters: RefreshWaiter[] = [];
   /**
@@ -108,6 +110,7 @@ export class MetadataCache {
   constructor(image: ClusterImage, options: MetadataCacheOptions) {
     this.#image = image;
     this.#options = options;
+    this.#disputes = new DisputedLeaders(options.cluster.clock);
   }
 
   get image(): ClusterImage {
@@ -311,7 +314,12 @@ export class MetadataCache {
 
   #apply(response: MetadataResponse, names: readonly string[]): void {
     const now = this.#options.cluster.clock.monotonic();
-    const { image, errors } = mergeMetadata(this.#image, response, (name) => this.#tracked.has(name));
+    const { image, errors } = mergeMetadata(
+      this.#image,
+      response,
+      (name) => this.#tracked.has(name),
+      this.#disputes,
+    );
     for (const name of names) {
       const tracked = this.#tracked.get(name);
       if (tracked === undefined) continue;
