@@ -272,12 +272,12 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
         ],
         [
           'concurrent range requests for reads; concurrent row lookups in PostgreSQL',
-          `${READ_LIMITS.downloads}; ${READ_LIMITS.lookups}`,
+          `${READ_LIMITS.downloads.usual}; ${READ_LIMITS.lookups.usual}`,
           'reads wait, and those that block a fetch go first',
         ],
         [
           'positions that are read ahead; time for which an unused position is kept',
-          `${READ_LIMITS.streams.toLocaleString('en')}; ${READ_LIMITS.abandonedMs / 1000} s`,
+          `${READ_LIMITS.streams.usual.toLocaleString('en')}; ${READ_LIMITS.abandonedMs / 1000} s`,
           'the data that was read ahead is dropped, and is downloaded again if needed',
         ],
         [
