@@ -412,10 +412,14 @@ test('the task of a disconnected worker does not undo a reset when it reconnects
     // The task reaches its group before the worker has read its topics.
     t.mock.method(away.connectors, 'apply', () => {});
     const copy = away.states.sinkOffsets('shop');
-    const stale = t.mock.method(away.states, 'sinkOffsets', () => copy);
+    const resetId = away.states.resetId('shop');
+    const stale = [
+      t.mock.method(away.states, 'sinkOffsets', () => copy),
+      t.mock.method(away.states, 'resetId', () => resetId),
+    ];
     network.heal('away', simulation.cluster.address().host);
     while (!warnings(simulation).includes('sink.offsets_restored')) await simulation.sleep(1);
-    stale.mock.restore();
+    for (const { mock } of stale) mock.restore();
     await simulation.sleep(MINUTE);
     assert.deepEqual(await committed(simulation), []);
   }));
