@@ -11,7 +11,14 @@ import {
   readCommitted,
   simulateBackup,
 } from '../../test-support/backup/backup-fixture.ts';
-import { createTopic, deleteTopic, newProducerId, produce } from '../../test-support/requests/topics.ts';
+import { batchOffsetsIn } from '../../test-support/batches.ts';
+import {
+  createTopic,
+  deleteTopic,
+  fetch,
+  newProducerId,
+  produce,
+} from '../../test-support/requests/topics.ts';
 import {
   addPartitions,
   connectToTxnCoordinator,
@@ -61,6 +68,21 @@ describe('contents', () => {
       const { node } = await fixture.restore({ atMs: beforeDeletionMs, topics: ['t'] });
       assert.deepEqual([...imageOf(node).topics.keys()].sort(), ['_schemas', 't']);
       assert.equal((await readCommitted(node, 't', 0)).length, 2);
+    }));
+
+  test('a fetch in a compaction gap returns the next record, without which KafkaJS would stall', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const { primary } = fixture;
+      await createTopic(client, 't', 1, { 'cleanup.policy': 'compact', 'segment.ms': '1' });
+      for (const value of ['replaced', 'kept', 'last']) {
+        await put(primary, 't', value, 'key');
+        await primary.sleep(5);
+      }
+      await findPartition(primary, 't').log.compact(primary.now());
+      await primary.stop();
+      const { node } = await fixture.restore();
+      const { records } = await fetch(await node.connect(), 't', 0, { partitionMaxBytes: 1 });
+      assert.deepEqual(batchOffsetsIn(records), [0, 1]);
     }));
 
   test('restores users, ACLs and configs, and passwords only with the key', () =>

@@ -6,14 +6,15 @@
 // fetch waits for object storage only if it has nothing else to return.
 //
 // Invariants:
-// - The first partition with data returns at least one whole batch, however large. All other batches stay
-//   within the limits (KIP-74).
+// - The first partition with data returns at least one whole batch, however large. Filler batches before it
+//   do not count. All other batches stay within the limits (KIP-74).
 // - A read never goes beyond the high watermark (read_uncommitted) or the last stable offset
 //   (read_committed).
 import { ErrorCode } from '@moldau/protocol';
-import { batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records';
+import { batchNextOffset, batchPositions, batchSizeInBytes } from '@moldau/protocol/records';
 import type { Partition } from '../../partition/partition.ts';
 import type { AbortedTransaction } from '../../storage/aborted-transaction.ts';
+import { isEmptyBatch } from '../../storage/batches.ts';
 import { LogError, type LogSlice, type ReadLimits } from '../../storage/partition-log.ts';
 import { checkLeaderEpoch, type LeaderLookup } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';
@@ -74,6 +75,9 @@ const LARGE_READ_BYTES = 256 * 1024;
  * in the response. Otherwise every remaining partition would be read from disk or object storage in vain.
  */
 export const MAX_OVERSIZED_READS = 4;
+
+/** Consecutive filler batches need several reads only if they are in different segments or objects. */
+const MAX_READS_AFTER_FILLERS = 8;
 
 export const EMPTY_PASS: FetchPass = { reads: [], byteLength: 0, urgent: false, full: false };
 
@@ -171,6 +175,15 @@ export async function readSlice(
     const { compactionPasses } = partition.log;
     const pending = partition.read(offset, limits);
     slice = pending instanceof Promise ? await pending : pending;
+    // KafkaJS does not advance past a response without records. It would fetch the same fillers forever.
+    for (let reads = 0; reads < MAX_READS_AFTER_FILLERS && hasOnlyFillers(slice); reads++) {
+      const next = sliceEndOffset(slice);
+      if (next >= limits.upToOffset || next < partition.logStartOffset) break;
+      const maxBytes = Math.max(0, limits.maxBytes - slice.byteLength);
+      const following = await partition.read(next, { ...limits, maxBytes });
+      if (following.byteLength === 0) break;
+      slice = joinSlices(slice, following);
+    }
     if (!readCommitted || slice.byteLength === 0)
       return { error: ErrorCode.NONE, slice, aborted: NONE_ABORTED };
     const found = partition.log.abortedTransactions(offset, sliceEndOffset(slice));
@@ -203,6 +216,17 @@ export async function readSlice(
   }
   return readSlice(broker, partition, offset, limits, readCommitted);
 }
+
+function hasOnlyFillers({ buffers }: LogSlice): boolean {
+  if (buffers.length === 0 || !isEmptyBatch(buffers[0]!, 0)) return false;
+  return buffers.every((bytes) => [...batchPositions(bytes)].every((at) => isEmptyBatch(bytes, at)));
+}
+
+const joinSlices = (first: LogSlice, second: LogSlice): LogSlice => ({
+  buffers: [...first.buffers, ...second.buffers],
+  byteLength: first.byteLength + second.byteLength,
+  memory: [...(first.memory ?? []), ...(second.memory ?? [])],
+});
 
 /** Returns the offset after the last batch of the slice. */
 function sliceEndOffset(slice: LogSlice): number {
