@@ -290,3 +290,10 @@ test('ignores the offsets that it has requested before the partition was verifie
   listing.resolve();
   assert.equal(await stateAfter(3000), 'running');
 });
+
+test('can be closed if its mirror was deleted before it started', async () => {
+  const mirror = new MemoryMirror({});
+  new Copier({ ...mirror.environment, name: 'deleted', openSource: async () => mirror.source.site }).close();
+  await mirror.runFor(1000);
+  assert.equal(mirror.clock.nextDue, undefined);
+});

@@ -49,3 +49,16 @@ it('does not keep the result of a query that overlaps a compaction', async () =>
   await pending;
   assert.deepEqual(await index.find(10, 20), []);
 });
+
+it('forgets exactly the compacted markers, both saved and unsaved ones', async () => {
+  const { index } = setUp();
+  const markers = range(END, END + 8);
+  for (const offset of markers)
+    index.add({ producerId: 1, firstOffset: offset, lastOffset: offset, lastStableOffset: offset + 1 });
+  index.markSaved(END + 4);
+  index.onCompacted(END + 1, END + 7, [END + 2, END + 5]);
+  const relative = (entries: readonly AbortedTransaction[]) =>
+    entries.map(({ lastOffset }) => lastOffset - END);
+  assert.deepEqual(relative(await index.find(END, END + 8)), [0, 2, 5, 7]);
+  assert.deepEqual(relative(index.unsavedBelow(END + 8)), [5, 7]);
+});

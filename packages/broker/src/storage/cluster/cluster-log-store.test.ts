@@ -371,3 +371,10 @@ describe('ClusterPartitionLog', () => {
     assert.equal(await fixture.run(log.applyRetention(now)), 0);
   });
 });
+
+it('reports no leftover partitions and no capacity', async () => {
+  const process = new ClusterFixture().start();
+  await process.lead(0);
+  assert.deepEqual(await process.store.listPartitions(), []);
+  assert.deepEqual(await process.store.space(), { free: -1, total: -1 });
+});

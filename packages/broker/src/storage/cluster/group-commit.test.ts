@@ -1,8 +1,9 @@
-// Checks that no producer starves another one, for each pair of typical producers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ClusterFixture } from '../../../test-support/storage/cluster/cluster-fixture.ts';
 import { runWriteLoad } from '../../../test-support/storage/cluster/write-load.ts';
-import { KB } from '../../../test-support/storage/log-fixture.ts';
+import { appendMany, KB } from '../../../test-support/storage/log-fixture.ts';
+import { UploadQueue } from './uploads.ts';
 
 const MB = 1024 * KB;
 const MODELS = [
@@ -24,4 +25,21 @@ test('each producer of a pair gets at least one request committed per 100 ms, on
         );
         assert.ok(Math.min(...rates) >= 10, `${rates.join(' and ')} requests/s for ${JSON.stringify(load)}`);
       }
+});
+
+test('starts at most maxUploads uploads at a time', async (t) => {
+  const fixture = new ClusterFixture({
+    maxUploads: 2,
+    inlineMaxBytes: 0,
+    objectBytes: KB,
+    objectMaxBytes: KB,
+  });
+  const begin = t.mock.method(UploadQueue.prototype, 'begin');
+  fixture.objects.faults.setLatencies({ put: { minMs: 1000, maxMs: 1000 } });
+  const log = await fixture.start().lead(0);
+  appendMany(log, 5, { size: 20 * KB });
+  await fixture.runFor(900);
+  assert.equal(begin.mock.callCount(), 2);
+  await fixture.runFor(5000);
+  assert.equal(log.durableEndOffset, 5);
 });

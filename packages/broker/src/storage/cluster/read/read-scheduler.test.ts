@@ -150,3 +150,12 @@ describe('one reader of many partitions', () => {
     assertAmplification(fixture, 0.5);
   });
 });
+
+it('does not repeat a lookup of rows that are still in the journal until it needs them', async () => {
+  const fixture = await withLogs(1, 2);
+  const log = fixture.logs[0]!;
+  const stopAfterBytes = fixture.storedBytes - 100 * KB;
+  log.storedEnd += 10;
+  await fixture.scheduler.run(fixture.consume([log], { ...FAST, stopAfterBytes }));
+  assert(fixture.lookups <= 4, `${fixture.lookups} lookups`);
+});
