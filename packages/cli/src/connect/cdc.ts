@@ -107,7 +107,7 @@ export function toSourceConfig(url: string, options: CdcOptions, environment: No
   const config = {
     'connector.class': 'postgres-source',
     'connection.url': url,
-    'database.user': environment.PGUSER || userInfo().username,
+    'database.user': environment.PGUSER || findLoginName(),
     'connection.password': environment.PGPASSWORD || undefined,
     'topic.prefix': prefix,
     'table.include.list': toPatterns(options.tables),
@@ -120,6 +120,15 @@ export function toSourceConfig(url: string, options: CdcOptions, environment: No
     ...Object.fromEntries(further),
   };
   return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== undefined));
+}
+
+/** Returns undefined if the user ID has no entry in /etc/passwd, which is common in containers. */
+function findLoginName(): string | undefined {
+  try {
+    return userInfo().username;
+  } catch {
+    return undefined;
+  }
 }
 
 function parseUrl(url: string): PostgresUrl {
