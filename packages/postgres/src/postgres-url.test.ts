@@ -25,6 +25,10 @@ test('accepts the default URLs of Neon, Supabase, RDS and Prisma', () => {
       'app pw db.c1.rds.amazonaws.com:5432 shop optional -',
     'postgresql://app:pw@localhost:5432/shop?schema=public&connection_limit=5':
       'app pw localhost:5432 shop optional public connection_limit',
+    'postgres://app:pw@db.prisma.io:5432/postgres?sslmode=require&pool=true':
+      'app pw db.prisma.io:5432 postgres verified - pool',
+    'postgres://app:pw@localhost:51214/shop?sslmode=disable&max_idle_connection_lifetime=0&single_use_connections=true':
+      'app pw localhost:51214 shop off - max_idle_connection_lifetime single_use_connections',
   }))
     assert.equal(summarize(url), expected);
 });
@@ -98,7 +102,8 @@ test('rejects what it cannot apply, without quoting secrets', () => {
     'postgres://a/b?port=hidden': /host:port/,
     'postgres://a/b?socketFactory=hidden': /"socketFactory" is not supported/,
     'postgres://a/b?sslmode=hidden': /sslmode supports only/,
-    'postgres://a/b?sslmode=require&uselibpqcompat=true': /"uselibpqcompat" is not supported/,
+    'postgres://a/b?sslmode=require&uselibpqcompat=true': /"uselibpqcompat" is not supported.*no-verify/,
+    'postgres://a/b?statement_timeout=5000': /Use options=/,
     'postgres://a/b?ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory': /"sslfactory" is not/,
     'postgres://a/b?sslaccept=accept_invalid_certs': /sslaccept supports only/,
     'postgres://a/b?sslmode=disable&channel_binding=require': /need TLS/,

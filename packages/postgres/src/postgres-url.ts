@@ -95,8 +95,12 @@ const DRIVER_TUNING = new Set([
   'keepalives_interval',
   // Prisma's pool, and the tag of Supabase's integrations.
   'connection_limit',
+  'max_connection_lifetime',
+  'max_idle_connection_lifetime',
   'pgbouncer',
+  'pool',
   'pool_timeout',
+  'single_use_connections',
   'statement_cache_size',
   'supa',
   // MySQL's driver. The JDBC driver of PostgreSQL ignores these, so they are often left over in copied URLs.
@@ -104,6 +108,12 @@ const DRIVER_TUNING = new Set([
   'characterencoding',
   'servertimezone',
   'useunicode',
+]);
+
+/** Advice for the parameters of the `pg` library whose removal would change the connection. */
+const REPLACEMENTS = new Map([
+  ['uselibpqcompat', "Remove it. For libpq's meaning of sslmode=require, use sslmode=no-verify."],
+  ['statement_timeout', 'Use options=-c%20statement_timeout=MILLISECONDS.'],
 ]);
 
 const DEFAULT_PORT = 5432;
@@ -148,7 +158,8 @@ export function parsePostgresUrl(url: string, environment: Environment = {}): Po
     throw new PostgresUrlError(
       'A parameter is not supported, or the password has a "?" that is not percent-encoded.',
     );
-  throw new PostgresUrlError(`The parameter ${JSON.stringify(unknown)} is not supported. Remove it.`);
+  const advice = REPLACEMENTS.get(unknown) ?? 'Remove it.';
+  throw new PostgresUrlError(`The parameter ${JSON.stringify(unknown)} is not supported. ${advice}`);
 }
 
 /** The URL is invalid, or a file that it names cannot be used. The message is for the operator. */
