@@ -41,6 +41,7 @@ async function createFixture(partitions = 1) {
       keys.map((key) => ({ key, value: 1 })),
     );
   return {
+    broker,
     kafka,
     producer,
     create,
@@ -83,6 +84,20 @@ describe('an application', { concurrency: true }, () => {
     await fixture.countTo(1);
     await fixture.kafka.admin.groups.delete('shop');
     assert.equal((await fixture.countTo(2)).counters.processed, 1);
+  });
+
+  it('recovers from a fenced commit, without advice about transactional ids', async () => {
+    await using fixture = await createFixture();
+    const reasons: unknown[] = [];
+    const logger = createLogger((_level, { event, reason }) => {
+      if (event === 'streams.commit_failed') reasons.push(reason);
+    });
+    const { app, reach } = fixture.createCounter({ logger });
+    await app.start();
+    fixture.broker.faults.reject({ api: 'EndTxn', error: 'PRODUCER_FENCED', times: 1 });
+    await fixture.send('a');
+    await reach(1);
+    assert.match(String(reasons[0]), /^the brokers have ended the transaction/);
   });
 
   it('does not start with a truncated changelog', async () => {

@@ -45,6 +45,12 @@ const FOLLOW_UP = { delayMs: 60_000, maxLag: 10_000 };
 /** Consecutive failed commits after which the instance is `stalled`. */
 const STALL_THRESHOLD = 3;
 
+/** The client's messages for these errors give advice that applies only to an application's own producer. */
+const COMMIT_FAILURE_REASONS: ReadonlyMap<string | undefined, string> = new Map([
+  ['ABORTED', 'the instance has lost its tasks'],
+  ['PRODUCER_FENCED', 'the brokers have ended the transaction, as after a timeout, a failover or a restore'],
+]);
+
 export class Instance {
   readonly env: Environment;
   /** Undefined before the first assignment, and during a rebalance. */
@@ -366,7 +372,7 @@ export class Instance {
     }
     counters.failedCommits++;
     this.#commitFailures = { count: this.#commitFailures.count + 1, message: messageOf(error) };
-    const reason = codeOf(error) === 'ABORTED' ? 'the instance has lost its tasks' : messageOf(error);
+    const reason = COMMIT_FAILURE_REASONS.get(codeOf(error)) ?? messageOf(error);
     logger.warn(
       { event: 'streams.commit_failed', reason, err: error },
       'commit failed, so its records are processed again',
