@@ -173,6 +173,7 @@ export class Kafka {
    * @throws KafkaError INVALID_ARGUMENT if an option is invalid
    */
   consumer<const T extends Subscribable>(options: ConsumerOptions<T>): Consumer<RecordsOf<T>> {
+    requireOptions('consumer()', options, "{ group: 'billing', topics: ['orders'] }");
     checkOptions<ConsumerOptions>('consumer()', options, CONSUMER_RULES);
     return this.#track(
       'consumer',
@@ -191,6 +192,7 @@ export class Kafka {
    *   cluster has no share groups.
    */
   shareConsumer<const T extends AnyTopic | string>(options: ShareConsumerOptions<T>): ShareConsumer<T> {
+    requireOptions('shareConsumer()', options, "{ group: 'mailers', topics: ['mails'] }");
     checkOptions<ShareConsumerOptions>('shareConsumer()', options, SHARE_CONSUMER_RULES);
     return this.#track('consumer', createShareConsumer(this.#cluster, options, this.#getDeadLetterProducer));
   }
@@ -321,9 +323,15 @@ export class Kafka {
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
 export function connect(options: ConnectOptions): Kafka {
+  requireOptions('connect()', options, "{ brokers: ['localhost:9092'] }");
   // Aborting the signal closes the client gracefully, like `close()`.
   const { signal, ...rest } = options;
   const kafka = new Kafka(openCluster(rest));
   if (signal !== undefined) kafka.closeWith(signal);
   return kafka;
+}
+
+function requireOptions(owner: string, options: unknown, example: string): void {
+  if (typeof options !== 'object' || options === null || Array.isArray(options))
+    throw clientError('INVALID_ARGUMENT', `${owner} takes its options as an object, such as \`${example}\``);
 }

@@ -45,7 +45,7 @@ export function topic(
   name: string,
   serdes: TopicSerdes<unknown, unknown> & { readonly tombstones?: boolean } = {},
 ): Topic {
-  checkOptions('topic()', serdes, { key: 'opaque', value: 'opaque', tombstones: true });
+  checkOptions('topic()', serdes, { key: 'opaque', value: 'opaque', tombstones: 'boolean' });
   const value = serdes.value ?? (nullable(bytes()) as Serde<unknown>);
   return {
     name,

@@ -447,10 +447,10 @@ export function defineSink<const S extends ConfigDef>(
   checkOptions('defineSink()', definition as unknown as Omit<SinkDefinition, 'kind'>, {
     ...DEFINITION_RULES,
     retryPolicy: true,
-    storesOffsets: true,
+    storesOffsets: 'boolean',
     resetOffsets: true,
     batchSize: true,
-    supportsDryRun: true,
+    supportsDryRun: 'boolean',
     workerCredentialsEndpoint: true,
   });
   return { ...definition, kind: 'sink' };

@@ -120,7 +120,7 @@ const RULES: OptionRules<ConnectWorkerOptions> = {
   listen: { host: true, port: true },
   tls: { cert: true, key: true },
   credentials: { user: true, password: true },
-  allowAnonymous: true,
+  allowAnonymous: 'boolean',
   allowedHosts: true,
   allow: { paths: true, env: true, secretPaths: true, credentialEndpoints: true },
   protectedPaths: true,

@@ -70,6 +70,7 @@ describe('the KafkaJS config', () => {
   it('passes TLS options through', async () => {
     assert.equal((await options({ ssl: true })).tls, true);
     assert.deepEqual((await options({ ssl: { servername: 'kafka' } })).tls, { servername: 'kafka' });
+    assert.deepEqual((await options({ ssl: { rejectUnauthorized: 'false' as never } })).tls, {});
     assert.equal('tls' in (await options({ ssl: false })), false);
   });
 

@@ -154,7 +154,11 @@ function toTransportOptions({
 /** KafkaJS ignores the fields of `ssl` that Node.js does not know, and the client rejects them. */
 function toTlsOptions(ssl: ConnectionOptions | true): ConnectOptions['tls'] {
   if (typeof ssl !== 'object' || ssl === null) return ssl;
-  return Object.fromEntries(Object.entries(ssl).filter(([name]) => Object.hasOwn(TLS_OPTION_RULES, name)));
+  const rules = new Map<string, unknown>(Object.entries(TLS_OPTION_RULES));
+  // Node.js verifies the certificate unless `rejectUnauthorized` is exactly false.
+  const applies = ([name, value]: [string, unknown]): boolean =>
+    rules.has(name) && (rules.get(name) !== 'boolean' || typeof value === 'boolean');
+  return Object.fromEntries(Object.entries(ssl).filter(applies));
 }
 
 export function requestTimeout(config: KafkaConfig): number {

@@ -6,6 +6,7 @@ import { createConsumer } from './consumer/consumer.ts';
 import type { Consumer, ConsumerConfig } from './consumer/api.ts';
 import { checkConfig, type KafkaConfig } from './kafka-config.ts';
 import { createLogger, type Logger } from './logger.ts';
+import { normalizeConfig } from './normalize-config.ts';
 import { createProducer } from './producer/producer.ts';
 import type { Producer, ProducerConfig } from './producer/api.ts';
 
@@ -20,21 +21,21 @@ export class Kafka {
 
   /** @throws KafkaJSNonRetriableError if the config is invalid */
   constructor(config: KafkaConfig) {
-    checkConfig(config);
-    this.#config = config;
+    this.#config = normalizeConfig(config);
+    checkConfig(this.#config);
     this.#logger = createLogger({ level: config.logLevel, creator: config.logCreator });
   }
 
   producer(config: ProducerConfig = {}): Producer {
-    return createProducer(this.#config, config, this.#logger.namespace('Producer'));
+    return createProducer(this.#config, normalizeConfig(config), this.#logger.namespace('Producer'));
   }
 
   consumer(config: ConsumerConfig): Consumer {
-    return createConsumer(this.#config, config, this.#logger.namespace('Consumer'));
+    return createConsumer(this.#config, normalizeConfig(config), this.#logger.namespace('Consumer'));
   }
 
   admin(config: AdminConfig = {}): Admin {
-    return createAdmin(this.#config, config, this.#logger.namespace('Admin'));
+    return createAdmin(this.#config, normalizeConfig(config), this.#logger.namespace('Admin'));
   }
 
   logger(): Logger {

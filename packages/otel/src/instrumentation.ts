@@ -110,7 +110,12 @@ interface ActiveSpan {
  *     const stop = instrument();
  */
 export function instrument(options: InstrumentationOptions = {}): () => void {
-  checkOptions('instrument()', options, { tracer: 'opaque', meter: 'opaque', process: true, keys: true });
+  checkOptions('instrument()', options, {
+    tracer: 'opaque',
+    meter: 'opaque',
+    process: true,
+    keys: 'boolean',
+  });
   const instrumentation = new Instrumentation(options);
   instrumentation.subscribe();
   return () => instrumentation.unsubscribe();

@@ -11,7 +11,7 @@ interface Options {
 }
 
 const RULES: OptionRules<Options, { readonly lag: number }> = {
-  tls: true,
+  tls: 'boolean',
   linger: 'duration',
   fetch: { minBytes: true, maxWait: 'duration' },
   assign: { offset: true },
@@ -62,7 +62,28 @@ void describe('checkOptions', () => {
     assert.equal(advice('fetch.min.bytes'), 'Use `fetch.minBytes`.');
     assert.equal(advice('asign'), 'Did you mean `assign`?');
     assert.equal(advice('concurrency'), "Pass `concurrency` to the consumer's run().");
-    assert.match(advice('groupId')!, /^Its options/);
+    assert.equal(advice('groupId'), 'Pass `group` to consumer().');
+  });
+
+  void it('explains an option of another library that has no equivalent', () => {
+    assert.match(problemOf({ removeOnComplete: true })!, /Remove it. A job stays in its topic/);
+    assert.match(problemOf({ kafkaJS: {} })!, /Move its fields/);
+    assert.match(problemOf({ dr_cb: true })!, /Await send\(\)/);
+  });
+
+  void it('gives the complete form where a name alone would not work', () => {
+    const advice = (name: string, rules: object) =>
+      describeInvalidOption<object>('f()', { [name]: 1 }, rules)!;
+    assert.match(advice('sasl.username', { sasl: true }), /Use `sasl: \{ mechanism, username, password \}`/);
+    assert.match(advice('security.protocol', { tls: true }), /`tls: true` for SSL and SASL_SSL.*`sasl`/);
+    assert.match(advice('messages', { value: true }), /sendMany/);
+    assert.match(advice('retry', { group: true }), /Pass `retry` to the consumer's run/);
+  });
+
+  void it('rejects a boolean of another type, without quoting it', () => {
+    for (const tls of ['false', 0, null])
+      assert.match(problemOf({ tls })!, /^`tls` of open\(\) must be true or/);
+    assert.doesNotMatch(problemOf({ tls: 'hidden' })!, /hidden/);
   });
 
   void it('rejects a duration that is not a non-negative number', () => {
@@ -78,10 +99,12 @@ void describe('checkOptions', () => {
   void it('does not compile unless the rules match the type', () => {
     const options: Pick<Options, 'tls' | 'fetch'> = {};
     // @ts-expect-error -- an option has no rule
-    checkOptions('open()', options, { tls: true });
+    checkOptions('open()', options, { tls: 'boolean' });
     // @ts-expect-error -- a nested option has no rule
-    checkOptions('open()', options, { tls: true, fetch: { minBytes: true } });
+    checkOptions('open()', options, { tls: 'boolean', fetch: { minBytes: true } });
     // @ts-expect-error -- a rule has no option
-    checkOptions('open()', options, { tls: true, fetch: 'opaque', ssl: true });
+    checkOptions('open()', options, { tls: 'boolean', fetch: 'opaque', ssl: true });
+    // @ts-expect-error -- a boolean is not checked
+    checkOptions('open()', options, { tls: true, fetch: 'opaque' });
   });
 });

@@ -1,5 +1,5 @@
-// Rejects unknown options and invalid durations in the arguments of the public APIs. Without the check, a
-// misspelled or misplaced option would silently leave a default in effect.
+// Rejects unknown options, and invalid durations and booleans, in the arguments of the public APIs. Without
+// the check, a misspelled or misplaced option would silently leave a default in effect.
 //
 // Invariants:
 // - The compiler requires a rule for every option of a type, including those of nested objects.
@@ -13,6 +13,7 @@ import { suggestOption } from './suggest-option.ts';
  *
  * - `true`: a value that the function validates itself.
  * - `'duration'`: a number of milliseconds.
+ * - `'boolean'`: true or false. The string 'false' of an environment variable would count as true.
  * - Nested rules: an object of options, or an array of them. A value of another type passes, and so does an
  *   instance of a class.
  * - `'opaque'`: an object that does not contain options, such as a client or a serde.
@@ -26,7 +27,7 @@ export type OptionRules<T, Result = never> = {
 
 /** The rules of any type. */
 interface AnyOptionRules {
-  readonly [name: string]: true | 'duration' | 'opaque' | 'ignored' | AnyOptionRules;
+  readonly [name: string]: true | 'duration' | 'boolean' | 'opaque' | 'ignored' | AnyOptionRules;
 }
 
 type NamesOf<T> = T extends unknown ? keyof T & string : never;
@@ -34,8 +35,10 @@ type ValueOf<T, Name> = T extends unknown ? (Name extends keyof T ? T[Name] : ne
 
 /** The rule for one option or argument. */
 export type RuleFor<Value> = [NestedOptions<Value>] extends [never]
-  ? true | 'duration'
+  ? PlainRule<Value>
   : OptionRules<NestedOptions<Value>> | 'opaque';
+
+type PlainRule<Value> = [Value] extends [boolean | undefined] ? 'boolean' : true | 'duration';
 
 type BuiltIn = CallableFunction | Date | RegExp | AbortSignal | ArrayBufferView;
 type NestedOptions<Value> = Value extends readonly (infer Item)[]
@@ -73,8 +76,16 @@ export function describeInvalidOption<T>(
   return describeFields(owner, '', options, rules);
 }
 
-/** Returns an error message, unless `value` is a number of milliseconds. Infinity is one. */
-function describeInvalidDuration(name: string, value: unknown): string | undefined {
+/** Returns an error message, unless `value` follows the rule. Infinity is a duration. */
+function describeInvalidValue(
+  name: string,
+  value: unknown,
+  rule: 'duration' | 'boolean',
+): string | undefined {
+  if (rule === 'boolean')
+    return typeof value === 'boolean'
+      ? undefined
+      : `${name} must be true or false, got a value of type ${typeof value}.`;
   if (typeof value === 'number' && value >= 0) return undefined;
   const actual = typeof value === 'string' ? `the string ${JSON.stringify(value)}` : String(value);
   return `${name} must be a non-negative number of milliseconds, such as 500 or seconds(30), got ${actual}.`;
@@ -90,13 +101,13 @@ function describeFields(
   for (const name of Object.keys(options)) {
     if (!Object.hasOwn(rules, name)) return describeUnknown(owner, path, name, rules);
     const rule = rules[name];
-    if (rule !== 'duration' && typeof rule !== 'object') continue;
+    if (rule !== 'duration' && rule !== 'boolean' && typeof rule !== 'object') continue;
     const value = (options as Record<string, unknown>)[name];
     if (value === undefined) continue;
     const problem =
-      rule === 'duration'
-        ? describeInvalidDuration(`\`${path}${name}\` of ${owner}`, value)
-        : describeNested(owner, `${path}${name}.`, value, rule);
+      typeof rule === 'object'
+        ? describeNested(owner, `${path}${name}.`, value, rule)
+        : describeInvalidValue(`\`${path}${name}\` of ${owner}`, value, rule);
     if (problem !== undefined) return problem;
   }
   return undefined;

@@ -76,7 +76,7 @@ export class Application extends Builder implements StreamsApplication {
   }
 
   async close(options: { readonly leave?: boolean; readonly timeout?: number } = {}): Promise<void> {
-    checkOptions('close()', options, { leave: true, timeout: 'duration' });
+    checkOptions('close()', options, { leave: 'boolean', timeout: 'duration' });
     if (options.timeout !== undefined) checkInteger('timeout', options.timeout, 0);
     const { instance } = this.#reader;
     if (instance === undefined) this.#end(undefined);

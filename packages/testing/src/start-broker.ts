@@ -86,7 +86,7 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Tes
     topics: true,
     config: true,
     clock: true,
-    secure: true,
+    secure: 'boolean',
     log: true,
     signal: true,
   });

@@ -20,16 +20,16 @@ const ACL = {
 /** `createAdmin()` compares the rules with the types of the methods. */
 export const ADMIN_RULES = {
   topics: {
-    list: [{ ...CALL, internal: true }],
-    describe: ['opaque', { ...CALL, pageSize: true, authorizedOperations: true }],
+    list: [{ ...CALL, internal: 'boolean' }],
+    describe: ['opaque', { ...CALL, pageSize: true, authorizedOperations: 'boolean' }],
     create: [
       { topic: 'opaque', partitions: true, replicationFactor: true, assignments: true, configs: true },
-      { ...CALL, validateOnly: true },
+      { ...CALL, validateOnly: 'boolean' },
     ],
     delete: ['opaque', CALL],
     addPartitions: [
       { topic: 'opaque', total: true, assignments: true },
-      { ...CALL, validateOnly: true },
+      { ...CALL, validateOnly: 'boolean' },
     ],
     deleteRecords: ['opaque', CALL],
     empty: ['opaque', CALL],
@@ -39,47 +39,55 @@ export const ADMIN_RULES = {
         partitions: true,
         replicationFactor: true,
         configs: true,
-        removeOtherConfigs: true,
-        absent: true,
+        removeOtherConfigs: 'boolean',
+        absent: 'boolean',
       },
-      { ...CALL, dryRun: true },
+      { ...CALL, dryRun: 'boolean' },
     ],
   },
   configs: {
     describe: [
       { type: true, name: true },
-      { ...CALL, names: true, synonyms: true, documentation: true },
+      { ...CALL, names: true, synonyms: 'boolean', documentation: 'boolean' },
     ],
     alter: [
       { type: true, name: true, set: true, remove: true, append: true, subtract: true },
-      { ...CALL, validateOnly: true },
+      { ...CALL, validateOnly: 'boolean' },
     ],
     listResources: [{ ...CALL, types: true }],
   },
   groups: {
     list: [{ ...CALL, states: true, types: true, protocolTypes: true }],
-    describe: [true, { ...CALL, authorizedOperations: true, userData: true }],
+    describe: [true, { ...CALL, authorizedOperations: 'boolean', userData: 'boolean' }],
     delete: [true, CALL],
-    committed: [true, { ...CALL, partitions: 'opaque', requireStable: true }],
+    committed: [true, { ...CALL, partitions: 'opaque', requireStable: 'boolean' }],
     lag: [true, { ...CALL, isolation: true, topics: true }],
     seek: [
       true,
       { time: true, ago: 'duration', offset: true, shift: true, offsets: 'opaque', group: 'ignored' },
-      { ...CALL, topics: 'opaque', dryRun: true },
+      { ...CALL, topics: 'opaque', dryRun: 'boolean' },
     ],
     alterOffsets: [true, OFFSET_RULES, CALL],
     deleteOffsets: [true, 'opaque', CALL],
     removeMembers: [true, 'opaque', { ...CALL, reason: true }],
-    export: [true, { ...CALL, partitions: 'opaque', requireStable: true }],
+    export: [true, { ...CALL, partitions: 'opaque', requireStable: 'boolean' }],
   },
   offsets: {
     list: ['opaque', { ...CALL, isolation: true }],
   },
   quotas: {
-    describe: [{ user: { any: true }, 'client-id': { any: true }, ip: { any: true }, strict: true }, CALL],
+    describe: [
+      {
+        user: { any: 'boolean' },
+        'client-id': { any: 'boolean' },
+        ip: { any: 'boolean' },
+        strict: 'boolean',
+      },
+      CALL,
+    ],
     alter: [
       { entity: { user: true, 'client-id': true, ip: true }, set: true, remove: true },
-      { ...CALL, validateOnly: true },
+      { ...CALL, validateOnly: 'boolean' },
     ],
   },
   acls: {
@@ -96,12 +104,12 @@ export const ADMIN_RULES = {
         password: true,
         mechanism: true,
         iterations: true,
-        keepStaticPassword: true,
+        keepStaticPassword: 'boolean',
         credentials: 'ignored',
       },
       CALL,
     ],
-    delete: [{ user: true, mechanism: true, keepStaticPassword: true, credentials: 'ignored' }, CALL],
+    delete: [{ user: true, mechanism: true, keepStaticPassword: 'boolean', credentials: 'ignored' }, CALL],
   },
   transactions: {
     list: [{ ...CALL, states: true, producerIds: true, runningLongerThan: 'duration', pattern: true }],
@@ -112,7 +120,7 @@ export const ADMIN_RULES = {
     findHanging: [{ ...CALL, topics: true, olderThan: 'duration' }],
   },
   reassignments: {
-    alter: ['opaque', { ...CALL, allowReplicationFactorChange: true }],
+    alter: ['opaque', { ...CALL, allowReplicationFactorChange: 'boolean' }],
     list: [{ ...CALL, partitions: 'opaque' }],
     electLeaders: [true, 'opaque', CALL],
   },
@@ -121,11 +129,11 @@ export const ADMIN_RULES = {
     move: ['opaque', CALL],
   },
   cluster: {
-    describe: [{ ...CALL, fenced: true, authorizedOperations: true }],
+    describe: [{ ...CALL, fenced: 'boolean', authorizedOperations: 'boolean' }],
     features: [{ ...CALL, broker: true }],
     updateFeatures: [
       { name: true, level: true, as: true, supported: 'ignored' },
-      { ...CALL, validateOnly: true },
+      { ...CALL, validateOnly: 'boolean' },
     ],
     unregisterBroker: [true, CALL],
     unregisterController: [true, CALL],

@@ -119,7 +119,7 @@ const CLUSTER_OPTION_RULES: OptionRules<ClusterOptions> = {
     mechanism: true,
     username: true,
     password: true,
-    delegationToken: true,
+    delegationToken: 'boolean',
     token: true,
     exchange: true,
     onSalt: true,
@@ -133,7 +133,7 @@ const CLUSTER_OPTION_RULES: OptionRules<ClusterOptions> = {
   metadataMaxAge: 'duration',
   metadataIdle: 'duration',
   rebootstrapAfter: 'duration',
-  clusterCheck: true,
+  clusterCheck: 'boolean',
   logger: 'opaque',
   closeTimeout: 'duration',
   connectionIdle: 'duration',
@@ -159,13 +159,14 @@ export function resolveClusterConfig(options: ClusterOptions): ClusterConfig {
       hint: "Pass at least one address, for example `brokers: ['localhost:9092']`.",
     });
   }
+  checkTls(options.tls);
   rejectUnencryptedAddress(options);
   const { clientId = 'moldau' } = options;
   if (typeof clientId !== 'string')
     throw clientError('INVALID_ARGUMENT', `\`clientId\` must be a string, got ${typeof clientId}`);
   checkLogger(options.logger);
   return {
-    bootstrap: options.brokers.map((address) => parseAddress(String(address))),
+    bootstrap: options.brokers.map((address) => parseAddress(address)),
     clientId,
     // Some requests carry this timeout as an int32.
     requestTimeout: Math.min(MAX_INT32, Math.ceil(options.requestTimeout ?? 30_000)),
@@ -190,6 +191,20 @@ export function resolveClusterConfig(options: ClusterOptions): ClusterConfig {
   };
 }
 
+function checkTls(tls: ClusterOptions['tls']): void {
+  if (tls === undefined || typeof tls === 'boolean') return;
+  if (typeof tls !== 'object' || tls === null)
+    throw clientError('INVALID_ARGUMENT', '`tls` must be true, false or an object of TLS options');
+  // Node.js ignores a CA that it cannot parse, and then trusts no certificate.
+  const isFileName = (ca: unknown): boolean =>
+    typeof ca === 'string' && ca !== '' && !ca.includes('-----BEGIN');
+  const authorities = [tls.ca].flat();
+  if (tls.rejectUnauthorized !== false && authorities.length > 0 && authorities.every(isFileName))
+    throw clientError('INVALID_ARGUMENT', '`tls.ca` contains no certificate in PEM format', {
+      hint: "Pass the file's contents instead of its name, for example `readFileSync('ca.pem')`.",
+    });
+}
+
 /** The protocol of an address selects nothing, so `SSL://host` alone would connect in plaintext. */
 function rejectUnencryptedAddress({ brokers, tls = false, runtime }: ClusterOptions): void {
   if (tls !== false || runtime?.network !== undefined) return;
@@ -209,6 +224,8 @@ export function checkLogger(logger: Logger | undefined): void {
 
 /** Parses `host:port`, `host`, `[::1]:9092` or `PLAINTEXT://host:port`. */
 function parseAddress(text: string): { host: string; port: number } {
+  if (typeof text !== 'string')
+    throw clientError('INVALID_ARGUMENT', `each address in \`brokers\` must be a string, got ${typeof text}`);
   const match = /^(?:[A-Za-z_]+:\/\/)?(?:\[([^\]]+)\]|([^\s:/[\]]+))(?::(\d+))?$/.exec(text.trim());
   const host = match?.[1] ?? match?.[2];
   const port = match?.[3] === undefined ? DEFAULT_PORT : Number(match[3]);

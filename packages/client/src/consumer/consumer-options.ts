@@ -206,7 +206,7 @@ export const CONSUMER_RULES: OptionRules<ConsumerOptions> = {
   fetch: { minBytes: true, maxWait: 'duration', maxBytes: true, maxBytesPerPartition: true },
   bufferBytes: true,
   maxDecompressedSize: true,
-  checkCrcs: true,
+  checkCrcs: 'boolean',
   rack: true,
   onDeserializationError: true,
   onRebalance: REBALANCE_LISTENER_RULES,
@@ -229,6 +229,8 @@ export const CONSUMER_RULES: OptionRules<ConsumerOptions> = {
  */
 export function resolveConsumerConfig(options: CommonConsumerOptions): ConsumerConfig {
   const { fetch = {}, autoCommit = true } = options;
+  if (typeof autoCommit !== 'boolean' && (typeof autoCommit !== 'object' || autoCommit === null))
+    throw clientError('INVALID_ARGUMENT', '`autoCommit` must be true, false or `{ interval }`');
   const interval = typeof autoCommit === 'object' ? autoCommit.interval : autoCommit ? 5000 : undefined;
   return {
     from: toStartPoint(options.from ?? 'latest'),

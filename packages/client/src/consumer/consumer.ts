@@ -431,7 +431,7 @@ class ClusterConsumer implements Consumer {
   }
 
   async close(options: CloseOptions & { readonly leave?: boolean } = {}): Promise<void> {
-    checkOptions('close()', options, { ...CLOSE_RULES, leave: true });
+    checkOptions('close()', options, { ...CLOSE_RULES, leave: 'boolean' });
     this.#signal?.removeEventListener('abort', this.#onAbort);
     const closing = this.#core.close(options, this.#running);
     if (!isInHandler(this.#core.source)) {

@@ -115,10 +115,10 @@ const CODECS: readonly string[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] sati
 
 export const PRODUCER_RULES: OptionRules<ProducerOptions> = {
   acks: true,
-  idempotent: true,
+  idempotent: 'boolean',
   compression: { codec: true, level: true },
   linger: 'duration',
-  eager: true,
+  eager: 'boolean',
   batchSize: true,
   bufferMemory: true,
   maxBlock: 'duration',
@@ -128,7 +128,7 @@ export const PRODUCER_RULES: OptionRules<ProducerOptions> = {
   requestTimeout: 'duration',
   retryBackoff: BACKOFF_RULES,
   partitioner: true,
-  autoCreateTopics: true,
+  autoCreateTopics: 'boolean',
   closeTimeout: 'duration',
 };
 

@@ -536,6 +536,10 @@ function invalidSendError(topic: unknown, record: unknown): KafkaError {
     return clientError('INVALID_ARGUMENT', `the topic is ${String(topic)}`, {
       hint: 'Pass a topic name or the result of `topic(...)`.',
     });
+  if (typeof topic === 'object' && 'messages' in topic)
+    return clientError('INVALID_ARGUMENT', 'send() takes the topic and one record as separate arguments', {
+      hint: 'Replace `send({ topic, messages })` with `sendMany(topic, messages)`.',
+    });
   return clientError('INVALID_ARGUMENT', `the record is ${record === null ? 'null' : typeof record}`, {
     hint: 'Pass an object such as `{ key, value }`.',
   });

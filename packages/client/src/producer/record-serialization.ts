@@ -1,5 +1,6 @@
 // Validates and serializes the fields of a record before it reaches a batch.
 
+import { isDate } from 'node:util/types';
 import type { OptionRules } from '@moldau/primitives';
 import type { RecordHeader } from '@moldau/protocol/records';
 import { checkOptions } from '../errors/check-options.ts';
@@ -148,14 +149,13 @@ export function serializeHeaders(
   headers: HeadersToSend | undefined,
 ): RecordHeader[] | undefined {
   if (headers === undefined) return undefined;
-  if (typeof headers !== 'object' || headers === null)
-    throw clientError('INVALID_ARGUMENT', `invalid record headers: ${String(headers)}`, {
-      topic: topicName(topic),
-      hint: 'Pass an object, a Map, name/value pairs or the headers of a consumed record.',
-    });
+  if (typeof headers !== 'object' || headers === null) throw invalidHeadersError(topic, String(headers));
   const pairs: RecordHeader[] = [];
   if (isPairs(headers)) {
-    for (const [key, value] of headers) pairs.push(toHeader(topic, key, value));
+    for (const pair of headers) {
+      if (!Array.isArray(pair)) throw invalidHeadersError(topic, `an item has type ${typeof pair}`);
+      pairs.push(toHeader(topic, pair[0], pair[1]));
+    }
   } else {
     for (const key of Object.keys(headers)) {
       const value = headers[key]!;
@@ -178,7 +178,7 @@ export function resolveTimestamp(
   now: number,
 ): number {
   if (timestamp === undefined) return now;
-  const ms = typeof timestamp === 'number' ? timestamp : timestamp.getTime();
+  const ms = typeof timestamp === 'number' ? timestamp : isDate(timestamp) ? timestamp.getTime() : NaN;
   if (!Number.isSafeInteger(ms) || ms < 0 || ms > MAX_TIMESTAMP)
     throw clientError('INVALID_ARGUMENT', `invalid record timestamp ${String(timestamp)}`, {
       topic: topicName(topic),
@@ -211,7 +211,8 @@ function rawBytes(topic: string, part: 'key' | 'value', input: unknown): Uint8Ar
   if (typeof input === 'string') return Buffer.from(input);
   if (input === null || (input === undefined && part === 'key')) return null;
   const cause = new TypeError(
-    `a topic given by name accepts only bytes, strings and null, got ${typeof input}`,
+    `a topic given by name accepts only bytes, strings and null, got ${typeof input}. ` +
+      `For other types, pass a typed topic, such as topic('${topic}', { ${part}: json() })`,
   );
   throw serializationError(topic, part, 'bytes', cause);
 }
@@ -229,6 +230,13 @@ function toHeader(topic: AnyTopic | string, key: string, value: HeaderValue): Re
       hint: 'A header name must be a string. Its value must be a string, bytes or null.',
     },
   );
+}
+
+function invalidHeadersError(topic: AnyTopic | string, reason: string): KafkaError {
+  return clientError('INVALID_ARGUMENT', `invalid record headers: ${reason}`, {
+    topic: topicName(topic),
+    hint: 'Pass an object, a Map, name/value pairs or the headers of a consumed record.',
+  });
 }
 
 function isPairs(headers: HeadersToSend): headers is Iterable<readonly [string, HeaderValue]> {

@@ -86,7 +86,7 @@ export const SHARE_CONSUMER_RULES: OptionRules<ShareConsumerOptions> = {
   maxProcessingTime: 'duration',
   maxBytes: true,
   maxWait: 'duration',
-  strictLimit: true,
+  strictLimit: 'boolean',
   acknowledgeLinger: 'duration',
   rack: true,
   signal: true,

@@ -93,7 +93,7 @@ export function integer(doc: string, options: RangeOptions = {}): ConfigKey<numb
 
 /** Defines a config that is `true` or `false`, ignoring case. */
 export function boolean(doc: string, options: DefaultOption<boolean> = {}): ConfigKey<boolean> {
-  checkOptions('boolean()', options, { default: true });
+  checkOptions('boolean()', options, { default: 'boolean' });
   return defineKey('BOOLEAN', 'true or false', doc, options, (value) => {
     const lower = value.trim().toLowerCase();
     return lower === 'true' ? true : lower === 'false' ? false : undefined;

@@ -46,7 +46,7 @@ const RECORD_RULES: OptionRules<SourceRecord> = {
   headers: 'opaque',
   timestamp: true,
   partition: true,
-  isSerialized: true,
+  isSerialized: 'boolean',
 };
 
 /**

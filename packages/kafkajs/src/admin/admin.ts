@@ -7,6 +7,7 @@ import { describeGroup } from '../group-description.ts';
 import { Instrumentation, NetworkEvents } from '../instrumentation.ts';
 import type { KafkaConfig } from '../kafka-config.ts';
 import type { Logger } from '../logger.ts';
+import { normalizeConfig } from '../normalize-config.ts';
 import { createAcls, deleteAcls, describeAcls } from './acls.ts';
 import type { Admin, AdminConfig, AdminEvents } from './api.ts';
 import { alterConfigs, describeConfigs } from './configs.ts';
@@ -70,9 +71,9 @@ export function createAdmin(config: KafkaConfig, options: AdminConfig, logger: L
       instrumentation.emit(EVENTS.DISCONNECT, null);
     },
     listTopics: () => withClient(listTopics),
-    createTopics: (args) => withClient((client) => createTopics(client, args)),
+    createTopics: (args) => withClient((client) => createTopics(client, normalizeConfig(args))),
     deleteTopics: ({ topics, timeout }) => withClient((client) => deleteTopics(client, topics, timeout)),
-    createPartitions: (args) => withClient((client) => createPartitions(client, args)),
+    createPartitions: (args) => withClient((client) => createPartitions(client, normalizeConfig(args))),
     fetchTopicMetadata: (args) => withClient((client) => fetchTopicMetadata(client, args?.topics)),
     fetchOffsets: (args) => withClient((client) => fetchOffsets(client, args)),
     fetchTopicOffsets: (topic) => withClient((client) => fetchTopicOffsets(client, topic)),

@@ -103,7 +103,7 @@ export class SchemaRegistry extends RegistryClient {
    * @throws MoldauError INVALID_ARGUMENT if an option is invalid
    */
   jsonSchema<T = unknown>(options: JsonSchemaOptions = {}): RegistrySerde<T> {
-    checkOptions('jsonSchema()', options, { ...SERDE_RULES, validateOnRead: true });
+    checkOptions('jsonSchema()', options, { ...SERDE_RULES, validateOnRead: 'boolean' });
     checkSerdeOptions(options);
     const loadFormat = async () => (await import('@moldau/schemas/native/json-native')).JsonNativeCodec;
     return new CachingSerde({ ...this.#shared, type: 'JSON', name: 'JSON', loadFormat }, options);

@@ -101,11 +101,11 @@ const REFERENCE_RULES: OptionRules<SchemaReference | LocalReference, SchemaVersi
 export const SERDE_RULES: OptionRules<AvroOptions> = {
   schema: 'opaque',
   references: REFERENCE_RULES,
-  autoRegister: true,
-  useLatest: true,
+  autoRegister: 'boolean',
+  useLatest: 'boolean',
   latestRefresh: 'duration',
   schemaId: true,
-  normalize: true,
+  normalize: 'boolean',
   subject: true,
   longs: true,
 };

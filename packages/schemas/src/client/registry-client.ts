@@ -177,7 +177,7 @@ export class RegistryClient {
   }
 
   async listSubjects(options: SubjectPrefix & Deleted & Page = {}): Promise<string[]> {
-    checkOptions('listSubjects()', options, { subjectPrefix: true, deleted: true, ...PAGE });
+    checkOptions('listSubjects()', options, { subjectPrefix: true, deleted: 'boolean', ...PAGE });
     return this.#get('/subjects', options, arrayOf(isString));
   }
 
@@ -189,12 +189,17 @@ export class RegistryClient {
   async listSchemas(
     options: SubjectPrefix & Deleted & Page & { readonly latestOnly?: boolean | undefined } = {},
   ): Promise<SchemaVersion[]> {
-    checkOptions('listSchemas()', options, { subjectPrefix: true, deleted: true, latestOnly: true, ...PAGE });
+    checkOptions('listSchemas()', options, {
+      subjectPrefix: true,
+      deleted: 'boolean',
+      latestOnly: 'boolean',
+      ...PAGE,
+    });
     return (await this.#get<SchemaVersion[]>('/schemas', options, arrayOf(isVersion))).map(withDefaults);
   }
 
   async listVersions(subject: string, options: Deleted & Page = {}): Promise<number[]> {
-    checkOptions('listVersions()', options, { deleted: true, ...PAGE });
+    checkOptions('listVersions()', options, { deleted: 'boolean', ...PAGE });
     return this.#get(`/subjects/${segment(subject)}/versions`, options, arrayOf(isInteger));
   }
 
@@ -203,7 +208,7 @@ export class RegistryClient {
     version: Version = 'latest',
     options: Deleted & Format = {},
   ): Promise<SchemaVersion> {
-    checkOptions('getVersion()', options, { deleted: true, format: true });
+    checkOptions('getVersion()', options, { deleted: 'boolean', format: true });
     return withDefaults(await this.#get<SchemaVersion>(versionPath(subject, version), options, isVersion));
   }
 
@@ -222,7 +227,7 @@ export class RegistryClient {
     id: number,
     options: InContext & Deleted = {},
   ): Promise<{ subject: string; version: number }[]> {
-    checkOptions('listUsages()', options, { subject: true, deleted: true });
+    checkOptions('listUsages()', options, { subject: true, deleted: 'boolean' });
     return this.#get(`/schemas/ids/${id}/versions`, options, arrayOf(shape(SUBJECT_VERSION)));
   }
 
@@ -241,7 +246,7 @@ export class RegistryClient {
     schema: SchemaDefinition & { readonly id?: number | undefined; readonly version?: number | undefined },
     options: Normalize = {},
   ): Promise<{ id: number; version?: number; guid?: string }> {
-    checkOptions('register()', options, { normalize: true });
+    checkOptions('register()', options, { normalize: 'boolean' });
     checkOptions<SchemaDefinition>('the schema of register()', schema, DEFINITION_RULES);
     return this.#send({
       method: 'POST',
@@ -258,7 +263,7 @@ export class RegistryClient {
     schema: SchemaDefinition,
     options: Normalize & Deleted = {},
   ): Promise<SchemaVersion> {
-    checkOptions('lookup()', options, { normalize: true, deleted: true });
+    checkOptions('lookup()', options, { normalize: 'boolean', deleted: 'boolean' });
     checkOptions<SchemaDefinition>('the schema of lookup()', schema, DEFINITION_RULES);
     const path = `/subjects/${segment(subject)}`;
     const body = toBody(schema);
@@ -277,7 +282,7 @@ export class RegistryClient {
     schema: SchemaDefinition,
     options: Normalize & { readonly version?: Version | undefined } = {},
   ): Promise<CompatibilityResult> {
-    checkOptions('checkCompatibility()', options, { normalize: true, version: true });
+    checkOptions('checkCompatibility()', options, { normalize: 'boolean', version: true });
     checkOptions<SchemaDefinition>('the schema of checkCompatibility()', schema, DEFINITION_RULES);
     const { version, normalize } = options;
     const versions = `/subjects/${segment(subject)}/versions`;
@@ -296,21 +301,21 @@ export class RegistryClient {
 
   /** Deletes all versions of a subject, and returns their numbers. */
   async deleteSubject(subject: string, options: Permanent = {}): Promise<number[]> {
-    checkOptions('deleteSubject()', options, { permanent: true });
+    checkOptions('deleteSubject()', options, { permanent: 'boolean' });
     const path = `/subjects/${segment(subject)}`;
     return this.#send({ method: 'DELETE', path, query: options, isValid: arrayOf(isInteger) });
   }
 
   /** Deletes one version, and returns its number. */
   async deleteVersion(subject: string, version: Version, options: Permanent = {}): Promise<number> {
-    checkOptions('deleteVersion()', options, { permanent: true });
+    checkOptions('deleteVersion()', options, { permanent: 'boolean' });
     const path = versionPath(subject, version);
     return this.#send({ method: 'DELETE', path, query: options, isValid: isInteger });
   }
 
   /** Returns the config of a subject, or without a subject that of the registry. */
   async getConfig(subject?: string, options: DefaultToGlobal = {}): Promise<SubjectConfig> {
-    checkOptions('getConfig()', options, { defaultToGlobal: true });
+    checkOptions('getConfig()', options, { defaultToGlobal: 'boolean' });
     return this.#get(scopedPath('/config', subject), options, isPlainObject);
   }
 
@@ -329,7 +334,7 @@ export class RegistryClient {
 
   /** Returns the mode of a subject, or without a subject that of the registry. */
   async getMode(subject?: string, options: DefaultToGlobal = {}): Promise<RegistryMode> {
-    checkOptions('getMode()', options, { defaultToGlobal: true });
+    checkOptions('getMode()', options, { defaultToGlobal: 'boolean' });
     return (await this.#get<{ mode: RegistryMode }>(scopedPath('/mode', subject), options, isMode)).mode;
   }
 
@@ -339,7 +344,7 @@ export class RegistryClient {
     mode: RegistryMode,
     options: { readonly force?: boolean | undefined } = {},
   ): Promise<void> {
-    checkOptions('setMode()', options, { force: true });
+    checkOptions('setMode()', options, { force: 'boolean' });
     const path = scopedPath('/mode', subject);
     await this.#send({ method: 'PUT', path, query: options, body: { mode }, isValid: isMode });
   }

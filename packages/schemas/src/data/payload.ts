@@ -49,11 +49,11 @@ export interface PayloadStyle {
 export const READABLE: PayloadStyle = { plainDecimals: true, isoTimes: true };
 
 const STYLE_RULES: OptionRules<PayloadStyle> = {
-  plainDecimals: true,
-  javaScale: true,
-  isoTimes: true,
-  replaceNull: true,
-  jsonAsText: true,
+  plainDecimals: 'boolean',
+  javaScale: 'boolean',
+  isoTimes: 'boolean',
+  replaceNull: 'boolean',
+  jsonAsText: 'boolean',
 };
 
 /**

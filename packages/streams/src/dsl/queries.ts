@@ -49,7 +49,7 @@ export function tableQueries(reader: StateReader, name: string): QueryableTable<
       return entry && decodeValue(entry.value);
     },
     async *range(options = {}) {
-      checkOptions('range()', options, { from: true, to: true, local: true, timeout: 'duration' });
+      checkOptions('range()', options, { from: true, to: true, local: 'boolean', timeout: 'duration' });
       for await (const [key, { value, timestamp }] of scanAll(
         reader,
         name,
@@ -97,7 +97,7 @@ export function windowQueries(
       });
     },
     async *range(options = {}) {
-      checkOptions('range()', options, { from: true, to: true, local: true, timeout: 'duration' });
+      checkOptions('range()', options, { from: true, to: true, local: 'boolean', timeout: 'duration' });
       for await (const [text, { value }] of scanAll(
         reader,
         name,

@@ -1,5 +1,6 @@
 // Helpers that validate and group the arguments of admin calls.
 
+import { inspect } from 'node:util';
 import { uuidFromString } from '@moldau/protocol';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { AnyTopic } from '../../topic.ts';
@@ -25,7 +26,7 @@ export function requireInteger(value: unknown, min: number, label: string): numb
   if (Number.isSafeInteger(value) && (value as number) >= min) return value as number;
   throw clientError(
     'INVALID_ARGUMENT',
-    `${label} must be an integer of at least ${min}, not ${String(value)}`,
+    `${label} must be an integer of at least ${min}, not ${inspect(value)}`,
   );
 }
 

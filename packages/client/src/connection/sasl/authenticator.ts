@@ -275,6 +275,8 @@ async function wrapCustomExchange(options: SaslCustomOptions, broker: string): P
 }
 
 function checkOptions(options: SaslOptions): void {
+  if (typeof options !== 'object' || options === null)
+    throw clientError('INVALID_ARGUMENT', '`sasl` must be an object, or undefined for no authentication');
   if ('exchange' in options) {
     if (typeof options.exchange === 'function' && typeof options.mechanism === 'string') return;
     throw clientError(

@@ -66,7 +66,7 @@ export function deadLetter(
   topic: string | { readonly name: string } | ((record: RawRecord) => string),
   options: DeadLetterOptions = {},
 ): DeadLetter {
-  checkOptions('deadLetter()', options, { producer: 'opaque', headers: true, plain: true });
+  checkOptions('deadLetter()', options, { producer: 'opaque', headers: true, plain: 'boolean' });
   return { ...options, kind: 'dead-letter', topic: typeof topic === 'object' ? topic.name : topic };
 }
 

@@ -1,5 +1,6 @@
 // Options of `consumer.run()`. Durations are in milliseconds.
 
+import { inspect } from 'node:util';
 import type { OptionRules } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 import type { Logger } from '../../diagnostics/logger.ts';
@@ -165,5 +166,5 @@ export function resolveLimits(options: RunOptions<never>): SchedulerLimits {
 
 function positiveInteger(value: number, name: string): number {
   if (Number.isSafeInteger(value) && value >= 1) return value;
-  throw clientError('INVALID_ARGUMENT', `${name} must be a positive integer, got ${String(value)}`);
+  throw clientError('INVALID_ARGUMENT', `${name} must be a positive integer, got ${inspect(value)}`);
 }

@@ -1,5 +1,6 @@
 // Options of `shareConsumer.run()`. Durations are in milliseconds.
 
+import { inspect } from 'node:util';
 import type { OptionRules } from '@moldau/primitives';
 import { checkOnFailure, type OnFailure } from '../../consumer/run/on-failure.ts';
 import {
@@ -99,7 +100,7 @@ export function resolveShareRunLimits(options: ShareRunOptions, config: ShareCon
   const { concurrency = 1, timeout = config.maxProcessingTime, drainTimeout = 30_000 } = options;
   if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > config.maxRecords)
     throw invalid(
-      `concurrency must be an integer from 1 to the consumer's maxRecords (${config.maxRecords}), got ${concurrency}`,
+      `concurrency must be an integer from 1 to the consumer's maxRecords (${config.maxRecords}), got ${inspect(concurrency)}`,
     );
   if (timeout === 0) throw invalid(`timeout must be a positive number, got ${timeout}`);
   checkOnFailure(options.onFailure, 'producer');
