@@ -32,15 +32,17 @@ const BOOLEANS = new Set([
   'validateOnly',
 ]);
 
-/** Returns a copy of the config of a `Kafka`, a producer, a consumer or an admin, or of an admin request. */
+/** Returns a view of the config of a `Kafka`, a producer, a consumer or an admin, or of an admin request. */
 export function normalizeConfig<Config extends object>(config: Config): Config {
-  const normalized = { ...config } as Record<string, unknown>;
-  for (const [name, value] of Object.entries(normalized))
-    if (value !== undefined) normalized[name] = normalizeValue(name, value);
-  return normalized as Config;
+  // A config can be an instance of a class, whose getters a copy would lack.
+  return new Proxy(
+    { ...config },
+    { get: (_, name) => normalizeValue(String(name), Reflect.get(config, name)) },
+  );
 }
 
 function normalizeValue(name: string, value: unknown): unknown {
+  if (value === undefined) return undefined;
   if (BOOLEANS.has(name)) return Boolean(value);
   if (NUMBERS.has(name) && typeof value === 'string') return value === '' ? undefined : Number(value);
   if (name === 'retry' && typeof value === 'object' && value !== null) return normalizeConfig(value);
