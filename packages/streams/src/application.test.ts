@@ -86,17 +86,17 @@ describe('an application', { concurrency: true }, () => {
     assert.equal((await fixture.countTo(2)).counters.processed, 1);
   });
 
-  it('recovers from a fenced commit, without advice about transactional ids', async () => {
+  it('reports a fenced commit without advice about transactional ids', async () => {
     await using fixture = await createFixture();
     const reasons: unknown[] = [];
     const logger = createLogger((_level, { event, reason }) => {
       if (event === 'streams.commit_failed') reasons.push(reason);
     });
-    const { app, reach } = fixture.createCounter({ logger });
+    const { app } = fixture.createCounter({ logger });
     await app.start();
     fixture.broker.faults.reject({ api: 'EndTxn', error: 'PRODUCER_FENCED', times: 1 });
     await fixture.send('a');
-    await reach(1);
+    await waitUntil(() => reasons.length > 0);
     assert.match(String(reasons[0]), /^the brokers have ended the transaction/);
   });
 

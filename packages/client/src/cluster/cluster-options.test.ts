@@ -27,8 +27,7 @@ void it('rejects the values that an environment variable or a file name puts int
   for (const tls of ['false', null])
     assert.throws(resolve({ tls }), /`tls` must be true, false or an object/);
   assert.throws(resolve({ tls: { rejectUnauthorized: 'false' } }), /must be true or false/);
-  for (const ca of ['ca.pem', ['ca.pem']])
-    assert.throws(resolve({ tls: { ca } }), /contents instead of its name/);
+  for (const ca of ['ca.pem', ['ca.pem']]) assert.throws(resolve({ tls: { ca } }), /instead of a file name/);
   for (const ca of ['-----BEGIN CERTIFICATE-----', Buffer.of(1)])
     assert.doesNotThrow(resolve({ tls: { ca } }));
 });

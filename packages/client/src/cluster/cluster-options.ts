@@ -201,7 +201,7 @@ function checkTls(tls: ClusterOptions['tls']): void {
   const authorities = [tls.ca].flat();
   if (tls.rejectUnauthorized !== false && authorities.length > 0 && authorities.every(isFileName))
     throw clientError('INVALID_ARGUMENT', '`tls.ca` contains no certificate in PEM format', {
-      hint: "Pass the file's contents instead of its name, for example `readFileSync('ca.pem')`.",
+      hint: "Pass PEM text or bytes instead of a file name, for example `readFileSync('ca.pem')`.",
     });
 }
 
