@@ -153,7 +153,7 @@ async function install(needed) {
   // `npm ci` first deletes node_modules. `npm install` keeps what is there, and follows the lock file too.
   // Windows cannot delete the running Node.js.
   const keepsFiles = previous.isCurrent || (isWindows && process.execPath.startsWith(modules));
-  if (!isComplete) runNpm(keepsFiles ? ['install', '--no-save'] : ['ci'], scope);
+  if (!isComplete) await runNpm(keepsFiles ? ['install', '--no-save'] : ['ci'], scope);
   writeStamp(scope);
   const { node, problem } = selectNode();
   if (problem !== undefined)
@@ -164,15 +164,22 @@ async function install(needed) {
   await Promise.allSettled(CLI_PROGRAMS.map(warmUp));
 }
 
-function runNpm(command, scope) {
+async function runNpm(command, scope) {
   const what = scope === 'all' ? 'all dependencies' : "the CLI's dependencies";
   process.stderr.write(`moldau: installing ${what} (npm ${command[0]}) ...\n`);
   const args = [...command, ...SCOPES[scope], '--no-audit', '--no-fund', '--loglevel=error'];
   // On Windows, npm is a batch file.
   const [npm, ...prefix] = isWindows ? ['cmd.exe', '/d', '/c', 'npm'] : ['npm'];
   // Send npm's output to stderr, because scripts read the `READY` line from stdout.
-  const { status } = spawnSync(npm, [...prefix, ...args], { cwd: root, stdio: ['ignore', 2, 2] });
-  if (status === 0) return;
+  const child = spawn(npm, [...prefix, ...args], { cwd: root, stdio: ['ignore', 2, 2] });
+  // If npm outlived this process, which holds the lock, the next run would install at the same time.
+  const stopForwarding = forwardSignals(child);
+  const [status] = await once(child, 'exit').catch((error) => {
+    process.stderr.write(`moldau: cannot run npm: ${error.message}\n`);
+    return [];
+  });
+  stopForwarding();
+  if (status === 0 && !child.killed) return;
   process.stderr.write(`moldau: npm ${command[0]} failed (see above); nothing was started.\n`);
   process.exit(1);
 }
@@ -261,12 +268,21 @@ async function runInThisProcess(file) {
 function runInChild(node) {
   const child = spawn(node, [...process.execArgv, self, ...process.argv.slice(2)], { stdio: 'inherit' });
   stopWithNpm(() => child.kill('SIGTERM'));
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
-    process.on(signal, () => {
-      // Windows sends Ctrl+C to the child too, and `kill` would end it without a clean shutdown.
-      if (!isWindows) child.kill(signal);
-    });
+  forwardSignals(child);
   child.on('exit', (code, signal) => process.exit(code ?? (signal === 'SIGINT' ? 130 : 143)));
+}
+
+/** Passes the signals that would end this process to the child. Returns a function that stops doing so. */
+function forwardSignals(child) {
+  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'];
+  const forward = (signal) => {
+    // Windows sends Ctrl+C to the child too, and `kill` would end it without a clean shutdown.
+    if (!isWindows) child.kill(signal);
+  };
+  for (const signal of signals) process.on(signal, forward);
+  return () => {
+    for (const signal of signals) process.off(signal, forward);
+  };
 }
 
 const program = process.argv[2];

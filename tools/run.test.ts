@@ -82,6 +82,22 @@ test(
   },
 );
 
+test('stops npm before it exits on SIGTERM', { skip: process.platform === 'win32' }, (t) => {
+  const npm = `#!/usr/bin/env node
+const timer = setTimeout(() => {}, 60_000);
+process.on('SIGTERM', () => {
+  console.log('npm has stopped');
+  clearTimeout(timer);
+});
+process.kill(process.ppid, 'SIGTERM');
+`;
+  const { root, env } = createProject(t, npm);
+  const args = ['tools/run.mjs', 'program.mjs'];
+  const { status, stderr } = spawnSync(process.execPath, args, { cwd: root, env, encoding: 'utf8' });
+  assert.match(stderr, /npm has stopped\n.*nothing was started/);
+  assert.equal(status, 1);
+});
+
 describe('the start script', { skip: process.platform === 'win32' }, () => {
   /** Runs the script as npm does, on a fresh clone. The system's Node.js claims to be version `major`. */
   function start(t: TestContext, major: number, pinnedNode: string | undefined) {
