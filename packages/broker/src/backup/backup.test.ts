@@ -12,8 +12,11 @@ import {
 } from '../../test-support/backup/backup-fixture.ts';
 import { createTopic, deleteTopic } from '../../test-support/requests/topics.ts';
 import type { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
+import { LogError } from '../storage/partition-log.ts';
 import { CHECKPOINT_INTERVAL, manifestKey } from './manifest.ts';
+import { Ownership } from './ownership.ts';
 
+const MAX_RETRY_DELAY_MS = 60_000;
 const COMPACTED = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'delete.retention.ms': '0' };
 const NO_CLEANER_RUNS = ['log.cleaner.backoff.ms=100000000'];
 
@@ -227,12 +230,37 @@ describe('generations', () => {
       assert.equal(fixture.manifests.at(-1)!.point, null);
       assert.equal((await fixture.restoreValues('t')).at(-1), 'recent');
       store.faults.clear();
-      await primary.sleep(2 * POINT_MS);
+      await primary.sleep(MAX_RETRY_DELAY_MS);
       assert.deepEqual(listGenerations(fixture), [1, 2]);
       assert.notEqual(fixture.manifests.at(-1)!.point, null);
       assert.equal((await fixture.restoreValues('t')).length, 21);
     });
   });
+
+  test('leaves no objects behind and backs off while a full copy cannot read a log', (t) =>
+    simulateBackup({ retentionMs: HOUR_MS, limits: { objectBytes: 100 } }, async (fixture, client) => {
+      const { primary, store } = fixture;
+      for (const topic of ['t', 'unreadable']) {
+        await createTopic(client, topic);
+        for (let i = 0; i < 5; i++) await put(primary, topic, `v${i}`);
+        await primary.sleep(POINT_MS);
+      }
+      const { log } = findPartition(primary, 'unreadable');
+      const read = t.mock.method(log, 'read', () => Promise.reject(new LogError('IO', 'bad sector')));
+      const keys = [...store.objects.keys()];
+      await primary.sleep(2 * HOUR_MS);
+      const attempts = read.mock.callCount();
+      assert(attempts > 0 && attempts < 100, `${attempts} attempts`);
+      while (read.mock.callCount() === attempts) await primary.sleep(POINT_MS);
+      await primary.sleep(POINT_MS);
+      assert.deepEqual([...store.objects.keys()], keys);
+      assert.match((await backupProblem(primary))!, /full copy.*bad sector/);
+      read.mock.restore();
+      await primary.sleep(2 * MAX_RETRY_DELAY_MS);
+      assert.deepEqual(listGenerations(fixture), [1, 2]);
+      assert.equal(await backupProblem(primary), undefined);
+      assert.equal((await fixture.restoreValues('unreadable')).length, 5);
+    }));
 
   test('starts a new full copy when a manifest has disappeared', () =>
     simulateBackup({}, async (fixture, client) => {
@@ -281,6 +309,21 @@ describe('ownership', () => {
         await primary.stop();
         assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
       }));
+
+  test('an exact copy of the data directory at another path is not the owner', () =>
+    simulateBackup({}, async (fixture) => {
+      const { disk, random } = fixture.primary;
+      await fixture.primary.sleep(POINT_MS);
+      await disk.makeDirectory('/drill');
+      await replaceFileAtomically(
+        disk,
+        '/drill/backup.json',
+        (await readFileIfExists(disk, '/data/backup.json'))!,
+      );
+      const newest = fixture.manifests.at(-1)!;
+      assert.equal((await Ownership.open(disk, '/data', random)).isOwn(newest), true);
+      assert.equal((await Ownership.open(disk, '/drill', random)).isOwn(newest), false);
+    }));
 
   test('only one of two nodes that start together gets an empty location', () =>
     simulateBackup({}, async (fixture) => {

@@ -38,6 +38,8 @@ import { encodeMetadata } from './stored-metadata.ts';
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 3_600_000;
 const MAX_RETRY_DELAY_MS = 60_000;
+/** How long the next generation must fail before the health report says so. */
+const REPORTED_FAILURE_MS = 600_000;
 /** How long a shutdown waits for the last point. */
 const CLOSE_TIMEOUT_MS = 5000;
 
@@ -72,6 +74,13 @@ export interface BackupSources {
   readonly dir: string;
 }
 
+interface NextFailure {
+  readonly error: string;
+  readonly count: number;
+  readonly sinceMs: number;
+  readonly retryMs: number;
+}
+
 export class Backup {
   readonly #options: BackupOptions;
   readonly #limits: typeof DEFAULT_LIMITS;
@@ -86,6 +95,8 @@ export class Backup {
   /** The generation that has the newest point, or else the first one. Undefined until the first check. */
   #current: GenerationWriter | undefined;
   #next: GenerationWriter | undefined;
+  /** Set while the rounds of the next generation fail. Its times are monotonic. */
+  #nextFailure: NextFailure | undefined;
   /** This time and `#upToDateMs` are monotonic. */
   #nextCheckMs = -Infinity;
   /** When the broker last had a state that the backup can restore. The startup, if that is unknown. */
@@ -105,10 +116,14 @@ export class Backup {
   }
 
   get status(): BackupFacts {
+    const nowMs = this.#sources.clock.monotonic();
+    const failure = this.#nextFailure;
     return {
-      ageMs: this.#sources.clock.monotonic() - this.#upToDateMs,
+      ageMs: nowMs - this.#upToDateMs,
       hasPoint: hasPoint(this.#current?.head),
       error: this.#error,
+      fullCopyError:
+        failure !== undefined && nowMs - failure.sinceMs > REPORTED_FAILURE_MS ? failure.error : undefined,
     };
   }
 
@@ -142,18 +157,21 @@ export class Backup {
       const startMs = clock.monotonic();
       let delayMs = intervalMs;
       try {
-        const failures = this.#failures;
         const outcome = await this.#runRounds(isLast);
-        if (this.#failures === failures) this.#error = undefined;
+        if (this.#nextFailure === undefined) this.#error = undefined;
         failuresInRow = 0;
         if (outcome === 'more') continue;
       } catch (error) {
         this.#reportFailure(error);
-        delayMs = Math.min(intervalMs * 2 ** Math.floor(failuresInRow++ / 4), MAX_RETRY_DELAY_MS);
+        delayMs = this.#retryDelayMs(failuresInRow++);
       }
       if (isLast) return;
       await sleep(clock, startMs + delayMs - clock.monotonic(), this.#closing.signal);
     }
+  }
+
+  #retryDelayMs(earlierFailures: number): number {
+    return Math.min(this.#limits.intervalMs * 2 ** Math.floor(earlierFailures / 4), MAX_RETRY_DELAY_MS);
   }
 
   async #runRounds(isLast: boolean): Promise<RoundOutcome> {
@@ -164,18 +182,27 @@ export class Backup {
     if (outcome !== 'complete' || isLast) return outcome;
     if (this.#next === undefined && this.#isNextGenerationDue(current.head!, point))
       this.#next = new GenerationWriter(context, current.generation + 1);
-    return this.#next === undefined ? outcome : await this.#writeNext(this.#next);
+    if (this.#next !== undefined) return await this.#writeNext(this.#next);
+    this.#nextFailure = undefined;
+    return outcome;
   }
 
   /** A failure of the next generation must not slow down the points of the current one. */
   async #writeNext(next: GenerationWriter): Promise<RoundOutcome> {
+    const { clock } = this.#sources;
+    if (clock.monotonic() < (this.#nextFailure?.retryMs ?? -Infinity)) return 'complete';
     try {
       const { outcome } = await this.#write(next);
+      this.#nextFailure = undefined;
       if (outcome !== 'complete') return outcome;
       this.#current = next;
       this.#next = undefined;
     } catch (error) {
       this.#reportFailure(error);
+      const nowMs = clock.monotonic();
+      const { count = 0, sinceMs = nowMs } = this.#nextFailure ?? {};
+      const retryMs = nowMs + this.#retryDelayMs(count);
+      this.#nextFailure = { error: (error as Error).message, count: count + 1, sinceMs, retryMs };
     }
     return 'complete';
   }
@@ -278,7 +305,7 @@ export class Backup {
     if (!context.ownership.isOwn(newest.manifest))
       throw notOwnerError(
         context,
-        'was written from another data directory, so this broker leaves it alone.',
+        'was written from another data directory or from another path, so this broker leaves it alone.',
       );
     const { generation } = newest.manifest;
     const writer = await this.#resume(store, context, newest);

@@ -4,6 +4,7 @@
 // - Batches are copied, so a slow upload retains no memory of the logs.
 // - At most MAX_CONCURRENT_UPLOADS + 1 buffers exist. Later rounds reuse them.
 // - After a failure, no further upload starts.
+// - `discard` deletes only the objects of this round, whose names are random.
 import { crc32c } from '@moldau/protocol/records';
 import type { ObjectStore, Random } from '@moldau/runtime';
 import type { LogSlice } from '../storage/partition-log.ts';
@@ -37,6 +38,8 @@ export class DataUploads {
   readonly #sequence: number;
   readonly #objects: RecordsObject[] = [];
   readonly #running: Promise<void>[] = [];
+  readonly #startedKeys: string[] = [];
+  #hasStoredObject = false;
   #open: OpenObject | undefined;
 
   constructor(context: UploadContext, generation: number, sequence: number) {
@@ -72,9 +75,14 @@ export class DataUploads {
     return this.#objects;
   }
 
-  /** Resolves once no upload is running. Never rejects. */
-  async settle(): Promise<void> {
+  /**
+   * Waits for the running uploads, and tries to delete all objects. No manifest may list them. Never rejects.
+   */
+  async discard(): Promise<void> {
+    const { objects, signal } = this.#context;
     await Promise.allSettled(this.#running);
+    // If no upload has succeeded, the store is probably down. What remains expires with the generation.
+    if (this.#hasStoredObject && !signal.aborted) await objects.remove(this.#startedKeys).catch(() => {});
   }
 
   #takeBuffer(minBytes: number): Uint8Array {
@@ -100,7 +108,9 @@ export class DataUploads {
     if (this.#running.length === MAX_CONCURRENT_UPLOADS) await this.#running.shift();
     const name = Buffer.from(random.bytes(NAME_BYTES)).toString('hex');
     const object = { sequence: this.#sequence, name, bytes: content.length, crc: crc32c(content) };
-    const upload = objects.put(dataKey(this.#generation, object), [content], { signal });
+    const key = dataKey(this.#generation, object);
+    this.#startedKeys.push(key);
+    const upload = objects.put(key, [content], { signal }).then(() => void (this.#hasStoredObject = true));
     upload.then(onSettled, onSettled);
     this.#running.push(upload);
     return object;

@@ -9,6 +9,8 @@
 // Invariants:
 // - A manifest has a new point only if every copy ends exactly at that point.
 // - The writer's state changes only after the manifest is stored. A failed round can simply be repeated.
+// - A round that fails before it sends its manifest deletes its objects, so that retries do not fill the
+//   store. After that, the manifest can have been stored despite an error.
 // - A copy is continued only if the log has the copy's last batch and all tombstones after it.
 import type { CooperativeScheduler } from '@moldau/primitives';
 import { batchCrc, batchLastOffset, batchPositions } from '@moldau/protocol/records';
@@ -67,6 +69,7 @@ interface Round {
   readonly uploads: DataUploads;
   readonly updates: Map<string, TrackedCopy>;
   outcome: RoundOutcome;
+  hasSentManifest: boolean;
 }
 
 export class GenerationWriter {
@@ -98,7 +101,13 @@ export class GenerationWriter {
   async write(point: ConsistentPoint): Promise<RoundOutcome> {
     const sequence = this.#head === undefined ? 0 : this.#head.sequence + 1;
     const uploads = new DataUploads(this.#context, this.generation, sequence);
-    const round: Round = { sequence, uploads, updates: new Map(), outcome: 'complete' };
+    const round: Round = {
+      sequence,
+      uploads,
+      updates: new Map(),
+      outcome: 'complete',
+      hasSentManifest: false,
+    };
     try {
       for (const partition of point.partitions) {
         if (round.outcome === 'more') break;
@@ -107,8 +116,9 @@ export class GenerationWriter {
         await this.#copyPartition(partition, round);
       }
       await this.#commit(point, round);
-    } finally {
-      await uploads.settle();
+    } catch (error) {
+      if (!round.hasSentManifest) await uploads.discard();
+      throw error;
     }
     return round.outcome;
   }
@@ -192,6 +202,7 @@ export class GenerationWriter {
     const content = encodeManifest(manifest);
     checkObjectSize('a manifest', content.length, MAX_MANIFEST_BYTES);
     const key = manifestKey(this.generation, sequence);
+    round.hasSentManifest = true;
     await this.#context.objects.put(key, [content], { ifAbsent: true, signal });
     this.#head = manifest;
     if (outcome === 'complete') this.#imageVersion = point.image.version;

@@ -1,24 +1,29 @@
 // Proves that this data directory wrote the newest manifest of a generation. As in the cluster engine's
 // bucket ownership, each manifest has a random token that is stored here before the manifest is written.
 //
-// A restored directory and a second node have no token. A copy of the directory has an outdated token as soon
-// as the original writes its next manifest.
+// A restored directory and a second node have no token. A token is valid only at the path at which it was
+// stored. A copy of the directory at the same path of another machine has an outdated token as soon as the
+// original writes its next manifest.
 //
 // Invariants:
 // - A token is durable before a manifest has it.
 // - Every attempt to write the same manifest uses the same token, so a late write is recognized.
 // - The file is one sector and is overwritten in place. An update is therefore atomic, and works on a full
 //   disk.
+import { hash } from 'node:crypto';
 import { type Disk, type Random, readFileIfExists } from '@moldau/runtime';
 import type { Manifest } from './manifest.ts';
 
 const FILE_NAME = 'backup.json';
 const FILE_BYTES = 512;
 const TOKEN_BYTES = 16;
+const PATH_HASH_DIGITS = 16;
 /** A broker writes the current generation, and at times also the next one. */
 const KEPT_CLAIMS = 2;
 
 interface Claim {
+  /** The result of `hashPath` for the data directory. */
+  readonly path: string;
   readonly generation: number;
   readonly sequence: number;
   readonly token: string;
@@ -44,7 +49,9 @@ export class Ownership {
   /** @throws DiskError */
   static async open(disk: Disk, directory: string, random: Random): Promise<Ownership> {
     const content = await readFileIfExists(disk, `${directory}/${FILE_NAME}`);
-    return new Ownership(disk, directory, random, content === undefined ? [] : parseClaims(content));
+    const claims = content === undefined ? [] : parseClaims(content);
+    const ownClaims = claims.filter(({ path }) => path === hashPath(directory));
+    return new Ownership(disk, directory, random, ownClaims);
   }
 
   isOwn({ token }: Manifest): boolean {
@@ -62,7 +69,7 @@ export class Ownership {
       last?.sequence === sequence ? last.token : Buffer.from(this.#random.bytes(TOKEN_BYTES)).toString('hex');
     this.#claims = [
       ...this.#claims.filter((claim) => claim !== last),
-      { generation, sequence, token, previousToken: previous?.token },
+      { path: hashPath(this.#directory), generation, sequence, token, previousToken: previous?.token },
     ].slice(-KEPT_CLAIMS);
     await this.#save();
     return token;
@@ -79,6 +86,9 @@ export class Ownership {
     this.#isFileDurable = true;
   }
 }
+
+/** The path itself might not fit into the file. */
+const hashPath = (path: string): string => hash('sha256', path).slice(0, PATH_HASH_DIGITS);
 
 /** A crash during the first write can leave an invalid file. No manifest has a token of such a file. */
 function parseClaims(content: Uint8Array): Claim[] {

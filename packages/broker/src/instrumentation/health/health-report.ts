@@ -62,6 +62,8 @@ export interface BackupFacts {
   readonly hasPoint: boolean;
   /** Why the last attempt failed. Undefined once a later one has succeeded. */
   readonly error: string | undefined;
+  /** Why the next full copy has been failing for several minutes. */
+  readonly fullCopyError?: string | undefined;
 }
 
 export interface HealthFacts extends Pick<ServiceFacts, 'registryError'> {
@@ -255,9 +257,17 @@ function checkRegistry({ registryError }: HealthFacts): HealthProblem | undefine
 
 function checkBackup({ backup }: HealthFacts): HealthProblem | undefined {
   if (backup === undefined) return undefined;
-  const { ageMs, hasPoint, error } = backup;
+  const { ageMs, hasPoint, error, fullCopyError } = backup;
   // A short outage is no problem, unless the backup has not worked since the startup.
-  if (ageMs <= MAX_BACKUP_AGE_MS && (hasPoint || error === undefined)) return undefined;
+  if (ageMs <= MAX_BACKUP_AGE_MS && (hasPoint || error === undefined)) {
+    if (fullCopyError === undefined) return undefined;
+    return {
+      id: 'backup',
+      severity: 'warning',
+      message: `The backup is up to date, but nothing expires because its next full copy fails. ${fullCopyError}`,
+      action: 'Remove the cause. The broker retries by itself, and clients are not affected.',
+    };
+  }
   const state = hasPoint
     ? `The newest point of the backup is ${Math.floor(ageMs / 1000)} seconds old.`
     : 'The backup has not stored a point since the broker started.';
