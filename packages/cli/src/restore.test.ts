@@ -6,6 +6,7 @@ import { after, test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { freePort, testBucket } from '@moldau/runtime/test-support';
 import { createTempDirectory, ServeProcess } from '../test-support/serve-process.ts';
+import { toView } from './restore.ts';
 
 const MAIN = join(import.meta.dirname, 'main.ts');
 const bucket = await testBucket('restore');
@@ -71,4 +72,13 @@ test('rejects backup options that cannot be applied', async (t) => {
     [['--backup', 's3://name', '--cluster', 'postgres://db/moldau'], /for a single node/],
   ] as const)
     await assert.rejects(moldau(['serve', '--data', data, ...flags]), { code: 2, stderr });
+});
+
+test('escapes the names that come from the backup', () => {
+  const counts = { timeMs: 0, clusterId: 'id', topics: 0, partitions: 0, downloadedBytes: 0 };
+  const { tables } = toView(
+    { ...counts, omittedConfigs: ['\x1b[2J'], mirrors: ['\x1b[2J'] },
+    { data: 'data' },
+  );
+  assert.equal(tables.filter((line) => typeof line === 'string' && line.includes('\\x1b[2J')).length, 2);
 });

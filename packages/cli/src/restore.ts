@@ -1,6 +1,7 @@
 // `moldau restore`: builds a data directory from a continuous backup. This file has the options, the progress
 // display and the summary; the storage tools do the work.
 import { resolve } from 'node:path';
+import { escapeControlChars } from '@moldau/primitives';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { NodeDisk } from '@moldau/runtime/node/files';
 import type { RestoreReport } from '@moldau/storage-tools/restore';
@@ -89,7 +90,7 @@ async function run(
   }
 }
 
-function toView(report: RestoreReport, { data }: RestoreCommandOptions): View {
+export function toView(report: RestoreReport, { data }: RestoreCommandOptions): View {
   const { timeMs, topics, partitions, downloadedBytes, omittedConfigs, mirrors } = report;
   const lines = [
     `Restored ${pluralize(topics, 'topic')} with ${pluralize(partitions, 'partition')} ` +
@@ -103,5 +104,6 @@ function toView(report: RestoreReport, { data }: RestoreCommandOptions): View {
     lines.push(
       `Repeat the --from options of these mirrors with "moldau mirror update": ${mirrors.join(', ')}.`,
     );
-  return { data: report, tables: lines };
+  // The names come from the backup, which could otherwise control the terminal.
+  return { data: report, tables: lines.map(escapeControlChars) };
 }
