@@ -158,6 +158,11 @@ export function parsePostgresUrl(url: string, environment: Environment = {}): Po
     throw new PostgresUrlError(
       'A parameter is not supported, or the password has a "?" that is not percent-encoded.',
     );
+  const names = [...new URLSearchParams(query).keys()];
+  if (names[names.indexOf(unknown) - 1]?.endsWith('password') === true)
+    throw new PostgresUrlError(
+      'The parameter after the password is not supported, or the password has an "&" that is not percent-encoded.',
+    );
   const advice = REPLACEMENTS.get(unknown) ?? 'Remove it.';
   throw new PostgresUrlError(`The parameter ${JSON.stringify(unknown)} is not supported. ${advice}`);
 }
@@ -262,10 +267,11 @@ function takeTlsSettings(parameters: Parameters, isJdbc: boolean, environment: E
       'channel_binding=require and sslnegotiation=direct need TLS. Remove sslmode=disable.',
     );
   if (mode === 'disable') return { ...settings, level: 'off' };
-  return {
-    ...settings,
-    level: mode === 'no-verify' || factory === NON_VALIDATING_FACTORY ? 'encrypted' : 'verified',
-  };
+  if (mode !== 'no-verify' && factory !== NON_VALIDATING_FACTORY) return { ...settings, level: 'verified' };
+  // Anyone can get a certificate from a public CA, so only the host name makes it meaningful.
+  if (rootCert === 'system')
+    throw new PostgresUrlError('sslrootcert=system needs a check of the host name. Use sslmode=verify-full.');
+  return { ...settings, level: 'encrypted' };
 }
 
 /**

@@ -65,3 +65,28 @@ test('sends only the configured password, never PGPASSWORD of the process', asyn
   }
   assert.deepEqual(received, ['configured']);
 });
+
+test('sends no PG variable of the process in the startup message', async (t) => {
+  const { env } = process;
+  t.after(() => void (process.env = env));
+  const names = ['PGUSER', 'PGDATABASE', 'PGOPTIONS', 'PGAPPNAME', 'PGREPLICATION'];
+  process.env = { ...env, ...Object.fromEntries(names.map((name) => [name, `${name}-of-the-worker`])) };
+  const received: string[] = [];
+  const server = createServer((socket) =>
+    socket.once('data', (message: Buffer) => {
+      received.push(message.toString());
+      socket.destroy();
+    }),
+  ).listen(0, '127.0.0.1');
+  t.after(() => server.close());
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  for (const empty of ['', '&options=&application_name=']) {
+    const url = parseConnectionUrl(`postgres://127.0.0.1:${port}?sslmode=disable${empty}`);
+    const database = await PostgresDatabase.open({ url, user: undefined, password: undefined });
+    await assert.rejects(database.ping(), RetriableError);
+    await database.close();
+  }
+  assert.equal(received.length, 2);
+  assert.doesNotMatch(received.join(), /of-the-worker/);
+});

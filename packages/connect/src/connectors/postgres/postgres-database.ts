@@ -173,20 +173,25 @@ export class PostgresDatabase {
  */
 export async function describeServers(options: DatabaseOptions): Promise<PostgresServer[]> {
   const { url, allowedPaths } = options;
+  const { env } = process;
+  // The driver replaces every empty option with a PG variable of the worker.
+  const user = url.user || options.user || env.USER || env.USERNAME || 'postgres';
   const config = {
-    user: url.user ?? options.user,
+    user,
     // If `password` is unset, the driver falls back to PGPASSWORD and ~/.pgpass, and would send the worker's
     // own password to any server that a connector names. Passing a function prevents that fallback.
     password: () => requirePassword(url.password ?? options.password),
     // The driver would likewise send PGOPTIONS.
-    options: url.options ?? (process.env.PGOPTIONS && ' '),
-    application_name: url.applicationName ?? 'moldau connect',
+    options: url.options || (env.PGOPTIONS && ' '),
+    replication: env.PGREPLICATION && 'false',
+    application_name: url.applicationName || 'moldau connect',
     connectionTimeoutMillis: url.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
     query_timeout: url.socketTimeoutMs ?? DEFAULT_SOCKET_TIMEOUT_MS,
     keepAlive: url.keepAlive ?? true,
   };
   try {
-    return await loadServers(url, config, (path) => readAllowedFile(path, allowedPaths));
+    const database = url.database ?? user;
+    return await loadServers({ ...url, database }, config, (path) => readAllowedFile(path, allowedPaths));
   } catch (cause) {
     throw new ConnectorFailure(`"connection.url" is invalid. ${errorMessage(cause)}`, { cause });
   }
