@@ -3,6 +3,7 @@ export { backoff, type BackoffPolicy, fixedJitter, type JitterSource } from './b
 export { sleep } from './sleep.ts';
 export { forEachConcurrent, KeyedMutex, Mutex } from './concurrency.ts';
 export { CooperativeScheduler } from './cooperative-scheduler.ts';
+export { describeJsonError } from './describe-json-error.ts';
 export { escapeControlChars } from './escape-control-chars.ts';
 export { FairQueue } from './fair-queue.ts';
 export { Fifo } from './fifo.ts';

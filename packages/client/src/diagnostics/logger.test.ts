@@ -30,3 +30,7 @@ test('emits five warnings of each event per minute, and says that it suppresses 
   const flood = ['1', '2', '3', '4', '5 and more'].map((text) => `a.flood ${text}`);
   assert.deepEqual(emitted, [...flood, 'a.other other', 'a.flood later']);
 });
+
+test('a field cannot start a forged line', () => {
+  assert.equal(formatLogEvent({ event: 'a.b', id: 'x\nforged' }, 'failed'), 'failed (id=x\\nforged)');
+});

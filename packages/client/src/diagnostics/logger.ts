@@ -87,7 +87,9 @@ export function formatLogEvent(fields: LogFields, message: string): string {
   } = fields;
   const pairs = Object.entries(rest)
     .filter(([, value]) => value !== undefined)
-    .map(([name, value]) => `${name}=${typeof value === 'string' ? value : inspect(value)}`);
+    .map(
+      ([name, value]) => `${name}=${typeof value === 'string' ? escapeControlChars(value) : inspect(value)}`,
+    );
   const text = pairs.length === 0 ? message : `${message} (${pairs.join(' ')})`;
   // A name or a value from an external system could otherwise control the terminal.
   return [connector, text, reason]

@@ -6,7 +6,7 @@
 // Invariants:
 // - With a schema and `check: 'both'`, this serde can read every value that it writes.
 
-import { MoldauError } from '@moldau/primitives';
+import { describeJsonError, MoldauError } from '@moldau/primitives';
 import { decodeUtf8 } from '@moldau/protocol';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
@@ -147,7 +147,7 @@ function parseText(text: string): unknown {
     checkJsonLimits(text);
     return JSON.parse(text);
   } catch (cause) {
-    throw new MoldauError('INVALID_DATA', (cause as Error).message, { cause });
+    throw new MoldauError('INVALID_DATA', describeJsonError(cause as Error), { cause });
   }
 }
 

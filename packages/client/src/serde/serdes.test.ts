@@ -182,3 +182,7 @@ test('json rejects a document with too many values or levels, but not brackets i
   assert.throws(() => parse(`[${'0,'.repeat(1_000_000)}0]`), /more than 1000000 values/);
   assert.equal(parse(JSON.stringify(`"${'['.repeat(5000)}`)), `"${'['.repeat(5000)}`);
 });
+
+test('json does not quote a value that it cannot parse', () => {
+  assert.throws(() => json().deserialize(Buffer.from('hidden')), { message: "Unexpected token 'h'" });
+});

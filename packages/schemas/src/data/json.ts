@@ -6,6 +6,7 @@
 // - Both parsers give the same result, apart from numbers.
 // - If a key is duplicated, its last value wins.
 
+import { describeJsonError } from '@moldau/primitives';
 import { parse } from 'lossless-json';
 import { DataError } from './data-error.ts';
 import { ExactNumber } from './exact-number.ts';
@@ -49,7 +50,9 @@ export function parseJsonWith(text: string, parseNumber: (text: string) => unkno
     return nativeIsExact ? (JSON.parse(text) as unknown) : parse(text, null, { parseNumber, onDuplicateKey });
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
-    throw new DataError(`Invalid JSON: ${error.message.slice(0, 200).toWellFormed()}`, { cause: error });
+    throw new DataError(`Invalid JSON: ${describeJsonError(error).slice(0, 200).toWellFormed()}`, {
+      cause: error,
+    });
   }
 }
 

@@ -192,3 +192,11 @@ void test('rejects an invalid stored position', () => {
   for (const text of ['', '5', '-1/', '5/id/1.2', '5/id/0.0.0.0.0', '5/id/3.1.0.0.0/1.1.0.0.0'])
     assert.equal(parsePosition(text), undefined, text);
 });
+
+void test('rejects a stored position with unsafe numbers or too many marks', () => {
+  const withMarks = (count: number): string =>
+    `5/id${Array.from({ length: count }, (_, offset) => `/${offset.toString(36)}.1.0.0.0`).join('')}`;
+  assert.equal(parsePosition(withMarks(32))?.marks.length, 32);
+  for (const text of ['5/id/zzzzzzzzzzzzz.1.0.0.0', '5/id/0.zzzzzzzzzzzzz.0.0.0', withMarks(100_000)])
+    assert.equal(parsePosition(text), undefined, text.slice(0, 30));
+});

@@ -296,17 +296,20 @@ export function formatPosition({ offset, topicId = '', marks }: LogPosition): st
   return [offset, topicId, ...marks.map(formatMark)].join('/');
 }
 
+/** More than MAX_MARKS can take. Each mark of a forged position would cost a fetch. */
+const MAX_POSITION_LENGTH = 4096;
 const POSITION_FORMAT = /^\d{1,15}\/[\w-]*(?:\/-?[\da-z]{1,13}(?:\.-?[\da-z]{1,13}){4})*$/;
 
 /** Returns undefined if formatPosition() has not written the text. */
 export function parsePosition(text: string): LogPosition | undefined {
-  if (!POSITION_FORMAT.test(text)) return undefined;
+  if (text.length > MAX_POSITION_LENGTH || !POSITION_FORMAT.test(text)) return undefined;
   const [offset, topicId, ...words] = text.split('/');
   const marks: BatchMark[] = [];
   for (const word of words) {
     const fields = word.split('.').map((field) => Number.parseInt(field, 36));
     const [start = 0, length = 0, leaderEpoch = 0, crc = 0, maxTimestamp = 0] = fields;
     if (length <= 0 || start < (marks.at(-1)?.nextOffset ?? 0)) return undefined;
+    if (!Number.isSafeInteger(start + length)) return undefined;
     marks.push({ offset: start, nextOffset: start + length, leaderEpoch, crc, maxTimestamp });
   }
   return { offset: Number(offset), topicId: topicId || undefined, marks };
