@@ -22,6 +22,7 @@ interface ProduceOptions extends CommonOptions, SendOptions, SchemaOptions {
   readonly compression: NonNullable<ProducerOptions['compression']> & string;
   readonly acks: 'all' | '1' | '0';
   readonly quiet?: boolean;
+  readonly redrive?: boolean;
 }
 
 export function addProduce(parent: Command): void {
@@ -127,6 +128,10 @@ async function produce(
 ): Promise<ExitCode> {
   if (options.scheduleId !== undefined && (options.delay ?? options.deliverAt) === undefined)
     throw usageFailure('--schedule-id requires --delay or --deliver-at.');
+  // Any writer of the dead-letter topic could otherwise choose where the operator's permissions are used.
+  if (options.redrive === true && topic === undefined)
+    throw usageFailure('--redrive requires the topic that the dead letters came from.');
+  const redriveTo = options.redrive === true ? topic : undefined;
   const encoder = await loadEncoder(context, options, topic);
   const kafka = await context.kafka();
   const producer = kafka.producer({
@@ -144,7 +149,7 @@ async function produce(
   const started = performance.now();
   const { stored, bytes, failure } = await new RecordSender(
     context,
-    { ...options, encoder },
+    { ...options, encoder, redriveTo },
     producer,
     files,
   ).run(topic);

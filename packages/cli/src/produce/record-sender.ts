@@ -28,7 +28,7 @@ export interface SendOptions extends ScheduleOptions {
   readonly header?: readonly string[];
   readonly partition?: number;
   readonly ignorePartition?: boolean;
-  readonly redrive?: boolean;
+  readonly redriveTo?: string | undefined;
   readonly tombstones?: boolean;
   readonly count?: number;
   /** Maximum records per second. */
@@ -90,7 +90,7 @@ export class RecordSender {
       encoder: options.encoder,
       keySeparator: options.keySeparator,
       tombstones: options.tombstones === true,
-      redrive: options.redrive,
+      redriveTo: options.redriveTo,
       headers: parseHeaders(options.header ?? []),
       onBadLine:
         options.skipBadLines === true

@@ -60,7 +60,7 @@ test('rejects a directory as input', () => {
   assert.throws(() => totalFileBytes([directory]), /is a directory/);
 });
 
-test('with --redrive, addresses a dead letter to its origin', () => {
+test('with --redrive, addresses a dead letter to its origin, and rejects one from another topic', () => {
   const { signal } = new AbortController();
   const options = {
     keySeparator: undefined,
@@ -69,11 +69,14 @@ test('with --redrive, addresses a dead letter to its origin', () => {
     signal,
     onRead: () => {},
     onBadLine: undefined,
-    redrive: true,
+    redriveTo: 'orders',
   };
   const headers = { 'moldau.dlt.topic': 'orders', 'moldau.dlt.partition': '2', 'moldau.dlt.offset': '7' };
   const line = Buffer.from(JSON.stringify({ topic: 'dlq', partition: 0, value: 'v', headers }));
   const record = new RecordSource([], { ...options, format: 'json' }).parseRecord(line, 1)!;
   assert.deepEqual([record.topic, record.partition, record.headers], ['orders', 2, []]);
+  const other = new RecordSource([], { ...options, format: 'json', redriveTo: 'payments' });
+  other.describeLine = () => 'line 1';
+  assert.throws(() => other.parseRecord(line, 1), /from orders, and not from payments/);
   assert.throws(() => new RecordSource([], { ...options, format: 'lines' }), /requires --format json/);
 });

@@ -38,8 +38,8 @@ export interface SourceOptions {
   readonly format: ProduceFormat;
   readonly keySeparator: string | undefined;
   readonly tombstones: boolean;
-  /** Whether each line is a dead letter, which is converted back to the record that failed. */
-  readonly redrive?: boolean | undefined;
+  /** If set, each line is a dead letter from this topic, and is converted back to the record that failed. */
+  readonly redriveTo?: string | undefined;
   readonly headers: readonly HeaderBytes[];
   /** Aborting this signal stops reading, even while waiting for input. */
   readonly signal: AbortSignal;
@@ -66,14 +66,14 @@ export class RecordSource {
   constructor(files: readonly string[], options: SourceOptions) {
     this.#options = options;
     this.#files = files.length === 0 ? ['-'] : files;
-    const { encoder } = options;
+    const { encoder, redriveTo } = options;
     if (options.format === 'json') {
       this.#parse = (line) => {
         const text = decodeStrictUtf8(line);
         const record = encoder === undefined ? parseJsonLine(text) : encoder.parseJsonLine(text);
-        return withHeaders(options.redrive === true ? toRedriven(record) : record, options.headers);
+        return withHeaders(redriveTo === undefined ? record : toRedriven(record, redriveTo), options.headers);
       };
-    } else if (options.redrive === true) {
+    } else if (redriveTo !== undefined) {
       throw usageFailure('--redrive requires --format json, because only that format has headers.');
     } else if (options.format === 'lines') {
       this.#parse = withEncoder(createTextLineParser(options), encoder);
@@ -220,13 +220,14 @@ function withEncoder(
 /**
  * Returns the record that a dead letter was made from, addressed to its original partition.
  *
- * @throws LineError if the record is not a dead letter, or is not a complete copy
+ * @throws LineError if the record is not a dead letter from `to`, or is not a complete copy
  */
-function toRedriven(deadLetter: RecordInput): RecordInput {
+function toRedriven(deadLetter: RecordInput, to: string): RecordInput {
   const result = redrive(deadLetter);
   if (result.state === 'not-a-dead-letter')
     throw new LineError('it has no dead-letter headers that name its origin');
   const { topic, partition, offset } = result.origin;
+  if (topic !== to) throw new LineError(`it is a dead letter from ${topic}, and not from ${to}`);
   if (result.state === 'incomplete')
     throw new LineError(
       `it is not a complete copy of the record at offset ${offset} of ${topic}-${partition}`,
