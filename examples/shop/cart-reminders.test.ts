@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';

@@ -1,3 +1,4 @@
+// Tier: ci, because it starts many processes.
 // Runs `moldau adopt` and `moldau dump-log` as processes on a real disk and checks their output and exit
 // codes.
 import assert from 'node:assert/strict';

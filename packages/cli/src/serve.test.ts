@@ -1,3 +1,4 @@
+// Tier: ci, because it starts many processes.
 // Runs `moldau serve` as a process.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';

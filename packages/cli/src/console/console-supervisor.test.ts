@@ -1,3 +1,4 @@
+// Tier: ci, because it starts many processes.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';

@@ -1,3 +1,4 @@
+// Tier: ci, because it is slow.
 // Counts the disk operations of a store with many partitions or frames.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
