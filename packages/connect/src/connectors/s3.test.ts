@@ -160,9 +160,9 @@ for (const behavior of ['ignores', 'rejects'])
           incoming.resume();
           return void response.writeHead(501).end('<Error><Code>NotImplemented</Code></Error>');
         }
-        const forwarded = request(`${endpoint}${url}`, { method, headers }, (answer) => {
-          const isHidden = isConditional && answer.statusCode === 412;
-          answer.pipe(response.writeHead(isHidden ? 200 : answer.statusCode!, answer.headers));
+        const forwarded = request(`${endpoint}${url}`, { method, headers }, (upstream) => {
+          const isHidden = isConditional && upstream.statusCode === 412;
+          upstream.pipe(response.writeHead(isHidden ? 200 : upstream.statusCode!, upstream.headers));
         });
         return void incoming.pipe(forwarded);
       });
