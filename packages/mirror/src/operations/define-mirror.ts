@@ -13,11 +13,11 @@ import { selectTopics } from '../follow/topic-follower.ts';
 import { canceledError, connectSource, type MirrorEnvironment } from '../running-mirror.ts';
 import type { SiteMetadata, TopicMetadata } from '../site/site.ts';
 import {
+  decryptSourceConfig,
   describeSecurity,
   listSecurityNotes,
   type SourceConfig,
   toSourceConfig,
-  withTargetCa,
 } from '../site/source-options.ts';
 import { findDivergence } from './divergence.ts';
 
@@ -148,8 +148,7 @@ async function readSourceConfig(
 ): Promise<SourceConfig> {
   if (source !== null) return toSourceConfig(source, target.ca);
   if (before === undefined) throw invalidRequest('The request needs a source.');
-  const stored = JSON.parse(await target.decrypt(name, before.encryptedSource)) as SourceConfig;
-  return withTargetCa(stored, target.ca);
+  return await decryptSourceConfig(target, name, before.encryptedSource);
 }
 
 /**

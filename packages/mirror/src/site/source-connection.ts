@@ -10,7 +10,7 @@ import type { MirrorTarget } from '@moldau/protocol/mirror';
 import type { Clock } from '@moldau/runtime';
 import { describeError, finding, type Finding } from '../finding.ts';
 import type { Site } from './site.ts';
-import { type SourceConfig, withTargetCa } from './source-options.ts';
+import { decryptSourceConfig, type SourceConfig } from './source-options.ts';
 
 /** How often a new connection is tested while that succeeds. */
 export const VERIFY_INTERVAL_MS = 60_000;
@@ -87,7 +87,6 @@ export class SourceConnection {
 
   async #connect(encrypted: string): Promise<Site> {
     const { name, target, connect } = this.#options;
-    const config = JSON.parse(await target.decrypt(name, encrypted)) as SourceConfig;
-    return connect(withTargetCa(config, target.ca));
+    return connect(await decryptSourceConfig(target, name, encrypted));
   }
 }

@@ -3,6 +3,7 @@
 // Invariant: no message or description contains a password, a token or a private key.
 import type { ConnectOptions } from '@moldau/client';
 import type { MirrorSasl, MirrorSource } from '@moldau/protocol/messages/alter-mirror';
+import type { MirrorTarget } from '@moldau/protocol/mirror';
 import type { Clock } from '@moldau/runtime';
 import { finding, type Finding, invalidRequest } from '../finding.ts';
 
@@ -42,8 +43,17 @@ export function sourceOptions(config: SourceConfig, clock: Clock): ConnectOption
   return { brokers, tls, sasl: { mechanism: 'OAUTHBEARER', token } };
 }
 
-/** Replaces the stored CAs with the target's current ones, if the two clusters share them. */
-export function withTargetCa(config: SourceConfig, targetCa: string | undefined): SourceConfig {
+/**
+ * Reads a stored config. If the two clusters share their CAs, the result has the target's current ones.
+ * @throws MirrorError if the config cannot be decrypted
+ */
+export async function decryptSourceConfig(
+  target: Pick<MirrorTarget, 'decrypt' | 'ca'>,
+  mirror: string,
+  encrypted: string,
+): Promise<SourceConfig> {
+  const config = JSON.parse(await target.decrypt(mirror, encrypted)) as SourceConfig;
+  const targetCa = target.ca;
   if (config.tls?.sharesTargetCa !== true || targetCa === undefined) return config;
   return { ...config, tls: { ...config.tls, ca: targetCa } };
 }
