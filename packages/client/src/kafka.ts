@@ -151,7 +151,11 @@ export class Kafka {
    * @throws KafkaError INVALID_ARGUMENT if an option is invalid
    */
   producer(options?: ProducerOptions & { readonly transactionalId?: undefined }): Producer;
-  producer(options: ProducerOptions | TransactionalProducerOptions = {}): Producer | TransactionalProducer {
+  producer(
+    options: ProducerOptions | TransactionalProducerOptions = {},
+    ...extra: []
+  ): Producer | TransactionalProducer {
+    rejectExtraArguments('producer()', extra);
     checkOptions('producer()', options, ANY_PRODUCER_RULES);
     const { transactionalId, transactionTimeout } = options as Partial<TransactionalProducerOptions>;
     if (transactionalId === undefined && transactionTimeout !== undefined)
@@ -172,8 +176,9 @@ export class Kafka {
    *
    * @throws KafkaError INVALID_ARGUMENT if an option is invalid
    */
-  consumer<const T extends Subscribable>(options: ConsumerOptions<T>): Consumer<RecordsOf<T>> {
+  consumer<const T extends Subscribable>(options: ConsumerOptions<T>, ...extra: []): Consumer<RecordsOf<T>> {
     requireOptions('consumer()', options, "{ group: 'billing', topics: ['orders'] }");
+    rejectExtraArguments('consumer()', extra);
     checkOptions<ConsumerOptions>('consumer()', options, CONSUMER_RULES);
     return this.#track(
       'consumer',
@@ -191,8 +196,12 @@ export class Kafka {
    * @throws KafkaError INVALID_ARGUMENT if an option is invalid. Reading throws UNSUPPORTED_BY_BROKER if the
    *   cluster has no share groups.
    */
-  shareConsumer<const T extends AnyTopic | string>(options: ShareConsumerOptions<T>): ShareConsumer<T> {
+  shareConsumer<const T extends AnyTopic | string>(
+    options: ShareConsumerOptions<T>,
+    ...extra: []
+  ): ShareConsumer<T> {
     requireOptions('shareConsumer()', options, "{ group: 'mailers', topics: ['mails'] }");
+    rejectExtraArguments('shareConsumer()', extra);
     checkOptions<ShareConsumerOptions>('shareConsumer()', options, SHARE_CONSUMER_RULES);
     return this.#track('consumer', createShareConsumer(this.#cluster, options, this.#getDeadLetterProducer));
   }
@@ -226,6 +235,8 @@ export class Kafka {
     const { transactionalId, producer, handler, ...rest } = options;
     if (typeof handler !== 'function')
       throw clientError('INVALID_ARGUMENT', 'exactlyOnce() requires a `handler` function');
+    if ((producer === undefined) === (transactionalId === undefined))
+      throw clientError('INVALID_ARGUMENT', 'exactlyOnce() requires either `transactionalId` or `producer`');
     if (producer !== undefined)
       return await exactlyOnce(consumer, { ...rest, producer }, handler, this.#cluster);
     await using ownedProducer = this.producer({ transactionalId });
@@ -322,10 +333,12 @@ export class Kafka {
  *
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
-export function connect(options: ConnectOptions): Kafka {
+export function connect(options: ConnectOptions, ...extra: []): Kafka {
   requireOptions('connect()', options, "{ brokers: ['localhost:9092'] }");
+  rejectExtraArguments('connect()', extra);
   // Aborting the signal closes the client gracefully, like `close()`.
   const { signal, ...rest } = options;
+  checkOptions('connect()', { signal }, { signal: true });
   const kafka = new Kafka(openCluster(rest));
   if (signal !== undefined) kafka.closeWith(signal);
   return kafka;
@@ -334,4 +347,11 @@ export function connect(options: ConnectOptions): Kafka {
 function requireOptions(owner: string, options: unknown, example: string): void {
   if (typeof options !== 'object' || options === null || Array.isArray(options))
     throw clientError('INVALID_ARGUMENT', `${owner} takes its options as an object, such as \`${example}\``);
+}
+
+/** node-rdkafka takes its topic configs as a second argument, and BullMQ its handler. */
+function rejectExtraArguments(owner: string, extra: readonly unknown[]): void {
+  // `Array.prototype.map` passes an index.
+  if (extra[0] !== undefined && typeof extra[0] !== 'number')
+    throw clientError('INVALID_ARGUMENT', `${owner} takes only one argument, which has all of its options`);
 }

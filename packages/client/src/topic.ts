@@ -2,6 +2,7 @@
 // types.
 
 import { checkOptions } from './errors/check-options.ts';
+import { clientError } from './errors/kafka-error.ts';
 import { bytes } from './serde/primitives.ts';
 import { nullable, type Serde } from './serde/serde.ts';
 
@@ -46,6 +47,12 @@ export function topic(
   serdes: TopicSerdes<unknown, unknown> & { readonly tombstones?: boolean } = {},
 ): Topic {
   checkOptions('topic()', serdes, { key: 'opaque', value: 'opaque', tombstones: 'boolean' });
+  for (const part of ['key', 'value'] as const)
+    if (serdes[part] !== undefined && typeof serdes[part]?.deserialize !== 'function')
+      throw clientError(
+        'INVALID_ARGUMENT',
+        `\`${part}\` of topic() must be a serde, such as the result of json()`,
+      );
   const value = serdes.value ?? (nullable(bytes()) as Serde<unknown>);
   return {
     name,

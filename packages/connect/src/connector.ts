@@ -481,6 +481,10 @@ export function uniqueOffset({ generation = 0, offset }: Pick<SinkRecord, 'gener
  * expires. No other error is retried. Corresponds to Kafka Connect's RetriableException.
  */
 export class RetriableError extends MoldauError {
+  static {
+    this.brand('RetriableError');
+  }
+
   override readonly name: string = 'RetriableError';
 
   constructor(message?: string, options?: ErrorOptions) {
@@ -494,6 +498,10 @@ export class RetriableError extends MoldauError {
  * Connect's DataException.
  */
 export class RecordError extends MoldauError {
+  static {
+    this.brand('RecordError');
+  }
+
   override readonly name: string = 'RecordError';
 
   constructor(message?: string, options?: ErrorOptions) {
@@ -506,6 +514,10 @@ export class RecordError extends MoldauError {
  * message.
  */
 export class ConnectorFailure extends MoldauError {
+  static {
+    this.brand('ConnectorFailure');
+  }
+
   override readonly name = 'ConnectorFailure';
 
   constructor(message?: string, options?: ErrorOptions) {
@@ -519,6 +531,10 @@ export class ConnectorFailure extends MoldauError {
  * the `cause` is a RetriableError, or if the partition has made no progress since the previous rewind.
  */
 export class RewindError extends MoldauError {
+  static {
+    this.brand('RewindError');
+  }
+
   override readonly name = 'RewindError';
 
   constructor(message?: string, options?: ErrorOptions) {

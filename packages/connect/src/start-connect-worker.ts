@@ -9,7 +9,6 @@ import { constants } from 'node:crypto';
 import { hostname } from 'node:os';
 import { createSecureContext } from 'node:tls';
 import {
-  connect,
   type ConnectOptions,
   type Kafka,
   KafkaError,
@@ -22,7 +21,7 @@ import { BaseService } from '@moldau/client/service';
 import { type HttpEnv, HttpListener } from '@moldau/http';
 import { MetricRegistry } from '@moldau/metrics';
 import { monitorProcess } from '@moldau/metrics/process';
-import { checkOptions, type OptionRules } from '@moldau/primitives';
+import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
 import { NodeClock } from '@moldau/runtime/node';
 import { Hono } from 'hono';
 import { formatAddress } from '@moldau/runtime';
@@ -32,7 +31,7 @@ import type { ConnectorDefinition } from './connector.ts';
 import { type Level, Loggers } from './rest/loggers.ts';
 import { createRestApp, createRestAuthenticator } from './rest/rest-app.ts';
 import { createRoutes } from './rest/routes.ts';
-import { resolveLogger } from './start-connectors.ts';
+import { resolveClient } from './start-connectors.ts';
 import { errorMessage } from './sink/retry.ts';
 import { collectWorkerMetrics, CONNECT_METRICS } from './worker/worker-metrics.ts';
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
@@ -146,16 +145,18 @@ const RULES: OptionRules<ConnectWorkerOptions> = {
  */
 export async function startConnectWorker(options: ConnectWorkerOptions): Promise<RunningConnectWorker> {
   checkOptions('startConnectWorker()', options, RULES);
+  const { kafka, ownsClient, logger } = resolveClient(options);
   const protectedPaths = [...(options.protectedPaths ?? []), process.execPath, ...process.argv.slice(1, 2)];
   const access = workerAccess(options.environment ?? process.env, options.allow ?? {}, protectedPaths);
   const { credentials } = options;
   const { host } = options.listen ?? DEFAULT_LISTEN;
-  const logger = resolveLogger(options);
-  // An invalid option must not leave the listener open. The client holds nothing until its first request.
-  const ownsClient = !('cluster' in options.kafka);
-  const kafka = 'cluster' in options.kafka ? options.kafka : connect({ logger, ...options.kafka });
   let isStarted = false;
-  const listener = await listen(options, logger, () => (isStarted ? undefined : 'starting'));
+  const listener = await listen(options, logger, () => (isStarted ? undefined : 'starting')).catch(
+    (cause: unknown) => {
+      const message = `The REST API cannot listen: ${errorMessage(cause)}. Check its address, certificate and key.`;
+      throw new MoldauError('LISTEN_FAILED', message, { cause });
+    },
+  );
   if (listener.exposed && credentials === undefined && options.allowAnonymous !== true) {
     await listener.close();
     throw new ConfigError([
@@ -230,7 +231,7 @@ class ServedWorker extends BaseService implements RunningConnectWorker {
   }
 }
 
-function listen(
+async function listen(
   options: ConnectWorkerOptions,
   logger: Logger,
   notReadyReason: () => string | undefined,
@@ -240,7 +241,7 @@ function listen(
   // Renegotiation would let an unauthenticated client force repeated handshakes.
   const secureContext =
     tls && createSecureContext({ ...tls, secureOptions: constants.SSL_OP_NO_RENEGOTIATION });
-  return HttpListener.listen({
+  return await HttpListener.listen({
     address: options.listen ?? DEFAULT_LISTEN,
     secureContext: secureContext && (() => secureContext),
     allowedHosts: [hostname(), ...(advertised === undefined ? [] : [advertised]), ...allowedHosts],

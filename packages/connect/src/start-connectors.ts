@@ -15,7 +15,7 @@ import {
 } from '@moldau/client';
 import { createWarningLogger, withFields } from '@moldau/client/logger';
 import { BaseService, checkLogger, mostSevereStatus } from '@moldau/client/service';
-import { checkOptions, type OptionRules } from '@moldau/primitives';
+import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { type ConnectorDefinition, ConnectorFailure } from './connector.ts';
 import { trustedAccess } from './connector-access.ts';
@@ -80,9 +80,7 @@ export type ConnectorsStatus = Status & { readonly connectors: readonly Connecto
 export async function startConnectors(options: ConnectorsOptions): Promise<RunningConnectors> {
   checkOptions('startConnectors()', options, RULES);
   const planned = await validateAndPlan(options);
-  const logger = resolveLogger(options);
-  const ownsClient = !('cluster' in options.kafka);
-  const kafka = 'cluster' in options.kafka ? options.kafka : connect({ logger, ...options.kafka });
+  const { kafka, ownsClient, logger } = resolveClient(options);
   const offsetsReader = planned.find(
     (item) => item.kind === 'sink' && consumesTopic(item.common, OFFSETS_TOPIC.topic),
   );
@@ -283,20 +281,38 @@ export async function releaseSources(options: ConnectorsOptions): Promise<void> 
 }
 
 /**
- * Returns the `logger` option, or else the client's logger.
+ * Returns the application's client, or else a new one, which holds nothing until its first request.
  *
- * @throws KafkaError INVALID_ARGUMENT if the option is not a logger
+ * @internal
  */
-export function resolveLogger({
-  kafka,
-  logger,
-}: Partial<Pick<ConnectorsOptions, 'kafka' | 'logger'>>): Logger {
+export function resolveClient(options: Pick<ConnectorsOptions, 'kafka' | 'logger'>): {
+  readonly kafka: Kafka;
+  readonly ownsClient: boolean;
+  readonly logger: Logger;
+} {
+  if (typeof options?.kafka !== 'object' || options.kafka === null)
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
+      'The option `kafka` must be a client, or the options of connect().',
+    );
+  const logger = resolveLogger(options);
+  if ('cluster' in options.kafka) return { kafka: options.kafka, ownsClient: false, logger };
+  return { kafka: connect({ logger, ...options.kafka }), ownsClient: true, logger };
+}
+
+/** Returns the `logger` option, or else the client's logger. */
+function resolveLogger({ kafka, logger }: Partial<Pick<ConnectorsOptions, 'kafka' | 'logger'>>): Logger {
   checkLogger(logger);
   const ofClient = kafka !== undefined && 'cluster' in kafka ? kafka.cluster.logger : kafka?.logger;
   return logger ?? ofClient ?? createWarningLogger(new NodeClock());
 }
 
 function validateAndPlan(options: Omit<ConnectorsOptions, 'kafka'>): ReturnType<typeof planConnectors> {
+  if (typeof options?.connectors !== 'object' || options.connectors === null)
+    throw new MoldauError(
+      'INVALID_ARGUMENT',
+      'The option `connectors` must be an object of configs by name.',
+    );
   const { directory = process.cwd(), environment = process.env, plugins = [] } = options;
   const pluginPaths = Object.values(options.connectors).flatMap(
     (config) => pluginPath(config['connector.class'], directory) ?? [],

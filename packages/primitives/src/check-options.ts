@@ -11,7 +11,7 @@ import { suggestOption } from './suggest-option.ts';
 /**
  * A rule for each option of `T`. For a union, these are the options of all its members.
  *
- * - `true`: a value that the function validates itself.
+ * - `true`: a value that the function validates itself. `signal` must always be an AbortSignal.
  * - `'duration'`: a number of milliseconds.
  * - `'boolean'`: true or false. The string 'false' of an environment variable would count as true.
  * - Nested rules: an object of options, or an array of them. A value of another type passes, and so does an
@@ -101,9 +101,12 @@ function describeFields(
   for (const name of Object.keys(options)) {
     if (!Object.hasOwn(rules, name)) return describeUnknown(owner, path, name, rules);
     const rule = rules[name];
-    if (rule !== 'duration' && rule !== 'boolean' && typeof rule !== 'object') continue;
+    if (rule === 'ignored') continue;
     const value = (options as Record<string, unknown>)[name];
     if (value === undefined) continue;
+    if (name === 'signal' && typeof (value as AbortSignal | null)?.aborted !== 'boolean')
+      return `\`${path}signal\` of ${owner} must be an AbortSignal, such as \`controller.signal\`.`;
+    if (rule !== 'duration' && rule !== 'boolean' && typeof rule !== 'object') continue;
     const problem =
       typeof rule === 'object'
         ? describeNested(owner, `${path}${name}.`, value, rule)

@@ -1,7 +1,7 @@
 // The base class of the errors that the public APIs throw.
 
-/** Marks the errors of every copy of the class. Each published package bundles its own copy. */
-const BRAND = Symbol.for('moldau.error');
+/** The symbol that marks the errors of a class, for the classes that have called `brand()`. */
+const brands = new Map<unknown, symbol>();
 
 /**
  * The base class of every error that a Moldau package throws. Branch on `code`, because messages can change
@@ -13,13 +13,26 @@ export class MoldauError extends Error {
   readonly code: string;
 
   static {
-    Object.defineProperty(this.prototype, BRAND, { value: true });
+    this.brand('MoldauError');
+  }
+
+  /**
+   * Makes `instanceof` recognize the errors of every copy of this class. Each published package bundles its
+   * own copy, so a class needs this if one package throws its errors and another catches them.
+   *
+   * @internal
+   */
+  protected static brand(name: string): void {
+    const brand = Symbol.for(`moldau.${name}`);
+    brands.set(this, brand);
+    Object.defineProperty(this.prototype, brand, { value: true });
   }
 
   /** `instanceof MoldauError` is true for an error of any Moldau package. */
   static override [Symbol.hasInstance](value: unknown): boolean {
-    if (this !== MoldauError) return Function.prototype[Symbol.hasInstance].call(this, value);
-    return typeof value === 'object' && value !== null && BRAND in value;
+    const brand = brands.get(this);
+    if (brand === undefined) return Function.prototype[Symbol.hasInstance].call(this, value);
+    return typeof value === 'object' && value !== null && brand in value;
   }
 
   constructor(code: string, message?: string, options?: ErrorOptions) {

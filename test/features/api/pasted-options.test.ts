@@ -2,7 +2,8 @@
 // and with the arguments of other libraries.
 import assert from 'node:assert/strict';
 import { after, it } from 'node:test';
-import { connect } from '@moldau/client';
+import { connect, custom, json, topic } from '@moldau/client';
+import { startConnectors, startConnectWorker } from '@moldau/connect';
 import { Kafka, logLevel } from '@moldau/kafkajs';
 import { startBroker } from '@moldau/testing';
 
@@ -75,4 +76,46 @@ void it('runs a KafkaJS application whose config has strings, nulls and `sasl: f
   const received = Promise.withResolvers<string>();
   await consumer.run({ eachMessage: async ({ message }) => received.resolve(String(message.value)) });
   assert.equal(await received.promise, 'text');
+});
+
+void it("rejects node-rdkafka's second object of options", async () => {
+  const options = { group: 'group', topics: ['events'] };
+  const extra: [] = untyped([{ 'auto.offset.reset': 'earliest' }]);
+  await assertInvalid(() => connect({ brokers }, ...extra), /only one argument/);
+  await assertInvalid(() => kafka.producer({}, ...extra), /only one argument/);
+  await assertInvalid(() => kafka.consumer(options, ...extra), /only one argument/);
+  await assertInvalid(() => kafka.shareConsumer(options, ...extra), /only one argument/);
+});
+
+void it('rejects a record that names another topic, unless it was consumed from there', async () => {
+  const producer = kafka.producer();
+  const send = (fields: object) => producer.send('events', { value: 'text', ...fields });
+  await assertInvalid(() => send({ topic: 'other' }), /names the topic other, but is sent to events/);
+  await send({ topic: 'events' });
+  await send({ topic: 'other', offset: 7 });
+});
+
+void it('rejects the options that would have no effect', async () => {
+  const serde = {
+    name: 'raw',
+    serialize: (bytes: Uint8Array) => bytes,
+    deserialize: (bytes: Uint8Array) => bytes,
+  };
+  await assertInvalid(() => custom(untyped({ ...serde, nullable: true })), /has no option `serde.nullable`/);
+  await assertInvalid(() => json(untyped(undefined), { check: untyped('write') }), /'read' or 'both'/);
+  await assertInvalid(() => topic('events', { value: untyped(json) }), /must be a serde/);
+  await assertInvalid(() => connect({ brokers, signal: untyped(new AbortController()) }), /AbortSignal/);
+  const consumer = kafka.consumer({ group: 'once', topics: ['events'] });
+  const both = { transactionalId: 'a', producer: kafka.producer({ transactionalId: 'b' }) };
+  for (const options of [both, {}])
+    await assertInvalid(() => kafka.exactlyOnce(consumer, untyped({ handler() {}, ...options })), /either/);
+});
+
+void it('explains why connectors cannot start', async () => {
+  await assertInvalid(() => startConnectors(untyped(undefined)), /`connectors`/);
+  await assertInvalid(() => startConnectors(untyped({ connectors: {} })), /`kafka`/);
+  await assertInvalid(() => startConnectWorker(untyped(undefined)), /`kafka`/);
+  const listen = { host: '127.0.0.1', port: Number(brokers[0]!.split(':')[1]) };
+  for (const options of [{}, { tls: { cert: 'cert.pem', key: 'key.pem' } }])
+    await assert.rejects(startConnectWorker({ kafka, listen, ...options }), { code: 'LISTEN_FAILED' });
 });

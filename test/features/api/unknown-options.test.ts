@@ -106,8 +106,8 @@ void describe('@moldau/client', () => {
         'string',
         'uuid',
       ),
-      // A custom serde may keep its state in the object that defines it.
-      ...withoutOptions('custom', 'nullable', 'murmur2', 'seconds', 'minutes', 'hours', 'days', 'Results'),
+      custom: [[BAD]],
+      ...withoutOptions('nullable', 'murmur2', 'seconds', 'minutes', 'hours', 'days', 'Results'),
       ...withoutOptions('MoldauError', 'KafkaError', 'PermanentError', 'SerdeNotReadyError'),
       ...withoutOptions('formatLogEvent', 'DeserializationError', 'ItemErrors', 'UnacknowledgedRecords'),
     });

@@ -7,9 +7,10 @@
 // - Released keys are reused, so the number of keys never exceeds the peak number of concurrent leases of
 //   each kind.
 
+import { processWide } from '@moldau/primitives';
 import type { Cluster, DedicatedConnectionKey } from './cluster.ts';
 
-const keysInUse = new WeakMap<Cluster, Set<DedicatedConnectionKey>>();
+const keysInUse = processWide('connection-keys', () => new WeakMap<Cluster, Set<DedicatedConnectionKey>>());
 
 export interface ConnectionKeyLease {
   readonly key: DedicatedConnectionKey;

@@ -10,6 +10,7 @@
 //
 // Invariant: nothing is stored for a group that has no listener.
 
+import { processWide } from '@moldau/primitives';
 import type { TopicPartition } from '../record.ts';
 import type { Cluster } from './cluster.ts';
 
@@ -17,7 +18,7 @@ import type { Cluster } from './cluster.ts';
 type Listener = (partitions: readonly TopicPartition[]) => Promise<unknown> | undefined;
 
 /** The listeners of each process, by group id. */
-const processes = new WeakMap<object, Map<string, Set<Listener>>>();
+const processes = processWide('offset-listeners', () => new WeakMap<object, Map<string, Set<Listener>>>());
 
 /** Returns a promise if the offsets may only be sent once it has resolved. */
 export function announceOffsets(

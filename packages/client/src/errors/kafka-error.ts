@@ -70,6 +70,10 @@ export interface KafkaErrorDetails {
  * The class of all errors that the client throws. Errors from application callbacks are rethrown unchanged.
  */
 export class KafkaError extends MoldauError {
+  static {
+    this.brand('KafkaError');
+  }
+
   override readonly name: string = 'KafkaError';
   /** The Kafka error name, such as `NOT_LEADER_OR_FOLLOWER`, or a `ClientCode`. */
   declare readonly code: string;

@@ -9,6 +9,10 @@ import { MoldauError } from '@moldau/primitives';
  *     if (!isValid(job.value.to)) throw new PermanentError(`invalid address ${job.value.to}`);
  */
 export class PermanentError extends MoldauError {
+  static {
+    this.brand('PermanentError');
+  }
+
   override readonly name: string = 'PermanentError';
 
   constructor(message?: string, options?: ErrorOptions) {

@@ -293,7 +293,7 @@ export class BatchingProducer implements Producer, RecordSink {
     if (error !== undefined) throw error;
     if (topic === undefined || topic === null || typeof record !== 'object' || record === null)
       throw invalidSendError(topic, record);
-    checkRecordFields(record);
+    checkRecordFields(topic, record);
     const serialized = this.#record;
     serialized.key = record.key;
     serialized.value = record.value;

@@ -39,9 +39,9 @@ export function topicName(topic: AnyTopic | string): string {
 /**
  * Runs for every record, so it allocates nothing. Comparing the common names is much faster than a lookup.
  *
- * @throws KafkaError INVALID_ARGUMENT if the record has an unknown field
+ * @throws KafkaError INVALID_ARGUMENT if the record has an unknown field, or names another topic
  */
-export function checkRecordFields(record: AnyRecord): void {
+export function checkRecordFields(topic: AnyTopic | string, record: AnyRecord): void {
   for (const name in record)
     switch (name as keyof typeof RECORD_RULES) {
       case 'value':
@@ -49,13 +49,27 @@ export function checkRecordFields(record: AnyRecord): void {
       case 'headers':
       case 'partition':
       case 'timestamp':
-      case 'topic':
       case 'offset':
       case 'leaderEpoch':
+        continue;
+      case 'topic':
+        checkRecordTopic(topicName(topic), record as Partial<ConsumerRecord>);
         continue;
       default:
         if (!Object.hasOwn(RECORD_RULES, name)) checkOptions<UntypedRecord>('a record', record, RECORD_RULES);
     }
+}
+
+/** A consumed record has an offset, and its `topic` is where it came from. */
+function checkRecordTopic(destination: string, { topic, offset }: Partial<ConsumerRecord>): void {
+  if (offset !== undefined || topicName(topic ?? destination) === destination) return;
+  throw clientError(
+    'INVALID_ARGUMENT',
+    `the record names the topic ${topicName(topic!)}, but is sent to ${destination}`,
+    {
+      hint: 'Only the first argument selects the topic. Remove `topic` from the record.',
+    },
+  );
 }
 
 /** A key or value whose serde is not ready. */

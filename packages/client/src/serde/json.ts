@@ -69,6 +69,8 @@ export function json<T = unknown>(): Serde<T>;
 export function json<S extends StandardSchema>(schema: S, options?: JsonOptions): Serde<SchemaOutput<S>>;
 export function json(schema?: StandardSchema, options: JsonOptions = {}): Serde<unknown> {
   checkOptions('json()', options, { check: true });
+  if (![undefined, 'read', 'both'].includes(options.check))
+    throw clientError('INVALID_ARGUMENT', "`check` of json() must be 'read' or 'both'");
   if (schema === undefined) return plainJsonSerde;
   if (!isStandardSchema(schema)) {
     throw clientError(

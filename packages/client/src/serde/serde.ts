@@ -7,6 +7,7 @@
 // - A deserialized value is allowed to be a view of the input bytes.
 
 import { MoldauError } from '@moldau/primitives';
+import { checkOptions } from '../errors/check-options.ts';
 
 /**
  * Converts values of type `T` to and from bytes. Throw to reject a value. The client adds the record's
@@ -38,15 +39,14 @@ export interface Serde<T> {
  * serde.
  */
 export class SerdeNotReadyError extends MoldauError {
+  static {
+    this.brand('SerdeNotReadyError');
+  }
+
   override readonly name = 'SerdeNotReadyError';
   /** What the serde needs, for messages, such as `schema 7`. */
   readonly resource: string;
   readonly load: () => Promise<unknown>;
-
-  /** Also matches the errors of another copy of this class. Each published package bundles its own. */
-  static override [Symbol.hasInstance](value: unknown): boolean {
-    return (value as Partial<Error> | null | undefined)?.name === 'SerdeNotReadyError';
-  }
 
   constructor(resource: string, load: () => Promise<unknown>) {
     super('SERDE_NOT_READY', `the serde must load ${resource} first`);
@@ -102,6 +102,12 @@ export interface CustomSerde<T> {
  * `nullable()` or `tombstones: true`, which handle null without calling your functions.
  */
 export function custom<T>(definition: CustomSerde<T>): Serde<T> {
+  // An instance of a class passes, because it may keep its state in other fields.
+  checkOptions(
+    'custom()',
+    { serde: definition },
+    { serde: { name: true, serialize: true, deserialize: true } },
+  );
   const { name } = definition;
   return {
     name,

@@ -86,6 +86,10 @@ export function parseConfig<S extends ConfigDef>(
 
 /** Thrown if a configuration is invalid. The message lists every error. */
 export class ConfigError extends MoldauError {
+  static {
+    this.brand('ConfigError');
+  }
+
   override readonly name = 'ConfigError';
   /** One message per validation error. */
   readonly errors: readonly string[];

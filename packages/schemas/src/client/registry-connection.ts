@@ -240,6 +240,10 @@ export class RegistryConnection {
 
 /** A request to a schema registry failed. */
 export class RegistryError extends MoldauError {
+  static {
+    this.brand('RegistryError');
+  }
+
   override readonly name = 'RegistryError';
   declare readonly code: RegistryErrorCode;
   /** Whether the same request might succeed later. */

@@ -15,6 +15,10 @@ const MAX_PATH_STEPS = 12;
  * `DataException`.
  */
 export class DataError extends MoldauError {
+  static {
+    this.brand('DataError');
+  }
+
   override readonly name = 'DataError';
   /** The message without the path. */
   readonly reason: string;

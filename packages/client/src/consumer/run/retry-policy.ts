@@ -1,16 +1,11 @@
 // The retry policy for failed handler calls.
 
-import {
-  backoff,
-  type BackoffPolicy,
-  type JitterSource,
-  MoldauError,
-  type OptionRules,
-} from '@moldau/primitives';
+import { backoff, type BackoffPolicy, type JitterSource, type OptionRules } from '@moldau/primitives';
 import { MAX_SCHEDULE_MS } from '@moldau/protocol/records/schedule';
 
 import { isSerdeLoadError } from '../../cluster/load-serde.ts';
 import { clientError } from '../../errors/kafka-error.ts';
+import { PermanentError } from '../../errors/permanent-error.ts';
 
 const CONSUMER_DEFAULTS = { attempts: 3, initial: 200, max: 30_000 };
 
@@ -108,18 +103,13 @@ export class RetryPolicy {
   }
 
   #allows(error: unknown, attempt: number): boolean {
-    return attempt < this.#attempts && !isPermanent(error) && this.#retryIf(error, attempt);
+    return attempt < this.#attempts && !(error instanceof PermanentError) && this.#retryIf(error, attempt);
   }
 
   /** Returns the backoff in ms after `failures` failures, ignoring the attempt limit. */
   backoffMs(failures: number): number {
     return backoff(this.#backoff, failures, this.#random);
   }
-}
-
-/** `instanceof PermanentError` would fail in @moldau/streams, which bundles its own copy of that class. */
-function isPermanent(error: unknown): boolean {
-  return error instanceof MoldauError && error.code === 'PERMANENT_FAILURE';
 }
 
 export function isScheduledRetry(
