@@ -8,7 +8,7 @@
 // - An operation never waits for a round of periodic work, which can hang on an unreachable source.
 import type { ConnectOptions, Logger, Status } from '@moldau/client';
 import { SupervisedLoop } from '@moldau/client/service';
-import { Mutex, sleep } from '@moldau/primitives';
+import { invariant, Mutex, sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
 import type { Clock, Random } from '@moldau/runtime';
@@ -57,6 +57,7 @@ export class RunningMirror {
   readonly #running: Promise<void>;
   #round = new AbortController();
   #selection: { readonly definition: Mirror['definition']; readonly value: Selection } | undefined;
+  #isOperationRunning = false;
   #maintainedAtMs = -Infinity;
 
   constructor(name: string, environment: MirrorEnvironment) {
@@ -111,7 +112,14 @@ export class RunningMirror {
     const signal = AbortSignal.any([deadline.signal, this.#closed.signal, canceled]);
     this.#round.abort();
     try {
-      return await this.#mutex.run(() => work(() => this.context(signal)));
+      return await this.#mutex.run(async () => {
+        this.#isOperationRunning = true;
+        try {
+          return await work(() => this.context(signal));
+        } finally {
+          this.#isOperationRunning = false;
+        }
+      });
     } catch (cause) {
       if (cause instanceof MirrorError) throw cause;
       if (deadline.signal.aborted) throw await this.#timeoutError(timeoutMs, cause);
@@ -176,6 +184,7 @@ export class RunningMirror {
     const findings = await this.#runRound(signal).catch((error: unknown) => [
       finding('source-error', describeError(error)),
     ]);
+    invariant(!this.#isOperationRunning, 'a round of periodic work overlaps an operation');
     if (!signal.aborted) this.findings = findings;
   }
 

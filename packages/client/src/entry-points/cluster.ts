@@ -3,6 +3,7 @@
 
 export { waitAtMost } from '../cluster/close-options.ts';
 export type { ApiCodecs, BrokerInfo, Target, TopicInfo } from '../cluster/cluster.ts';
+export { FETCH, FETCH_BY_NAME_VERSION, fetchPartition } from '../cluster/fetch-partition.ts';
 export { openCluster, type OpenCluster } from '../cluster/open-cluster.ts';
 export { freeResponse } from '../connection/framing.ts';
 export type { ScramOptions } from '../connection/sasl/scram.ts';

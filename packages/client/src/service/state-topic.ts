@@ -8,13 +8,7 @@
 
 import { backoff, InternalLimit, sleep } from '@moldau/primitives';
 import { ErrorCode, isTopicRecreated, isZeroUuid } from '@moldau/protocol';
-import {
-  fetchRequest,
-  fetchResponse,
-  newFetchPartition,
-  newFetchRequest,
-  type PartitionData,
-} from '@moldau/protocol/messages/fetch';
+import { newFetchPartition, newFetchRequest, type PartitionData } from '@moldau/protocol/messages/fetch';
 import {
   listOffsetsRequest,
   listOffsetsResponse,
@@ -23,6 +17,7 @@ import {
 } from '@moldau/protocol/messages/list-offsets';
 import type { Cluster, PartitionInfo, RequestOptions } from '../cluster/cluster.ts';
 import { acquireConnectionKey } from '../cluster/connection-keys.ts';
+import { FETCH, FETCH_BY_NAME_VERSION } from '../cluster/fetch-partition.ts';
 import { openLogReader } from '../consumer/position/log-reader.ts';
 import { brokerError, type KafkaError } from '../errors/kafka-error.ts';
 import { withAbort } from '../producer/send-many.ts';
@@ -33,10 +28,7 @@ import {
   type StateBatch,
 } from './partition-cursor.ts';
 
-const FETCH = { request: fetchRequest, response: fetchResponse };
 const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
-/** The last version of Fetch that identifies a topic by its name. */
-const FETCH_BY_NAME_VERSION = 12;
 const READ_UNCOMMITTED = 0;
 const READ_COMMITTED = 1;
 const OFFSET_QUERIES = {

@@ -8,6 +8,8 @@
 // - No fetch starts while the storage engine pauses producers. The mirror would otherwise starve them.
 // - An error in one partition delays only that partition.
 import {
+  FETCH,
+  FETCH_BY_NAME_VERSION,
   FetchSessionHandler,
   freeResponse,
   isSessionError,
@@ -20,7 +22,7 @@ import { MirrorError } from '@moldau/protocol/mirror';
 import { concatRecords } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import { describeError } from '../finding.ts';
-import { FETCH, FETCH_BY_NAME_VERSION, type Site } from '../site/site.ts';
+import type { Site } from '../site/site.ts';
 import type { FetchTiming } from './partition-copy.ts';
 import type { PartitionTask } from './partition-task.ts';
 import type { RateLimiter } from './rate-limiter.ts';

@@ -7,6 +7,7 @@
 // Invariant: a stop is stored in the metadata, so that a restart or another leader does not resume the
 // partition.
 import type { Logger } from '@moldau/client';
+import { SupervisedLoop } from '@moldau/client/service';
 import {
   CooperativeScheduler,
   forEachConcurrent,
@@ -30,6 +31,7 @@ import { findRoute } from './route.ts';
 
 const RECONCILE_MS = 1000;
 const ROUTING_MS = { min: 100, max: 5000 };
+const ROUTING_BACKOFF = { initial: ROUTING_MS.min, max: 1000 };
 const CONCURRENT_LOADS = new InternalLimit('mirror.concurrent-loads', 16, [1]);
 const CONCURRENT_COMPARISONS = new InternalLimit('mirror.concurrent-comparisons', 32, [1]);
 
@@ -163,9 +165,9 @@ export class Copier {
   }
 
   async #runRouting(): Promise<void> {
-    const { clock, openSource } = this.#context;
+    const { clock, random, openSource } = this.#context;
     const { signal } = this.#closed;
-    while (!signal.aborted) {
+    await new SupervisedLoop({ clock, random, signal, backoff: ROUTING_BACKOFF }).repeat(async () => {
       this.#attention = new AbortController();
       const tasks = [...this.#tasks.values()].filter(({ copy }) => copy.stop === undefined);
       try {
@@ -173,12 +175,14 @@ export class Copier {
       } catch (error) {
         // A fetch that still works is not interrupted.
         for (const task of tasks) if (!task.copy.hasResponse) task.problem = describeError(error);
+        throw error;
+      } finally {
+        this.#assignFetchers();
       }
-      this.#assignFetchers();
       await sleep(clock, ROUTING_MS.min, signal);
       await sleep(clock, ROUTING_MS.max, signal, this.#attention.signal);
       if (this.#attention.signal.aborted) this.reconcile();
-    }
+    });
   }
 
   async #route(source: Site, tasks: readonly PartitionTask[]): Promise<void> {

@@ -2,6 +2,7 @@
 // arrived, and the next fetch waits until that debt is paid.
 //
 // Invariant: idle time earns no credit, so the rate is exceeded by at most one response for each broker.
+import { invariant } from '@moldau/primitives';
 
 export class RateLimiter {
   /** Infinity for no limit. */
@@ -18,7 +19,9 @@ export class RateLimiter {
   /** Returns how long the next fetch must wait, in ms. */
   delayMs(nowMs: number): number {
     this.#repay(nowMs);
-    return (this.#debtBytes / this.bytesPerSecond) * 1000;
+    const delayMs = (this.#debtBytes / this.bytesPerSecond) * 1000;
+    invariant(delayMs >= 0, 'the rate limiter has credit, or its debt is not a number');
+    return delayMs;
   }
 
   #repay(nowMs: number): void {

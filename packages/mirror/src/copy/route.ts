@@ -1,6 +1,6 @@
 // Finds the source's leader for a copied partition, or the reason why it cannot be fetched.
 //
-// Invariant: a partition is routed only to the cluster and the topic id that its copy came from.
+// A partition is routed only to the cluster and the topic id that its copy came from.
 import { ErrorCode, errorName, uuidFromString } from '@moldau/protocol';
 import type { PartitionLeader, SiteMetadata } from '../site/site.ts';
 

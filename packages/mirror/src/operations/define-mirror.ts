@@ -1,7 +1,7 @@
 // Prepares `create` and `update`: validates the request, connects to the source, and compares the topics
 // that exist on both clusters.
 //
-// Invariant: nothing is stored or deleted here, so a rejected request leaves no trace.
+// Nothing is stored or deleted here, so a rejected request leaves no trace.
 import { ErrorCode } from '@moldau/protocol';
 import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
 import { type Mirror, MirrorError, type MirrorTarget, type SourceTopic } from '@moldau/protocol/mirror';

@@ -1,9 +1,9 @@
 // The comparisons on which a promotion decides. They send no request.
 //
 // Invariant: whatever is unknown causes a blocking finding.
-import { partitionKey } from '@moldau/primitives';
+import { invariant, partitionKey } from '@moldau/primitives';
 import { hasContact, type PartitionStatus, type TopicStatus } from '../admin.ts';
-import { finding, type Finding } from '../finding.ts';
+import { finding, type Finding, isBlocked } from '../finding.ts';
 import { type GroupOffsets, NO_OFFSETS } from '../follow/group-offsets.ts';
 import type { OffsetResult, Offsets, PartitionLeader } from '../site/site.ts';
 
@@ -49,6 +49,9 @@ export function findWrites(topics: Iterable<string>, readings: Readings): Findin
       const message = `The source received ${changedOffsets} offsets during the check.`;
       findings.push(finding('still-writing', message, { topic }));
     }
+    // `findUncopied` relies on this, and assumes no lag for such a partition.
+    const areEndsKnown = partitions.every((at) => readings.after.offsets.get(partitionKey(at))?.ok === true);
+    invariant(areEndsKnown || isBlocked(findings), 'an unknown end offset does not block the promotion');
     return findings;
   });
 }

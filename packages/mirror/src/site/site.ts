@@ -2,23 +2,21 @@
 //
 // Topic metadata is read from the brokers each time. The client's cache never accepts a lower leader epoch,
 // so it would hide a source that was restored from a backup.
-//
-// Invariant: reading the metadata of a topic never creates it.
 import type { Admin, ConnectOptions } from '@moldau/client';
 import { AdminContext, type CallOptions, createAdmin, executeOne } from '@moldau/client/admin';
-import { type ApiCodecs, type OpenCluster, openCluster, type Target } from '@moldau/client/cluster';
+import {
+  type ApiCodecs,
+  fetchPartition,
+  type OpenCluster,
+  openCluster,
+  type Target,
+} from '@moldau/client/cluster';
 import { partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode, errorName, uuidToString, ZERO_UUID } from '@moldau/protocol';
 import {
   type DescribeMirrorsResponse,
   newDescribeMirrorsRequest,
 } from '@moldau/protocol/messages/describe-mirrors';
-import {
-  fetchRequest,
-  fetchResponse,
-  newFetchPartition,
-  newFetchRequest,
-} from '@moldau/protocol/messages/fetch';
 import {
   listOffsetsRequest,
   listOffsetsResponse,
@@ -32,13 +30,10 @@ import {
   offsetForLeaderEpochResponse,
 } from '@moldau/protocol/messages/offset-for-leader-epoch';
 import { MirrorError } from '@moldau/protocol/mirror';
-import { batchEnd, batchPositions, checkBatch, concatRecords } from '@moldau/protocol/records';
+import { batchEnd, batchPositions, checkBatch } from '@moldau/protocol/records';
 import { DESCRIBE_MIRRORS } from '../admin.ts';
 import { describeError } from '../finding.ts';
 
-export const FETCH = { request: fetchRequest, response: fetchResponse };
-/** The last version of Fetch that identifies a topic by its name, and the first that detects truncation. */
-export const FETCH_BY_NAME_VERSION = 12;
 const METADATA = { request: metadataRequest, response: metadataResponse };
 /** The first version of Metadata that reports leader epochs (Kafka 2.1). */
 const LEADER_EPOCH_VERSION = 7;
@@ -134,7 +129,7 @@ export class Site {
     );
   }
 
-  /** Describes the given topics, or all that the user may describe. */
+  /** Describes the given topics, or all that the user may describe. It never creates a topic. */
   async metadata(names: readonly string[] | 'all', call: CallOptions): Promise<SiteMetadata> {
     const request = newMetadataRequest({
       topics: names === 'all' ? null : names.map((name) => ({ name, topicId: ZERO_UUID })),
@@ -243,24 +238,17 @@ export class Site {
   /** Returns a function that reads the partition with `read_uncommitted`. */
   reader({ topic, partition, leader }: Omit<PartitionLeader, 'leaderEpoch'>, call: CallOptions): ReadLog {
     return async (offset, maxBytes) => {
-      const partitions = [newFetchPartition({ partition, fetchOffset: offset, partitionMaxBytes: maxBytes })];
-      const request = newFetchRequest({
-        minBytes: 1,
-        maxWaitMs: READ_WAIT_MS,
-        topics: [{ topic, topicId: ZERO_UUID, partitions }],
-      });
-      const { responses } = await this.request(
+      const fetch = { topic, partition, leader, offset, maxBytes, maxWaitMs: READ_WAIT_MS };
+      const { bytes, highWatermark } = await executeOne<{ bytes: Uint8Array; highWatermark: number }>(
+        new AdminContext(this.cluster),
+        'Fetch',
         leader,
-        FETCH,
-        request,
-        // A broker that enforces a quota omits the partition.
-        (response) =>
-          response.errorCode ||
-          (response.responses[0]?.partitions[0]?.errorCode ?? ErrorCode.THROTTLING_QUOTA_EXCEEDED),
-        { ...call, maxVersion: FETCH_BY_NAME_VERSION },
+        async (_leader, options) => {
+          const result = await fetchPartition(this.cluster, fetch, toAttempt(options));
+          return result.ok ? { value: result } : { errorCode: result.errorCode };
+        },
+        call,
       );
-      const { records, highWatermark } = responses[0]!.partitions[0]!;
-      const bytes = concatRecords(records);
       const positions = [...batchPositions(bytes)];
       // A response can end with a part of a batch, but its first batch must be complete.
       if (positions.length === 0 && bytes.length > 0) positions.push(0);

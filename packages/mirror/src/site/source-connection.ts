@@ -3,8 +3,6 @@
 // An established connection survives a change of the source's CA, certificate or firewall. The mirror would
 // look healthy until the source restarts, which is when a standby matters most. `verify` therefore opens a
 // new connection from time to time.
-//
-// Invariant: the CAs of the target are trusted for the source only if the operator has named exactly those.
 import type { CallOptions } from '@moldau/client/admin';
 import type { MirrorTarget } from '@moldau/protocol/mirror';
 import type { Clock } from '@moldau/runtime';

@@ -1,7 +1,10 @@
 // The connection config of a mirror's source: its validation, its stored form, and its client options.
 //
-// Invariant: no message or description contains a password, a token or a private key.
+// Invariants:
+// - No message or description contains a password, a token or a private key.
+// - The CAs of the target are trusted for the source only if the operator has named exactly those.
 import type { ConnectOptions } from '@moldau/client';
+import { invariant } from '@moldau/primitives';
 import type { MirrorSasl, MirrorSource } from '@moldau/protocol/messages/alter-mirror';
 import type { MirrorTarget } from '@moldau/protocol/mirror';
 import type { Clock } from '@moldau/runtime';
@@ -55,6 +58,7 @@ export async function decryptSourceConfig(
   const config = JSON.parse(await target.decrypt(mirror, encrypted)) as SourceConfig;
   const targetCa = target.ca;
   if (config.tls?.sharesTargetCa !== true || targetCa === undefined) return config;
+  invariant(config.tls.ca !== undefined, "the target's CAs are trusted although the operator has named none");
   return { ...config, tls: { ...config.tls, ca: targetCa } };
 }
 

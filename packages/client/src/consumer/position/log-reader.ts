@@ -6,15 +6,9 @@
 
 import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
-import {
-  fetchRequest,
-  fetchResponse,
-  newFetchPartition,
-  newFetchRequest,
-  newFetchTopic,
-} from '@moldau/protocol/messages/fetch';
-import { batchPositions, concatRecords } from '@moldau/protocol/records';
+import { batchPositions } from '@moldau/protocol/records';
 import type { Cluster, PartitionInfo, RequestOptions } from '../../cluster/cluster.ts';
+import { fetchPartition } from '../../cluster/fetch-partition.ts';
 import { brokerError, clientError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
 import { scanCompleteBatches } from '../fetch/batch-scan.ts';
@@ -28,9 +22,6 @@ import {
   topicIdText,
 } from './log-position.ts';
 
-const FETCH_API = { request: fetchRequest, response: fetchResponse };
-/** The last Fetch version that identifies topics by name. A copy of a topic can have another id. */
-const LAST_VERSION_WITH_NAMES = 12;
 /** A broker always returns the first batch in full (KIP-74). */
 const ONE_BATCH_BYTES = 1;
 const SCAN_BYTES = 1024 * 1024;
@@ -92,27 +83,17 @@ class LeaderLogReader implements LogReader {
   async #fetch(offset: number, maxBytes: number): Promise<Uint8Array | undefined> {
     const { topic, partition } = this.#partition;
     const { leader, leaderEpoch } = await this.#leader();
-    const requested = newFetchPartition({
-      partition,
-      currentLeaderEpoch: leaderEpoch,
-      fetchOffset: offset,
-      partitionMaxBytes: maxBytes,
-    });
-    const topics = [newFetchTopic({ topic, partitions: [requested] })];
-    const request = newFetchRequest({ maxWaitMs: 0, minBytes: 0, maxBytes, topics });
-    const options = { ...this.#options, maxVersion: LAST_VERSION_WITH_NAMES };
-    const { message } = await this.#cluster.request(leader, FETCH_API, request, options);
-    const data = message.responses[0]?.partitions[0];
-    if (data?.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE) return undefined;
-    const errorCode = data?.errorCode ?? message.errorCode;
-    if (errorCode !== ErrorCode.NONE) {
+    const fetch = { topic, partition, leader, leaderEpoch, offset, maxBytes };
+    const result = await fetchPartition(this.#cluster, fetch, this.#options);
+    if (!result.ok) {
+      if (result.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE) return undefined;
       void this.#cluster.refreshMetadata().catch(() => {});
-      throw brokerError(errorCode, { topic, partition, offset });
+      throw brokerError(result.errorCode, { topic, partition, offset });
     }
-    const bytes = concatRecords(data?.records ?? null);
+    const { bytes, highWatermark } = result;
     const { end, nextOffset = offset } = scanCompleteBatches(bytes);
     if (nextOffset > offset) return bytes.subarray(0, end);
-    if (data !== undefined && offset >= data.highWatermark) return undefined;
+    if (offset >= highWatermark) return undefined;
     throw this.#error('the broker returned no valid batch, although the log ends later', offset);
   }
 
