@@ -51,6 +51,8 @@ export class MemoryMirror {
     hasBackpressure: false as boolean,
     schemasTopic: '_schemas',
     ca: undefined,
+    canTruncate: false as boolean,
+    truncate: async () => {},
     apply: async (_: string, command: MirrorCommand) => this.#apply(command),
     openLog: (topic: string, partition: number) => {
       const log = this.target.log(topic, partition);

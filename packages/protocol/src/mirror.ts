@@ -171,6 +171,15 @@ export interface MirrorTarget {
   apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]>;
   /** Returns undefined unless the topic is mirrored, and this process leads and has opened the partition. */
   openLog(topic: string, partition: number): MirroredLog | undefined;
+  /** False for the cluster engine. */
+  readonly canTruncate: boolean;
+  /**
+   * Durably removes the batches from `offset` on, and opens the partition again. It requires `canTruncate`,
+   * and that the partition gets no appends.
+   * @throws MirrorError OFFSET_OUT_OF_RANGE if the offset is deleted, compacted or inside a batch, or if the
+   *   log is corrupt. After any other error, the call can be repeated.
+   */
+  truncate(topic: string, partition: number, offset: number): Promise<void>;
   /** Compiles a regular expression that matches whole names. Returns undefined if it is invalid or large. */
   compilePattern(expression: string): { matches(name: string): boolean } | undefined;
   encrypt(mirror: string, text: string): Promise<string>;

@@ -3,7 +3,7 @@
 // With the local storage engine, every partition is open, regardless of which broker in this process leads
 // it. With the cluster storage engine, only partitions led by this process are open for writing. They are
 // closed and reopened for each leader epoch, because another process may have written to them in between.
-// The local engine reopens a partition only after it has recovered from inaccessible files.
+// The local engine reopens a partition only after a truncation, or a recovery from inaccessible files.
 // Its startup defers the partitions that can be opened without I/O. Each is opened on its first use, or else
 // in the background. Work is serialized per topic and always uses the latest image, so intermediate images
 // are skipped.
@@ -82,6 +82,8 @@ export class PartitionManager {
   readonly #deleted = new Map<string, Topic>();
   /** Serializes the work on each topic, by topic name. */
   readonly #topicMutex = new KeyedMutex<string>();
+  /** The truncations that wait for their topic's turn, by topic name. */
+  readonly #truncations = new Map<string, (() => Promise<void>)[]>();
   readonly #scheduler: CooperativeScheduler;
   readonly #followers: FollowerPartitions | undefined;
   #unsubscribe: () => void = () => {};
@@ -202,6 +204,28 @@ export class PartitionManager {
         return leaderEpoch === undefined || isOpen ? [] : [`${name}-${index}`];
       });
     });
+  }
+
+  /** Truncates a partition of the local engine, and opens it again. See `LogStore.truncate`. */
+  async truncate(partition: Partition, offset: number): Promise<void> {
+    const { id } = partition;
+    await partition.drain();
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const waiting = this.#truncations.get(id.topic) ?? [];
+    this.#truncations.set(id.topic, waiting);
+    waiting.push(() =>
+      this.#options.logs.truncate!(id, offset, () => partition.close()).then(resolve, reject),
+    );
+    // The partitions of a topic are truncated together, so that they share the checkpoints.
+    void this.#topicMutex.run(id.topic, async () => {
+      this.#truncations.delete(id.topic);
+      await Promise.all(waiting.splice(0).map((start) => start()));
+    });
+    try {
+      await promise;
+    } finally {
+      await this.whenIdle(id.topic);
+    }
   }
 
   /** Resolves when the queued work for one topic, or for all topics, has succeeded or failed. */

@@ -10,7 +10,7 @@
 // Invariants:
 // - Appended batches have contiguous offsets. Only compaction creates gaps.
 // - `LogObserver.durable` is called only after the data below that offset would survive a power failure. The
-//   durable offset never decreases.
+//   durable offset of an open log never decreases.
 // - A failed group commit discards all non-durable batches of every partition in the group and calls
 //   `LogObserver.discarded`. Discarded batches are never read or reported as written.
 // - `read` never returns data at or above the durable end offset.
@@ -136,6 +136,11 @@ export interface LogObserver {
   startMoved(startOffset: number): void;
   /** Returns the last stable offset. Records at or above it are not compacted. */
   stableEndOffset(): number;
+  /**
+   * Returns the lowest offset at which the log may have to be truncated, or Infinity. The log keeps the
+   * snapshots for that, and does not compact later records.
+   */
+  truncationFloor?(): number;
   /** Returns the position of the producer's last batch, or undefined if the producer is not active. */
   lastRecordForProducer(producerId: number): ProducerLastRecord | undefined;
   /**
@@ -309,6 +314,14 @@ export interface LogStore {
    * recovered a partition and closed its offline log. The listener must open the partition again.
    */
   onRecovered?(listener: (id: PartitionId) => void): void;
+  /**
+   * Durably removes the batches from `offset` on, from an open log that gets no appends. A crash leaves
+   * the old or the new end. Only the local engine has this method.
+   * @param onClosing called if the log is closed for this. The `onRecovered` listener is then called at the
+   *   end, also after an error.
+   * @throws RangeError if `offset` is deleted, compacted or inside a batch, or LogError
+   */
+  truncate?(id: PartitionId, offset: number, onClosing: () => void): Promise<void>;
   /** Lists the partitions that have data in the store, including those that are not open. */
   listPartitions(): Promise<readonly PartitionId[]>;
   /** Returns the free and total bytes of the underlying disk. */

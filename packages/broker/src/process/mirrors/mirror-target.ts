@@ -23,6 +23,7 @@ import { MirroredPartition } from '../../partition/mirrored-partition.ts';
 import { type BoundedPattern, compileBoundedPattern } from '../../resources/bounded-pattern.ts';
 import type { Certificates } from '../../security/tls/certificate-store.ts';
 import type { BufferPool } from '../../storage/buffer-pool.ts';
+import { LogError } from '../../storage/partition-log.ts';
 
 const KEY_FILE = 'mirror.key';
 const KEY_BYTES = 32;
@@ -93,6 +94,27 @@ export class BrokerMirrorTarget implements MirrorTarget {
       partition &&
       new MirroredPartition(partition, state.leaderEpoch, () => this.image, clock, this.#options.bufferPool);
     return log?.isOpen === true ? log : undefined;
+  }
+
+  get canTruncate(): boolean {
+    return this.#options.context.logs.truncate !== undefined;
+  }
+
+  async truncate(topic: string, index: number, offset: number): Promise<void> {
+    const { partitions } = this.#options.context;
+    const failure = `${topic}-${index} cannot be truncated at offset ${offset}.`;
+    const partition = partitions.get(this.image.topics.get(topic)?.id ?? '', index);
+    if (partition === undefined)
+      throw new MirrorError(ErrorCode.LEADER_NOT_AVAILABLE, `${failure} It is not open.`);
+    try {
+      await partitions.truncate(partition, offset);
+    } catch (cause) {
+      if (!(cause instanceof RangeError || cause instanceof LogError || cause instanceof DiskError))
+        throw cause;
+      const isPermanent = cause instanceof RangeError || cause.code === 'CORRUPT' || cause.code === 'OFFLINE';
+      const code = isPermanent ? ErrorCode.OFFSET_OUT_OF_RANGE : ErrorCode.KAFKA_STORAGE_ERROR;
+      throw new MirrorError(code, `${failure} ${cause.message}`, { cause });
+    }
   }
 
   compilePattern(expression: string): BoundedPattern | undefined {

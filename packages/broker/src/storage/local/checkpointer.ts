@@ -115,6 +115,9 @@ export class Checkpointer {
   #stopped = false;
   #hasTimeLeft: () => boolean = () => true;
   #removed: RemovedPartition[] = [];
+  /** The `walSequence` of the latest checkpoint of this process, and the value that `releaseWal` needs. */
+  #walSequence = 0;
+  #wantedWalSequence = 0;
   /** True if the checkpoint file is out of date, for example because a partition was removed. */
   changed = false;
 
@@ -237,6 +240,17 @@ export class Checkpointer {
   }
 
   /**
+   * Like `awaitCheckpoint`, but syncs all partitions. Resolves to true if recovery no longer replays any of
+   * the frames so far. A full disk or a partition that is not open yet can prevent that.
+   */
+  async releaseWal(log: CheckpointMember): Promise<boolean> {
+    const { nextSequence } = this.#deps.commit;
+    this.#wantedWalSequence = nextSequence;
+    await this.awaitCheckpoint(log);
+    return this.#walSequence >= nextSequence;
+  }
+
+  /**
    * Writes the final checkpoint at shutdown. Before that, syncs dirty partitions for as long as `hasTimeLeft`
    * returns true.
    */
@@ -280,7 +294,9 @@ export class Checkpointer {
       // segments. Once these direct writes reach `directCheckpointBytes`, sync all dirty partitions.
       // Otherwise sync only the partitions that still depend on a full WAL file, or that a caller is waiting
       // for.
-      const syncUpToSequence = this.#hasManyDirectWrites ? commit.nextSequence : wal.sealedUpTo;
+      const syncUpToSequence = this.#hasManyDirectWrites
+        ? commit.nextSequence
+        : Math.max(wal.sealedUpTo, this.#wantedWalSequence - 1);
       commit.directBytes = 0;
       const logs = new Set<CheckpointMember>();
       for (const log of waitersByLog.keys()) if (log !== undefined) logs.add(log);
@@ -311,6 +327,7 @@ export class Checkpointer {
           partitions,
           removed: this.#removed,
         });
+        this.#walSequence = walSequence;
         for (const log of synced) log.onCheckpointed();
         wal.release(walSequence);
         wal.retainOnly(retainedFileNames(partitions));

@@ -36,6 +36,7 @@ import { DiskState } from './disk-state.ts';
 import type { LogContext } from './log-context.ts';
 import { isCorruption, runUnlessInaccessible } from './partition/corruption.ts';
 import { LocalPartitionLog } from './partition/local-partition-log.ts';
+import { LogTruncator } from './partition/log-truncator.ts';
 import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
 import { removePartitionDirectory } from './partition/remove-directory.ts';
 import { isSelfContained, replayInto, restoreFromCheckpoint } from './partition/replay.ts';
@@ -89,6 +90,7 @@ export class LocalLogStore implements LogStore {
   readonly #names: TopicNameIndex;
   readonly #pressureListeners = new Set<(pressure: boolean) => void>();
   readonly #recovery: PartitionRecovery;
+  readonly #truncator: LogTruncator;
   /** Why the startup could not recover a partition that is not open yet. */
   readonly #startupFailures: Map<string, Error>;
   #onRecovered: ((id: PartitionId) => void) | undefined;
@@ -187,6 +189,7 @@ export class LocalLogStore implements LogStore {
       checkpoint: () => this.#checkpointer.awaitCheckpoint(undefined),
       onRecovered: (log) => this.#closeRecovered(log),
     });
+    this.#truncator = new LogTruncator(this.#checkpointer, (log) => this.#closeRecovered(log));
     this.#connectCallbacks();
     if (this.#carried !== undefined) this.#checkpointer.markDirty(this.#carried);
     this.#updateAllowance();
@@ -356,6 +359,13 @@ export class LocalLogStore implements LogStore {
     log.discard(reason);
   }
 
+  async truncate(id: PartitionId, offset: number, onClosing: () => void): Promise<void> {
+    this.#throwIfClosed();
+    const log = this.#open.get(partitionIdKey(id));
+    if (log === undefined) throw new LogError('CLOSED', `The log ${partitionDirectoryName(id)} is not open.`);
+    await this.#truncator.truncate(log, offset, onClosing);
+  }
+
   remove(id: PartitionId): Promise<void> {
     const isInaccessible = this.#open.get(partitionIdKey(id))?.isInaccessible === true;
     return isInaccessible ? this.#recovery.exclude(() => this.#remove(id)) : this.#remove(id);
@@ -428,6 +438,7 @@ export class LocalLogStore implements LogStore {
     // No removal is repeated from now on, so a commit that waits for a free WAL file would wait forever.
     for (const reason of this.#failedRemovals.values()) this.#wal.fail(reason);
     await this.#recovery.stop();
+    await this.#truncator.idle();
     while (!this.#commit.idle && !this.#diskState.failed) await this.#commit.next();
     // Record in the WAL that the last commit is durable, in case there is no time to flush that commit to
     // segments.

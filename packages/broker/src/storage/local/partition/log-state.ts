@@ -15,7 +15,7 @@
 // - `gapsBelow` is durable before the first segment with gaps is installed.
 // - The log start offset never decreases, and advances only to a value that is durable.
 // - Snapshot files are written atomically and describe only durable batches. The two newest files are kept,
-//   and so is the one that a checkpoint refers to.
+//   and so are those that a checkpoint refers to or that a truncation can need.
 import assert from 'node:assert/strict';
 import { Mutex } from '@moldau/primitives';
 import { type Disk, DiskError, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
@@ -131,10 +131,15 @@ export class LogState {
   }
 
   /**
-   * The last stable offset, capped at `durableEndOffset`. Records at or above this offset are not compacted.
+   * The last stable offset, capped at `durableEndOffset` and `truncationFloor`. Records at or above this
+   * offset are not compacted.
    */
   get stableEndOffset(): number {
-    return Math.min(this.observer?.stableEndOffset() ?? 0, this.durableEndOffset);
+    return Math.min(this.observer?.stableEndOffset() ?? 0, this.durableEndOffset, this.truncationFloor);
+  }
+
+  get truncationFloor(): number {
+    return this.observer?.truncationFloor?.() ?? Infinity;
   }
 
   /** The error with which appends are rejected, or undefined if they are accepted. */
@@ -462,10 +467,13 @@ export class SnapshotFiles {
     return readFileIfExists(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`);
   }
 
-  /** Deletes all snapshots except the checkpoint's and the latest `KEPT_SNAPSHOTS`. */
-  async prune(): Promise<void> {
-    for (const offset of await this.list())
-      if (!this.#latest.includes(offset) && offset !== this.checkpointed?.offset)
+  /** Keeps only the checkpoint's snapshot, the latest `KEPT_SNAPSHOTS`, and those for a truncation. */
+  async prune(truncationFloor: number): Promise<void> {
+    const offsets = await this.list();
+    const keepFrom =
+      truncationFloor === Infinity ? Infinity : (offsets.find((offset) => offset <= truncationFloor) ?? 0);
+    for (const offset of offsets)
+      if (offset < keepFrom && !this.#latest.includes(offset) && offset !== this.checkpointed?.offset)
         await this.#disk.remove(`${this.#directory}/${offsetName(offset)}.snapshot`);
   }
 }
