@@ -11,7 +11,7 @@ export {
   type RecordsObject,
   type StoredPoint,
 } from '../backup/manifest.ts';
-export { NewHistory } from '../backup/new-history.ts';
+export { NewHistory } from '../metadata/controller/new-history.ts';
 export { decodeMetadata } from '../backup/stored-metadata.ts';
 export {
   readTransactionRecord,

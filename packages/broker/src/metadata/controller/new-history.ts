@@ -8,9 +8,9 @@
 // one leader epoch of a partition, one schema id and PRODUCER_IDS_PER_SECOND producer ids.
 import { MAX_INT32, SCHEMA_ID_FLOOR_KEY } from '@moldau/protocol';
 import { buildBatch, openBatch } from '@moldau/protocol/records';
-import type { MetadataChange } from '../metadata-image/change.ts';
-import type { MetadataImage } from '../metadata-image/image.ts';
-import { raiseEpochs } from '../metadata/controller/mirrored-topics.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
+import { raiseEpochs } from './mirrored-topics.ts';
 
 const ORIGIN_MS = Date.UTC(2020, 0, 1);
 /** Covers bursts, and a wrong clock. */
