@@ -2,7 +2,7 @@
 // writers:
 //
 //   readX(r, v)                 reads the fields in wire order into an object literal, then the tagged fields
-//   readXArray(r, v, n, field)  reads n structs and prepends `field[i]` to the path of an error
+//   readXArray(r, v, n, field)  reads n structs, only in the messages of HOT_MESSAGES
 //   readXField(r, v, field)     reads a nested struct and prepends `field` to the path of an error
 import { defaultExpression, differsFromDefault, isNullable } from './emit-types.ts';
 import { quote } from './names.ts';
@@ -19,6 +19,9 @@ import {
   type VersionRange,
 } from './schema.ts';
 
+/** These get a loop for each struct. The shared `readArray` and `writeArray` are about 4% slower. */
+const HOT_MESSAGES = /^(Produce|Fetch)(Request|Response)$/;
+
 /** The wire sizes of the fixed-size primitives. */
 const FIXED_SIZES: Partial<Record<PrimitiveName, number>> = {
   bool: 1,
@@ -33,7 +36,7 @@ const FIXED_SIZES: Partial<Record<PrimitiveName, number>> = {
   uuid: 16,
 };
 
-/** @param incremental also reads long string and UUID arrays incrementally (see emit-incremental.ts) */
+/** @param incremental reads long arrays incrementally (see emit-incremental.ts) */
 export function emitRead(message: MessageSchema, struct: StructSchema, incremental = false): string {
   const name = struct.typeName;
   const flexible = isFlexible(message, struct.versions);
@@ -65,13 +68,6 @@ export function emitReadArray(struct: StructSchema): string {
     throw within(error, field, array.length);
   }
   return array;
-}`;
-}
-
-export function emitReadArrayOrNull(struct: StructSchema): string {
-  const name = struct.typeName;
-  return `function read${name}ArrayOrNull(r: Reader, v: number, n: number, field: string): ${name}[] | null {
-  return n < 0 ? null : read${name}Array(r, v, n, field);
 }`;
 }
 
@@ -131,8 +127,11 @@ function readExpression(
         ? length(false)
         : chooseExpression(flexible, length(true), length(false));
   const suffix = isNullable(field) ? 'ArrayOrNull' : 'Array';
-  if (typeof type.element !== 'string')
-    return `read${type.element.typeName}${suffix}(r, v, ${lengths}, ${name})`;
+  if (typeof type.element !== 'string') {
+    if (HOT_MESSAGES.test(message.name) && !incremental && !isNullable(field))
+      return `read${type.element.typeName}Array(r, v, ${lengths}, ${name})`;
+    return `${incremental ? 'yield* ' : ''}read${suffix}(r, v, read${type.element.typeName}, ${lengths}, ${name})`;
+  }
   const compact = type.element === 'string' ? `, ${String(flexible)}` : '';
   if (incremental && ['string', 'uuid', 'int64', 'int8'].includes(type.element))
     return `yield* readElements${isNullable(field) ? 'OrNull' : ''}(${lengths}, (n) => r.${type.element}Array(n, ${name}${compact}))`;
@@ -142,9 +141,7 @@ function readExpression(
 /** Emits the statements that read the tagged fields into `m`. */
 function readTags(message: MessageSchema, struct: StructSchema, incremental: boolean): string {
   const tagged = struct.fields.filter((field) => field.tag !== null);
-  if (tagged.length === 0) {
-    return `const unknown = r.unknownTags();\n    if (unknown !== undefined) m.unknownTaggedFields = unknown;`;
-  }
+  if (tagged.length === 0) return 'readUnknownTags(r, m);';
   const cases = tagged.map((field) => {
     const name = quote(field.name);
     const known = intersect(struct.versions, { from: message.flexibleFrom, to: Infinity });
@@ -269,9 +266,13 @@ function writeStatement(
   }
   const length = choose((compact, orNull) => `w.${lengthMethod(compact, orNull)}(${value}, ${name});`);
   const compact = type.element === 'string' ? `, ${String(flexible)}` : '';
+  const writeStructs = ({ typeName }: StructSchema): string =>
+    HOT_MESSAGES.test(message.name) && !incremental
+      ? `write${typeName}Array(w, ${value}, v, ${name});`
+      : `${incremental ? 'yield* ' : ''}writeArray(w, v, write${typeName}, ${value}, ${name});`;
   const elements =
     typeof type.element !== 'string'
-      ? `write${type.element.typeName}Array(w, ${value}, v, ${name});`
+      ? writeStructs(type.element)
       : incremental && (type.element === 'string' || type.element === 'uuid')
         ? `yield* writeElements(${value}, (chunk) => w.${type.element}Array(chunk, ${name}${compact}));`
         : `w.${type.element}Array(${value}, ${name}${compact});`;
@@ -379,5 +380,10 @@ function chooseExpression(condition: Condition, yes: string, no: string): string
 function chooseStatement(condition: Condition, yes: string, no: string): string {
   if (condition === true || yes === no) return yes;
   if (condition === false) return no;
-  return no === '' ? `if (${condition}) { ${yes} }` : `if (${condition}) { ${yes} } else { ${no} }`;
+  return no === '' ? `if (${condition}) ${block(yes)}` : `if (${condition}) ${block(yes)} else ${block(no)}`;
+}
+
+/** Encloses the statements in braces, unless they are a single call. */
+function block(statements: string): string {
+  return /^[\w.]+\([^;]*;$/.test(statements) ? statements : `{ ${statements} }`;
 }

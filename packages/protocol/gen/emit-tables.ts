@@ -68,7 +68,7 @@ export interface ApiCodecs {
   readonly response: Codec<object>;
 }
 
-/** Indexed by API key. APIs that Kafka has removed have no entry. */
+/** Indexed by API key. APIs that Kafka has removed, or that only its controller serves, have no entry. */
 export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
 ${rows.join('\n')}
 };
@@ -109,9 +109,7 @@ ${rows.map((row) => `  /** ${row.message} */\n  ${row.name}: ${row.code},`).join
 export type ErrorName = keyof typeof ErrorCode;
 export type ErrorCode = (typeof ErrorCode)[ErrorName];
 
-const NAMES: ReadonlyMap<number, ErrorName> = new Map<number, ErrorName>([
-${rows.map((row) => `  [${row.code}, ${quote(row.name)}],`).join('\n')}
-]);
+const NAMES: ReadonlyMap<number, ErrorName> = new Map(Object.entries(ErrorCode).map(([name, code]) => [code, name as ErrorName]));
 
 const MESSAGES: ReadonlyMap<number, string> = new Map<number, string>([
 ${rows.map((row) => `  [${row.code}, ${quote(row.message)}],`).join('\n')}

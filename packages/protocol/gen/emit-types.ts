@@ -35,17 +35,12 @@ export function emitInterface(message: MessageSchema, struct: StructSchema): str
     const note = versionNote(struct, field);
     return `${note === '' ? '' : `  /** ${note} */\n`}  ${field.name}: ${fieldType(message, field)};`;
   });
-  if (struct.versions.to >= message.flexibleFrom) {
-    lines.push(
-      '  /** Tagged fields that are not in this schema. Absent if there are none. */',
-      '  unknownTaggedFields?: UnknownTaggedField[];',
-    );
-  }
+  const base = struct.versions.to >= message.flexibleFrom ? ' extends Flexible' : '';
   const title =
     struct === message.root
       ? `${message.name}, ${versions(message.versions.from, message.versions.to)}.`
       : '';
-  return `${title === '' ? '' : `/** ${title} */\n`}export interface ${struct.typeName} {\n${lines.join('\n')}\n}`;
+  return `${title === '' ? '' : `/** ${title} */\n`}export interface ${struct.typeName}${base} {\n${lines.join('\n')}\n}`;
 }
 
 /**
@@ -64,7 +59,7 @@ export function emitNew(message: MessageSchema, struct: StructSchema): string {
     return `    ${field.name}: ${value},`;
   });
   return [
-    `/** Creates a ${name} from \`init\`, with schema defaults for omitted fields. */`,
+    '/** Omitted fields get their schema defaults. */',
     `export function new${name}(init: Partial<${name}> = {}): ${name} {`,
     `  const m: ${name} = {`,
     ...fields,

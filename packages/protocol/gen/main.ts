@@ -53,9 +53,12 @@ async function generate(): Promise<Map<string, string>> {
   const files = new Map<string, string>();
   for (const { path, schema } of schemas) {
     if (schema.messages.length === 0) continue;
-    files.set(`${path}.ts`, emitFile(path, schema));
-    if (schema.kind === 'api' && schema.listeners.includes('broker'))
-      files.set(`incremental/${path}.ts`, emitIncremental(path, schema));
+    const incremental =
+      schema.kind === 'api' && schema.listeners.includes('broker')
+        ? emitIncremental(path, schema)
+        : undefined;
+    files.set(`${path}.ts`, emitFile(path, schema, incremental?.sharedFunctions));
+    if (incremental !== undefined) files.set(`incremental/${path}.ts`, incremental.text);
   }
   files.set('apis.ts', emitApis(apiSchemas(schemas)));
   files.set('api-codecs.ts', emitApiCodecs(schemas));

@@ -119,7 +119,9 @@ class Parser {
     const listeners = /, on ([a-z ]+)/.exec(head.text)?.[1]?.split(' ') ?? [];
     const { versions, flexibleFrom } = this.#versions(head);
     const messages: MessageSchema[] = [];
-    if (!isEmptyRange(versions)) {
+    // Only Kafka's own nodes call an API of the controller alone, so it is listed without messages.
+    const isControllerOnly = listeners.includes('controller') && !listeners.includes('broker');
+    if (!isEmptyRange(versions) && !isControllerOnly) {
       for (const part of ['Request', 'Response']) {
         const line = this.#take();
         if (line.text !== part.toLowerCase()) throw this.#error(`expected "${part.toLowerCase()}"`, line);

@@ -6,7 +6,7 @@
 // - Unknown tagged fields are kept in `unknownTaggedFields` and are written back on encoding.
 // - int64 fields are numbers, and decoding clamps them to the safe integer range. Hashes are the exception:
 //   they are bigints.
-import { DecodeError, EncodeError, NotInVersion, withMessageName } from './protocol-error.ts';
+import { DecodeError, EncodeError, NotInVersion, within, withMessageName } from './protocol-error.ts';
 import type { Reader, UnknownTaggedField } from './reader.ts';
 import type { Writer } from './writer.ts';
 
@@ -31,6 +31,12 @@ export interface Codec<T> {
    * @throws EncodeError if the version cannot represent the message. The caller must then discard the writer.
    */
   encode(writer: Writer, message: T, version: number): void;
+}
+
+/** A struct that has a flexible version (KIP-482). */
+export interface Flexible {
+  /** Tagged fields that are not in the schema. Absent if there are none. */
+  unknownTaggedFields?: UnknownTaggedField[];
 }
 
 /**
@@ -106,4 +112,54 @@ export function countUnknownTags(
  */
 export function rejectUnknownTags(fields: readonly UnknownTaggedField[] | undefined): void {
   if (fields !== undefined && fields.length > 0) throw notInVersion('unknownTaggedFields');
+}
+
+/** For generated code: reads the tagged fields of a struct whose schema has none. */
+export function readUnknownTags(reader: Reader, struct: Flexible): void {
+  const fields = reader.unknownTags();
+  if (fields !== undefined) struct.unknownTaggedFields = fields;
+}
+
+/** For generated code: reads `length` structs, and prepends `field[i]` to the path of an error. */
+export function readArray<T>(
+  reader: Reader,
+  version: number,
+  read: (reader: Reader, version: number) => T,
+  length: number,
+  field: string,
+): T[] {
+  const array: T[] = [];
+  try {
+    for (let i = 0; i < length; i++) array.push(read(reader, version));
+  } catch (error) {
+    throw within(error, field, array.length);
+  }
+  return array;
+}
+
+/** For generated code: like `readArray`, but a negative length means null. */
+export function readArrayOrNull<T>(
+  reader: Reader,
+  version: number,
+  read: (reader: Reader, version: number) => T,
+  length: number,
+  field: string,
+): T[] | null {
+  return length < 0 ? null : readArray(reader, version, read, length, field);
+}
+
+/** For generated code: writes the structs, and prepends `field[i]` to the path of an error. */
+export function writeArray<T>(
+  writer: Writer,
+  version: number,
+  write: (writer: Writer, struct: T, version: number) => void,
+  array: readonly T[],
+  field: string,
+): void {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) write(writer, array[i]!, version);
+  } catch (error) {
+    throw within(error, field, i);
+  }
 }

@@ -7,6 +7,7 @@
 // Invariants:
 // - Both forms produce the same bytes and the same messages.
 // - An incremental codec is loaded only when the first large message needs it.
+import { within } from './protocol-error.ts';
 import type { Reader } from './reader.ts';
 import type { Writer } from './writer.ts';
 
@@ -58,3 +59,58 @@ export function* writeElements<Element>(
 }
 
 const ELEMENTS_PER_CHUNK = 500;
+
+/** The function that reads a struct is a generator only if the struct contains an array. */
+type StructReader<T> = (reader: Reader, version: number) => Generator<undefined, T> | T;
+
+/** For generated code: the incremental form of `readArray` in codec.ts. */
+export function* readArray<T extends object>(
+  reader: Reader,
+  version: number,
+  read: StructReader<T>,
+  length: number,
+  field: string,
+): Generator<undefined, T[]> {
+  const array: T[] = [];
+  try {
+    for (let i = 0; i < length; i++) {
+      const result = read(reader, version);
+      array.push(Symbol.iterator in result ? yield* result : result);
+      if (reader.shouldYield()) yield;
+    }
+  } catch (error) {
+    throw within(error, field, array.length);
+  }
+  return array;
+}
+
+/** For generated code: like `readArray`, but a negative length means null. */
+export function* readArrayOrNull<T extends object>(
+  reader: Reader,
+  version: number,
+  read: StructReader<T>,
+  length: number,
+  field: string,
+): Generator<undefined, T[] | null> {
+  return length < 0 ? null : yield* readArray(reader, version, read, length, field);
+}
+
+/** For generated code: the incremental form of `writeArray` in codec.ts. */
+export function* writeArray<T>(
+  writer: Writer,
+  version: number,
+  write: (writer: Writer, struct: T, version: number) => Generator<undefined, void> | void,
+  array: readonly T[],
+  field: string,
+): Generator<undefined, void> {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) {
+      const steps = write(writer, array[i]!, version);
+      if (steps !== undefined) yield* steps;
+      if (writer.shouldYield()) yield;
+    }
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}

@@ -39,7 +39,6 @@ const CLUSTER_WIDE_APIS: ReadonlySet<number> = new Set([
   ApiKey.UnregisterBroker,
   ApiKey.AddRaftVoter,
   ApiKey.RemoveRaftVoter,
-  ApiKey.UpdateRaftVoter,
 ]);
 
 /** Returns the codecs of the fuzzed APIs, by API key. */

@@ -5,10 +5,10 @@ import { newMetadataRequest, metadataRequest } from '@moldau/protocol/messages/m
 import { requestHeader } from '@moldau/protocol/messages/request-header';
 import { loadCodecs, decodeRequest } from './decode.ts';
 
-test('has codecs for every Kafka API', async () => {
-  for (const { key, name, lowestVersion, highestVersion } of APIS.values()) {
+test('has codecs for every API that a Kafka broker serves', async () => {
+  for (const { key, name, listeners } of APIS.values()) {
     const codecs = await loadCodecs(key);
-    if (highestVersion < lowestVersion) continue;
+    if (!listeners.includes('broker')) continue;
     assert.equal(codecs?.request.name, `${name}Request`);
     assert.equal(codecs?.response.name, `${name}Response`);
   }

@@ -11,7 +11,7 @@ export interface ApiCodecs {
   readonly response: Codec<object>;
 }
 
-/** Indexed by API key. APIs that Kafka has removed have no entry. */
+/** Indexed by API key. APIs that Kafka has removed, or that only its controller serves, have no entry. */
 export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
   0: async () => {
     const { produceRequest: request, produceResponse: response } = await import('./produce.ts');
@@ -239,42 +239,14 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
       await import('./alter-user-scram-credentials.ts');
     return { request, response };
   },
-  52: async () => {
-    const { voteRequest: request, voteResponse: response } = await import('./vote.ts');
-    return { request, response };
-  },
-  53: async () => {
-    const { beginQuorumEpochRequest: request, beginQuorumEpochResponse: response } =
-      await import('./begin-quorum-epoch.ts');
-    return { request, response };
-  },
-  54: async () => {
-    const { endQuorumEpochRequest: request, endQuorumEpochResponse: response } =
-      await import('./end-quorum-epoch.ts');
-    return { request, response };
-  },
   55: async () => {
     const { describeQuorumRequest: request, describeQuorumResponse: response } =
       await import('./describe-quorum.ts');
     return { request, response };
   },
-  56: async () => {
-    const { alterPartitionRequest: request, alterPartitionResponse: response } =
-      await import('./alter-partition.ts');
-    return { request, response };
-  },
   57: async () => {
     const { updateFeaturesRequest: request, updateFeaturesResponse: response } =
       await import('./update-features.ts');
-    return { request, response };
-  },
-  58: async () => {
-    const { envelopeRequest: request, envelopeResponse: response } = await import('./envelope.ts');
-    return { request, response };
-  },
-  59: async () => {
-    const { fetchSnapshotRequest: request, fetchSnapshotResponse: response } =
-      await import('./fetch-snapshot.ts');
     return { request, response };
   },
   60: async () => {
@@ -285,16 +257,6 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
   61: async () => {
     const { describeProducersRequest: request, describeProducersResponse: response } =
       await import('./describe-producers.ts');
-    return { request, response };
-  },
-  62: async () => {
-    const { brokerRegistrationRequest: request, brokerRegistrationResponse: response } =
-      await import('./broker-registration.ts');
-    return { request, response };
-  },
-  63: async () => {
-    const { brokerHeartbeatRequest: request, brokerHeartbeatResponse: response } =
-      await import('./broker-heartbeat.ts');
     return { request, response };
   },
   64: async () => {
@@ -312,11 +274,6 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
       await import('./list-transactions.ts');
     return { request, response };
   },
-  67: async () => {
-    const { allocateProducerIdsRequest: request, allocateProducerIdsResponse: response } =
-      await import('./allocate-producer-ids.ts');
-    return { request, response };
-  },
   68: async () => {
     const { consumerGroupHeartbeatRequest: request, consumerGroupHeartbeatResponse: response } =
       await import('./consumer-group-heartbeat.ts');
@@ -327,11 +284,6 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
       await import('./consumer-group-describe.ts');
     return { request, response };
   },
-  70: async () => {
-    const { controllerRegistrationRequest: request, controllerRegistrationResponse: response } =
-      await import('./controller-registration.ts');
-    return { request, response };
-  },
   71: async () => {
     const { getTelemetrySubscriptionsRequest: request, getTelemetrySubscriptionsResponse: response } =
       await import('./get-telemetry-subscriptions.ts');
@@ -340,11 +292,6 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
   72: async () => {
     const { pushTelemetryRequest: request, pushTelemetryResponse: response } =
       await import('./push-telemetry.ts');
-    return { request, response };
-  },
-  73: async () => {
-    const { assignReplicasToDirsRequest: request, assignReplicasToDirsResponse: response } =
-      await import('./assign-replicas-to-dirs.ts');
     return { request, response };
   },
   74: async () => {
@@ -384,11 +331,6 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
   81: async () => {
     const { removeRaftVoterRequest: request, removeRaftVoterResponse: response } =
       await import('./remove-raft-voter.ts');
-    return { request, response };
-  },
-  82: async () => {
-    const { updateRaftVoterRequest: request, updateRaftVoterResponse: response } =
-      await import('./update-raft-voter.ts');
     return { request, response };
   },
   83: async () => {

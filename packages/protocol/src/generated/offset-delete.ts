@@ -7,8 +7,7 @@
 import type { Codec } from '../codec.ts';
 import type { Reader } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec } from '../codec.ts';
-import { within } from '../protocol-error.ts';
+import { defineCodec, readArray, writeArray } from '../codec.ts';
 
 /** OffsetDeleteRequest, version 0. */
 export interface OffsetDeleteRequest {
@@ -25,7 +24,7 @@ export interface OffsetDeleteRequestTopic {
   partitions: OffsetDeleteRequestPartition[];
 }
 
-/** Creates a OffsetDeleteRequest from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newOffsetDeleteRequest(init: Partial<OffsetDeleteRequest> = {}): OffsetDeleteRequest {
   const m: OffsetDeleteRequest = {
     groupId: init.groupId ?? '',
@@ -34,7 +33,7 @@ export function newOffsetDeleteRequest(init: Partial<OffsetDeleteRequest> = {}):
   return m;
 }
 
-/** Creates a OffsetDeleteRequestPartition from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newOffsetDeleteRequestPartition(
   init: Partial<OffsetDeleteRequestPartition> = {},
 ): OffsetDeleteRequestPartition {
@@ -44,7 +43,7 @@ export function newOffsetDeleteRequestPartition(
   return m;
 }
 
-/** Creates a OffsetDeleteRequestTopic from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newOffsetDeleteRequestTopic(
   init: Partial<OffsetDeleteRequestTopic> = {},
 ): OffsetDeleteRequestTopic {
@@ -68,14 +67,14 @@ export const offsetDeleteRequest: Codec<OffsetDeleteRequest> = defineCodec(
 function readOffsetDeleteRequest(r: Reader, v: number): OffsetDeleteRequest {
   return {
     groupId: r.string('groupId'),
-    topics: readOffsetDeleteRequestTopicArray(r, v, r.arrayLength('topics', 6), 'topics'),
+    topics: readArray(r, v, readOffsetDeleteRequestTopic, r.arrayLength('topics', 6), 'topics'),
   };
 }
 
 function writeOffsetDeleteRequest(w: Writer, m: OffsetDeleteRequest, v: number): void {
   w.string(m.groupId, 'groupId');
   w.arrayLength(m.topics, 'topics');
-  writeOffsetDeleteRequestTopicArray(w, m.topics, v, 'topics');
+  writeArray(w, v, writeOffsetDeleteRequestTopic, m.topics, 'topics');
 }
 
 function readOffsetDeleteRequestPartition(r: Reader, _v: number): OffsetDeleteRequestPartition {
@@ -84,79 +83,27 @@ function readOffsetDeleteRequestPartition(r: Reader, _v: number): OffsetDeleteRe
   };
 }
 
-function readOffsetDeleteRequestPartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): OffsetDeleteRequestPartition[] {
-  const array: OffsetDeleteRequestPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) array.push(readOffsetDeleteRequestPartition(r, v));
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
 function writeOffsetDeleteRequestPartition(w: Writer, m: OffsetDeleteRequestPartition, _v: number): void {
   w.int32(m.partitionIndex, 'partitionIndex');
-}
-
-function writeOffsetDeleteRequestPartitionArray(
-  w: Writer,
-  array: readonly OffsetDeleteRequestPartition[],
-  v: number,
-  field: string,
-): void {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) writeOffsetDeleteRequestPartition(w, array[i]!, v);
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function readOffsetDeleteRequestTopic(r: Reader, v: number): OffsetDeleteRequestTopic {
   return {
     name: r.string('name'),
-    partitions: readOffsetDeleteRequestPartitionArray(r, v, r.arrayLength('partitions', 4), 'partitions'),
+    partitions: readArray(
+      r,
+      v,
+      readOffsetDeleteRequestPartition,
+      r.arrayLength('partitions', 4),
+      'partitions',
+    ),
   };
-}
-
-function readOffsetDeleteRequestTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): OffsetDeleteRequestTopic[] {
-  const array: OffsetDeleteRequestTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) array.push(readOffsetDeleteRequestTopic(r, v));
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function writeOffsetDeleteRequestTopic(w: Writer, m: OffsetDeleteRequestTopic, v: number): void {
   w.string(m.name, 'name');
   w.arrayLength(m.partitions, 'partitions');
-  writeOffsetDeleteRequestPartitionArray(w, m.partitions, v, 'partitions');
-}
-
-function writeOffsetDeleteRequestTopicArray(
-  w: Writer,
-  array: readonly OffsetDeleteRequestTopic[],
-  v: number,
-  field: string,
-): void {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) writeOffsetDeleteRequestTopic(w, array[i]!, v);
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  writeArray(w, v, writeOffsetDeleteRequestPartition, m.partitions, 'partitions');
 }
 
 /** OffsetDeleteResponse, version 0. */
@@ -176,7 +123,7 @@ export interface OffsetDeleteResponseTopic {
   partitions: OffsetDeleteResponsePartition[];
 }
 
-/** Creates a OffsetDeleteResponse from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newOffsetDeleteResponse(init: Partial<OffsetDeleteResponse> = {}): OffsetDeleteResponse {
   const m: OffsetDeleteResponse = {
     errorCode: init.errorCode ?? 0,
@@ -186,7 +133,7 @@ export function newOffsetDeleteResponse(init: Partial<OffsetDeleteResponse> = {}
   return m;
 }
 
-/** Creates a OffsetDeleteResponsePartition from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newOffsetDeleteResponsePartition(
   init: Partial<OffsetDeleteResponsePartition> = {},
 ): OffsetDeleteResponsePartition {
@@ -197,7 +144,7 @@ export function newOffsetDeleteResponsePartition(
   return m;
 }
 
-/** Creates a OffsetDeleteResponseTopic from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newOffsetDeleteResponseTopic(
   init: Partial<OffsetDeleteResponseTopic> = {},
 ): OffsetDeleteResponseTopic {
@@ -222,7 +169,7 @@ function readOffsetDeleteResponse(r: Reader, v: number): OffsetDeleteResponse {
   return {
     errorCode: r.int16('errorCode'),
     throttleTimeMs: r.int32('throttleTimeMs'),
-    topics: readOffsetDeleteResponseTopicArray(r, v, r.arrayLength('topics', 6), 'topics'),
+    topics: readArray(r, v, readOffsetDeleteResponseTopic, r.arrayLength('topics', 6), 'topics'),
   };
 }
 
@@ -230,7 +177,7 @@ function writeOffsetDeleteResponse(w: Writer, m: OffsetDeleteResponse, v: number
   w.int16(m.errorCode, 'errorCode');
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.arrayLength(m.topics, 'topics');
-  writeOffsetDeleteResponseTopicArray(w, m.topics, v, 'topics');
+  writeArray(w, v, writeOffsetDeleteResponseTopic, m.topics, 'topics');
 }
 
 function readOffsetDeleteResponsePartition(r: Reader, _v: number): OffsetDeleteResponsePartition {
@@ -240,78 +187,29 @@ function readOffsetDeleteResponsePartition(r: Reader, _v: number): OffsetDeleteR
   };
 }
 
-function readOffsetDeleteResponsePartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): OffsetDeleteResponsePartition[] {
-  const array: OffsetDeleteResponsePartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) array.push(readOffsetDeleteResponsePartition(r, v));
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
 function writeOffsetDeleteResponsePartition(w: Writer, m: OffsetDeleteResponsePartition, _v: number): void {
   w.int32(m.partitionIndex, 'partitionIndex');
   w.int16(m.errorCode, 'errorCode');
 }
 
-function writeOffsetDeleteResponsePartitionArray(
-  w: Writer,
-  array: readonly OffsetDeleteResponsePartition[],
-  v: number,
-  field: string,
-): void {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) writeOffsetDeleteResponsePartition(w, array[i]!, v);
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
 function readOffsetDeleteResponseTopic(r: Reader, v: number): OffsetDeleteResponseTopic {
   return {
     name: r.string('name'),
-    partitions: readOffsetDeleteResponsePartitionArray(r, v, r.arrayLength('partitions', 6), 'partitions'),
+    partitions: readArray(
+      r,
+      v,
+      readOffsetDeleteResponsePartition,
+      r.arrayLength('partitions', 6),
+      'partitions',
+    ),
   };
-}
-
-function readOffsetDeleteResponseTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): OffsetDeleteResponseTopic[] {
-  const array: OffsetDeleteResponseTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) array.push(readOffsetDeleteResponseTopic(r, v));
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function writeOffsetDeleteResponseTopic(w: Writer, m: OffsetDeleteResponseTopic, v: number): void {
   w.string(m.name, 'name');
   w.arrayLength(m.partitions, 'partitions');
-  writeOffsetDeleteResponsePartitionArray(w, m.partitions, v, 'partitions');
+  writeArray(w, v, writeOffsetDeleteResponsePartition, m.partitions, 'partitions');
 }
 
-function writeOffsetDeleteResponseTopicArray(
-  w: Writer,
-  array: readonly OffsetDeleteResponseTopic[],
-  v: number,
-  field: string,
-): void {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) writeOffsetDeleteResponseTopic(w, array[i]!, v);
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
+// For the incremental codec.
+export { readOffsetDeleteRequestPartition, writeOffsetDeleteResponsePartition };

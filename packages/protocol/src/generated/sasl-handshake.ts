@@ -14,7 +14,7 @@ export interface SaslHandshakeRequest {
   mechanism: string;
 }
 
-/** Creates a SaslHandshakeRequest from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newSaslHandshakeRequest(init: Partial<SaslHandshakeRequest> = {}): SaslHandshakeRequest {
   const m: SaslHandshakeRequest = {
     mechanism: init.mechanism ?? '',
@@ -48,7 +48,7 @@ export interface SaslHandshakeResponse {
   mechanisms: string[];
 }
 
-/** Creates a SaslHandshakeResponse from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newSaslHandshakeResponse(init: Partial<SaslHandshakeResponse> = {}): SaslHandshakeResponse {
   const m: SaslHandshakeResponse = {
     errorCode: init.errorCode ?? 0,

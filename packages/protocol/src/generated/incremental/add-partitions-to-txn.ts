@@ -7,17 +7,17 @@
 import {
   type AddPartitionsToTxnRequest,
   type AddPartitionsToTxnTransaction,
-  type AddPartitionsToTxnTopic,
   type AddPartitionsToTxnResponse,
   type AddPartitionsToTxnResult,
   type AddPartitionsToTxnTopicResult,
-  type AddPartitionsToTxnPartitionResult,
+  readAddPartitionsToTxnTopic,
+  writeAddPartitionsToTxnPartitionResult,
 } from '../add-partitions-to-txn.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { notInVersion, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const addPartitionsToTxnIncremental: IncrementalCodec = {
   readRequest: readAddPartitionsToTxnRequest,
@@ -31,9 +31,10 @@ function* readAddPartitionsToTxnRequest(
   const m: AddPartitionsToTxnRequest = {
     transactions:
       v >= 4
-        ? yield* readAddPartitionsToTxnTransactionArray(
+        ? yield* readArray(
             r,
             v,
+            readAddPartitionsToTxnTransaction,
             r.compactArrayLength('transactions', 14),
             'transactions',
           )
@@ -48,18 +49,16 @@ function* readAddPartitionsToTxnRequest(
     v3AndBelowProducerEpoch: v <= 3 ? r.int16('v3AndBelowProducerEpoch') : 0,
     v3AndBelowTopics:
       v <= 3
-        ? yield* readAddPartitionsToTxnTopicArray(
+        ? yield* readArray(
             r,
             v,
+            readAddPartitionsToTxnTopic,
             v >= 3 ? r.compactArrayLength('v3AndBelowTopics', 3) : r.arrayLength('v3AndBelowTopics', 6),
             'v3AndBelowTopics',
           )
         : [],
   };
-  if (v >= 3) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 3) readUnknownTags(r, m);
   return m;
 }
 
@@ -72,62 +71,10 @@ function* readAddPartitionsToTxnTransaction(
     producerId: r.int64('producerId'),
     producerEpoch: r.int16('producerEpoch'),
     verifyOnly: r.bool('verifyOnly'),
-    topics: yield* readAddPartitionsToTxnTopicArray(r, v, r.compactArrayLength('topics', 3), 'topics'),
+    topics: yield* readArray(r, v, readAddPartitionsToTxnTopic, r.compactArrayLength('topics', 3), 'topics'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readAddPartitionsToTxnTransactionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AddPartitionsToTxnTransaction[]> {
-  const array: AddPartitionsToTxnTransaction[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readAddPartitionsToTxnTransaction(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function readAddPartitionsToTxnTopic(r: Reader, v: number): AddPartitionsToTxnTopic {
-  const m: AddPartitionsToTxnTopic = {
-    name: v >= 3 ? r.compactString('name') : r.string('name'),
-    partitions: r.int32Array(
-      v >= 3 ? r.compactArrayLength('partitions', 4) : r.arrayLength('partitions', 4),
-      'partitions',
-    ),
-  };
-  if (v >= 3) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readAddPartitionsToTxnTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AddPartitionsToTxnTopic[]> {
-  const array: AddPartitionsToTxnTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readAddPartitionsToTxnTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeAddPartitionsToTxnResponse(
@@ -136,35 +83,28 @@ function* writeAddPartitionsToTxnResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 4) {
-    w.int16(m.errorCode, 'errorCode');
-  }
+  if (v >= 4) w.int16(m.errorCode, 'errorCode');
   if (v >= 4) {
     w.compactArrayLength(m.resultsByTransaction, 'resultsByTransaction');
-    yield* writeAddPartitionsToTxnResultArray(w, m.resultsByTransaction, v, 'resultsByTransaction');
+    yield* writeArray(w, v, writeAddPartitionsToTxnResult, m.resultsByTransaction, 'resultsByTransaction');
   } else {
     if (m.resultsByTransaction.length > 0) throw notInVersion('resultsByTransaction');
   }
   if (v <= 3) {
-    if (v >= 3) {
-      w.compactArrayLength(m.resultsByTopicV3AndBelow, 'resultsByTopicV3AndBelow');
-    } else {
-      w.arrayLength(m.resultsByTopicV3AndBelow, 'resultsByTopicV3AndBelow');
-    }
-    yield* writeAddPartitionsToTxnTopicResultArray(
+    if (v >= 3) w.compactArrayLength(m.resultsByTopicV3AndBelow, 'resultsByTopicV3AndBelow');
+    else w.arrayLength(m.resultsByTopicV3AndBelow, 'resultsByTopicV3AndBelow');
+    yield* writeArray(
       w,
-      m.resultsByTopicV3AndBelow,
       v,
+      writeAddPartitionsToTxnTopicResult,
+      m.resultsByTopicV3AndBelow,
       'resultsByTopicV3AndBelow',
     );
   } else {
     if (m.resultsByTopicV3AndBelow.length > 0) throw notInVersion('resultsByTopicV3AndBelow');
   }
-  if (v >= 3) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
+  if (v >= 3) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeAddPartitionsToTxnResult(
@@ -174,25 +114,8 @@ function* writeAddPartitionsToTxnResult(
 ): Generator<undefined, void> {
   w.compactString(m.transactionalId, 'transactionalId');
   w.compactArrayLength(m.topicResults, 'topicResults');
-  yield* writeAddPartitionsToTxnTopicResultArray(w, m.topicResults, v, 'topicResults');
+  yield* writeArray(w, v, writeAddPartitionsToTxnTopicResult, m.topicResults, 'topicResults');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeAddPartitionsToTxnResultArray(
-  w: Writer,
-  array: readonly AddPartitionsToTxnResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeAddPartitionsToTxnResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeAddPartitionsToTxnTopicResult(
@@ -200,68 +123,11 @@ function* writeAddPartitionsToTxnTopicResult(
   m: AddPartitionsToTxnTopicResult,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 3) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
-  }
-  if (v >= 3) {
-    w.compactArrayLength(m.resultsByPartition, 'resultsByPartition');
-  } else {
-    w.arrayLength(m.resultsByPartition, 'resultsByPartition');
-  }
-  yield* writeAddPartitionsToTxnPartitionResultArray(w, m.resultsByPartition, v, 'resultsByPartition');
-  if (v >= 3) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeAddPartitionsToTxnTopicResultArray(
-  w: Writer,
-  array: readonly AddPartitionsToTxnTopicResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeAddPartitionsToTxnTopicResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeAddPartitionsToTxnPartitionResult(
-  w: Writer,
-  m: AddPartitionsToTxnPartitionResult,
-  v: number,
-): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int16(m.partitionErrorCode, 'partitionErrorCode');
-  if (v >= 3) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeAddPartitionsToTxnPartitionResultArray(
-  w: Writer,
-  array: readonly AddPartitionsToTxnPartitionResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeAddPartitionsToTxnPartitionResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 3) w.compactString(m.name, 'name');
+  else w.string(m.name, 'name');
+  if (v >= 3) w.compactArrayLength(m.resultsByPartition, 'resultsByPartition');
+  else w.arrayLength(m.resultsByPartition, 'resultsByPartition');
+  yield* writeArray(w, v, writeAddPartitionsToTxnPartitionResult, m.resultsByPartition, 'resultsByPartition');
+  if (v >= 3) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -6,18 +6,18 @@
 
 import {
   type AlterClientQuotasRequest,
-  type AlterClientQuotasRequestEntityData,
-  type OpData,
   type AlterClientQuotasRequestEntryData,
   type AlterClientQuotasResponse,
-  type AlterClientQuotasResponseEntityData,
   type AlterClientQuotasResponseEntryData,
+  readAlterClientQuotasRequestEntityData,
+  readOpData,
+  writeAlterClientQuotasResponseEntityData,
 } from '../alter-client-quotas.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const alterClientQuotasIncremental: IncrementalCodec = {
   readRequest: readAlterClientQuotasRequest,
@@ -26,75 +26,17 @@ export const alterClientQuotasIncremental: IncrementalCodec = {
 
 function* readAlterClientQuotasRequest(r: Reader, v: number): Generator<undefined, AlterClientQuotasRequest> {
   const m: AlterClientQuotasRequest = {
-    entries: yield* readAlterClientQuotasRequestEntryDataArray(
+    entries: yield* readArray(
       r,
       v,
+      readAlterClientQuotasRequestEntryData,
       v >= 1 ? r.compactArrayLength('entries', 3) : r.arrayLength('entries', 8),
       'entries',
     ),
     validateOnly: r.bool('validateOnly'),
   };
-  if (v >= 1) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 1) readUnknownTags(r, m);
   return m;
-}
-
-function readAlterClientQuotasRequestEntityData(r: Reader, v: number): AlterClientQuotasRequestEntityData {
-  const m: AlterClientQuotasRequestEntityData = {
-    entityType: v >= 1 ? r.compactString('entityType') : r.string('entityType'),
-    entityName: v >= 1 ? r.compactNullableString('entityName') : r.nullableString('entityName'),
-  };
-  if (v >= 1) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readAlterClientQuotasRequestEntityDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AlterClientQuotasRequestEntityData[]> {
-  const array: AlterClientQuotasRequestEntityData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readAlterClientQuotasRequestEntityData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function readOpData(r: Reader, v: number): OpData {
-  const m: OpData = {
-    key: v >= 1 ? r.compactString('key') : r.string('key'),
-    value: r.float64('value'),
-    remove: r.bool('remove'),
-  };
-  if (v >= 1) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readOpDataArray(r: Reader, v: number, n: number, field: string): Generator<undefined, OpData[]> {
-  const array: OpData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readOpData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readAlterClientQuotasRequestEntryData(
@@ -102,42 +44,23 @@ function* readAlterClientQuotasRequestEntryData(
   v: number,
 ): Generator<undefined, AlterClientQuotasRequestEntryData> {
   const m: AlterClientQuotasRequestEntryData = {
-    entity: yield* readAlterClientQuotasRequestEntityDataArray(
+    entity: yield* readArray(
       r,
       v,
+      readAlterClientQuotasRequestEntityData,
       v >= 1 ? r.compactArrayLength('entity', 3) : r.arrayLength('entity', 4),
       'entity',
     ),
-    ops: yield* readOpDataArray(
+    ops: yield* readArray(
       r,
       v,
+      readOpData,
       v >= 1 ? r.compactArrayLength('ops', 11) : r.arrayLength('ops', 11),
       'ops',
     ),
   };
-  if (v >= 1) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 1) readUnknownTags(r, m);
   return m;
-}
-
-function* readAlterClientQuotasRequestEntryDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AlterClientQuotasRequestEntryData[]> {
-  const array: AlterClientQuotasRequestEntryData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readAlterClientQuotasRequestEntryData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeAlterClientQuotasResponse(
@@ -146,56 +69,11 @@ function* writeAlterClientQuotasResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 1) {
-    w.compactArrayLength(m.entries, 'entries');
-  } else {
-    w.arrayLength(m.entries, 'entries');
-  }
-  yield* writeAlterClientQuotasResponseEntryDataArray(w, m.entries, v, 'entries');
-  if (v >= 1) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeAlterClientQuotasResponseEntityData(
-  w: Writer,
-  m: AlterClientQuotasResponseEntityData,
-  v: number,
-): void {
-  if (v >= 1) {
-    w.compactString(m.entityType, 'entityType');
-  } else {
-    w.string(m.entityType, 'entityType');
-  }
-  if (v >= 1) {
-    w.compactNullableString(m.entityName, 'entityName');
-  } else {
-    w.nullableString(m.entityName, 'entityName');
-  }
-  if (v >= 1) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeAlterClientQuotasResponseEntityDataArray(
-  w: Writer,
-  array: readonly AlterClientQuotasResponseEntityData[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeAlterClientQuotasResponseEntityData(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 1) w.compactArrayLength(m.entries, 'entries');
+  else w.arrayLength(m.entries, 'entries');
+  yield* writeArray(w, v, writeAlterClientQuotasResponseEntryData, m.entries, 'entries');
+  if (v >= 1) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeAlterClientQuotasResponseEntryData(
@@ -204,37 +82,11 @@ function* writeAlterClientQuotasResponseEntryData(
   v: number,
 ): Generator<undefined, void> {
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 1) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
-  if (v >= 1) {
-    w.compactArrayLength(m.entity, 'entity');
-  } else {
-    w.arrayLength(m.entity, 'entity');
-  }
-  yield* writeAlterClientQuotasResponseEntityDataArray(w, m.entity, v, 'entity');
-  if (v >= 1) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeAlterClientQuotasResponseEntryDataArray(
-  w: Writer,
-  array: readonly AlterClientQuotasResponseEntryData[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeAlterClientQuotasResponseEntryData(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 1) w.compactNullableString(m.errorMessage, 'errorMessage');
+  else w.nullableString(m.errorMessage, 'errorMessage');
+  if (v >= 1) w.compactArrayLength(m.entity, 'entity');
+  else w.arrayLength(m.entity, 'entity');
+  yield* writeArray(w, v, writeAlterClientQuotasResponseEntityData, m.entity, 'entity');
+  if (v >= 1) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

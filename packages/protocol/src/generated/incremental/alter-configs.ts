@@ -6,16 +6,16 @@
 
 import {
   type AlterConfigsRequest,
-  type AlterableConfig,
   type AlterConfigsResource,
   type AlterConfigsResponse,
-  type AlterConfigsResourceResponse,
+  readAlterableConfig,
+  writeAlterConfigsResourceResponse,
 } from '../alter-configs.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const alterConfigsIncremental: IncrementalCodec = {
   readRequest: readAlterConfigsRequest,
@@ -24,85 +24,33 @@ export const alterConfigsIncremental: IncrementalCodec = {
 
 function* readAlterConfigsRequest(r: Reader, v: number): Generator<undefined, AlterConfigsRequest> {
   const m: AlterConfigsRequest = {
-    resources: yield* readAlterConfigsResourceArray(
+    resources: yield* readArray(
       r,
       v,
+      readAlterConfigsResource,
       v >= 2 ? r.compactArrayLength('resources', 4) : r.arrayLength('resources', 7),
       'resources',
     ),
     validateOnly: r.bool('validateOnly'),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function readAlterableConfig(r: Reader, v: number): AlterableConfig {
-  const m: AlterableConfig = {
-    name: v >= 2 ? r.compactString('name') : r.string('name'),
-    value: v >= 2 ? r.compactNullableString('value') : r.nullableString('value'),
-  };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readAlterableConfigArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AlterableConfig[]> {
-  const array: AlterableConfig[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readAlterableConfig(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readAlterConfigsResource(r: Reader, v: number): Generator<undefined, AlterConfigsResource> {
   const m: AlterConfigsResource = {
     resourceType: r.int8('resourceType'),
     resourceName: v >= 2 ? r.compactString('resourceName') : r.string('resourceName'),
-    configs: yield* readAlterableConfigArray(
+    configs: yield* readArray(
       r,
       v,
+      readAlterableConfig,
       v >= 2 ? r.compactArrayLength('configs', 3) : r.arrayLength('configs', 4),
       'configs',
     ),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function* readAlterConfigsResourceArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AlterConfigsResource[]> {
-  const array: AlterConfigsResource[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readAlterConfigsResource(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeAlterConfigsResponse(
@@ -111,52 +59,9 @@ function* writeAlterConfigsResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 2) {
-    w.compactArrayLength(m.responses, 'responses');
-  } else {
-    w.arrayLength(m.responses, 'responses');
-  }
-  yield* writeAlterConfigsResourceResponseArray(w, m.responses, v, 'responses');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeAlterConfigsResourceResponse(w: Writer, m: AlterConfigsResourceResponse, v: number): void {
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
-  w.int8(m.resourceType, 'resourceType');
-  if (v >= 2) {
-    w.compactString(m.resourceName, 'resourceName');
-  } else {
-    w.string(m.resourceName, 'resourceName');
-  }
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeAlterConfigsResourceResponseArray(
-  w: Writer,
-  array: readonly AlterConfigsResourceResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeAlterConfigsResourceResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactArrayLength(m.responses, 'responses');
+  else w.arrayLength(m.responses, 'responses');
+  yield* writeArray(w, v, writeAlterConfigsResourceResponse, m.responses, 'responses');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -7,17 +7,18 @@
 import {
   type AlterMirrorRequest,
   type MirrorDefinition,
-  type MirrorTls,
-  type MirrorSasl,
   type MirrorSource,
   type AlterMirrorResponse,
-  type MirrorFinding,
+  readMirrorTlsField,
+  readMirrorSaslField,
+  writeMirrorFinding,
 } from '../alter-mirror.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
+import { readUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements, readElementsOrNull, writeElements } from '../../incremental.ts';
+import { readElements, readElementsOrNull, writeElements, writeArray } from '../../incremental.ts';
 
 export const alterMirrorIncremental: IncrementalCodec = {
   readRequest: readAlterMirrorRequest,
@@ -38,8 +39,7 @@ function* readAlterMirrorRequest(r: Reader, v: number): Generator<undefined, Alt
     ),
     quietMs: r.int32('quietMs'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -55,8 +55,7 @@ function* readMirrorDefinition(r: Reader, _v: number): Generator<undefined, Mirr
     standby: r.bool('standby'),
     maxBytesPerSecond: r.int64('maxBytesPerSecond'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -72,48 +71,6 @@ function* readMirrorDefinitionField(
   }
 }
 
-function readMirrorTls(r: Reader, _v: number): MirrorTls {
-  const m: MirrorTls = {
-    ca: r.compactNullableByteString('ca'),
-    cert: r.compactNullableByteString('cert'),
-    key: r.compactNullableByteString('key'),
-    serverName: r.compactNullableString('serverName'),
-    insecure: r.bool('insecure'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function readMirrorTlsField(r: Reader, v: number, field: string): MirrorTls {
-  try {
-    return readMirrorTls(r, v);
-  } catch (error) {
-    throw within(error, field);
-  }
-}
-
-function readMirrorSasl(r: Reader, _v: number): MirrorSasl {
-  const m: MirrorSasl = {
-    mechanism: r.compactString('mechanism'),
-    user: r.compactString('user'),
-    password: r.compactString('password'),
-    tokenUrl: r.compactNullableString('tokenUrl'),
-    scope: r.compactNullableString('scope'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function readMirrorSaslField(r: Reader, v: number, field: string): MirrorSasl {
-  try {
-    return readMirrorSasl(r, v);
-  } catch (error) {
-    throw within(error, field);
-  }
-}
-
 function* readMirrorSource(r: Reader, v: number): Generator<undefined, MirrorSource> {
   const m: MirrorSource = {
     brokers: yield* readElements(r.compactArrayLength('brokers', 1), (n) =>
@@ -122,8 +79,7 @@ function* readMirrorSource(r: Reader, v: number): Generator<undefined, MirrorSou
     tls: r.present('tls') ? readMirrorTlsField(r, v, 'tls') : null,
     sasl: r.present('sasl') ? readMirrorSaslField(r, v, 'sasl') : null,
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -143,33 +99,6 @@ function* writeAlterMirrorResponse(w: Writer, m: AlterMirrorResponse, v: number)
   w.compactArrayLength(m.topics, 'topics');
   yield* writeElements(m.topics, (chunk) => w.stringArray(chunk, 'topics', true));
   w.compactArrayLength(m.findings, 'findings');
-  yield* writeMirrorFindingArray(w, m.findings, v, 'findings');
+  yield* writeArray(w, v, writeMirrorFinding, m.findings, 'findings');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeMirrorFinding(w: Writer, m: MirrorFinding, _v: number): void {
-  w.compactString(m.kind, 'kind');
-  w.bool(m.isBlocking, 'isBlocking');
-  w.compactNullableString(m.topic, 'topic');
-  w.int32(m.partition, 'partition');
-  w.compactNullableString(m.group, 'group');
-  w.compactString(m.message, 'message');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeMirrorFindingArray(
-  w: Writer,
-  array: readonly MirrorFinding[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeMirrorFinding(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

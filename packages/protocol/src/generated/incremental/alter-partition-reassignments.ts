@@ -6,16 +6,17 @@
 
 import {
   type AlterPartitionReassignmentsRequest,
-  type ReassignablePartition,
   type ReassignableTopic,
   type AlterPartitionReassignmentsResponse,
-  type ReassignablePartitionResponse,
   type ReassignableTopicResponse,
+  readReassignablePartition,
+  writeReassignablePartitionResponse,
 } from '../alter-partition-reassignments.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const alterPartitionReassignmentsIncremental: IncrementalCodec = {
   readRequest: readAlterPartitionReassignmentsRequest,
@@ -29,72 +30,25 @@ function* readAlterPartitionReassignmentsRequest(
   const m: AlterPartitionReassignmentsRequest = {
     timeoutMs: r.int32('timeoutMs'),
     allowReplicationFactorChange: v >= 1 ? r.bool('allowReplicationFactorChange') : true,
-    topics: yield* readReassignableTopicArray(r, v, r.compactArrayLength('topics', 3), 'topics'),
+    topics: yield* readArray(r, v, readReassignableTopic, r.compactArrayLength('topics', 3), 'topics'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readReassignablePartition(r: Reader, _v: number): ReassignablePartition {
-  const m: ReassignablePartition = {
-    partitionIndex: r.int32('partitionIndex'),
-    replicas: r.int32ArrayOrNull(r.compactNullableArrayLength('replicas', 4), 'replicas'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readReassignablePartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ReassignablePartition[]> {
-  const array: ReassignablePartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readReassignablePartition(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readReassignableTopic(r: Reader, v: number): Generator<undefined, ReassignableTopic> {
   const m: ReassignableTopic = {
     name: r.compactString('name'),
-    partitions: yield* readReassignablePartitionArray(
+    partitions: yield* readArray(
       r,
       v,
+      readReassignablePartition,
       r.compactArrayLength('partitions', 6),
       'partitions',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readReassignableTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ReassignableTopic[]> {
-  const array: ReassignableTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readReassignableTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeAlterPartitionReassignmentsResponse(
@@ -103,38 +57,12 @@ function* writeAlterPartitionReassignmentsResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 1) {
-    w.bool(m.allowReplicationFactorChange, 'allowReplicationFactorChange');
-  }
+  if (v >= 1) w.bool(m.allowReplicationFactorChange, 'allowReplicationFactorChange');
   w.int16(m.errorCode, 'errorCode');
   w.compactNullableString(m.errorMessage, 'errorMessage');
   w.compactArrayLength(m.responses, 'responses');
-  yield* writeReassignableTopicResponseArray(w, m.responses, v, 'responses');
+  yield* writeArray(w, v, writeReassignableTopicResponse, m.responses, 'responses');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeReassignablePartitionResponse(w: Writer, m: ReassignablePartitionResponse, _v: number): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeReassignablePartitionResponseArray(
-  w: Writer,
-  array: readonly ReassignablePartitionResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeReassignablePartitionResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeReassignableTopicResponse(
@@ -144,23 +72,6 @@ function* writeReassignableTopicResponse(
 ): Generator<undefined, void> {
   w.compactString(m.name, 'name');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writeReassignablePartitionResponseArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writeReassignablePartitionResponse, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeReassignableTopicResponseArray(
-  w: Writer,
-  array: readonly ReassignableTopicResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeReassignableTopicResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

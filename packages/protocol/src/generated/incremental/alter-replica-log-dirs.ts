@@ -6,17 +6,17 @@
 
 import {
   type AlterReplicaLogDirsRequest,
-  type AlterReplicaLogDirTopic,
   type AlterReplicaLogDir,
   type AlterReplicaLogDirsResponse,
-  type AlterReplicaLogDirPartitionResult,
   type AlterReplicaLogDirTopicResult,
+  readAlterReplicaLogDirTopic,
+  writeAlterReplicaLogDirPartitionResult,
 } from '../alter-replica-log-dirs.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const alterReplicaLogDirsIncremental: IncrementalCodec = {
   readRequest: readAlterReplicaLogDirsRequest,
@@ -28,86 +28,31 @@ function* readAlterReplicaLogDirsRequest(
   v: number,
 ): Generator<undefined, AlterReplicaLogDirsRequest> {
   const m: AlterReplicaLogDirsRequest = {
-    dirs: yield* readAlterReplicaLogDirArray(
+    dirs: yield* readArray(
       r,
       v,
+      readAlterReplicaLogDir,
       v >= 2 ? r.compactArrayLength('dirs', 3) : r.arrayLength('dirs', 6),
       'dirs',
     ),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function readAlterReplicaLogDirTopic(r: Reader, v: number): AlterReplicaLogDirTopic {
-  const m: AlterReplicaLogDirTopic = {
-    name: v >= 2 ? r.compactString('name') : r.string('name'),
-    partitions: r.int32Array(
-      v >= 2 ? r.compactArrayLength('partitions', 4) : r.arrayLength('partitions', 4),
-      'partitions',
-    ),
-  };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readAlterReplicaLogDirTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AlterReplicaLogDirTopic[]> {
-  const array: AlterReplicaLogDirTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readAlterReplicaLogDirTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readAlterReplicaLogDir(r: Reader, v: number): Generator<undefined, AlterReplicaLogDir> {
   const m: AlterReplicaLogDir = {
     path: v >= 2 ? r.compactString('path') : r.string('path'),
-    topics: yield* readAlterReplicaLogDirTopicArray(
+    topics: yield* readArray(
       r,
       v,
+      readAlterReplicaLogDirTopic,
       v >= 2 ? r.compactArrayLength('topics', 3) : r.arrayLength('topics', 6),
       'topics',
     ),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function* readAlterReplicaLogDirArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AlterReplicaLogDir[]> {
-  const array: AlterReplicaLogDir[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readAlterReplicaLogDir(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeAlterReplicaLogDirsResponse(
@@ -116,48 +61,11 @@ function* writeAlterReplicaLogDirsResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 2) {
-    w.compactArrayLength(m.results, 'results');
-  } else {
-    w.arrayLength(m.results, 'results');
-  }
-  yield* writeAlterReplicaLogDirTopicResultArray(w, m.results, v, 'results');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeAlterReplicaLogDirPartitionResult(
-  w: Writer,
-  m: AlterReplicaLogDirPartitionResult,
-  v: number,
-): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeAlterReplicaLogDirPartitionResultArray(
-  w: Writer,
-  array: readonly AlterReplicaLogDirPartitionResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeAlterReplicaLogDirPartitionResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactArrayLength(m.results, 'results');
+  else w.arrayLength(m.results, 'results');
+  yield* writeArray(w, v, writeAlterReplicaLogDirTopicResult, m.results, 'results');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeAlterReplicaLogDirTopicResult(
@@ -165,37 +73,11 @@ function* writeAlterReplicaLogDirTopicResult(
   m: AlterReplicaLogDirTopicResult,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 2) {
-    w.compactString(m.topicName, 'topicName');
-  } else {
-    w.string(m.topicName, 'topicName');
-  }
-  if (v >= 2) {
-    w.compactArrayLength(m.partitions, 'partitions');
-  } else {
-    w.arrayLength(m.partitions, 'partitions');
-  }
-  yield* writeAlterReplicaLogDirPartitionResultArray(w, m.partitions, v, 'partitions');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeAlterReplicaLogDirTopicResultArray(
-  w: Writer,
-  array: readonly AlterReplicaLogDirTopicResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeAlterReplicaLogDirTopicResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactString(m.topicName, 'topicName');
+  else w.string(m.topicName, 'topicName');
+  if (v >= 2) w.compactArrayLength(m.partitions, 'partitions');
+  else w.arrayLength(m.partitions, 'partitions');
+  yield* writeArray(w, v, writeAlterReplicaLogDirPartitionResult, m.partitions, 'partitions');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

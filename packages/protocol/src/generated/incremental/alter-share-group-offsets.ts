@@ -6,16 +6,17 @@
 
 import {
   type AlterShareGroupOffsetsRequest,
-  type AlterShareGroupOffsetsRequestPartition,
   type AlterShareGroupOffsetsRequestTopic,
   type AlterShareGroupOffsetsResponse,
-  type AlterShareGroupOffsetsResponsePartition,
   type AlterShareGroupOffsetsResponseTopic,
+  readAlterShareGroupOffsetsRequestPartition,
+  writeAlterShareGroupOffsetsResponsePartition,
 } from '../alter-share-group-offsets.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const alterShareGroupOffsetsIncremental: IncrementalCodec = {
   readRequest: readAlterShareGroupOffsetsRequest,
@@ -28,47 +29,16 @@ function* readAlterShareGroupOffsetsRequest(
 ): Generator<undefined, AlterShareGroupOffsetsRequest> {
   const m: AlterShareGroupOffsetsRequest = {
     groupId: r.compactString('groupId'),
-    topics: yield* readAlterShareGroupOffsetsRequestTopicArray(
+    topics: yield* readArray(
       r,
       v,
+      readAlterShareGroupOffsetsRequestTopic,
       r.compactArrayLength('topics', 3),
       'topics',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readAlterShareGroupOffsetsRequestPartition(
-  r: Reader,
-  _v: number,
-): AlterShareGroupOffsetsRequestPartition {
-  const m: AlterShareGroupOffsetsRequestPartition = {
-    partitionIndex: r.int32('partitionIndex'),
-    startOffset: r.int64('startOffset'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readAlterShareGroupOffsetsRequestPartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AlterShareGroupOffsetsRequestPartition[]> {
-  const array: AlterShareGroupOffsetsRequestPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readAlterShareGroupOffsetsRequestPartition(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readAlterShareGroupOffsetsRequestTopic(
@@ -77,34 +47,16 @@ function* readAlterShareGroupOffsetsRequestTopic(
 ): Generator<undefined, AlterShareGroupOffsetsRequestTopic> {
   const m: AlterShareGroupOffsetsRequestTopic = {
     topicName: r.compactString('topicName'),
-    partitions: yield* readAlterShareGroupOffsetsRequestPartitionArray(
+    partitions: yield* readArray(
       r,
       v,
+      readAlterShareGroupOffsetsRequestPartition,
       r.compactArrayLength('partitions', 13),
       'partitions',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readAlterShareGroupOffsetsRequestTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AlterShareGroupOffsetsRequestTopic[]> {
-  const array: AlterShareGroupOffsetsRequestTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readAlterShareGroupOffsetsRequestTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeAlterShareGroupOffsetsResponse(
@@ -116,36 +68,8 @@ function* writeAlterShareGroupOffsetsResponse(
   w.int16(m.errorCode, 'errorCode');
   w.compactNullableString(m.errorMessage, 'errorMessage');
   w.compactArrayLength(m.responses, 'responses');
-  yield* writeAlterShareGroupOffsetsResponseTopicArray(w, m.responses, v, 'responses');
+  yield* writeArray(w, v, writeAlterShareGroupOffsetsResponseTopic, m.responses, 'responses');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeAlterShareGroupOffsetsResponsePartition(
-  w: Writer,
-  m: AlterShareGroupOffsetsResponsePartition,
-  _v: number,
-): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeAlterShareGroupOffsetsResponsePartitionArray(
-  w: Writer,
-  array: readonly AlterShareGroupOffsetsResponsePartition[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeAlterShareGroupOffsetsResponsePartition(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeAlterShareGroupOffsetsResponseTopic(
@@ -156,23 +80,6 @@ function* writeAlterShareGroupOffsetsResponseTopic(
   w.compactString(m.topicName, 'topicName');
   w.uuid(m.topicId, 'topicId');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writeAlterShareGroupOffsetsResponsePartitionArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writeAlterShareGroupOffsetsResponsePartition, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeAlterShareGroupOffsetsResponseTopicArray(
-  w: Writer,
-  array: readonly AlterShareGroupOffsetsResponseTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeAlterShareGroupOffsetsResponseTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

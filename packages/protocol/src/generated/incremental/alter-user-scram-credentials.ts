@@ -6,15 +6,16 @@
 
 import {
   type AlterUserScramCredentialsRequest,
-  type ScramCredentialDeletion,
-  type ScramCredentialUpsertion,
   type AlterUserScramCredentialsResponse,
-  type AlterUserScramCredentialsResult,
+  readScramCredentialDeletion,
+  readScramCredentialUpsertion,
+  writeAlterUserScramCredentialsResult,
 } from '../alter-user-scram-credentials.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const alterUserScramCredentialsIncremental: IncrementalCodec = {
   readRequest: readAlterUserScramCredentialsRequest,
@@ -26,81 +27,23 @@ function* readAlterUserScramCredentialsRequest(
   v: number,
 ): Generator<undefined, AlterUserScramCredentialsRequest> {
   const m: AlterUserScramCredentialsRequest = {
-    deletions: yield* readScramCredentialDeletionArray(
+    deletions: yield* readArray(
       r,
       v,
+      readScramCredentialDeletion,
       r.compactArrayLength('deletions', 3),
       'deletions',
     ),
-    upsertions: yield* readScramCredentialUpsertionArray(
+    upsertions: yield* readArray(
       r,
       v,
+      readScramCredentialUpsertion,
       r.compactArrayLength('upsertions', 9),
       'upsertions',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readScramCredentialDeletion(r: Reader, _v: number): ScramCredentialDeletion {
-  const m: ScramCredentialDeletion = {
-    name: r.compactString('name'),
-    mechanism: r.int8('mechanism'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readScramCredentialDeletionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ScramCredentialDeletion[]> {
-  const array: ScramCredentialDeletion[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readScramCredentialDeletion(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function readScramCredentialUpsertion(r: Reader, _v: number): ScramCredentialUpsertion {
-  const m: ScramCredentialUpsertion = {
-    name: r.compactString('name'),
-    mechanism: r.int8('mechanism'),
-    iterations: r.int32('iterations'),
-    salt: r.compactByteString('salt'),
-    saltedPassword: r.compactByteString('saltedPassword'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readScramCredentialUpsertionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ScramCredentialUpsertion[]> {
-  const array: ScramCredentialUpsertion[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readScramCredentialUpsertion(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeAlterUserScramCredentialsResponse(
@@ -110,34 +53,6 @@ function* writeAlterUserScramCredentialsResponse(
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.compactArrayLength(m.results, 'results');
-  yield* writeAlterUserScramCredentialsResultArray(w, m.results, v, 'results');
+  yield* writeArray(w, v, writeAlterUserScramCredentialsResult, m.results, 'results');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeAlterUserScramCredentialsResult(
-  w: Writer,
-  m: AlterUserScramCredentialsResult,
-  _v: number,
-): void {
-  w.compactString(m.user, 'user');
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeAlterUserScramCredentialsResultArray(
-  w: Writer,
-  array: readonly AlterUserScramCredentialsResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeAlterUserScramCredentialsResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

@@ -6,14 +6,14 @@
 
 import {
   type ApiVersionsResponse,
-  type ApiVersion,
-  type SupportedFeatureKey,
-  type FinalizedFeatureKey,
+  writeApiVersion,
+  writeSupportedFeatureKey,
+  writeFinalizedFeatureKey,
 } from '../api-versions.ts';
 import type { Writer } from '../../writer.ts';
 import { countUnknownTags, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { writeArray } from '../../incremental.ts';
 
 export const apiVersionsIncremental: IncrementalCodec = {
   readRequest: undefined,
@@ -22,15 +22,10 @@ export const apiVersionsIncremental: IncrementalCodec = {
 
 function* writeApiVersionsResponse(w: Writer, m: ApiVersionsResponse, v: number): Generator<undefined, void> {
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 3) {
-    w.compactArrayLength(m.apiKeys, 'apiKeys');
-  } else {
-    w.arrayLength(m.apiKeys, 'apiKeys');
-  }
-  yield* writeApiVersionArray(w, m.apiKeys, v, 'apiKeys');
-  if (v >= 1) {
-    w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  }
+  if (v >= 3) w.compactArrayLength(m.apiKeys, 'apiKeys');
+  else w.arrayLength(m.apiKeys, 'apiKeys');
+  yield* writeArray(w, v, writeApiVersion, m.apiKeys, 'apiKeys');
+  if (v >= 1) w.int32(m.throttleTimeMs, 'throttleTimeMs');
   if (v >= 3) {
     const unknown = m.unknownTaggedFields;
     let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3]);
@@ -47,7 +42,7 @@ function* writeApiVersionsResponse(w: Writer, m: ApiVersionsResponse, v: number)
     if (has0) {
       const tag = w.beginTag(0);
       w.compactArrayLength(m.supportedFeatures, 'supportedFeatures');
-      yield* writeSupportedFeatureKeyArray(w, m.supportedFeatures, v, 'supportedFeatures');
+      yield* writeArray(w, v, writeSupportedFeatureKey, m.supportedFeatures, 'supportedFeatures');
       w.endTag(tag);
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, 1);
@@ -60,7 +55,7 @@ function* writeApiVersionsResponse(w: Writer, m: ApiVersionsResponse, v: number)
     if (has2) {
       const tag = w.beginTag(2);
       w.compactArrayLength(m.finalizedFeatures, 'finalizedFeatures');
-      yield* writeFinalizedFeatureKeyArray(w, m.finalizedFeatures, v, 'finalizedFeatures');
+      yield* writeArray(w, v, writeFinalizedFeatureKey, m.finalizedFeatures, 'finalizedFeatures');
       w.endTag(tag);
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 2, 3);
@@ -70,83 +65,5 @@ function* writeApiVersionsResponse(w: Writer, m: ApiVersionsResponse, v: number)
       w.endTag(tag);
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, Infinity);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeApiVersion(w: Writer, m: ApiVersion, v: number): void {
-  w.int16(m.apiKey, 'apiKey');
-  w.int16(m.minVersion, 'minVersion');
-  w.int16(m.maxVersion, 'maxVersion');
-  if (v >= 3) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeApiVersionArray(
-  w: Writer,
-  array: readonly ApiVersion[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeApiVersion(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeSupportedFeatureKey(w: Writer, m: SupportedFeatureKey, _v: number): void {
-  w.compactString(m.name, 'name');
-  w.int16(m.minVersion, 'minVersion');
-  w.int16(m.maxVersion, 'maxVersion');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeSupportedFeatureKeyArray(
-  w: Writer,
-  array: readonly SupportedFeatureKey[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeSupportedFeatureKey(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeFinalizedFeatureKey(w: Writer, m: FinalizedFeatureKey, _v: number): void {
-  w.compactString(m.name, 'name');
-  w.int16(m.maxVersionLevel, 'maxVersionLevel');
-  w.int16(m.minVersionLevel, 'minVersionLevel');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeFinalizedFeatureKeyArray(
-  w: Writer,
-  array: readonly FinalizedFeatureKey[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeFinalizedFeatureKey(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  } else rejectUnknownTags(m.unknownTaggedFields);
 }

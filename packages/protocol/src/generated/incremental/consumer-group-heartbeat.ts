@@ -6,16 +6,17 @@
 
 import {
   type ConsumerGroupHeartbeatRequest,
-  type ConsumerGroupHeartbeatRequestTopicPartitions,
   type ConsumerGroupHeartbeatResponse,
   type Assignment,
-  type ConsumerGroupHeartbeatResponseTopicPartitions,
+  readConsumerGroupHeartbeatRequestTopicPartitions,
+  writeConsumerGroupHeartbeatResponseTopicPartitions,
 } from '../consumer-group-heartbeat.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
+import { readUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElementsOrNull } from '../../incremental.ts';
+import { readElementsOrNull, readArrayOrNull, writeArray } from '../../incremental.ts';
 
 export const consumerGroupHeartbeatIncremental: IncrementalCodec = {
   readRequest: readConsumerGroupHeartbeatRequest,
@@ -39,56 +40,16 @@ function* readConsumerGroupHeartbeatRequest(
     ),
     subscribedTopicRegex: v >= 1 ? r.compactNullableString('subscribedTopicRegex') : null,
     serverAssignor: r.compactNullableString('serverAssignor'),
-    topicPartitions: yield* readConsumerGroupHeartbeatRequestTopicPartitionsArrayOrNull(
+    topicPartitions: yield* readArrayOrNull(
       r,
       v,
+      readConsumerGroupHeartbeatRequestTopicPartitions,
       r.compactNullableArrayLength('topicPartitions', 18),
       'topicPartitions',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readConsumerGroupHeartbeatRequestTopicPartitions(
-  r: Reader,
-  _v: number,
-): ConsumerGroupHeartbeatRequestTopicPartitions {
-  const m: ConsumerGroupHeartbeatRequestTopicPartitions = {
-    topicId: r.uuid('topicId'),
-    partitions: r.int32Array(r.compactArrayLength('partitions', 4), 'partitions'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readConsumerGroupHeartbeatRequestTopicPartitionsArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ConsumerGroupHeartbeatRequestTopicPartitions[]> {
-  const array: ConsumerGroupHeartbeatRequestTopicPartitions[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readConsumerGroupHeartbeatRequestTopicPartitions(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readConsumerGroupHeartbeatRequestTopicPartitionsArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ConsumerGroupHeartbeatRequestTopicPartitions[] | null> {
-  return n < 0 ? null : yield* readConsumerGroupHeartbeatRequestTopicPartitionsArray(r, v, n, field);
 }
 
 function* writeConsumerGroupHeartbeatResponse(
@@ -113,7 +74,13 @@ function* writeConsumerGroupHeartbeatResponse(
 
 function* writeAssignment(w: Writer, m: Assignment, v: number): Generator<undefined, void> {
   w.compactArrayLength(m.topicPartitions, 'topicPartitions');
-  yield* writeConsumerGroupHeartbeatResponseTopicPartitionsArray(w, m.topicPartitions, v, 'topicPartitions');
+  yield* writeArray(
+    w,
+    v,
+    writeConsumerGroupHeartbeatResponseTopicPartitions,
+    m.topicPartitions,
+    'topicPartitions',
+  );
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -127,33 +94,5 @@ function* writeAssignmentField(
     yield* writeAssignment(w, m, v);
   } catch (error) {
     throw within(error, field);
-  }
-}
-
-function writeConsumerGroupHeartbeatResponseTopicPartitions(
-  w: Writer,
-  m: ConsumerGroupHeartbeatResponseTopicPartitions,
-  _v: number,
-): void {
-  w.uuid(m.topicId, 'topicId');
-  w.compactArrayLength(m.partitions, 'partitions');
-  w.int32Array(m.partitions, 'partitions');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeConsumerGroupHeartbeatResponseTopicPartitionsArray(
-  w: Writer,
-  array: readonly ConsumerGroupHeartbeatResponseTopicPartitions[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeConsumerGroupHeartbeatResponseTopicPartitions(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
   }
 }

@@ -6,15 +6,15 @@
 
 import {
   type CreateAclsRequest,
-  type AclCreation,
   type CreateAclsResponse,
-  type AclCreationResult,
+  readAclCreation,
+  writeAclCreationResult,
 } from '../create-acls.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const createAclsIncremental: IncrementalCodec = {
   readRequest: readCreateAclsRequest,
@@ -23,97 +23,23 @@ export const createAclsIncremental: IncrementalCodec = {
 
 function* readCreateAclsRequest(r: Reader, v: number): Generator<undefined, CreateAclsRequest> {
   const m: CreateAclsRequest = {
-    creations: yield* readAclCreationArray(
+    creations: yield* readArray(
       r,
       v,
+      readAclCreation,
       v >= 2 ? r.compactArrayLength('creations', 8) : r.arrayLength('creations', 10),
       'creations',
     ),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function readAclCreation(r: Reader, v: number): AclCreation {
-  const m: AclCreation = {
-    resourceType: r.int8('resourceType'),
-    resourceName: v >= 2 ? r.compactString('resourceName') : r.string('resourceName'),
-    resourcePatternType: r.int8('resourcePatternType'),
-    principal: v >= 2 ? r.compactString('principal') : r.string('principal'),
-    host: v >= 2 ? r.compactString('host') : r.string('host'),
-    operation: r.int8('operation'),
-    permissionType: r.int8('permissionType'),
-  };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readAclCreationArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AclCreation[]> {
-  const array: AclCreation[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readAclCreation(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeCreateAclsResponse(w: Writer, m: CreateAclsResponse, v: number): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 2) {
-    w.compactArrayLength(m.results, 'results');
-  } else {
-    w.arrayLength(m.results, 'results');
-  }
-  yield* writeAclCreationResultArray(w, m.results, v, 'results');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeAclCreationResult(w: Writer, m: AclCreationResult, v: number): void {
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeAclCreationResultArray(
-  w: Writer,
-  array: readonly AclCreationResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeAclCreationResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactArrayLength(m.results, 'results');
+  else w.arrayLength(m.results, 'results');
+  yield* writeArray(w, v, writeAclCreationResult, m.results, 'results');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -6,16 +6,16 @@
 
 import {
   type CreatePartitionsRequest,
-  type CreatePartitionsAssignment,
   type CreatePartitionsTopic,
   type CreatePartitionsResponse,
-  type CreatePartitionsTopicResult,
+  readCreatePartitionsAssignment,
+  writeCreatePartitionsTopicResult,
 } from '../create-partitions.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, readArrayOrNull, writeArray } from '../../incremental.ts';
 
 export const createPartitionsIncremental: IncrementalCodec = {
   readRequest: readCreatePartitionsRequest,
@@ -24,97 +24,34 @@ export const createPartitionsIncremental: IncrementalCodec = {
 
 function* readCreatePartitionsRequest(r: Reader, v: number): Generator<undefined, CreatePartitionsRequest> {
   const m: CreatePartitionsRequest = {
-    topics: yield* readCreatePartitionsTopicArray(
+    topics: yield* readArray(
       r,
       v,
+      readCreatePartitionsTopic,
       v >= 2 ? r.compactArrayLength('topics', 7) : r.arrayLength('topics', 10),
       'topics',
     ),
     timeoutMs: r.int32('timeoutMs'),
     validateOnly: r.bool('validateOnly'),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function readCreatePartitionsAssignment(r: Reader, v: number): CreatePartitionsAssignment {
-  const m: CreatePartitionsAssignment = {
-    brokerIds: r.int32Array(
-      v >= 2 ? r.compactArrayLength('brokerIds', 4) : r.arrayLength('brokerIds', 4),
-      'brokerIds',
-    ),
-  };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readCreatePartitionsAssignmentArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, CreatePartitionsAssignment[]> {
-  const array: CreatePartitionsAssignment[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readCreatePartitionsAssignment(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readCreatePartitionsAssignmentArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, CreatePartitionsAssignment[] | null> {
-  return n < 0 ? null : yield* readCreatePartitionsAssignmentArray(r, v, n, field);
 }
 
 function* readCreatePartitionsTopic(r: Reader, v: number): Generator<undefined, CreatePartitionsTopic> {
   const m: CreatePartitionsTopic = {
     name: v >= 2 ? r.compactString('name') : r.string('name'),
     count: r.int32('count'),
-    assignments: yield* readCreatePartitionsAssignmentArrayOrNull(
+    assignments: yield* readArrayOrNull(
       r,
       v,
+      readCreatePartitionsAssignment,
       v >= 2 ? r.compactNullableArrayLength('assignments', 2) : r.nullableArrayLength('assignments', 4),
       'assignments',
     ),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function* readCreatePartitionsTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, CreatePartitionsTopic[]> {
-  const array: CreatePartitionsTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readCreatePartitionsTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeCreatePartitionsResponse(
@@ -123,51 +60,9 @@ function* writeCreatePartitionsResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 2) {
-    w.compactArrayLength(m.results, 'results');
-  } else {
-    w.arrayLength(m.results, 'results');
-  }
-  yield* writeCreatePartitionsTopicResultArray(w, m.results, v, 'results');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeCreatePartitionsTopicResult(w: Writer, m: CreatePartitionsTopicResult, v: number): void {
-  if (v >= 2) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
-  }
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeCreatePartitionsTopicResultArray(
-  w: Writer,
-  array: readonly CreatePartitionsTopicResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeCreatePartitionsTopicResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactArrayLength(m.results, 'results');
+  else w.arrayLength(m.results, 'results');
+  yield* writeArray(w, v, writeCreatePartitionsTopicResult, m.results, 'results');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -6,18 +6,18 @@
 
 import {
   type CreateTopicsRequest,
-  type CreatableReplicaAssignment,
-  type CreatableTopicConfig,
   type CreatableTopic,
   type CreateTopicsResponse,
-  type CreatableTopicConfigs,
   type CreatableTopicResult,
+  readCreatableReplicaAssignment,
+  readCreatableTopicConfig,
+  writeCreatableTopicConfigs,
 } from '../create-topics.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { countUnknownTags, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { countUnknownTags, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const createTopicsIncremental: IncrementalCodec = {
   readRequest: readCreateTopicsRequest,
@@ -26,83 +26,18 @@ export const createTopicsIncremental: IncrementalCodec = {
 
 function* readCreateTopicsRequest(r: Reader, v: number): Generator<undefined, CreateTopicsRequest> {
   const m: CreateTopicsRequest = {
-    topics: yield* readCreatableTopicArray(
+    topics: yield* readArray(
       r,
       v,
+      readCreatableTopic,
       v >= 5 ? r.compactArrayLength('topics', 10) : r.arrayLength('topics', 16),
       'topics',
     ),
     timeoutMs: r.int32('timeoutMs'),
     validateOnly: r.bool('validateOnly'),
   };
-  if (v >= 5) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 5) readUnknownTags(r, m);
   return m;
-}
-
-function readCreatableReplicaAssignment(r: Reader, v: number): CreatableReplicaAssignment {
-  const m: CreatableReplicaAssignment = {
-    partitionIndex: r.int32('partitionIndex'),
-    brokerIds: r.int32Array(
-      v >= 5 ? r.compactArrayLength('brokerIds', 4) : r.arrayLength('brokerIds', 4),
-      'brokerIds',
-    ),
-  };
-  if (v >= 5) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readCreatableReplicaAssignmentArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, CreatableReplicaAssignment[]> {
-  const array: CreatableReplicaAssignment[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readCreatableReplicaAssignment(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function readCreatableTopicConfig(r: Reader, v: number): CreatableTopicConfig {
-  const m: CreatableTopicConfig = {
-    name: v >= 5 ? r.compactString('name') : r.string('name'),
-    value: v >= 5 ? r.compactNullableString('value') : r.nullableString('value'),
-  };
-  if (v >= 5) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readCreatableTopicConfigArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, CreatableTopicConfig[]> {
-  const array: CreatableTopicConfig[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readCreatableTopicConfig(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readCreatableTopic(r: Reader, v: number): Generator<undefined, CreatableTopic> {
@@ -110,42 +45,23 @@ function* readCreatableTopic(r: Reader, v: number): Generator<undefined, Creatab
     name: v >= 5 ? r.compactString('name') : r.string('name'),
     numPartitions: r.int32('numPartitions'),
     replicationFactor: r.int16('replicationFactor'),
-    assignments: yield* readCreatableReplicaAssignmentArray(
+    assignments: yield* readArray(
       r,
       v,
+      readCreatableReplicaAssignment,
       v >= 5 ? r.compactArrayLength('assignments', 6) : r.arrayLength('assignments', 8),
       'assignments',
     ),
-    configs: yield* readCreatableTopicConfigArray(
+    configs: yield* readArray(
       r,
       v,
+      readCreatableTopicConfig,
       v >= 5 ? r.compactArrayLength('configs', 3) : r.arrayLength('configs', 4),
       'configs',
     ),
   };
-  if (v >= 5) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 5) readUnknownTags(r, m);
   return m;
-}
-
-function* readCreatableTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, CreatableTopic[]> {
-  const array: CreatableTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readCreatableTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeCreateTopicsResponse(
@@ -154,43 +70,11 @@ function* writeCreateTopicsResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 5) {
-    w.compactArrayLength(m.topics, 'topics');
-  } else {
-    w.arrayLength(m.topics, 'topics');
-  }
-  yield* writeCreatableTopicResultArray(w, m.topics, v, 'topics');
-  if (v >= 5) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeCreatableTopicConfigs(w: Writer, m: CreatableTopicConfigs, _v: number): void {
-  w.compactString(m.name, 'name');
-  w.compactNullableString(m.value, 'value');
-  w.bool(m.readOnly, 'readOnly');
-  w.int8(m.configSource, 'configSource');
-  w.bool(m.isSensitive, 'isSensitive');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeCreatableTopicConfigsArray(
-  w: Writer,
-  array: readonly CreatableTopicConfigs[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeCreatableTopicConfigs(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 5) w.compactArrayLength(m.topics, 'topics');
+  else w.arrayLength(m.topics, 'topics');
+  yield* writeArray(w, v, writeCreatableTopicResult, m.topics, 'topics');
+  if (v >= 5) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeCreatableTopicResult(
@@ -198,29 +82,17 @@ function* writeCreatableTopicResult(
   m: CreatableTopicResult,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 5) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
-  }
-  if (v >= 7) {
-    w.uuid(m.topicId, 'topicId');
-  }
+  if (v >= 5) w.compactString(m.name, 'name');
+  else w.string(m.name, 'name');
+  if (v >= 7) w.uuid(m.topicId, 'topicId');
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 5) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
-  if (v >= 5) {
-    w.int32(m.numPartitions, 'numPartitions');
-  }
-  if (v >= 5) {
-    w.int16(m.replicationFactor, 'replicationFactor');
-  }
+  if (v >= 5) w.compactNullableString(m.errorMessage, 'errorMessage');
+  else w.nullableString(m.errorMessage, 'errorMessage');
+  if (v >= 5) w.int32(m.numPartitions, 'numPartitions');
+  if (v >= 5) w.int16(m.replicationFactor, 'replicationFactor');
   if (v >= 5) {
     w.compactNullableArrayLength(m.configs, 'configs');
-    if (m.configs !== null) yield* writeCreatableTopicConfigsArray(w, m.configs, v, 'configs');
+    if (m.configs !== null) yield* writeArray(w, v, writeCreatableTopicConfigs, m.configs, 'configs');
   }
   if (v >= 5) {
     const unknown = m.unknownTaggedFields;
@@ -235,24 +107,5 @@ function* writeCreatableTopicResult(
       w.endTag(tag);
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeCreatableTopicResultArray(
-  w: Writer,
-  array: readonly CreatableTopicResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeCreatableTopicResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  } else rejectUnknownTags(m.unknownTaggedFields);
 }

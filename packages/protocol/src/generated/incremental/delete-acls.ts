@@ -6,16 +6,16 @@
 
 import {
   type DeleteAclsRequest,
-  type DeleteAclsFilter,
   type DeleteAclsResponse,
-  type DeleteAclsMatchingAcl,
   type DeleteAclsFilterResult,
+  readDeleteAclsFilter,
+  writeDeleteAclsMatchingAcl,
 } from '../delete-acls.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const deleteAclsIncremental: IncrementalCodec = {
   readRequest: readDeleteAclsRequest,
@@ -24,120 +24,25 @@ export const deleteAclsIncremental: IncrementalCodec = {
 
 function* readDeleteAclsRequest(r: Reader, v: number): Generator<undefined, DeleteAclsRequest> {
   const m: DeleteAclsRequest = {
-    filters: yield* readDeleteAclsFilterArray(
+    filters: yield* readArray(
       r,
       v,
+      readDeleteAclsFilter,
       v >= 2 ? r.compactArrayLength('filters', 8) : r.arrayLength('filters', 10),
       'filters',
     ),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function readDeleteAclsFilter(r: Reader, v: number): DeleteAclsFilter {
-  const m: DeleteAclsFilter = {
-    resourceTypeFilter: r.int8('resourceTypeFilter'),
-    resourceNameFilter:
-      v >= 2 ? r.compactNullableString('resourceNameFilter') : r.nullableString('resourceNameFilter'),
-    patternTypeFilter: r.int8('patternTypeFilter'),
-    principalFilter:
-      v >= 2 ? r.compactNullableString('principalFilter') : r.nullableString('principalFilter'),
-    hostFilter: v >= 2 ? r.compactNullableString('hostFilter') : r.nullableString('hostFilter'),
-    operation: r.int8('operation'),
-    permissionType: r.int8('permissionType'),
-  };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readDeleteAclsFilterArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DeleteAclsFilter[]> {
-  const array: DeleteAclsFilter[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readDeleteAclsFilter(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeDeleteAclsResponse(w: Writer, m: DeleteAclsResponse, v: number): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 2) {
-    w.compactArrayLength(m.filterResults, 'filterResults');
-  } else {
-    w.arrayLength(m.filterResults, 'filterResults');
-  }
-  yield* writeDeleteAclsFilterResultArray(w, m.filterResults, v, 'filterResults');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeDeleteAclsMatchingAcl(w: Writer, m: DeleteAclsMatchingAcl, v: number): void {
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
-  w.int8(m.resourceType, 'resourceType');
-  if (v >= 2) {
-    w.compactString(m.resourceName, 'resourceName');
-  } else {
-    w.string(m.resourceName, 'resourceName');
-  }
-  w.int8(m.patternType, 'patternType');
-  if (v >= 2) {
-    w.compactString(m.principal, 'principal');
-  } else {
-    w.string(m.principal, 'principal');
-  }
-  if (v >= 2) {
-    w.compactString(m.host, 'host');
-  } else {
-    w.string(m.host, 'host');
-  }
-  w.int8(m.operation, 'operation');
-  w.int8(m.permissionType, 'permissionType');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDeleteAclsMatchingAclArray(
-  w: Writer,
-  array: readonly DeleteAclsMatchingAcl[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDeleteAclsMatchingAcl(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactArrayLength(m.filterResults, 'filterResults');
+  else w.arrayLength(m.filterResults, 'filterResults');
+  yield* writeArray(w, v, writeDeleteAclsFilterResult, m.filterResults, 'filterResults');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeDeleteAclsFilterResult(
@@ -146,37 +51,11 @@ function* writeDeleteAclsFilterResult(
   v: number,
 ): Generator<undefined, void> {
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
-  if (v >= 2) {
-    w.compactArrayLength(m.matchingAcls, 'matchingAcls');
-  } else {
-    w.arrayLength(m.matchingAcls, 'matchingAcls');
-  }
-  yield* writeDeleteAclsMatchingAclArray(w, m.matchingAcls, v, 'matchingAcls');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDeleteAclsFilterResultArray(
-  w: Writer,
-  array: readonly DeleteAclsFilterResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDeleteAclsFilterResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactNullableString(m.errorMessage, 'errorMessage');
+  else w.nullableString(m.errorMessage, 'errorMessage');
+  if (v >= 2) w.compactArrayLength(m.matchingAcls, 'matchingAcls');
+  else w.arrayLength(m.matchingAcls, 'matchingAcls');
+  yield* writeArray(w, v, writeDeleteAclsMatchingAcl, m.matchingAcls, 'matchingAcls');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -7,14 +7,13 @@
 import {
   type DeleteGroupsRequest,
   type DeleteGroupsResponse,
-  type DeletableGroupResult,
+  writeDeletableGroupResult,
 } from '../delete-groups.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements } from '../../incremental.ts';
+import { readElements, writeArray } from '../../incremental.ts';
 
 export const deleteGroupsIncremental: IncrementalCodec = {
   readRequest: readDeleteGroupsRequest,
@@ -28,10 +27,7 @@ function* readDeleteGroupsRequest(r: Reader, v: number): Generator<undefined, De
       (n) => r.stringArray(n, 'groupsNames', v >= 2),
     ),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
 }
 
@@ -41,49 +37,9 @@ function* writeDeleteGroupsResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 2) {
-    w.compactArrayLength(m.results, 'results');
-  } else {
-    w.arrayLength(m.results, 'results');
-  }
-  yield* writeDeletableGroupResultArray(w, m.results, v, 'results');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeDeletableGroupResult(w: Writer, m: DeletableGroupResult, v: number): void {
-  if (v >= 2) {
-    w.compactString(m.groupId, 'groupId');
-  } else {
-    w.string(m.groupId, 'groupId');
-  }
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 3) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  }
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDeletableGroupResultArray(
-  w: Writer,
-  array: readonly DeletableGroupResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDeletableGroupResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactArrayLength(m.results, 'results');
+  else w.arrayLength(m.results, 'results');
+  yield* writeArray(w, v, writeDeletableGroupResult, m.results, 'results');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

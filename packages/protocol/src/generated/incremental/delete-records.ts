@@ -6,17 +6,17 @@
 
 import {
   type DeleteRecordsRequest,
-  type DeleteRecordsPartition,
   type DeleteRecordsTopic,
   type DeleteRecordsResponse,
-  type DeleteRecordsPartitionResult,
   type DeleteRecordsTopicResult,
+  readDeleteRecordsPartition,
+  writeDeleteRecordsPartitionResult,
 } from '../delete-records.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const deleteRecordsIncremental: IncrementalCodec = {
   readRequest: readDeleteRecordsRequest,
@@ -25,84 +25,32 @@ export const deleteRecordsIncremental: IncrementalCodec = {
 
 function* readDeleteRecordsRequest(r: Reader, v: number): Generator<undefined, DeleteRecordsRequest> {
   const m: DeleteRecordsRequest = {
-    topics: yield* readDeleteRecordsTopicArray(
+    topics: yield* readArray(
       r,
       v,
+      readDeleteRecordsTopic,
       v >= 2 ? r.compactArrayLength('topics', 3) : r.arrayLength('topics', 6),
       'topics',
     ),
     timeoutMs: r.int32('timeoutMs'),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function readDeleteRecordsPartition(r: Reader, v: number): DeleteRecordsPartition {
-  const m: DeleteRecordsPartition = {
-    partitionIndex: r.int32('partitionIndex'),
-    offset: r.int64('offset'),
-  };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readDeleteRecordsPartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DeleteRecordsPartition[]> {
-  const array: DeleteRecordsPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readDeleteRecordsPartition(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readDeleteRecordsTopic(r: Reader, v: number): Generator<undefined, DeleteRecordsTopic> {
   const m: DeleteRecordsTopic = {
     name: v >= 2 ? r.compactString('name') : r.string('name'),
-    partitions: yield* readDeleteRecordsPartitionArray(
+    partitions: yield* readArray(
       r,
       v,
+      readDeleteRecordsPartition,
       v >= 2 ? r.compactArrayLength('partitions', 13) : r.arrayLength('partitions', 12),
       'partitions',
     ),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function* readDeleteRecordsTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DeleteRecordsTopic[]> {
-  const array: DeleteRecordsTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readDeleteRecordsTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeDeleteRecordsResponse(
@@ -111,45 +59,11 @@ function* writeDeleteRecordsResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 2) {
-    w.compactArrayLength(m.topics, 'topics');
-  } else {
-    w.arrayLength(m.topics, 'topics');
-  }
-  yield* writeDeleteRecordsTopicResultArray(w, m.topics, v, 'topics');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeDeleteRecordsPartitionResult(w: Writer, m: DeleteRecordsPartitionResult, v: number): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int64(m.lowWatermark, 'lowWatermark');
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDeleteRecordsPartitionResultArray(
-  w: Writer,
-  array: readonly DeleteRecordsPartitionResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDeleteRecordsPartitionResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactArrayLength(m.topics, 'topics');
+  else w.arrayLength(m.topics, 'topics');
+  yield* writeArray(w, v, writeDeleteRecordsTopicResult, m.topics, 'topics');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeDeleteRecordsTopicResult(
@@ -157,37 +71,11 @@ function* writeDeleteRecordsTopicResult(
   m: DeleteRecordsTopicResult,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 2) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
-  }
-  if (v >= 2) {
-    w.compactArrayLength(m.partitions, 'partitions');
-  } else {
-    w.arrayLength(m.partitions, 'partitions');
-  }
-  yield* writeDeleteRecordsPartitionResultArray(w, m.partitions, v, 'partitions');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDeleteRecordsTopicResultArray(
-  w: Writer,
-  array: readonly DeleteRecordsTopicResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDeleteRecordsTopicResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactString(m.name, 'name');
+  else w.string(m.name, 'name');
+  if (v >= 2) w.compactArrayLength(m.partitions, 'partitions');
+  else w.arrayLength(m.partitions, 'partitions');
+  yield* writeArray(w, v, writeDeleteRecordsPartitionResult, m.partitions, 'partitions');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

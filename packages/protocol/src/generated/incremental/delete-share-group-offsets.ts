@@ -6,14 +6,15 @@
 
 import {
   type DeleteShareGroupOffsetsRequest,
-  type DeleteShareGroupOffsetsRequestTopic,
   type DeleteShareGroupOffsetsResponse,
-  type DeleteShareGroupOffsetsResponseTopic,
+  readDeleteShareGroupOffsetsRequestTopic,
+  writeDeleteShareGroupOffsetsResponseTopic,
 } from '../delete-share-group-offsets.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const deleteShareGroupOffsetsIncremental: IncrementalCodec = {
   readRequest: readDeleteShareGroupOffsetsRequest,
@@ -26,43 +27,16 @@ function* readDeleteShareGroupOffsetsRequest(
 ): Generator<undefined, DeleteShareGroupOffsetsRequest> {
   const m: DeleteShareGroupOffsetsRequest = {
     groupId: r.compactString('groupId'),
-    topics: yield* readDeleteShareGroupOffsetsRequestTopicArray(
+    topics: yield* readArray(
       r,
       v,
+      readDeleteShareGroupOffsetsRequestTopic,
       r.compactArrayLength('topics', 2),
       'topics',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readDeleteShareGroupOffsetsRequestTopic(r: Reader, _v: number): DeleteShareGroupOffsetsRequestTopic {
-  const m: DeleteShareGroupOffsetsRequestTopic = {
-    topicName: r.compactString('topicName'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readDeleteShareGroupOffsetsRequestTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DeleteShareGroupOffsetsRequestTopic[]> {
-  const array: DeleteShareGroupOffsetsRequestTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readDeleteShareGroupOffsetsRequestTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeDeleteShareGroupOffsetsResponse(
@@ -74,35 +48,6 @@ function* writeDeleteShareGroupOffsetsResponse(
   w.int16(m.errorCode, 'errorCode');
   w.compactNullableString(m.errorMessage, 'errorMessage');
   w.compactArrayLength(m.responses, 'responses');
-  yield* writeDeleteShareGroupOffsetsResponseTopicArray(w, m.responses, v, 'responses');
+  yield* writeArray(w, v, writeDeleteShareGroupOffsetsResponseTopic, m.responses, 'responses');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeDeleteShareGroupOffsetsResponseTopic(
-  w: Writer,
-  m: DeleteShareGroupOffsetsResponseTopic,
-  _v: number,
-): void {
-  w.compactString(m.topicName, 'topicName');
-  w.uuid(m.topicId, 'topicId');
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDeleteShareGroupOffsetsResponseTopicArray(
-  w: Writer,
-  array: readonly DeleteShareGroupOffsetsResponseTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDeleteShareGroupOffsetsResponseTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

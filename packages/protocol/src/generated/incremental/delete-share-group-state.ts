@@ -6,16 +6,17 @@
 
 import {
   type DeleteShareGroupStateRequest,
-  type PartitionData,
   type DeleteStateData,
   type DeleteShareGroupStateResponse,
-  type PartitionResult,
   type DeleteStateResult,
+  readPartitionData,
+  writePartitionResult,
 } from '../delete-share-group-state.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const deleteShareGroupStateIncremental: IncrementalCodec = {
   readRequest: readDeleteShareGroupStateRequest,
@@ -28,66 +29,25 @@ function* readDeleteShareGroupStateRequest(
 ): Generator<undefined, DeleteShareGroupStateRequest> {
   const m: DeleteShareGroupStateRequest = {
     groupId: r.compactString('groupId'),
-    topics: yield* readDeleteStateDataArray(r, v, r.compactArrayLength('topics', 18), 'topics'),
+    topics: yield* readArray(r, v, readDeleteStateData, r.compactArrayLength('topics', 18), 'topics'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readPartitionData(r: Reader, _v: number): PartitionData {
-  const m: PartitionData = {
-    partition: r.int32('partition'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readPartitionDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, PartitionData[]> {
-  const array: PartitionData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readPartitionData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readDeleteStateData(r: Reader, v: number): Generator<undefined, DeleteStateData> {
   const m: DeleteStateData = {
     topicId: r.uuid('topicId'),
-    partitions: yield* readPartitionDataArray(r, v, r.compactArrayLength('partitions', 5), 'partitions'),
+    partitions: yield* readArray(
+      r,
+      v,
+      readPartitionData,
+      r.compactArrayLength('partitions', 5),
+      'partitions',
+    ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readDeleteStateDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DeleteStateData[]> {
-  const array: DeleteStateData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readDeleteStateData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeDeleteShareGroupStateResponse(
@@ -96,54 +56,13 @@ function* writeDeleteShareGroupStateResponse(
   v: number,
 ): Generator<undefined, void> {
   w.compactArrayLength(m.results, 'results');
-  yield* writeDeleteStateResultArray(w, m.results, v, 'results');
+  yield* writeArray(w, v, writeDeleteStateResult, m.results, 'results');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writePartitionResult(w: Writer, m: PartitionResult, _v: number): void {
-  w.int32(m.partition, 'partition');
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writePartitionResultArray(
-  w: Writer,
-  array: readonly PartitionResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writePartitionResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeDeleteStateResult(w: Writer, m: DeleteStateResult, v: number): Generator<undefined, void> {
   w.uuid(m.topicId, 'topicId');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writePartitionResultArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writePartitionResult, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDeleteStateResultArray(
-  w: Writer,
-  array: readonly DeleteStateResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDeleteStateResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

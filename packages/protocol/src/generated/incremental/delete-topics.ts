@@ -6,16 +6,15 @@
 
 import {
   type DeleteTopicsRequest,
-  type DeleteTopicState,
   type DeleteTopicsResponse,
-  type DeletableTopicResult,
+  readDeleteTopicState,
+  writeDeletableTopicResult,
 } from '../delete-topics.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements } from '../../incremental.ts';
+import { readElements, readArray, writeArray } from '../../incremental.ts';
 
 export const deleteTopicsIncremental: IncrementalCodec = {
   readRequest: readDeleteTopicsRequest,
@@ -25,7 +24,9 @@ export const deleteTopicsIncremental: IncrementalCodec = {
 function* readDeleteTopicsRequest(r: Reader, v: number): Generator<undefined, DeleteTopicsRequest> {
   const m: DeleteTopicsRequest = {
     topics:
-      v >= 6 ? yield* readDeleteTopicStateArray(r, v, r.compactArrayLength('topics', 18), 'topics') : [],
+      v >= 6
+        ? yield* readArray(r, v, readDeleteTopicState, r.compactArrayLength('topics', 18), 'topics')
+        : [],
     topicNames:
       v <= 5
         ? yield* readElements(
@@ -35,39 +36,8 @@ function* readDeleteTopicsRequest(r: Reader, v: number): Generator<undefined, De
         : [],
     timeoutMs: r.int32('timeoutMs'),
   };
-  if (v >= 4) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 4) readUnknownTags(r, m);
   return m;
-}
-
-function readDeleteTopicState(r: Reader, _v: number): DeleteTopicState {
-  const m: DeleteTopicState = {
-    name: r.compactNullableString('name'),
-    topicId: r.uuid('topicId'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readDeleteTopicStateArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DeleteTopicState[]> {
-  const array: DeleteTopicState[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readDeleteTopicState(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeDeleteTopicsResponse(
@@ -76,60 +46,9 @@ function* writeDeleteTopicsResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 4) {
-    w.compactArrayLength(m.responses, 'responses');
-  } else {
-    w.arrayLength(m.responses, 'responses');
-  }
-  yield* writeDeletableTopicResultArray(w, m.responses, v, 'responses');
-  if (v >= 4) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeDeletableTopicResult(w: Writer, m: DeletableTopicResult, v: number): void {
-  if (v >= 4) {
-    if (v >= 6) {
-      w.compactNullableString(m.name, 'name');
-    } else {
-      w.compactString(m.name, 'name');
-    }
-  } else {
-    if (v >= 6) {
-      w.nullableString(m.name, 'name');
-    } else {
-      w.string(m.name, 'name');
-    }
-  }
-  if (v >= 6) {
-    w.uuid(m.topicId, 'topicId');
-  }
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 5) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  }
-  if (v >= 4) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDeletableTopicResultArray(
-  w: Writer,
-  array: readonly DeletableTopicResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDeletableTopicResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 4) w.compactArrayLength(m.responses, 'responses');
+  else w.arrayLength(m.responses, 'responses');
+  yield* writeArray(w, v, writeDeletableTopicResult, m.responses, 'responses');
+  if (v >= 4) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -6,13 +6,13 @@
 
 import {
   type DescribeAclsResponse,
-  type AclDescription,
   type DescribeAclsResource,
+  writeAclDescription,
 } from '../describe-acls.ts';
 import type { Writer } from '../../writer.ts';
 import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { writeArray } from '../../incremental.ts';
 
 export const describeAclsIncremental: IncrementalCodec = {
   readRequest: undefined,
@@ -26,59 +26,13 @@ function* writeDescribeAclsResponse(
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
-  if (v >= 2) {
-    w.compactArrayLength(m.resources, 'resources');
-  } else {
-    w.arrayLength(m.resources, 'resources');
-  }
-  yield* writeDescribeAclsResourceArray(w, m.resources, v, 'resources');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeAclDescription(w: Writer, m: AclDescription, v: number): void {
-  if (v >= 2) {
-    w.compactString(m.principal, 'principal');
-  } else {
-    w.string(m.principal, 'principal');
-  }
-  if (v >= 2) {
-    w.compactString(m.host, 'host');
-  } else {
-    w.string(m.host, 'host');
-  }
-  w.int8(m.operation, 'operation');
-  w.int8(m.permissionType, 'permissionType');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeAclDescriptionArray(
-  w: Writer,
-  array: readonly AclDescription[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeAclDescription(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactNullableString(m.errorMessage, 'errorMessage');
+  else w.nullableString(m.errorMessage, 'errorMessage');
+  if (v >= 2) w.compactArrayLength(m.resources, 'resources');
+  else w.arrayLength(m.resources, 'resources');
+  yield* writeArray(w, v, writeDescribeAclsResource, m.resources, 'resources');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeDescribeAclsResource(
@@ -87,38 +41,12 @@ function* writeDescribeAclsResource(
   v: number,
 ): Generator<undefined, void> {
   w.int8(m.resourceType, 'resourceType');
-  if (v >= 2) {
-    w.compactString(m.resourceName, 'resourceName');
-  } else {
-    w.string(m.resourceName, 'resourceName');
-  }
+  if (v >= 2) w.compactString(m.resourceName, 'resourceName');
+  else w.string(m.resourceName, 'resourceName');
   w.int8(m.patternType, 'patternType');
-  if (v >= 2) {
-    w.compactArrayLength(m.acls, 'acls');
-  } else {
-    w.arrayLength(m.acls, 'acls');
-  }
-  yield* writeAclDescriptionArray(w, m.acls, v, 'acls');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDescribeAclsResourceArray(
-  w: Writer,
-  array: readonly DescribeAclsResource[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribeAclsResource(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactArrayLength(m.acls, 'acls');
+  else w.arrayLength(m.acls, 'acls');
+  yield* writeArray(w, v, writeAclDescription, m.acls, 'acls');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

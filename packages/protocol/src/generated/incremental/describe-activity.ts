@@ -6,23 +6,24 @@
 
 import {
   type DescribeActivityResponse,
-  type ActivityTopic,
-  type ActivityGroupTopic,
   type ActivityGroup,
-  type ActivityLagSample,
-  type ActivityProblem,
-  type ActivityMetric,
-  type ActivitySample,
   type ActivityProcess,
-  type ActivityClient,
-  type ActivityProducer,
-  type ActivityAuditEntry,
-  type ActivityAcquired,
+  writeActivityTopic,
+  writeActivityGroupTopic,
+  writeActivityLagSample,
+  writeActivityProblem,
+  writeActivityMetric,
+  writeActivitySample,
+  writeActivityClient,
+  writeActivityProducer,
+  writeActivityAuditEntry,
+  writeActivityAcquired,
 } from '../describe-activity.ts';
 import type { Writer } from '../../writer.ts';
 import { countUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { writeArray } from '../../incremental.ts';
 
 export const describeActivityIncremental: IncrementalCodec = {
   readRequest: undefined,
@@ -40,11 +41,11 @@ function* writeDescribeActivityResponse(
   w.int32Array(m.brokerIds, 'brokerIds');
   w.int64(m.metadataVersion, 'metadataVersion');
   w.compactArrayLength(m.topics, 'topics');
-  yield* writeActivityTopicArray(w, m.topics, v, 'topics');
+  yield* writeArray(w, v, writeActivityTopic, m.topics, 'topics');
   w.compactArrayLength(m.groups, 'groups');
-  yield* writeActivityGroupArray(w, m.groups, v, 'groups');
+  yield* writeArray(w, v, writeActivityGroup, m.groups, 'groups');
   w.compactArrayLength(m.groupHistory, 'groupHistory');
-  yield* writeActivityLagSampleArray(w, m.groupHistory, v, 'groupHistory');
+  yield* writeArray(w, v, writeActivityLagSample, m.groupHistory, 'groupHistory');
   if (m.process === null) {
     w.int8(-1, 'process');
   } else {
@@ -52,11 +53,11 @@ function* writeDescribeActivityResponse(
     yield* writeActivityProcessField(w, m.process, v, 'process');
   }
   w.compactArrayLength(m.clients, 'clients');
-  yield* writeActivityClientArray(w, m.clients, v, 'clients');
+  yield* writeArray(w, v, writeActivityClient, m.clients, 'clients');
   w.compactArrayLength(m.producers, 'producers');
-  yield* writeActivityProducerArray(w, m.producers, v, 'producers');
+  yield* writeArray(w, v, writeActivityProducer, m.producers, 'producers');
   w.compactArrayLength(m.audit, 'audit');
-  yield* writeActivityAuditEntryArray(w, m.audit, v, 'audit');
+  yield* writeArray(w, v, writeActivityAuditEntry, m.audit, 'audit');
   const unknown = m.unknownTaggedFields;
   let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0]);
   const has0 = m.acquired.length > 0;
@@ -66,81 +67,10 @@ function* writeDescribeActivityResponse(
   if (has0) {
     const tag = w.beginTag(0);
     w.compactArrayLength(m.acquired, 'acquired');
-    yield* writeActivityAcquiredArray(w, m.acquired, v, 'acquired');
+    yield* writeArray(w, v, writeActivityAcquired, m.acquired, 'acquired');
     w.endTag(tag);
   }
   if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
-}
-
-function writeActivityTopic(w: Writer, m: ActivityTopic, _v: number): void {
-  w.compactString(m.name, 'name');
-  w.int64(m.sizeBytes, 'sizeBytes');
-  w.int64(m.records, 'records');
-  w.float64(m.recordsInPerSecond, 'recordsInPerSecond');
-  w.float64(m.bytesInPerSecond, 'bytesInPerSecond');
-  w.float64(m.bytesOutPerSecond, 'bytesOutPerSecond');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeActivityTopicArray(
-  w: Writer,
-  array: readonly ActivityTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeActivityTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeActivityGroupTopic(w: Writer, m: ActivityGroupTopic, _v: number): void {
-  w.compactString(m.name, 'name');
-  w.int64(m.lag, 'lag');
-  w.int64(m.lagMs, 'lagMs');
-  w.float64(m.recordsPerSecond, 'recordsPerSecond');
-  const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1]);
-  const has0 = m.stalledMs !== 0;
-  if (has0) count++;
-  const has1 = m.neverCommitted;
-  if (has1) count++;
-  w.uvarint(count);
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
-  if (has0) {
-    const tag = w.beginTag(0);
-    w.int64(m.stalledMs, 'stalledMs');
-    w.endTag(tag);
-  }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, 1);
-  if (has1) {
-    const tag = w.beginTag(1);
-    w.bool(m.neverCommitted, 'neverCommitted');
-    w.endTag(tag);
-  }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, Infinity);
-}
-
-function* writeActivityGroupTopicArray(
-  w: Writer,
-  array: readonly ActivityGroupTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeActivityGroupTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeActivityGroup(w: Writer, m: ActivityGroup, v: number): Generator<undefined, void> {
@@ -149,123 +79,8 @@ function* writeActivityGroup(w: Writer, m: ActivityGroup, v: number): Generator<
   w.compactString(m.state, 'state');
   w.int32(m.members, 'members');
   w.compactArrayLength(m.topics, 'topics');
-  yield* writeActivityGroupTopicArray(w, m.topics, v, 'topics');
+  yield* writeArray(w, v, writeActivityGroupTopic, m.topics, 'topics');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeActivityGroupArray(
-  w: Writer,
-  array: readonly ActivityGroup[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeActivityGroup(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeActivityLagSample(w: Writer, m: ActivityLagSample, _v: number): void {
-  w.int64(m.timeMs, 'timeMs');
-  w.int64(m.lag, 'lag');
-  w.int64(m.lagMs, 'lagMs');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeActivityLagSampleArray(
-  w: Writer,
-  array: readonly ActivityLagSample[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeActivityLagSample(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeActivityProblem(w: Writer, m: ActivityProblem, _v: number): void {
-  w.compactString(m.id, 'id');
-  w.compactString(m.severity, 'severity');
-  w.compactString(m.message, 'message');
-  w.compactString(m.action, 'action');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeActivityProblemArray(
-  w: Writer,
-  array: readonly ActivityProblem[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeActivityProblem(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeActivityMetric(w: Writer, m: ActivityMetric, _v: number): void {
-  w.compactString(m.name, 'name');
-  w.compactString(m.merge, 'merge');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeActivityMetricArray(
-  w: Writer,
-  array: readonly ActivityMetric[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeActivityMetric(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeActivitySample(w: Writer, m: ActivitySample, _v: number): void {
-  w.int64(m.timeMs, 'timeMs');
-  w.compactArrayLength(m.values, 'values');
-  w.float64Array(m.values, 'values');
-  w.int64(m.diskFreeBytes, 'diskFreeBytes');
-  w.int64(m.diskTotalBytes, 'diskTotalBytes');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeActivitySampleArray(
-  w: Writer,
-  array: readonly ActivitySample[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeActivitySample(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeActivityProcess(w: Writer, m: ActivityProcess, v: number): Generator<undefined, void> {
@@ -274,11 +89,11 @@ function* writeActivityProcess(w: Writer, m: ActivityProcess, v: number): Genera
   w.int64(m.startTimeMs, 'startTimeMs');
   w.bool(m.holdsLease, 'holdsLease');
   w.compactArrayLength(m.problems, 'problems');
-  yield* writeActivityProblemArray(w, m.problems, v, 'problems');
+  yield* writeArray(w, v, writeActivityProblem, m.problems, 'problems');
   w.compactArrayLength(m.metrics, 'metrics');
-  yield* writeActivityMetricArray(w, m.metrics, v, 'metrics');
+  yield* writeArray(w, v, writeActivityMetric, m.metrics, 'metrics');
   w.compactArrayLength(m.history, 'history');
-  yield* writeActivitySampleArray(w, m.history, v, 'history');
+  yield* writeArray(w, v, writeActivitySample, m.history, 'history');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -292,111 +107,5 @@ function* writeActivityProcessField(
     yield* writeActivityProcess(w, m, v);
   } catch (error) {
     throw within(error, field);
-  }
-}
-
-function writeActivityClient(w: Writer, m: ActivityClient, _v: number): void {
-  w.int32(m.brokerId, 'brokerId');
-  w.compactString(m.clientId, 'clientId');
-  w.compactString(m.softwareName, 'softwareName');
-  w.compactString(m.softwareVersion, 'softwareVersion');
-  w.compactString(m.principal, 'principal');
-  w.compactString(m.host, 'host');
-  w.int32(m.connections, 'connections');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeActivityClientArray(
-  w: Writer,
-  array: readonly ActivityClient[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeActivityClient(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeActivityProducer(w: Writer, m: ActivityProducer, _v: number): void {
-  w.compactString(m.clientId, 'clientId');
-  w.compactString(m.topic, 'topic');
-  w.float64(m.recordsPerSecond, 'recordsPerSecond');
-  w.float64(m.bytesPerSecond, 'bytesPerSecond');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeActivityProducerArray(
-  w: Writer,
-  array: readonly ActivityProducer[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeActivityProducer(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeActivityAuditEntry(w: Writer, m: ActivityAuditEntry, _v: number): void {
-  w.int64(m.timeMs, 'timeMs');
-  w.compactString(m.action, 'action');
-  w.compactString(m.user, 'user');
-  w.compactString(m.host, 'host');
-  w.compactString(m.resource, 'resource');
-  w.compactString(m.operation, 'operation');
-  w.int32(m.count, 'count');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeActivityAuditEntryArray(
-  w: Writer,
-  array: readonly ActivityAuditEntry[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeActivityAuditEntry(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeActivityAcquired(w: Writer, m: ActivityAcquired, _v: number): void {
-  w.compactString(m.group, 'group');
-  w.compactString(m.topic, 'topic');
-  w.int32(m.records, 'records');
-  w.int64(m.oldestMs, 'oldestMs');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeActivityAcquiredArray(
-  w: Writer,
-  array: readonly ActivityAcquired[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeActivityAcquired(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
   }
 }

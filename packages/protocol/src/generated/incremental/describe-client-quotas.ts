@@ -6,17 +6,17 @@
 
 import {
   type DescribeClientQuotasRequest,
-  type ComponentData,
   type DescribeClientQuotasResponse,
-  type EntityData,
-  type ValueData,
   type EntryData,
+  readComponentData,
+  writeEntityData,
+  writeValueData,
 } from '../describe-client-quotas.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const describeClientQuotasIncremental: IncrementalCodec = {
   readRequest: readDescribeClientQuotasRequest,
@@ -28,50 +28,17 @@ function* readDescribeClientQuotasRequest(
   v: number,
 ): Generator<undefined, DescribeClientQuotasRequest> {
   const m: DescribeClientQuotasRequest = {
-    components: yield* readComponentDataArray(
+    components: yield* readArray(
       r,
       v,
+      readComponentData,
       v >= 1 ? r.compactArrayLength('components', 4) : r.arrayLength('components', 5),
       'components',
     ),
     strict: r.bool('strict'),
   };
-  if (v >= 1) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 1) readUnknownTags(r, m);
   return m;
-}
-
-function readComponentData(r: Reader, v: number): ComponentData {
-  const m: ComponentData = {
-    entityType: v >= 1 ? r.compactString('entityType') : r.string('entityType'),
-    matchType: r.int8('matchType'),
-    match: v >= 1 ? r.compactNullableString('match') : r.nullableString('match'),
-  };
-  if (v >= 1) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readComponentDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ComponentData[]> {
-  const array: ComponentData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readComponentData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeDescribeClientQuotasResponse(
@@ -81,123 +48,22 @@ function* writeDescribeClientQuotasResponse(
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 1) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
-  if (v >= 1) {
-    w.compactNullableArrayLength(m.entries, 'entries');
-  } else {
-    w.nullableArrayLength(m.entries, 'entries');
-  }
-  if (m.entries !== null) yield* writeEntryDataArray(w, m.entries, v, 'entries');
-  if (v >= 1) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeEntityData(w: Writer, m: EntityData, v: number): void {
-  if (v >= 1) {
-    w.compactString(m.entityType, 'entityType');
-  } else {
-    w.string(m.entityType, 'entityType');
-  }
-  if (v >= 1) {
-    w.compactNullableString(m.entityName, 'entityName');
-  } else {
-    w.nullableString(m.entityName, 'entityName');
-  }
-  if (v >= 1) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeEntityDataArray(
-  w: Writer,
-  array: readonly EntityData[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeEntityData(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeValueData(w: Writer, m: ValueData, v: number): void {
-  if (v >= 1) {
-    w.compactString(m.key, 'key');
-  } else {
-    w.string(m.key, 'key');
-  }
-  w.float64(m.value, 'value');
-  if (v >= 1) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeValueDataArray(
-  w: Writer,
-  array: readonly ValueData[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeValueData(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 1) w.compactNullableString(m.errorMessage, 'errorMessage');
+  else w.nullableString(m.errorMessage, 'errorMessage');
+  if (v >= 1) w.compactNullableArrayLength(m.entries, 'entries');
+  else w.nullableArrayLength(m.entries, 'entries');
+  if (m.entries !== null) yield* writeArray(w, v, writeEntryData, m.entries, 'entries');
+  if (v >= 1) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeEntryData(w: Writer, m: EntryData, v: number): Generator<undefined, void> {
-  if (v >= 1) {
-    w.compactArrayLength(m.entity, 'entity');
-  } else {
-    w.arrayLength(m.entity, 'entity');
-  }
-  yield* writeEntityDataArray(w, m.entity, v, 'entity');
-  if (v >= 1) {
-    w.compactArrayLength(m.values, 'values');
-  } else {
-    w.arrayLength(m.values, 'values');
-  }
-  yield* writeValueDataArray(w, m.values, v, 'values');
-  if (v >= 1) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeEntryDataArray(
-  w: Writer,
-  array: readonly EntryData[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeEntryData(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 1) w.compactArrayLength(m.entity, 'entity');
+  else w.arrayLength(m.entity, 'entity');
+  yield* writeArray(w, v, writeEntityData, m.entity, 'entity');
+  if (v >= 1) w.compactArrayLength(m.values, 'values');
+  else w.arrayLength(m.values, 'values');
+  yield* writeArray(w, v, writeValueData, m.values, 'values');
+  if (v >= 1) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

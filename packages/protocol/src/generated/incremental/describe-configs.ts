@@ -8,16 +8,15 @@ import {
   type DescribeConfigsRequest,
   type DescribeConfigsResource,
   type DescribeConfigsResponse,
-  type DescribeConfigsSynonym,
   type DescribeConfigsResourceResult,
   type DescribeConfigsResult,
+  writeDescribeConfigsSynonym,
 } from '../describe-configs.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElementsOrNull } from '../../incremental.ts';
+import { readElementsOrNull, readArray, writeArray } from '../../incremental.ts';
 
 export const describeConfigsIncremental: IncrementalCodec = {
   readRequest: readDescribeConfigsRequest,
@@ -26,19 +25,17 @@ export const describeConfigsIncremental: IncrementalCodec = {
 
 function* readDescribeConfigsRequest(r: Reader, v: number): Generator<undefined, DescribeConfigsRequest> {
   const m: DescribeConfigsRequest = {
-    resources: yield* readDescribeConfigsResourceArray(
+    resources: yield* readArray(
       r,
       v,
+      readDescribeConfigsResource,
       v >= 4 ? r.compactArrayLength('resources', 4) : r.arrayLength('resources', 7),
       'resources',
     ),
     includeSynonyms: r.bool('includeSynonyms'),
     includeDocumentation: v >= 3 ? r.bool('includeDocumentation') : false,
   };
-  if (v >= 4) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 4) readUnknownTags(r, m);
   return m;
 }
 
@@ -53,29 +50,8 @@ function* readDescribeConfigsResource(r: Reader, v: number): Generator<undefined
       (n) => r.stringArray(n, 'configurationKeys', v >= 4),
     ),
   };
-  if (v >= 4) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 4) readUnknownTags(r, m);
   return m;
-}
-
-function* readDescribeConfigsResourceArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DescribeConfigsResource[]> {
-  const array: DescribeConfigsResource[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readDescribeConfigsResource(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeDescribeConfigsResponse(
@@ -84,53 +60,11 @@ function* writeDescribeConfigsResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 4) {
-    w.compactArrayLength(m.results, 'results');
-  } else {
-    w.arrayLength(m.results, 'results');
-  }
-  yield* writeDescribeConfigsResultArray(w, m.results, v, 'results');
-  if (v >= 4) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeDescribeConfigsSynonym(w: Writer, m: DescribeConfigsSynonym, v: number): void {
-  if (v >= 4) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
-  }
-  if (v >= 4) {
-    w.compactNullableString(m.value, 'value');
-  } else {
-    w.nullableString(m.value, 'value');
-  }
-  w.int8(m.source, 'source');
-  if (v >= 4) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDescribeConfigsSynonymArray(
-  w: Writer,
-  array: readonly DescribeConfigsSynonym[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDescribeConfigsSynonym(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 4) w.compactArrayLength(m.results, 'results');
+  else w.arrayLength(m.results, 'results');
+  yield* writeArray(w, v, writeDescribeConfigsResult, m.results, 'results');
+  if (v >= 4) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeDescribeConfigsResourceResult(
@@ -138,57 +72,23 @@ function* writeDescribeConfigsResourceResult(
   m: DescribeConfigsResourceResult,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 4) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
-  }
-  if (v >= 4) {
-    w.compactNullableString(m.value, 'value');
-  } else {
-    w.nullableString(m.value, 'value');
-  }
+  if (v >= 4) w.compactString(m.name, 'name');
+  else w.string(m.name, 'name');
+  if (v >= 4) w.compactNullableString(m.value, 'value');
+  else w.nullableString(m.value, 'value');
   w.bool(m.readOnly, 'readOnly');
   w.int8(m.configSource, 'configSource');
   w.bool(m.isSensitive, 'isSensitive');
-  if (v >= 4) {
-    w.compactArrayLength(m.synonyms, 'synonyms');
-  } else {
-    w.arrayLength(m.synonyms, 'synonyms');
-  }
-  yield* writeDescribeConfigsSynonymArray(w, m.synonyms, v, 'synonyms');
+  if (v >= 4) w.compactArrayLength(m.synonyms, 'synonyms');
+  else w.arrayLength(m.synonyms, 'synonyms');
+  yield* writeArray(w, v, writeDescribeConfigsSynonym, m.synonyms, 'synonyms');
+  if (v >= 3) w.int8(m.configType, 'configType');
   if (v >= 3) {
-    w.int8(m.configType, 'configType');
+    if (v >= 4) w.compactNullableString(m.documentation, 'documentation');
+    else w.nullableString(m.documentation, 'documentation');
   }
-  if (v >= 3) {
-    if (v >= 4) {
-      w.compactNullableString(m.documentation, 'documentation');
-    } else {
-      w.nullableString(m.documentation, 'documentation');
-    }
-  }
-  if (v >= 4) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDescribeConfigsResourceResultArray(
-  w: Writer,
-  array: readonly DescribeConfigsResourceResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribeConfigsResourceResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 4) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeDescribeConfigsResult(
@@ -197,43 +97,14 @@ function* writeDescribeConfigsResult(
   v: number,
 ): Generator<undefined, void> {
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 4) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
+  if (v >= 4) w.compactNullableString(m.errorMessage, 'errorMessage');
+  else w.nullableString(m.errorMessage, 'errorMessage');
   w.int8(m.resourceType, 'resourceType');
-  if (v >= 4) {
-    w.compactString(m.resourceName, 'resourceName');
-  } else {
-    w.string(m.resourceName, 'resourceName');
-  }
-  if (v >= 4) {
-    w.compactArrayLength(m.configs, 'configs');
-  } else {
-    w.arrayLength(m.configs, 'configs');
-  }
-  yield* writeDescribeConfigsResourceResultArray(w, m.configs, v, 'configs');
-  if (v >= 4) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDescribeConfigsResultArray(
-  w: Writer,
-  array: readonly DescribeConfigsResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribeConfigsResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 4) w.compactString(m.resourceName, 'resourceName');
+  else w.string(m.resourceName, 'resourceName');
+  if (v >= 4) w.compactArrayLength(m.configs, 'configs');
+  else w.arrayLength(m.configs, 'configs');
+  yield* writeArray(w, v, writeDescribeConfigsResourceResult, m.configs, 'configs');
+  if (v >= 4) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

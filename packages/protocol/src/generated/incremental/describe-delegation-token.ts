@@ -6,16 +6,16 @@
 
 import {
   type DescribeDelegationTokenRequest,
-  type DescribeDelegationTokenOwner,
   type DescribeDelegationTokenResponse,
-  type DescribedDelegationTokenRenewer,
   type DescribedDelegationToken,
+  readDescribeDelegationTokenOwner,
+  writeDescribedDelegationTokenRenewer,
 } from '../describe-delegation-token.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { notInVersion, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArrayOrNull, writeArray } from '../../incremental.ts';
 
 export const describeDelegationTokenIncremental: IncrementalCodec = {
   readRequest: readDescribeDelegationTokenRequest,
@@ -27,57 +27,16 @@ function* readDescribeDelegationTokenRequest(
   v: number,
 ): Generator<undefined, DescribeDelegationTokenRequest> {
   const m: DescribeDelegationTokenRequest = {
-    owners: yield* readDescribeDelegationTokenOwnerArrayOrNull(
+    owners: yield* readArrayOrNull(
       r,
       v,
+      readDescribeDelegationTokenOwner,
       v >= 2 ? r.compactNullableArrayLength('owners', 3) : r.nullableArrayLength('owners', 4),
       'owners',
     ),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function readDescribeDelegationTokenOwner(r: Reader, v: number): DescribeDelegationTokenOwner {
-  const m: DescribeDelegationTokenOwner = {
-    principalType: v >= 2 ? r.compactString('principalType') : r.string('principalType'),
-    principalName: v >= 2 ? r.compactString('principalName') : r.string('principalName'),
-  };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readDescribeDelegationTokenOwnerArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DescribeDelegationTokenOwner[]> {
-  const array: DescribeDelegationTokenOwner[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readDescribeDelegationTokenOwner(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readDescribeDelegationTokenOwnerArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DescribeDelegationTokenOwner[] | null> {
-  return n < 0 ? null : yield* readDescribeDelegationTokenOwnerArray(r, v, n, field);
 }
 
 function* writeDescribeDelegationTokenResponse(
@@ -86,57 +45,12 @@ function* writeDescribeDelegationTokenResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.compactArrayLength(m.tokens, 'tokens');
-  } else {
-    w.arrayLength(m.tokens, 'tokens');
-  }
-  yield* writeDescribedDelegationTokenArray(w, m.tokens, v, 'tokens');
+  if (v >= 2) w.compactArrayLength(m.tokens, 'tokens');
+  else w.arrayLength(m.tokens, 'tokens');
+  yield* writeArray(w, v, writeDescribedDelegationToken, m.tokens, 'tokens');
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeDescribedDelegationTokenRenewer(
-  w: Writer,
-  m: DescribedDelegationTokenRenewer,
-  v: number,
-): void {
-  if (v >= 2) {
-    w.compactString(m.principalType, 'principalType');
-  } else {
-    w.string(m.principalType, 'principalType');
-  }
-  if (v >= 2) {
-    w.compactString(m.principalName, 'principalName');
-  } else {
-    w.string(m.principalName, 'principalName');
-  }
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDescribedDelegationTokenRenewerArray(
-  w: Writer,
-  array: readonly DescribedDelegationTokenRenewer[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDescribedDelegationTokenRenewer(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeDescribedDelegationToken(
@@ -144,65 +58,28 @@ function* writeDescribedDelegationToken(
   m: DescribedDelegationToken,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 2) {
-    w.compactString(m.principalType, 'principalType');
-  } else {
-    w.string(m.principalType, 'principalType');
-  }
-  if (v >= 2) {
-    w.compactString(m.principalName, 'principalName');
-  } else {
-    w.string(m.principalName, 'principalName');
-  }
-  if (v >= 3) {
-    w.compactString(m.tokenRequesterPrincipalType, 'tokenRequesterPrincipalType');
-  } else {
+  if (v >= 2) w.compactString(m.principalType, 'principalType');
+  else w.string(m.principalType, 'principalType');
+  if (v >= 2) w.compactString(m.principalName, 'principalName');
+  else w.string(m.principalName, 'principalName');
+  if (v >= 3) w.compactString(m.tokenRequesterPrincipalType, 'tokenRequesterPrincipalType');
+  else {
     if (m.tokenRequesterPrincipalType !== '') throw notInVersion('tokenRequesterPrincipalType');
   }
-  if (v >= 3) {
-    w.compactString(m.tokenRequesterPrincipalName, 'tokenRequesterPrincipalName');
-  } else {
+  if (v >= 3) w.compactString(m.tokenRequesterPrincipalName, 'tokenRequesterPrincipalName');
+  else {
     if (m.tokenRequesterPrincipalName !== '') throw notInVersion('tokenRequesterPrincipalName');
   }
   w.int64(m.issueTimestamp, 'issueTimestamp');
   w.int64(m.expiryTimestamp, 'expiryTimestamp');
   w.int64(m.maxTimestamp, 'maxTimestamp');
-  if (v >= 2) {
-    w.compactString(m.tokenId, 'tokenId');
-  } else {
-    w.string(m.tokenId, 'tokenId');
-  }
-  if (v >= 2) {
-    w.compactByteString(m.hmac, 'hmac');
-  } else {
-    w.byteString(m.hmac, 'hmac');
-  }
-  if (v >= 2) {
-    w.compactArrayLength(m.renewers, 'renewers');
-  } else {
-    w.arrayLength(m.renewers, 'renewers');
-  }
-  yield* writeDescribedDelegationTokenRenewerArray(w, m.renewers, v, 'renewers');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDescribedDelegationTokenArray(
-  w: Writer,
-  array: readonly DescribedDelegationToken[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribedDelegationToken(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactString(m.tokenId, 'tokenId');
+  else w.string(m.tokenId, 'tokenId');
+  if (v >= 2) w.compactByteString(m.hmac, 'hmac');
+  else w.byteString(m.hmac, 'hmac');
+  if (v >= 2) w.compactArrayLength(m.renewers, 'renewers');
+  else w.arrayLength(m.renewers, 'renewers');
+  yield* writeArray(w, v, writeDescribedDelegationTokenRenewer, m.renewers, 'renewers');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -7,15 +7,14 @@
 import {
   type DescribeGroupsRequest,
   type DescribeGroupsResponse,
-  type DescribedGroupMember,
   type DescribedGroup,
+  writeDescribedGroupMember,
 } from '../describe-groups.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { notInVersion, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements } from '../../incremental.ts';
+import { readElements, writeArray } from '../../incremental.ts';
 
 export const describeGroupsIncremental: IncrementalCodec = {
   readRequest: readDescribeGroupsRequest,
@@ -30,10 +29,7 @@ function* readDescribeGroupsRequest(r: Reader, v: number): Generator<undefined, 
     ),
     includeAuthorizedOperations: v >= 3 ? r.bool('includeAuthorizedOperations') : false,
   };
-  if (v >= 5) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 5) readUnknownTags(r, m);
   return m;
 }
 
@@ -42,137 +38,35 @@ function* writeDescribeGroupsResponse(
   m: DescribeGroupsResponse,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 1) {
-    w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  }
-  if (v >= 5) {
-    w.compactArrayLength(m.groups, 'groups');
-  } else {
-    w.arrayLength(m.groups, 'groups');
-  }
-  yield* writeDescribedGroupArray(w, m.groups, v, 'groups');
-  if (v >= 5) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeDescribedGroupMember(w: Writer, m: DescribedGroupMember, v: number): void {
-  if (v >= 5) {
-    w.compactString(m.memberId, 'memberId');
-  } else {
-    w.string(m.memberId, 'memberId');
-  }
-  if (v >= 4) {
-    if (v >= 5) {
-      w.compactNullableString(m.groupInstanceId, 'groupInstanceId');
-    } else {
-      w.nullableString(m.groupInstanceId, 'groupInstanceId');
-    }
-  }
-  if (v >= 5) {
-    w.compactString(m.clientId, 'clientId');
-  } else {
-    w.string(m.clientId, 'clientId');
-  }
-  if (v >= 5) {
-    w.compactString(m.clientHost, 'clientHost');
-  } else {
-    w.string(m.clientHost, 'clientHost');
-  }
-  if (v >= 5) {
-    w.compactByteString(m.memberMetadata, 'memberMetadata');
-  } else {
-    w.byteString(m.memberMetadata, 'memberMetadata');
-  }
-  if (v >= 5) {
-    w.compactByteString(m.memberAssignment, 'memberAssignment');
-  } else {
-    w.byteString(m.memberAssignment, 'memberAssignment');
-  }
-  if (v >= 5) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDescribedGroupMemberArray(
-  w: Writer,
-  array: readonly DescribedGroupMember[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDescribedGroupMember(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 1) w.int32(m.throttleTimeMs, 'throttleTimeMs');
+  if (v >= 5) w.compactArrayLength(m.groups, 'groups');
+  else w.arrayLength(m.groups, 'groups');
+  yield* writeArray(w, v, writeDescribedGroup, m.groups, 'groups');
+  if (v >= 5) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeDescribedGroup(w: Writer, m: DescribedGroup, v: number): Generator<undefined, void> {
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 6) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
+  if (v >= 6) w.compactNullableString(m.errorMessage, 'errorMessage');
+  else {
     if (m.errorMessage !== null) throw notInVersion('errorMessage');
   }
-  if (v >= 5) {
-    w.compactString(m.groupId, 'groupId');
-  } else {
-    w.string(m.groupId, 'groupId');
-  }
-  if (v >= 5) {
-    w.compactString(m.groupState, 'groupState');
-  } else {
-    w.string(m.groupState, 'groupState');
-  }
-  if (v >= 5) {
-    w.compactString(m.protocolType, 'protocolType');
-  } else {
-    w.string(m.protocolType, 'protocolType');
-  }
-  if (v >= 5) {
-    w.compactString(m.protocolData, 'protocolData');
-  } else {
-    w.string(m.protocolData, 'protocolData');
-  }
-  if (v >= 5) {
-    w.compactArrayLength(m.members, 'members');
-  } else {
-    w.arrayLength(m.members, 'members');
-  }
-  yield* writeDescribedGroupMemberArray(w, m.members, v, 'members');
-  if (v >= 3) {
-    w.int32(m.authorizedOperations, 'authorizedOperations');
-  } else {
+  if (v >= 5) w.compactString(m.groupId, 'groupId');
+  else w.string(m.groupId, 'groupId');
+  if (v >= 5) w.compactString(m.groupState, 'groupState');
+  else w.string(m.groupState, 'groupState');
+  if (v >= 5) w.compactString(m.protocolType, 'protocolType');
+  else w.string(m.protocolType, 'protocolType');
+  if (v >= 5) w.compactString(m.protocolData, 'protocolData');
+  else w.string(m.protocolData, 'protocolData');
+  if (v >= 5) w.compactArrayLength(m.members, 'members');
+  else w.arrayLength(m.members, 'members');
+  yield* writeArray(w, v, writeDescribedGroupMember, m.members, 'members');
+  if (v >= 3) w.int32(m.authorizedOperations, 'authorizedOperations');
+  else {
     if (m.authorizedOperations !== -2147483648) throw notInVersion('authorizedOperations');
   }
-  if (v >= 5) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDescribedGroupArray(
-  w: Writer,
-  array: readonly DescribedGroup[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribedGroup(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 5) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

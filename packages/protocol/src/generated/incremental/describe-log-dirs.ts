@@ -6,17 +6,17 @@
 
 import {
   type DescribeLogDirsRequest,
-  type DescribableLogDirTopic,
   type DescribeLogDirsResponse,
-  type DescribeLogDirsPartition,
   type DescribeLogDirsTopic,
   type DescribeLogDirsResult,
+  readDescribableLogDirTopic,
+  writeDescribeLogDirsPartition,
 } from '../describe-log-dirs.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArrayOrNull, writeArray } from '../../incremental.ts';
 
 export const describeLogDirsIncremental: IncrementalCodec = {
   readRequest: readDescribeLogDirsRequest,
@@ -25,60 +25,16 @@ export const describeLogDirsIncremental: IncrementalCodec = {
 
 function* readDescribeLogDirsRequest(r: Reader, v: number): Generator<undefined, DescribeLogDirsRequest> {
   const m: DescribeLogDirsRequest = {
-    topics: yield* readDescribableLogDirTopicArrayOrNull(
+    topics: yield* readArrayOrNull(
       r,
       v,
+      readDescribableLogDirTopic,
       v >= 2 ? r.compactNullableArrayLength('topics', 3) : r.nullableArrayLength('topics', 6),
       'topics',
     ),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function readDescribableLogDirTopic(r: Reader, v: number): DescribableLogDirTopic {
-  const m: DescribableLogDirTopic = {
-    topic: v >= 2 ? r.compactString('topic') : r.string('topic'),
-    partitions: r.int32Array(
-      v >= 2 ? r.compactArrayLength('partitions', 4) : r.arrayLength('partitions', 4),
-      'partitions',
-    ),
-  };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readDescribableLogDirTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DescribableLogDirTopic[]> {
-  const array: DescribableLogDirTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readDescribableLogDirTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readDescribableLogDirTopicArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DescribableLogDirTopic[] | null> {
-  return n < 0 ? null : yield* readDescribableLogDirTopicArray(r, v, n, field);
 }
 
 function* writeDescribeLogDirsResponse(
@@ -87,49 +43,12 @@ function* writeDescribeLogDirsResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 3) {
-    w.int16(m.errorCode, 'errorCode');
-  }
-  if (v >= 2) {
-    w.compactArrayLength(m.results, 'results');
-  } else {
-    w.arrayLength(m.results, 'results');
-  }
-  yield* writeDescribeLogDirsResultArray(w, m.results, v, 'results');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeDescribeLogDirsPartition(w: Writer, m: DescribeLogDirsPartition, v: number): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int64(m.partitionSize, 'partitionSize');
-  w.int64(m.offsetLag, 'offsetLag');
-  w.bool(m.isFutureKey, 'isFutureKey');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDescribeLogDirsPartitionArray(
-  w: Writer,
-  array: readonly DescribeLogDirsPartition[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDescribeLogDirsPartition(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 3) w.int16(m.errorCode, 'errorCode');
+  if (v >= 2) w.compactArrayLength(m.results, 'results');
+  else w.arrayLength(m.results, 'results');
+  yield* writeArray(w, v, writeDescribeLogDirsResult, m.results, 'results');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeDescribeLogDirsTopic(
@@ -137,39 +56,13 @@ function* writeDescribeLogDirsTopic(
   m: DescribeLogDirsTopic,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 2) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
-  }
-  if (v >= 2) {
-    w.compactArrayLength(m.partitions, 'partitions');
-  } else {
-    w.arrayLength(m.partitions, 'partitions');
-  }
-  yield* writeDescribeLogDirsPartitionArray(w, m.partitions, v, 'partitions');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDescribeLogDirsTopicArray(
-  w: Writer,
-  array: readonly DescribeLogDirsTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribeLogDirsTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactString(m.name, 'name');
+  else w.string(m.name, 'name');
+  if (v >= 2) w.compactArrayLength(m.partitions, 'partitions');
+  else w.arrayLength(m.partitions, 'partitions');
+  yield* writeArray(w, v, writeDescribeLogDirsPartition, m.partitions, 'partitions');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeDescribeLogDirsResult(
@@ -178,46 +71,14 @@ function* writeDescribeLogDirsResult(
   v: number,
 ): Generator<undefined, void> {
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.compactString(m.logDir, 'logDir');
-  } else {
-    w.string(m.logDir, 'logDir');
-  }
-  if (v >= 2) {
-    w.compactArrayLength(m.topics, 'topics');
-  } else {
-    w.arrayLength(m.topics, 'topics');
-  }
-  yield* writeDescribeLogDirsTopicArray(w, m.topics, v, 'topics');
-  if (v >= 4) {
-    w.int64(m.totalBytes, 'totalBytes');
-  }
-  if (v >= 4) {
-    w.int64(m.usableBytes, 'usableBytes');
-  }
-  if (v >= 5) {
-    w.bool(m.isCordoned, 'isCordoned');
-  }
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeDescribeLogDirsResultArray(
-  w: Writer,
-  array: readonly DescribeLogDirsResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribeLogDirsResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactString(m.logDir, 'logDir');
+  else w.string(m.logDir, 'logDir');
+  if (v >= 2) w.compactArrayLength(m.topics, 'topics');
+  else w.arrayLength(m.topics, 'topics');
+  yield* writeArray(w, v, writeDescribeLogDirsTopic, m.topics, 'topics');
+  if (v >= 4) w.int64(m.totalBytes, 'totalBytes');
+  if (v >= 4) w.int64(m.usableBytes, 'usableBytes');
+  if (v >= 5) w.bool(m.isCordoned, 'isCordoned');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

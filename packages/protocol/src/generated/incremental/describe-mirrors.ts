@@ -7,18 +7,18 @@
 import {
   type DescribeMirrorsResponse,
   type DescribedDefinition,
-  type DescribedNotice,
-  type DescribedTransaction,
   type DescribedPartition,
   type DescribedTopic,
   type DescribedMirror,
-  type ExportedCredential,
-  type OverriddenUser,
+  writeDescribedNotice,
+  writeDescribedTransaction,
+  writeExportedCredential,
+  writeOverriddenUser,
 } from '../describe-mirrors.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { writeElements } from '../../incremental.ts';
+import { writeElements, writeArray } from '../../incremental.ts';
 
 export const describeMirrorsIncremental: IncrementalCodec = {
   readRequest: undefined,
@@ -36,11 +36,11 @@ function* writeDescribeMirrorsResponse(
   w.compactString(m.processId, 'processId');
   w.int64(m.nextProducerId, 'nextProducerId');
   w.compactArrayLength(m.mirrors, 'mirrors');
-  yield* writeDescribedMirrorArray(w, m.mirrors, v, 'mirrors');
+  yield* writeArray(w, v, writeDescribedMirror, m.mirrors, 'mirrors');
   w.compactArrayLength(m.users, 'users');
-  yield* writeExportedCredentialArray(w, m.users, v, 'users');
+  yield* writeArray(w, v, writeExportedCredential, m.users, 'users');
   w.compactArrayLength(m.overriddenUsers, 'overriddenUsers');
-  yield* writeOverriddenUserArray(w, m.overriddenUsers, v, 'overriddenUsers');
+  yield* writeArray(w, v, writeOverriddenUser, m.overriddenUsers, 'overriddenUsers');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -75,56 +75,6 @@ function* writeDescribedDefinitionField(
   }
 }
 
-function writeDescribedNotice(w: Writer, m: DescribedNotice, _v: number): void {
-  w.compactString(m.kind, 'kind');
-  w.bool(m.isBlocking, 'isBlocking');
-  w.compactNullableString(m.topic, 'topic');
-  w.int32(m.partition, 'partition');
-  w.compactNullableString(m.group, 'group');
-  w.compactString(m.message, 'message');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribedNoticeArray(
-  w: Writer,
-  array: readonly DescribedNotice[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDescribedNotice(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeDescribedTransaction(w: Writer, m: DescribedTransaction, _v: number): void {
-  w.int64(m.producerId, 'producerId');
-  w.int64(m.firstOffset, 'firstOffset');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribedTransactionArray(
-  w: Writer,
-  array: readonly DescribedTransaction[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDescribedTransaction(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
 function* writeDescribedPartition(w: Writer, m: DescribedPartition, v: number): Generator<undefined, void> {
   w.int32(m.partition, 'partition');
   w.int32(m.leaderEpoch, 'leaderEpoch');
@@ -135,50 +85,16 @@ function* writeDescribedPartition(w: Writer, m: DescribedPartition, v: number): 
   w.int64(m.lagMs, 'lagMs');
   w.int64(m.contactAgeMs, 'contactAgeMs');
   w.compactArrayLength(m.abortedTransactions, 'abortedTransactions');
-  yield* writeDescribedTransactionArray(w, m.abortedTransactions, v, 'abortedTransactions');
+  yield* writeArray(w, v, writeDescribedTransaction, m.abortedTransactions, 'abortedTransactions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribedPartitionArray(
-  w: Writer,
-  array: readonly DescribedPartition[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribedPartition(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeDescribedTopic(w: Writer, m: DescribedTopic, v: number): Generator<undefined, void> {
   w.compactString(m.name, 'name');
   w.int32(m.partitionCount, 'partitionCount');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writeDescribedPartitionArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writeDescribedPartition, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribedTopicArray(
-  w: Writer,
-  array: readonly DescribedTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribedTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeDescribedMirror(w: Writer, m: DescribedMirror, v: number): Generator<undefined, void> {
@@ -190,75 +106,8 @@ function* writeDescribedMirror(w: Writer, m: DescribedMirror, v: number): Genera
   w.compactString(m.sourceClusterId, 'sourceClusterId');
   yield* writeDescribedDefinitionField(w, m.definition, v, 'definition');
   w.compactArrayLength(m.notices, 'notices');
-  yield* writeDescribedNoticeArray(w, m.notices, v, 'notices');
+  yield* writeArray(w, v, writeDescribedNotice, m.notices, 'notices');
   w.compactArrayLength(m.topics, 'topics');
-  yield* writeDescribedTopicArray(w, m.topics, v, 'topics');
+  yield* writeArray(w, v, writeDescribedTopic, m.topics, 'topics');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribedMirrorArray(
-  w: Writer,
-  array: readonly DescribedMirror[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribedMirror(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeExportedCredential(w: Writer, m: ExportedCredential, _v: number): void {
-  w.compactString(m.user, 'user');
-  w.int8(m.mechanism, 'mechanism');
-  w.int32(m.iterations, 'iterations');
-  w.compactString(m.salt, 'salt');
-  w.compactString(m.storedKey, 'storedKey');
-  w.compactString(m.serverKey, 'serverKey');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeExportedCredentialArray(
-  w: Writer,
-  array: readonly ExportedCredential[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeExportedCredential(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeOverriddenUser(w: Writer, m: OverriddenUser, _v: number): void {
-  w.compactString(m.user, 'user');
-  w.bool(m.isRemoved, 'isRemoved');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeOverriddenUserArray(
-  w: Writer,
-  array: readonly OverriddenUser[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeOverriddenUser(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

@@ -6,16 +6,17 @@
 
 import {
   type DescribeProducersRequest,
-  type TopicRequest,
   type DescribeProducersResponse,
-  type ProducerState,
   type PartitionResponse,
   type TopicResponse,
+  readTopicRequest,
+  writeProducerState,
 } from '../describe-producers.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const describeProducersIncremental: IncrementalCodec = {
   readRequest: readDescribeProducersRequest,
@@ -24,39 +25,10 @@ export const describeProducersIncremental: IncrementalCodec = {
 
 function* readDescribeProducersRequest(r: Reader, v: number): Generator<undefined, DescribeProducersRequest> {
   const m: DescribeProducersRequest = {
-    topics: yield* readTopicRequestArray(r, v, r.compactArrayLength('topics', 3), 'topics'),
+    topics: yield* readArray(r, v, readTopicRequest, r.compactArrayLength('topics', 3), 'topics'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readTopicRequest(r: Reader, _v: number): TopicRequest {
-  const m: TopicRequest = {
-    name: r.compactString('name'),
-    partitionIndexes: r.int32Array(r.compactArrayLength('partitionIndexes', 4), 'partitionIndexes'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readTopicRequestArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TopicRequest[]> {
-  const array: TopicRequest[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readTopicRequest(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeDescribeProducersResponse(
@@ -66,35 +38,8 @@ function* writeDescribeProducersResponse(
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.compactArrayLength(m.topics, 'topics');
-  yield* writeTopicResponseArray(w, m.topics, v, 'topics');
+  yield* writeArray(w, v, writeTopicResponse, m.topics, 'topics');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeProducerState(w: Writer, m: ProducerState, _v: number): void {
-  w.int64(m.producerId, 'producerId');
-  w.int32(m.producerEpoch, 'producerEpoch');
-  w.int32(m.lastSequence, 'lastSequence');
-  w.int64(m.lastTimestamp, 'lastTimestamp');
-  w.int32(m.coordinatorEpoch, 'coordinatorEpoch');
-  w.int64(m.currentTxnStartOffset, 'currentTxnStartOffset');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeProducerStateArray(
-  w: Writer,
-  array: readonly ProducerState[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeProducerState(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writePartitionResponse(w: Writer, m: PartitionResponse, v: number): Generator<undefined, void> {
@@ -102,47 +47,13 @@ function* writePartitionResponse(w: Writer, m: PartitionResponse, v: number): Ge
   w.int16(m.errorCode, 'errorCode');
   w.compactNullableString(m.errorMessage, 'errorMessage');
   w.compactArrayLength(m.activeProducers, 'activeProducers');
-  yield* writeProducerStateArray(w, m.activeProducers, v, 'activeProducers');
+  yield* writeArray(w, v, writeProducerState, m.activeProducers, 'activeProducers');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writePartitionResponseArray(
-  w: Writer,
-  array: readonly PartitionResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writePartitionResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeTopicResponse(w: Writer, m: TopicResponse, v: number): Generator<undefined, void> {
   w.compactString(m.name, 'name');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writePartitionResponseArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writePartitionResponse, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTopicResponseArray(
-  w: Writer,
-  array: readonly TopicResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeTopicResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

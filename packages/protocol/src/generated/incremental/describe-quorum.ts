@@ -6,21 +6,20 @@
 
 import {
   type DescribeQuorumRequest,
-  type DescribeQuorumRequestPartitionData,
   type DescribeQuorumRequestTopicData,
   type DescribeQuorumResponse,
   type DescribeQuorumResponsePartitionData,
   type DescribeQuorumResponseTopicData,
-  type Listener,
   type Node,
-  type ReplicaState,
+  readDescribeQuorumRequestPartitionData,
+  writeListener,
+  writeReplicaState,
 } from '../describe-quorum.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { notInVersion, readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { isZeroUuid } from '../../uuid.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const describeQuorumIncremental: IncrementalCodec = {
   readRequest: readDescribeQuorumRequest,
@@ -29,38 +28,16 @@ export const describeQuorumIncremental: IncrementalCodec = {
 
 function* readDescribeQuorumRequest(r: Reader, v: number): Generator<undefined, DescribeQuorumRequest> {
   const m: DescribeQuorumRequest = {
-    topics: yield* readDescribeQuorumRequestTopicDataArray(r, v, r.compactArrayLength('topics', 3), 'topics'),
+    topics: yield* readArray(
+      r,
+      v,
+      readDescribeQuorumRequestTopicData,
+      r.compactArrayLength('topics', 3),
+      'topics',
+    ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readDescribeQuorumRequestPartitionData(r: Reader, _v: number): DescribeQuorumRequestPartitionData {
-  const m: DescribeQuorumRequestPartitionData = {
-    partitionIndex: r.int32('partitionIndex'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readDescribeQuorumRequestPartitionDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DescribeQuorumRequestPartitionData[]> {
-  const array: DescribeQuorumRequestPartitionData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readDescribeQuorumRequestPartitionData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readDescribeQuorumRequestTopicData(
@@ -69,34 +46,16 @@ function* readDescribeQuorumRequestTopicData(
 ): Generator<undefined, DescribeQuorumRequestTopicData> {
   const m: DescribeQuorumRequestTopicData = {
     topicName: r.compactString('topicName'),
-    partitions: yield* readDescribeQuorumRequestPartitionDataArray(
+    partitions: yield* readArray(
       r,
       v,
+      readDescribeQuorumRequestPartitionData,
       r.compactArrayLength('partitions', 5),
       'partitions',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readDescribeQuorumRequestTopicDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DescribeQuorumRequestTopicData[]> {
-  const array: DescribeQuorumRequestTopicData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readDescribeQuorumRequestTopicData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeDescribeQuorumResponse(
@@ -105,14 +64,12 @@ function* writeDescribeQuorumResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  }
+  if (v >= 2) w.compactNullableString(m.errorMessage, 'errorMessage');
   w.compactArrayLength(m.topics, 'topics');
-  yield* writeDescribeQuorumResponseTopicDataArray(w, m.topics, v, 'topics');
+  yield* writeArray(w, v, writeDescribeQuorumResponseTopicData, m.topics, 'topics');
   if (v >= 2) {
     w.compactArrayLength(m.nodes, 'nodes');
-    yield* writeNodeArray(w, m.nodes, v, 'nodes');
+    yield* writeArray(w, v, writeNode, m.nodes, 'nodes');
   } else {
     if (m.nodes.length > 0) throw notInVersion('nodes');
   }
@@ -126,34 +83,15 @@ function* writeDescribeQuorumResponsePartitionData(
 ): Generator<undefined, void> {
   w.int32(m.partitionIndex, 'partitionIndex');
   w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  }
+  if (v >= 2) w.compactNullableString(m.errorMessage, 'errorMessage');
   w.int32(m.leaderId, 'leaderId');
   w.int32(m.leaderEpoch, 'leaderEpoch');
   w.int64(m.highWatermark, 'highWatermark');
   w.compactArrayLength(m.currentVoters, 'currentVoters');
-  yield* writeReplicaStateArray(w, m.currentVoters, v, 'currentVoters');
+  yield* writeArray(w, v, writeReplicaState, m.currentVoters, 'currentVoters');
   w.compactArrayLength(m.observers, 'observers');
-  yield* writeReplicaStateArray(w, m.observers, v, 'observers');
+  yield* writeArray(w, v, writeReplicaState, m.observers, 'observers');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribeQuorumResponsePartitionDataArray(
-  w: Writer,
-  array: readonly DescribeQuorumResponsePartitionData[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribeQuorumResponsePartitionData(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeDescribeQuorumResponseTopicData(
@@ -163,105 +101,13 @@ function* writeDescribeQuorumResponseTopicData(
 ): Generator<undefined, void> {
   w.compactString(m.topicName, 'topicName');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writeDescribeQuorumResponsePartitionDataArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writeDescribeQuorumResponsePartitionData, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribeQuorumResponseTopicDataArray(
-  w: Writer,
-  array: readonly DescribeQuorumResponseTopicData[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribeQuorumResponseTopicData(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeListener(w: Writer, m: Listener, _v: number): void {
-  w.compactString(m.name, 'name');
-  w.compactString(m.host, 'host');
-  w.uint16(m.port, 'port');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeListenerArray(
-  w: Writer,
-  array: readonly Listener[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeListener(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeNode(w: Writer, m: Node, v: number): Generator<undefined, void> {
   w.int32(m.nodeId, 'nodeId');
   w.compactArrayLength(m.listeners, 'listeners');
-  yield* writeListenerArray(w, m.listeners, v, 'listeners');
+  yield* writeArray(w, v, writeListener, m.listeners, 'listeners');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeNodeArray(
-  w: Writer,
-  array: readonly Node[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeNode(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeReplicaState(w: Writer, m: ReplicaState, v: number): void {
-  w.int32(m.replicaId, 'replicaId');
-  if (v >= 2) {
-    w.uuid(m.replicaDirectoryId, 'replicaDirectoryId');
-  } else {
-    if (!isZeroUuid(m.replicaDirectoryId)) throw notInVersion('replicaDirectoryId');
-  }
-  w.int64(m.logEndOffset, 'logEndOffset');
-  if (v >= 1) {
-    w.int64(m.lastFetchTimestamp, 'lastFetchTimestamp');
-  }
-  if (v >= 1) {
-    w.int64(m.lastCaughtUpTimestamp, 'lastCaughtUpTimestamp');
-  }
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeReplicaStateArray(
-  w: Writer,
-  array: readonly ReplicaState[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeReplicaState(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

@@ -6,17 +6,18 @@
 
 import {
   type DescribeShareGroupOffsetsRequest,
-  type DescribeShareGroupOffsetsRequestTopic,
   type DescribeShareGroupOffsetsRequestGroup,
   type DescribeShareGroupOffsetsResponse,
-  type DescribeShareGroupOffsetsResponsePartition,
   type DescribeShareGroupOffsetsResponseTopic,
   type DescribeShareGroupOffsetsResponseGroup,
+  readDescribeShareGroupOffsetsRequestTopic,
+  writeDescribeShareGroupOffsetsResponsePartition,
 } from '../describe-share-group-offsets.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, readArrayOrNull, writeArray } from '../../incremental.ts';
 
 export const describeShareGroupOffsetsIncremental: IncrementalCodec = {
   readRequest: readDescribeShareGroupOffsetsRequest,
@@ -28,56 +29,16 @@ function* readDescribeShareGroupOffsetsRequest(
   v: number,
 ): Generator<undefined, DescribeShareGroupOffsetsRequest> {
   const m: DescribeShareGroupOffsetsRequest = {
-    groups: yield* readDescribeShareGroupOffsetsRequestGroupArray(
+    groups: yield* readArray(
       r,
       v,
+      readDescribeShareGroupOffsetsRequestGroup,
       r.compactArrayLength('groups', 3),
       'groups',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readDescribeShareGroupOffsetsRequestTopic(
-  r: Reader,
-  _v: number,
-): DescribeShareGroupOffsetsRequestTopic {
-  const m: DescribeShareGroupOffsetsRequestTopic = {
-    topicName: r.compactString('topicName'),
-    partitions: r.int32Array(r.compactArrayLength('partitions', 4), 'partitions'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readDescribeShareGroupOffsetsRequestTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DescribeShareGroupOffsetsRequestTopic[]> {
-  const array: DescribeShareGroupOffsetsRequestTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readDescribeShareGroupOffsetsRequestTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readDescribeShareGroupOffsetsRequestTopicArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DescribeShareGroupOffsetsRequestTopic[] | null> {
-  return n < 0 ? null : yield* readDescribeShareGroupOffsetsRequestTopicArray(r, v, n, field);
 }
 
 function* readDescribeShareGroupOffsetsRequestGroup(
@@ -86,34 +47,16 @@ function* readDescribeShareGroupOffsetsRequestGroup(
 ): Generator<undefined, DescribeShareGroupOffsetsRequestGroup> {
   const m: DescribeShareGroupOffsetsRequestGroup = {
     groupId: r.compactString('groupId'),
-    topics: yield* readDescribeShareGroupOffsetsRequestTopicArrayOrNull(
+    topics: yield* readArrayOrNull(
       r,
       v,
+      readDescribeShareGroupOffsetsRequestTopic,
       r.compactNullableArrayLength('topics', 3),
       'topics',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readDescribeShareGroupOffsetsRequestGroupArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, DescribeShareGroupOffsetsRequestGroup[]> {
-  const array: DescribeShareGroupOffsetsRequestGroup[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readDescribeShareGroupOffsetsRequestGroup(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeDescribeShareGroupOffsetsResponse(
@@ -123,41 +66,8 @@ function* writeDescribeShareGroupOffsetsResponse(
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.compactArrayLength(m.groups, 'groups');
-  yield* writeDescribeShareGroupOffsetsResponseGroupArray(w, m.groups, v, 'groups');
+  yield* writeArray(w, v, writeDescribeShareGroupOffsetsResponseGroup, m.groups, 'groups');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeDescribeShareGroupOffsetsResponsePartition(
-  w: Writer,
-  m: DescribeShareGroupOffsetsResponsePartition,
-  v: number,
-): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int64(m.startOffset, 'startOffset');
-  w.int32(m.leaderEpoch, 'leaderEpoch');
-  if (v >= 1) {
-    w.int64(m.lag, 'lag');
-  }
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribeShareGroupOffsetsResponsePartitionArray(
-  w: Writer,
-  array: readonly DescribeShareGroupOffsetsResponsePartition[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDescribeShareGroupOffsetsResponsePartition(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeDescribeShareGroupOffsetsResponseTopic(
@@ -168,25 +78,8 @@ function* writeDescribeShareGroupOffsetsResponseTopic(
   w.compactString(m.topicName, 'topicName');
   w.uuid(m.topicId, 'topicId');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writeDescribeShareGroupOffsetsResponsePartitionArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writeDescribeShareGroupOffsetsResponsePartition, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribeShareGroupOffsetsResponseTopicArray(
-  w: Writer,
-  array: readonly DescribeShareGroupOffsetsResponseTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribeShareGroupOffsetsResponseTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeDescribeShareGroupOffsetsResponseGroup(
@@ -196,25 +89,8 @@ function* writeDescribeShareGroupOffsetsResponseGroup(
 ): Generator<undefined, void> {
   w.compactString(m.groupId, 'groupId');
   w.compactArrayLength(m.topics, 'topics');
-  yield* writeDescribeShareGroupOffsetsResponseTopicArray(w, m.topics, v, 'topics');
+  yield* writeArray(w, v, writeDescribeShareGroupOffsetsResponseTopic, m.topics, 'topics');
   w.int16(m.errorCode, 'errorCode');
   w.compactNullableString(m.errorMessage, 'errorMessage');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribeShareGroupOffsetsResponseGroupArray(
-  w: Writer,
-  array: readonly DescribeShareGroupOffsetsResponseGroup[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribeShareGroupOffsetsResponseGroup(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

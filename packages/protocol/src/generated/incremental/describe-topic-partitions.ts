@@ -6,17 +6,18 @@
 
 import {
   type DescribeTopicPartitionsRequest,
-  type TopicRequest,
-  type DescribeTopicPartitionsRequestCursor,
   type DescribeTopicPartitionsResponse,
-  type DescribeTopicPartitionsResponsePartition,
   type DescribeTopicPartitionsResponseTopic,
-  type DescribeTopicPartitionsResponseCursor,
+  readTopicRequest,
+  readDescribeTopicPartitionsRequestCursorField,
+  writeDescribeTopicPartitionsResponsePartition,
+  writeDescribeTopicPartitionsResponseCursorField,
 } from '../describe-topic-partitions.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const describeTopicPartitionsIncremental: IncrementalCodec = {
   readRequest: readDescribeTopicPartitionsRequest,
@@ -28,65 +29,12 @@ function* readDescribeTopicPartitionsRequest(
   v: number,
 ): Generator<undefined, DescribeTopicPartitionsRequest> {
   const m: DescribeTopicPartitionsRequest = {
-    topics: yield* readTopicRequestArray(r, v, r.compactArrayLength('topics', 2), 'topics'),
+    topics: yield* readArray(r, v, readTopicRequest, r.compactArrayLength('topics', 2), 'topics'),
     responsePartitionLimit: r.int32('responsePartitionLimit'),
     cursor: r.present('cursor') ? readDescribeTopicPartitionsRequestCursorField(r, v, 'cursor') : null,
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readTopicRequest(r: Reader, _v: number): TopicRequest {
-  const m: TopicRequest = {
-    name: r.compactString('name'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readTopicRequestArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TopicRequest[]> {
-  const array: TopicRequest[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readTopicRequest(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function readDescribeTopicPartitionsRequestCursor(
-  r: Reader,
-  _v: number,
-): DescribeTopicPartitionsRequestCursor {
-  const m: DescribeTopicPartitionsRequestCursor = {
-    topicName: r.compactString('topicName'),
-    partitionIndex: r.int32('partitionIndex'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function readDescribeTopicPartitionsRequestCursorField(
-  r: Reader,
-  v: number,
-  field: string,
-): DescribeTopicPartitionsRequestCursor {
-  try {
-    return readDescribeTopicPartitionsRequestCursor(r, v);
-  } catch (error) {
-    throw within(error, field);
-  }
 }
 
 function* writeDescribeTopicPartitionsResponse(
@@ -96,7 +44,7 @@ function* writeDescribeTopicPartitionsResponse(
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.compactArrayLength(m.topics, 'topics');
-  yield* writeDescribeTopicPartitionsResponseTopicArray(w, m.topics, v, 'topics');
+  yield* writeArray(w, v, writeDescribeTopicPartitionsResponseTopic, m.topics, 'topics');
   if (m.nextCursor === null) {
     w.int8(-1, 'nextCursor');
   } else {
@@ -104,45 +52,6 @@ function* writeDescribeTopicPartitionsResponse(
     writeDescribeTopicPartitionsResponseCursorField(w, m.nextCursor, v, 'nextCursor');
   }
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeDescribeTopicPartitionsResponsePartition(
-  w: Writer,
-  m: DescribeTopicPartitionsResponsePartition,
-  _v: number,
-): void {
-  w.int16(m.errorCode, 'errorCode');
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int32(m.leaderId, 'leaderId');
-  w.int32(m.leaderEpoch, 'leaderEpoch');
-  w.compactArrayLength(m.replicaNodes, 'replicaNodes');
-  w.int32Array(m.replicaNodes, 'replicaNodes');
-  w.compactArrayLength(m.isrNodes, 'isrNodes');
-  w.int32Array(m.isrNodes, 'isrNodes');
-  w.compactNullableArrayLength(m.eligibleLeaderReplicas, 'eligibleLeaderReplicas');
-  if (m.eligibleLeaderReplicas !== null) w.int32Array(m.eligibleLeaderReplicas, 'eligibleLeaderReplicas');
-  w.compactNullableArrayLength(m.lastKnownElr, 'lastKnownElr');
-  if (m.lastKnownElr !== null) w.int32Array(m.lastKnownElr, 'lastKnownElr');
-  w.compactArrayLength(m.offlineReplicas, 'offlineReplicas');
-  w.int32Array(m.offlineReplicas, 'offlineReplicas');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribeTopicPartitionsResponsePartitionArray(
-  w: Writer,
-  array: readonly DescribeTopicPartitionsResponsePartition[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeDescribeTopicPartitionsResponsePartition(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeDescribeTopicPartitionsResponseTopic(
@@ -155,47 +64,7 @@ function* writeDescribeTopicPartitionsResponseTopic(
   w.uuid(m.topicId, 'topicId');
   w.bool(m.isInternal, 'isInternal');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writeDescribeTopicPartitionsResponsePartitionArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writeDescribeTopicPartitionsResponsePartition, m.partitions, 'partitions');
   w.int32(m.topicAuthorizedOperations, 'topicAuthorizedOperations');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribeTopicPartitionsResponseTopicArray(
-  w: Writer,
-  array: readonly DescribeTopicPartitionsResponseTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribeTopicPartitionsResponseTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeDescribeTopicPartitionsResponseCursor(
-  w: Writer,
-  m: DescribeTopicPartitionsResponseCursor,
-  _v: number,
-): void {
-  w.compactString(m.topicName, 'topicName');
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeDescribeTopicPartitionsResponseCursorField(
-  w: Writer,
-  m: DescribeTopicPartitionsResponseCursor,
-  v: number,
-  field: string,
-): void {
-  try {
-    writeDescribeTopicPartitionsResponseCursor(w, m, v);
-  } catch (error) {
-    throw within(error, field);
-  }
 }

@@ -7,14 +7,14 @@
 import {
   type DescribeTransactionsRequest,
   type DescribeTransactionsResponse,
-  type TopicData,
   type TransactionState,
+  writeTopicData,
 } from '../describe-transactions.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements } from '../../incremental.ts';
+import { readElements, writeArray } from '../../incremental.ts';
 
 export const describeTransactionsIncremental: IncrementalCodec = {
   readRequest: readDescribeTransactionsRequest,
@@ -30,8 +30,7 @@ function* readDescribeTransactionsRequest(
       r.stringArray(n, 'transactionalIds', true),
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -42,32 +41,8 @@ function* writeDescribeTransactionsResponse(
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.compactArrayLength(m.transactionStates, 'transactionStates');
-  yield* writeTransactionStateArray(w, m.transactionStates, v, 'transactionStates');
+  yield* writeArray(w, v, writeTransactionState, m.transactionStates, 'transactionStates');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeTopicData(w: Writer, m: TopicData, _v: number): void {
-  w.compactString(m.topic, 'topic');
-  w.compactArrayLength(m.partitions, 'partitions');
-  w.int32Array(m.partitions, 'partitions');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTopicDataArray(
-  w: Writer,
-  array: readonly TopicData[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeTopicData(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeTransactionState(w: Writer, m: TransactionState, v: number): Generator<undefined, void> {
@@ -79,23 +54,6 @@ function* writeTransactionState(w: Writer, m: TransactionState, v: number): Gene
   w.int64(m.producerId, 'producerId');
   w.int16(m.producerEpoch, 'producerEpoch');
   w.compactArrayLength(m.topics, 'topics');
-  yield* writeTopicDataArray(w, m.topics, v, 'topics');
+  yield* writeArray(w, v, writeTopicData, m.topics, 'topics');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTransactionStateArray(
-  w: Writer,
-  array: readonly TransactionState[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeTransactionState(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

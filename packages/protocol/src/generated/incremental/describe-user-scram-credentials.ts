@@ -6,15 +6,16 @@
 
 import {
   type DescribeUserScramCredentialsRequest,
-  type UserName,
   type DescribeUserScramCredentialsResponse,
-  type CredentialInfo,
   type DescribeUserScramCredentialsResult,
+  readUserName,
+  writeCredentialInfo,
 } from '../describe-user-scram-credentials.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArrayOrNull, writeArray } from '../../incremental.ts';
 
 export const describeUserScramCredentialsIncremental: IncrementalCodec = {
   readRequest: readDescribeUserScramCredentialsRequest,
@@ -26,47 +27,10 @@ function* readDescribeUserScramCredentialsRequest(
   v: number,
 ): Generator<undefined, DescribeUserScramCredentialsRequest> {
   const m: DescribeUserScramCredentialsRequest = {
-    users: yield* readUserNameArrayOrNull(r, v, r.compactNullableArrayLength('users', 2), 'users'),
+    users: yield* readArrayOrNull(r, v, readUserName, r.compactNullableArrayLength('users', 2), 'users'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readUserName(r: Reader, _v: number): UserName {
-  const m: UserName = {
-    name: r.compactString('name'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readUserNameArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, UserName[]> {
-  const array: UserName[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readUserName(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readUserNameArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, UserName[] | null> {
-  return n < 0 ? null : yield* readUserNameArray(r, v, n, field);
 }
 
 function* writeDescribeUserScramCredentialsResponse(
@@ -78,31 +42,8 @@ function* writeDescribeUserScramCredentialsResponse(
   w.int16(m.errorCode, 'errorCode');
   w.compactNullableString(m.errorMessage, 'errorMessage');
   w.compactArrayLength(m.results, 'results');
-  yield* writeDescribeUserScramCredentialsResultArray(w, m.results, v, 'results');
+  yield* writeArray(w, v, writeDescribeUserScramCredentialsResult, m.results, 'results');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeCredentialInfo(w: Writer, m: CredentialInfo, _v: number): void {
-  w.int8(m.mechanism, 'mechanism');
-  w.int32(m.iterations, 'iterations');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeCredentialInfoArray(
-  w: Writer,
-  array: readonly CredentialInfo[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeCredentialInfo(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeDescribeUserScramCredentialsResult(
@@ -114,23 +55,6 @@ function* writeDescribeUserScramCredentialsResult(
   w.int16(m.errorCode, 'errorCode');
   w.compactNullableString(m.errorMessage, 'errorMessage');
   w.compactArrayLength(m.credentialInfos, 'credentialInfos');
-  yield* writeCredentialInfoArray(w, m.credentialInfos, v, 'credentialInfos');
+  yield* writeArray(w, v, writeCredentialInfo, m.credentialInfos, 'credentialInfos');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribeUserScramCredentialsResultArray(
-  w: Writer,
-  array: readonly DescribeUserScramCredentialsResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribeUserScramCredentialsResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

@@ -6,16 +6,16 @@
 
 import {
   type ElectLeadersRequest,
-  type TopicPartitions,
   type ElectLeadersResponse,
-  type PartitionResult,
   type ReplicaElectionResult,
+  readTopicPartitions,
+  writePartitionResult,
 } from '../elect-leaders.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { notInVersion, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArrayOrNull, writeArray } from '../../incremental.ts';
 
 export const electLeadersIncremental: IncrementalCodec = {
   readRequest: readElectLeadersRequest,
@@ -25,9 +25,10 @@ export const electLeadersIncremental: IncrementalCodec = {
 function* readElectLeadersRequest(r: Reader, v: number): Generator<undefined, ElectLeadersRequest> {
   const m: ElectLeadersRequest = {
     electionType: v >= 1 ? r.int8('electionType') : 0,
-    topicPartitions: yield* readTopicPartitionsArrayOrNull(
+    topicPartitions: yield* readArrayOrNull(
       r,
       v,
+      readTopicPartitions,
       v >= 2
         ? r.compactNullableArrayLength('topicPartitions', 3)
         : r.nullableArrayLength('topicPartitions', 6),
@@ -35,53 +36,8 @@ function* readElectLeadersRequest(r: Reader, v: number): Generator<undefined, El
     ),
     timeoutMs: r.int32('timeoutMs'),
   };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 2) readUnknownTags(r, m);
   return m;
-}
-
-function readTopicPartitions(r: Reader, v: number): TopicPartitions {
-  const m: TopicPartitions = {
-    topic: v >= 2 ? r.compactString('topic') : r.string('topic'),
-    partitions: r.int32Array(
-      v >= 2 ? r.compactArrayLength('partitions', 4) : r.arrayLength('partitions', 4),
-      'partitions',
-    ),
-  };
-  if (v >= 2) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readTopicPartitionsArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TopicPartitions[]> {
-  const array: TopicPartitions[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readTopicPartitions(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readTopicPartitionsArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TopicPartitions[] | null> {
-  return n < 0 ? null : yield* readTopicPartitionsArray(r, v, n, field);
 }
 
 function* writeElectLeadersResponse(
@@ -90,54 +46,15 @@ function* writeElectLeadersResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 1) {
-    w.int16(m.errorCode, 'errorCode');
-  } else {
+  if (v >= 1) w.int16(m.errorCode, 'errorCode');
+  else {
     if (m.errorCode !== 0) throw notInVersion('errorCode');
   }
-  if (v >= 2) {
-    w.compactArrayLength(m.replicaElectionResults, 'replicaElectionResults');
-  } else {
-    w.arrayLength(m.replicaElectionResults, 'replicaElectionResults');
-  }
-  yield* writeReplicaElectionResultArray(w, m.replicaElectionResults, v, 'replicaElectionResults');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writePartitionResult(w: Writer, m: PartitionResult, v: number): void {
-  w.int32(m.partitionId, 'partitionId');
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 2) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writePartitionResultArray(
-  w: Writer,
-  array: readonly PartitionResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writePartitionResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactArrayLength(m.replicaElectionResults, 'replicaElectionResults');
+  else w.arrayLength(m.replicaElectionResults, 'replicaElectionResults');
+  yield* writeArray(w, v, writeReplicaElectionResult, m.replicaElectionResults, 'replicaElectionResults');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeReplicaElectionResult(
@@ -145,37 +62,11 @@ function* writeReplicaElectionResult(
   m: ReplicaElectionResult,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 2) {
-    w.compactString(m.topic, 'topic');
-  } else {
-    w.string(m.topic, 'topic');
-  }
-  if (v >= 2) {
-    w.compactArrayLength(m.partitionResult, 'partitionResult');
-  } else {
-    w.arrayLength(m.partitionResult, 'partitionResult');
-  }
-  yield* writePartitionResultArray(w, m.partitionResult, v, 'partitionResult');
-  if (v >= 2) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeReplicaElectionResultArray(
-  w: Writer,
-  array: readonly ReplicaElectionResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeReplicaElectionResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.compactString(m.topic, 'topic');
+  else w.string(m.topic, 'topic');
+  if (v >= 2) w.compactArrayLength(m.partitionResult, 'partitionResult');
+  else w.arrayLength(m.partitionResult, 'partitionResult');
+  yield* writeArray(w, v, writePartitionResult, m.partitionResult, 'partitionResult');
+  if (v >= 2) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -6,25 +6,28 @@
 
 import {
   type FetchRequest,
-  type ReplicaState,
-  type FetchPartition,
   type FetchTopic,
-  type ForgottenTopic,
   type FetchResponse,
-  type EpochEndOffset,
-  type LeaderIdAndEpoch,
-  type SnapshotId,
-  type AbortedTransaction,
   type PartitionData,
   type FetchableTopicResponse,
-  type NodeEndpoint,
   newReplicaState,
+  readReplicaStateField,
+  readFetchPartition,
+  readForgottenTopic,
+  writeEpochEndOffsetField,
+  isDefaultEpochEndOffset,
+  writeLeaderIdAndEpochField,
+  isDefaultLeaderIdAndEpoch,
+  writeSnapshotIdField,
+  isDefaultSnapshotId,
+  writeAbortedTransaction,
+  writeNodeEndpoint,
 } from '../fetch.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { countUnknownTags, notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { countUnknownTags, notInVersion, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 import { ZERO_UUID } from '../../uuid.ts';
 
 export const fetchIncremental: IncrementalCodec = {
@@ -43,17 +46,19 @@ function* readFetchRequest(r: Reader, v: number): Generator<undefined, FetchRequ
     isolationLevel: r.int8('isolationLevel'),
     sessionId: v >= 7 ? r.int32('sessionId') : 0,
     sessionEpoch: v >= 7 ? r.int32('sessionEpoch') : -1,
-    topics: yield* readFetchTopicArray(
+    topics: yield* readArray(
       r,
       v,
+      readFetchTopic,
       v >= 12 ? r.compactArrayLength('topics', 3) : r.arrayLength('topics', 6),
       'topics',
     ),
     forgottenTopicsData:
       v >= 7
-        ? yield* readForgottenTopicArray(
+        ? yield* readArray(
             r,
             v,
+            readForgottenTopic,
             v >= 12
               ? r.compactArrayLength('forgottenTopicsData', 3)
               : r.arrayLength('forgottenTopicsData', 6),
@@ -84,162 +89,32 @@ function* readFetchRequest(r: Reader, v: number): Generator<undefined, FetchRequ
   return m;
 }
 
-function readReplicaState(r: Reader, _v: number): ReplicaState {
-  const m: ReplicaState = {
-    replicaId: r.int32('replicaId'),
-    replicaEpoch: r.int64('replicaEpoch'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function readReplicaStateField(r: Reader, v: number, field: string): ReplicaState {
-  try {
-    return readReplicaState(r, v);
-  } catch (error) {
-    throw within(error, field);
-  }
-}
-
-function readFetchPartition(r: Reader, v: number): FetchPartition {
-  const m: FetchPartition = {
-    partition: r.int32('partition'),
-    currentLeaderEpoch: v >= 9 ? r.int32('currentLeaderEpoch') : -1,
-    fetchOffset: r.int64('fetchOffset'),
-    lastFetchedEpoch: v >= 12 ? r.int32('lastFetchedEpoch') : -1,
-    logStartOffset: v >= 5 ? r.int64('logStartOffset') : -1,
-    partitionMaxBytes: r.int32('partitionMaxBytes'),
-    replicaDirectoryId: ZERO_UUID,
-    highWatermark: Number.MAX_SAFE_INTEGER,
-  };
-  if (v >= 12) {
-    for (let count = r.tagCount(); count > 0; count--) {
-      const tag = r.uvarint('tag');
-      const end = r.tagEnd('tag');
-      switch (tag) {
-        case 0:
-          if (!(v >= 17)) throw r.misplacedTag('replicaDirectoryId', v);
-          m.replicaDirectoryId = r.uuid('replicaDirectoryId');
-          r.expectTagEnd(end, 'replicaDirectoryId');
-          break;
-        case 1:
-          if (!(v >= 18)) throw r.misplacedTag('highWatermark', v);
-          m.highWatermark = r.int64('highWatermark');
-          r.expectTagEnd(end, 'highWatermark');
-          break;
-        default:
-          m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
-      }
-    }
-  }
-  return m;
-}
-
-function* readFetchPartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, FetchPartition[]> {
-  const array: FetchPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readFetchPartition(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
 function* readFetchTopic(r: Reader, v: number): Generator<undefined, FetchTopic> {
   const m: FetchTopic = {
     topic: v <= 12 ? (v >= 12 ? r.compactString('topic') : r.string('topic')) : '',
     topicId: v >= 13 ? r.uuid('topicId') : ZERO_UUID,
-    partitions: yield* readFetchPartitionArray(
+    partitions: yield* readArray(
       r,
       v,
+      readFetchPartition,
       v >= 12 ? r.compactArrayLength('partitions', 33) : r.arrayLength('partitions', 16),
       'partitions',
     ),
   };
-  if (v >= 12) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 12) readUnknownTags(r, m);
   return m;
-}
-
-function* readFetchTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, FetchTopic[]> {
-  const array: FetchTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readFetchTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function readForgottenTopic(r: Reader, v: number): ForgottenTopic {
-  const m: ForgottenTopic = {
-    topic: v <= 12 ? (v >= 12 ? r.compactString('topic') : r.string('topic')) : '',
-    topicId: v >= 13 ? r.uuid('topicId') : ZERO_UUID,
-    partitions: r.int32Array(
-      v >= 12 ? r.compactArrayLength('partitions', 4) : r.arrayLength('partitions', 4),
-      'partitions',
-    ),
-  };
-  if (v >= 12) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readForgottenTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ForgottenTopic[]> {
-  const array: ForgottenTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readForgottenTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeFetchResponse(w: Writer, m: FetchResponse, v: number): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 7) {
-    w.int16(m.errorCode, 'errorCode');
-  }
-  if (v >= 7) {
-    w.int32(m.sessionId, 'sessionId');
-  } else {
+  if (v >= 7) w.int16(m.errorCode, 'errorCode');
+  if (v >= 7) w.int32(m.sessionId, 'sessionId');
+  else {
     if (m.sessionId !== 0) throw notInVersion('sessionId');
   }
-  if (v >= 12) {
-    w.compactArrayLength(m.responses, 'responses');
-  } else {
-    w.arrayLength(m.responses, 'responses');
-  }
-  yield* writeFetchableTopicResponseArray(w, m.responses, v, 'responses');
+  if (v >= 12) w.compactArrayLength(m.responses, 'responses');
+  else w.arrayLength(m.responses, 'responses');
+  yield* writeArray(w, v, writeFetchableTopicResponse, m.responses, 'responses');
   if (!(v >= 16) && m.nodeEndpoints.length > 0) throw notInVersion('nodeEndpoints');
   if (v >= 12) {
     const unknown = m.unknownTaggedFields;
@@ -251,106 +126,11 @@ function* writeFetchResponse(w: Writer, m: FetchResponse, v: number): Generator<
     if (has0) {
       const tag = w.beginTag(0);
       w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
-      yield* writeNodeEndpointArray(w, m.nodeEndpoints, v, 'nodeEndpoints');
+      yield* writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
       w.endTag(tag);
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeEpochEndOffset(w: Writer, m: EpochEndOffset, _v: number): void {
-  w.int32(m.epoch, 'epoch');
-  w.int64(m.endOffset, 'endOffset');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeEpochEndOffsetField(w: Writer, m: EpochEndOffset, v: number, field: string): void {
-  try {
-    writeEpochEndOffset(w, m, v);
-  } catch (error) {
-    throw within(error, field);
-  }
-}
-
-function isDefaultEpochEndOffset(m: EpochEndOffset): boolean {
-  return !(
-    m.epoch !== -1 ||
-    m.endOffset !== -1 ||
-    (m.unknownTaggedFields !== undefined && m.unknownTaggedFields.length > 0)
-  );
-}
-
-function writeLeaderIdAndEpoch(w: Writer, m: LeaderIdAndEpoch, _v: number): void {
-  w.int32(m.leaderId, 'leaderId');
-  w.int32(m.leaderEpoch, 'leaderEpoch');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeLeaderIdAndEpochField(w: Writer, m: LeaderIdAndEpoch, v: number, field: string): void {
-  try {
-    writeLeaderIdAndEpoch(w, m, v);
-  } catch (error) {
-    throw within(error, field);
-  }
-}
-
-function isDefaultLeaderIdAndEpoch(m: LeaderIdAndEpoch): boolean {
-  return !(
-    m.leaderId !== -1 ||
-    m.leaderEpoch !== -1 ||
-    (m.unknownTaggedFields !== undefined && m.unknownTaggedFields.length > 0)
-  );
-}
-
-function writeSnapshotId(w: Writer, m: SnapshotId, _v: number): void {
-  w.int64(m.endOffset, 'endOffset');
-  w.int32(m.epoch, 'epoch');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeSnapshotIdField(w: Writer, m: SnapshotId, v: number, field: string): void {
-  try {
-    writeSnapshotId(w, m, v);
-  } catch (error) {
-    throw within(error, field);
-  }
-}
-
-function isDefaultSnapshotId(m: SnapshotId): boolean {
-  return !(
-    m.endOffset !== -1 ||
-    m.epoch !== -1 ||
-    (m.unknownTaggedFields !== undefined && m.unknownTaggedFields.length > 0)
-  );
-}
-
-function writeAbortedTransaction(w: Writer, m: AbortedTransaction, v: number): void {
-  w.int64(m.producerId, 'producerId');
-  w.int64(m.firstOffset, 'firstOffset');
-  if (v >= 12) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeAbortedTransactionArray(
-  w: Writer,
-  array: readonly AbortedTransaction[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeAbortedTransaction(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  } else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writePartitionData(w: Writer, m: PartitionData, v: number): Generator<undefined, void> {
@@ -358,29 +138,20 @@ function* writePartitionData(w: Writer, m: PartitionData, v: number): Generator<
   w.int16(m.errorCode, 'errorCode');
   w.int64(m.highWatermark, 'highWatermark');
   w.int64(m.lastStableOffset, 'lastStableOffset');
-  if (v >= 5) {
-    w.int64(m.logStartOffset, 'logStartOffset');
-  }
+  if (v >= 5) w.int64(m.logStartOffset, 'logStartOffset');
   if (!(v >= 12) && !isDefaultEpochEndOffset(m.divergingEpoch)) throw notInVersion('divergingEpoch');
   if (!(v >= 12) && !isDefaultLeaderIdAndEpoch(m.currentLeader)) throw notInVersion('currentLeader');
   if (!(v >= 12) && !isDefaultSnapshotId(m.snapshotId)) throw notInVersion('snapshotId');
-  if (v >= 12) {
-    w.compactNullableArrayLength(m.abortedTransactions, 'abortedTransactions');
-  } else {
-    w.nullableArrayLength(m.abortedTransactions, 'abortedTransactions');
-  }
+  if (v >= 12) w.compactNullableArrayLength(m.abortedTransactions, 'abortedTransactions');
+  else w.nullableArrayLength(m.abortedTransactions, 'abortedTransactions');
   if (m.abortedTransactions !== null)
-    yield* writeAbortedTransactionArray(w, m.abortedTransactions, v, 'abortedTransactions');
-  if (v >= 11) {
-    w.int32(m.preferredReadReplica, 'preferredReadReplica');
-  } else {
+    yield* writeArray(w, v, writeAbortedTransaction, m.abortedTransactions, 'abortedTransactions');
+  if (v >= 11) w.int32(m.preferredReadReplica, 'preferredReadReplica');
+  else {
     if (m.preferredReadReplica !== -1) throw notInVersion('preferredReadReplica');
   }
-  if (v >= 12) {
-    w.compactNullableByteString(m.records, 'records');
-  } else {
-    w.nullableByteString(m.records, 'records');
-  }
+  if (v >= 12) w.compactNullableByteString(m.records, 'records');
+  else w.nullableByteString(m.records, 'records');
   if (v >= 12) {
     const unknown = m.unknownTaggedFields;
     let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2]);
@@ -410,26 +181,7 @@ function* writePartitionData(w: Writer, m: PartitionData, v: number): Generator<
       w.endTag(tag);
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 2, Infinity);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writePartitionDataArray(
-  w: Writer,
-  array: readonly PartitionData[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writePartitionData(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  } else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeFetchableTopicResponse(
@@ -438,66 +190,13 @@ function* writeFetchableTopicResponse(
   v: number,
 ): Generator<undefined, void> {
   if (v <= 12) {
-    if (v >= 12) {
-      w.compactString(m.topic, 'topic');
-    } else {
-      w.string(m.topic, 'topic');
-    }
+    if (v >= 12) w.compactString(m.topic, 'topic');
+    else w.string(m.topic, 'topic');
   }
-  if (v >= 13) {
-    w.uuid(m.topicId, 'topicId');
-  }
-  if (v >= 12) {
-    w.compactArrayLength(m.partitions, 'partitions');
-  } else {
-    w.arrayLength(m.partitions, 'partitions');
-  }
-  yield* writePartitionDataArray(w, m.partitions, v, 'partitions');
-  if (v >= 12) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeFetchableTopicResponseArray(
-  w: Writer,
-  array: readonly FetchableTopicResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeFetchableTopicResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeNodeEndpoint(w: Writer, m: NodeEndpoint, _v: number): void {
-  w.int32(m.nodeId, 'nodeId');
-  w.compactString(m.host, 'host');
-  w.int32(m.port, 'port');
-  w.compactNullableString(m.rack, 'rack');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeNodeEndpointArray(
-  w: Writer,
-  array: readonly NodeEndpoint[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeNodeEndpoint(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 13) w.uuid(m.topicId, 'topicId');
+  if (v >= 12) w.compactArrayLength(m.partitions, 'partitions');
+  else w.arrayLength(m.partitions, 'partitions');
+  yield* writeArray(w, v, writePartitionData, m.partitions, 'partitions');
+  if (v >= 12) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -7,14 +7,13 @@
 import {
   type FindCoordinatorRequest,
   type FindCoordinatorResponse,
-  type Coordinator,
+  writeCoordinator,
 } from '../find-coordinator.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { notInVersion, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements } from '../../incremental.ts';
+import { readElements, writeArray } from '../../incremental.ts';
 
 export const findCoordinatorIncremental: IncrementalCodec = {
   readRequest: readFindCoordinatorRequest,
@@ -32,10 +31,7 @@ function* readFindCoordinatorRequest(r: Reader, v: number): Generator<undefined,
           )
         : [],
   };
-  if (v >= 3) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 3) readUnknownTags(r, m);
   return m;
 }
 
@@ -44,76 +40,35 @@ function* writeFindCoordinatorResponse(
   m: FindCoordinatorResponse,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 1) {
-    w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  }
-  if (v <= 3) {
-    w.int16(m.errorCode, 'errorCode');
-  } else {
+  if (v >= 1) w.int32(m.throttleTimeMs, 'throttleTimeMs');
+  if (v <= 3) w.int16(m.errorCode, 'errorCode');
+  else {
     if (m.errorCode !== 0) throw notInVersion('errorCode');
   }
   if (v >= 1 && v <= 3) {
-    if (v >= 3) {
-      w.compactNullableString(m.errorMessage, 'errorMessage');
-    } else {
-      w.nullableString(m.errorMessage, 'errorMessage');
-    }
+    if (v >= 3) w.compactNullableString(m.errorMessage, 'errorMessage');
+    else w.nullableString(m.errorMessage, 'errorMessage');
   }
-  if (v <= 3) {
-    w.int32(m.nodeId, 'nodeId');
-  } else {
+  if (v <= 3) w.int32(m.nodeId, 'nodeId');
+  else {
     if (m.nodeId !== 0) throw notInVersion('nodeId');
   }
   if (v <= 3) {
-    if (v >= 3) {
-      w.compactString(m.host, 'host');
-    } else {
-      w.string(m.host, 'host');
-    }
+    if (v >= 3) w.compactString(m.host, 'host');
+    else w.string(m.host, 'host');
   } else {
     if (m.host !== '') throw notInVersion('host');
   }
-  if (v <= 3) {
-    w.int32(m.port, 'port');
-  } else {
+  if (v <= 3) w.int32(m.port, 'port');
+  else {
     if (m.port !== 0) throw notInVersion('port');
   }
   if (v >= 4) {
     w.compactArrayLength(m.coordinators, 'coordinators');
-    yield* writeCoordinatorArray(w, m.coordinators, v, 'coordinators');
+    yield* writeArray(w, v, writeCoordinator, m.coordinators, 'coordinators');
   } else {
     if (m.coordinators.length > 0) throw notInVersion('coordinators');
   }
-  if (v >= 3) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeCoordinator(w: Writer, m: Coordinator, _v: number): void {
-  w.compactString(m.key, 'key');
-  w.int32(m.nodeId, 'nodeId');
-  w.compactString(m.host, 'host');
-  w.int32(m.port, 'port');
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeCoordinatorArray(
-  w: Writer,
-  array: readonly Coordinator[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeCoordinator(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 3) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

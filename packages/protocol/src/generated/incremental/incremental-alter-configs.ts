@@ -6,16 +6,16 @@
 
 import {
   type IncrementalAlterConfigsRequest,
-  type AlterableConfig,
   type AlterConfigsResource,
   type IncrementalAlterConfigsResponse,
-  type AlterConfigsResourceResponse,
+  readAlterableConfig,
+  writeAlterConfigsResourceResponse,
 } from '../incremental-alter-configs.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const incrementalAlterConfigsIncremental: IncrementalCodec = {
   readRequest: readIncrementalAlterConfigsRequest,
@@ -27,86 +27,33 @@ function* readIncrementalAlterConfigsRequest(
   v: number,
 ): Generator<undefined, IncrementalAlterConfigsRequest> {
   const m: IncrementalAlterConfigsRequest = {
-    resources: yield* readAlterConfigsResourceArray(
+    resources: yield* readArray(
       r,
       v,
+      readAlterConfigsResource,
       v >= 1 ? r.compactArrayLength('resources', 4) : r.arrayLength('resources', 7),
       'resources',
     ),
     validateOnly: r.bool('validateOnly'),
   };
-  if (v >= 1) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 1) readUnknownTags(r, m);
   return m;
-}
-
-function readAlterableConfig(r: Reader, v: number): AlterableConfig {
-  const m: AlterableConfig = {
-    name: v >= 1 ? r.compactString('name') : r.string('name'),
-    configOperation: r.int8('configOperation'),
-    value: v >= 1 ? r.compactNullableString('value') : r.nullableString('value'),
-  };
-  if (v >= 1) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readAlterableConfigArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AlterableConfig[]> {
-  const array: AlterableConfig[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readAlterableConfig(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readAlterConfigsResource(r: Reader, v: number): Generator<undefined, AlterConfigsResource> {
   const m: AlterConfigsResource = {
     resourceType: r.int8('resourceType'),
     resourceName: v >= 1 ? r.compactString('resourceName') : r.string('resourceName'),
-    configs: yield* readAlterableConfigArray(
+    configs: yield* readArray(
       r,
       v,
+      readAlterableConfig,
       v >= 1 ? r.compactArrayLength('configs', 4) : r.arrayLength('configs', 5),
       'configs',
     ),
   };
-  if (v >= 1) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 1) readUnknownTags(r, m);
   return m;
-}
-
-function* readAlterConfigsResourceArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AlterConfigsResource[]> {
-  const array: AlterConfigsResource[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readAlterConfigsResource(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeIncrementalAlterConfigsResponse(
@@ -115,52 +62,9 @@ function* writeIncrementalAlterConfigsResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 1) {
-    w.compactArrayLength(m.responses, 'responses');
-  } else {
-    w.arrayLength(m.responses, 'responses');
-  }
-  yield* writeAlterConfigsResourceResponseArray(w, m.responses, v, 'responses');
-  if (v >= 1) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeAlterConfigsResourceResponse(w: Writer, m: AlterConfigsResourceResponse, v: number): void {
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 1) {
-    w.compactNullableString(m.errorMessage, 'errorMessage');
-  } else {
-    w.nullableString(m.errorMessage, 'errorMessage');
-  }
-  w.int8(m.resourceType, 'resourceType');
-  if (v >= 1) {
-    w.compactString(m.resourceName, 'resourceName');
-  } else {
-    w.string(m.resourceName, 'resourceName');
-  }
-  if (v >= 1) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeAlterConfigsResourceResponseArray(
-  w: Writer,
-  array: readonly AlterConfigsResourceResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeAlterConfigsResourceResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 1) w.compactArrayLength(m.responses, 'responses');
+  else w.arrayLength(m.responses, 'responses');
+  yield* writeArray(w, v, writeAlterConfigsResourceResponse, m.responses, 'responses');
+  if (v >= 1) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -6,16 +6,17 @@
 
 import {
   type InitializeShareGroupStateRequest,
-  type PartitionData,
   type InitializeStateData,
   type InitializeShareGroupStateResponse,
-  type PartitionResult,
   type InitializeStateResult,
+  readPartitionData,
+  writePartitionResult,
 } from '../initialize-share-group-state.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const initializeShareGroupStateIncremental: IncrementalCodec = {
   readRequest: readInitializeShareGroupStateRequest,
@@ -28,68 +29,25 @@ function* readInitializeShareGroupStateRequest(
 ): Generator<undefined, InitializeShareGroupStateRequest> {
   const m: InitializeShareGroupStateRequest = {
     groupId: r.compactString('groupId'),
-    topics: yield* readInitializeStateDataArray(r, v, r.compactArrayLength('topics', 18), 'topics'),
+    topics: yield* readArray(r, v, readInitializeStateData, r.compactArrayLength('topics', 18), 'topics'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readPartitionData(r: Reader, _v: number): PartitionData {
-  const m: PartitionData = {
-    partition: r.int32('partition'),
-    stateEpoch: r.int32('stateEpoch'),
-    startOffset: r.int64('startOffset'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readPartitionDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, PartitionData[]> {
-  const array: PartitionData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readPartitionData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readInitializeStateData(r: Reader, v: number): Generator<undefined, InitializeStateData> {
   const m: InitializeStateData = {
     topicId: r.uuid('topicId'),
-    partitions: yield* readPartitionDataArray(r, v, r.compactArrayLength('partitions', 17), 'partitions'),
+    partitions: yield* readArray(
+      r,
+      v,
+      readPartitionData,
+      r.compactArrayLength('partitions', 17),
+      'partitions',
+    ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readInitializeStateDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, InitializeStateData[]> {
-  const array: InitializeStateData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readInitializeStateData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeInitializeShareGroupStateResponse(
@@ -98,32 +56,8 @@ function* writeInitializeShareGroupStateResponse(
   v: number,
 ): Generator<undefined, void> {
   w.compactArrayLength(m.results, 'results');
-  yield* writeInitializeStateResultArray(w, m.results, v, 'results');
+  yield* writeArray(w, v, writeInitializeStateResult, m.results, 'results');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writePartitionResult(w: Writer, m: PartitionResult, _v: number): void {
-  w.int32(m.partition, 'partition');
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writePartitionResultArray(
-  w: Writer,
-  array: readonly PartitionResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writePartitionResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeInitializeStateResult(
@@ -133,23 +67,6 @@ function* writeInitializeStateResult(
 ): Generator<undefined, void> {
   w.uuid(m.topicId, 'topicId');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writePartitionResultArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writePartitionResult, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeInitializeStateResultArray(
-  w: Writer,
-  array: readonly InitializeStateResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeInitializeStateResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

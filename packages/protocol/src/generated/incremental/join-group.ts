@@ -6,15 +6,15 @@
 
 import {
   type JoinGroupRequest,
-  type JoinGroupRequestProtocol,
   type JoinGroupResponse,
-  type JoinGroupResponseMember,
+  readJoinGroupRequestProtocol,
+  writeJoinGroupResponseMember,
 } from '../join-group.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { notInVersion, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const joinGroupIncremental: IncrementalCodec = {
   readRequest: readJoinGroupRequest,
@@ -34,139 +34,42 @@ function* readJoinGroupRequest(r: Reader, v: number): Generator<undefined, JoinG
           : r.nullableString('groupInstanceId')
         : null,
     protocolType: v >= 6 ? r.compactString('protocolType') : r.string('protocolType'),
-    protocols: yield* readJoinGroupRequestProtocolArray(
+    protocols: yield* readArray(
       r,
       v,
+      readJoinGroupRequestProtocol,
       v >= 6 ? r.compactArrayLength('protocols', 3) : r.arrayLength('protocols', 6),
       'protocols',
     ),
     reason: v >= 8 ? r.compactNullableString('reason') : null,
   };
-  if (v >= 6) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 6) readUnknownTags(r, m);
   return m;
-}
-
-function readJoinGroupRequestProtocol(r: Reader, v: number): JoinGroupRequestProtocol {
-  const m: JoinGroupRequestProtocol = {
-    name: v >= 6 ? r.compactString('name') : r.string('name'),
-    metadata: v >= 6 ? r.compactByteString('metadata') : r.byteString('metadata'),
-  };
-  if (v >= 6) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readJoinGroupRequestProtocolArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, JoinGroupRequestProtocol[]> {
-  const array: JoinGroupRequestProtocol[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readJoinGroupRequestProtocol(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeJoinGroupResponse(w: Writer, m: JoinGroupResponse, v: number): Generator<undefined, void> {
-  if (v >= 2) {
-    w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  }
+  if (v >= 2) w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.int16(m.errorCode, 'errorCode');
   w.int32(m.generationId, 'generationId');
-  if (v >= 7) {
-    w.compactNullableString(m.protocolType, 'protocolType');
-  }
+  if (v >= 7) w.compactNullableString(m.protocolType, 'protocolType');
   if (v >= 6) {
-    if (v >= 7) {
-      w.compactNullableString(m.protocolName, 'protocolName');
-    } else {
-      w.compactString(m.protocolName, 'protocolName');
-    }
+    if (v >= 7) w.compactNullableString(m.protocolName, 'protocolName');
+    else w.compactString(m.protocolName, 'protocolName');
   } else {
-    if (v >= 7) {
-      w.nullableString(m.protocolName, 'protocolName');
-    } else {
-      w.string(m.protocolName, 'protocolName');
-    }
+    if (v >= 7) w.nullableString(m.protocolName, 'protocolName');
+    else w.string(m.protocolName, 'protocolName');
   }
-  if (v >= 6) {
-    w.compactString(m.leader, 'leader');
-  } else {
-    w.string(m.leader, 'leader');
-  }
-  if (v >= 9) {
-    w.bool(m.skipAssignment, 'skipAssignment');
-  } else {
+  if (v >= 6) w.compactString(m.leader, 'leader');
+  else w.string(m.leader, 'leader');
+  if (v >= 9) w.bool(m.skipAssignment, 'skipAssignment');
+  else {
     if (m.skipAssignment) throw notInVersion('skipAssignment');
   }
-  if (v >= 6) {
-    w.compactString(m.memberId, 'memberId');
-  } else {
-    w.string(m.memberId, 'memberId');
-  }
-  if (v >= 6) {
-    w.compactArrayLength(m.members, 'members');
-  } else {
-    w.arrayLength(m.members, 'members');
-  }
-  yield* writeJoinGroupResponseMemberArray(w, m.members, v, 'members');
-  if (v >= 6) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeJoinGroupResponseMember(w: Writer, m: JoinGroupResponseMember, v: number): void {
-  if (v >= 6) {
-    w.compactString(m.memberId, 'memberId');
-  } else {
-    w.string(m.memberId, 'memberId');
-  }
-  if (v >= 5) {
-    if (v >= 6) {
-      w.compactNullableString(m.groupInstanceId, 'groupInstanceId');
-    } else {
-      w.nullableString(m.groupInstanceId, 'groupInstanceId');
-    }
-  }
-  if (v >= 6) {
-    w.compactByteString(m.metadata, 'metadata');
-  } else {
-    w.byteString(m.metadata, 'metadata');
-  }
-  if (v >= 6) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeJoinGroupResponseMemberArray(
-  w: Writer,
-  array: readonly JoinGroupResponseMember[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeJoinGroupResponseMember(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 6) w.compactString(m.memberId, 'memberId');
+  else w.string(m.memberId, 'memberId');
+  if (v >= 6) w.compactArrayLength(m.members, 'members');
+  else w.arrayLength(m.members, 'members');
+  yield* writeArray(w, v, writeJoinGroupResponseMember, m.members, 'members');
+  if (v >= 6) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -6,15 +6,15 @@
 
 import {
   type LeaveGroupRequest,
-  type MemberIdentity,
   type LeaveGroupResponse,
-  type MemberResponse,
+  readMemberIdentity,
+  writeMemberResponse,
 } from '../leave-group.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { notInVersion, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const leaveGroupIncremental: IncrementalCodec = {
   readRequest: readLeaveGroupRequest,
@@ -27,107 +27,29 @@ function* readLeaveGroupRequest(r: Reader, v: number): Generator<undefined, Leav
     memberId: v <= 2 ? r.string('memberId') : '',
     members:
       v >= 3
-        ? yield* readMemberIdentityArray(
+        ? yield* readArray(
             r,
             v,
+            readMemberIdentity,
             v >= 4 ? r.compactArrayLength('members', 3) : r.arrayLength('members', 4),
             'members',
           )
         : [],
   };
-  if (v >= 4) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 4) readUnknownTags(r, m);
   return m;
-}
-
-function readMemberIdentity(r: Reader, v: number): MemberIdentity {
-  const m: MemberIdentity = {
-    memberId: v >= 4 ? r.compactString('memberId') : r.string('memberId'),
-    groupInstanceId:
-      v >= 4 ? r.compactNullableString('groupInstanceId') : r.nullableString('groupInstanceId'),
-    reason: v >= 5 ? r.compactNullableString('reason') : null,
-  };
-  if (v >= 4) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readMemberIdentityArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, MemberIdentity[]> {
-  const array: MemberIdentity[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readMemberIdentity(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeLeaveGroupResponse(w: Writer, m: LeaveGroupResponse, v: number): Generator<undefined, void> {
-  if (v >= 1) {
-    w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  }
+  if (v >= 1) w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.int16(m.errorCode, 'errorCode');
   if (v >= 3) {
-    if (v >= 4) {
-      w.compactArrayLength(m.members, 'members');
-    } else {
-      w.arrayLength(m.members, 'members');
-    }
-    yield* writeMemberResponseArray(w, m.members, v, 'members');
+    if (v >= 4) w.compactArrayLength(m.members, 'members');
+    else w.arrayLength(m.members, 'members');
+    yield* writeArray(w, v, writeMemberResponse, m.members, 'members');
   } else {
     if (m.members.length > 0) throw notInVersion('members');
   }
-  if (v >= 4) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeMemberResponse(w: Writer, m: MemberResponse, v: number): void {
-  if (v >= 4) {
-    w.compactString(m.memberId, 'memberId');
-  } else {
-    w.string(m.memberId, 'memberId');
-  }
-  if (v >= 4) {
-    w.compactNullableString(m.groupInstanceId, 'groupInstanceId');
-  } else {
-    w.nullableString(m.groupInstanceId, 'groupInstanceId');
-  }
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 4) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeMemberResponseArray(
-  w: Writer,
-  array: readonly MemberResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeMemberResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 4) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -7,13 +7,13 @@
 import {
   type ListConfigResourcesRequest,
   type ListConfigResourcesResponse,
-  type ConfigResource,
+  writeConfigResource,
 } from '../list-config-resources.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements } from '../../incremental.ts';
+import { readElements, writeArray } from '../../incremental.ts';
 
 export const listConfigResourcesIncremental: IncrementalCodec = {
   readRequest: readListConfigResourcesRequest,
@@ -32,8 +32,7 @@ function* readListConfigResourcesRequest(
           )
         : [],
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -45,31 +44,6 @@ function* writeListConfigResourcesResponse(
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.int16(m.errorCode, 'errorCode');
   w.compactArrayLength(m.configResources, 'configResources');
-  yield* writeConfigResourceArray(w, m.configResources, v, 'configResources');
+  yield* writeArray(w, v, writeConfigResource, m.configResources, 'configResources');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeConfigResource(w: Writer, m: ConfigResource, v: number): void {
-  w.compactString(m.resourceName, 'resourceName');
-  if (v >= 1) {
-    w.int8(m.resourceType, 'resourceType');
-  }
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeConfigResourceArray(
-  w: Writer,
-  array: readonly ConfigResource[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeConfigResource(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

@@ -6,17 +6,17 @@
 
 import {
   type ListOffsetsRequest,
-  type ListOffsetsPartition,
   type ListOffsetsTopic,
   type ListOffsetsResponse,
-  type ListOffsetsPartitionResponse,
   type ListOffsetsTopicResponse,
+  readListOffsetsPartition,
+  writeListOffsetsPartitionResponse,
 } from '../list-offsets.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const listOffsetsIncremental: IncrementalCodec = {
   readRequest: readListOffsetsRequest,
@@ -27,136 +27,41 @@ function* readListOffsetsRequest(r: Reader, v: number): Generator<undefined, Lis
   const m: ListOffsetsRequest = {
     replicaId: r.int32('replicaId'),
     isolationLevel: v >= 2 ? r.int8('isolationLevel') : 0,
-    topics: yield* readListOffsetsTopicArray(
+    topics: yield* readArray(
       r,
       v,
+      readListOffsetsTopic,
       v >= 6 ? r.compactArrayLength('topics', 3) : r.arrayLength('topics', 6),
       'topics',
     ),
     timeoutMs: v >= 10 ? r.int32('timeoutMs') : 0,
   };
-  if (v >= 6) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 6) readUnknownTags(r, m);
   return m;
-}
-
-function readListOffsetsPartition(r: Reader, v: number): ListOffsetsPartition {
-  const m: ListOffsetsPartition = {
-    partitionIndex: r.int32('partitionIndex'),
-    currentLeaderEpoch: v >= 4 ? r.int32('currentLeaderEpoch') : -1,
-    timestamp: r.int64('timestamp'),
-  };
-  if (v >= 6) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readListOffsetsPartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ListOffsetsPartition[]> {
-  const array: ListOffsetsPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readListOffsetsPartition(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readListOffsetsTopic(r: Reader, v: number): Generator<undefined, ListOffsetsTopic> {
   const m: ListOffsetsTopic = {
     name: v >= 6 ? r.compactString('name') : r.string('name'),
-    partitions: yield* readListOffsetsPartitionArray(
+    partitions: yield* readArray(
       r,
       v,
+      readListOffsetsPartition,
       v >= 6 ? r.compactArrayLength('partitions', 17) : r.arrayLength('partitions', 12),
       'partitions',
     ),
   };
-  if (v >= 6) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 6) readUnknownTags(r, m);
   return m;
 }
 
-function* readListOffsetsTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ListOffsetsTopic[]> {
-  const array: ListOffsetsTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readListOffsetsTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
 function* writeListOffsetsResponse(w: Writer, m: ListOffsetsResponse, v: number): Generator<undefined, void> {
-  if (v >= 2) {
-    w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  }
-  if (v >= 6) {
-    w.compactArrayLength(m.topics, 'topics');
-  } else {
-    w.arrayLength(m.topics, 'topics');
-  }
-  yield* writeListOffsetsTopicResponseArray(w, m.topics, v, 'topics');
-  if (v >= 6) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeListOffsetsPartitionResponse(w: Writer, m: ListOffsetsPartitionResponse, v: number): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int16(m.errorCode, 'errorCode');
-  w.int64(m.timestamp, 'timestamp');
-  w.int64(m.offset, 'offset');
-  if (v >= 4) {
-    w.int32(m.leaderEpoch, 'leaderEpoch');
-  } else {
-    if (m.leaderEpoch !== -1) throw notInVersion('leaderEpoch');
-  }
-  if (v >= 6) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeListOffsetsPartitionResponseArray(
-  w: Writer,
-  array: readonly ListOffsetsPartitionResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeListOffsetsPartitionResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 2) w.int32(m.throttleTimeMs, 'throttleTimeMs');
+  if (v >= 6) w.compactArrayLength(m.topics, 'topics');
+  else w.arrayLength(m.topics, 'topics');
+  yield* writeArray(w, v, writeListOffsetsTopicResponse, m.topics, 'topics');
+  if (v >= 6) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeListOffsetsTopicResponse(
@@ -164,37 +69,11 @@ function* writeListOffsetsTopicResponse(
   m: ListOffsetsTopicResponse,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 6) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
-  }
-  if (v >= 6) {
-    w.compactArrayLength(m.partitions, 'partitions');
-  } else {
-    w.arrayLength(m.partitions, 'partitions');
-  }
-  yield* writeListOffsetsPartitionResponseArray(w, m.partitions, v, 'partitions');
-  if (v >= 6) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeListOffsetsTopicResponseArray(
-  w: Writer,
-  array: readonly ListOffsetsTopicResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeListOffsetsTopicResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 6) w.compactString(m.name, 'name');
+  else w.string(m.name, 'name');
+  if (v >= 6) w.compactArrayLength(m.partitions, 'partitions');
+  else w.arrayLength(m.partitions, 'partitions');
+  yield* writeArray(w, v, writeListOffsetsPartitionResponse, m.partitions, 'partitions');
+  if (v >= 6) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

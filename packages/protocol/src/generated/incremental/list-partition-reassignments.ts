@@ -6,15 +6,16 @@
 
 import {
   type ListPartitionReassignmentsRequest,
-  type ListPartitionReassignmentsTopics,
   type ListPartitionReassignmentsResponse,
-  type OngoingPartitionReassignment,
   type OngoingTopicReassignment,
+  readListPartitionReassignmentsTopics,
+  writeOngoingPartitionReassignment,
 } from '../list-partition-reassignments.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArrayOrNull, writeArray } from '../../incremental.ts';
 
 export const listPartitionReassignmentsIncremental: IncrementalCodec = {
   readRequest: readListPartitionReassignmentsRequest,
@@ -27,53 +28,16 @@ function* readListPartitionReassignmentsRequest(
 ): Generator<undefined, ListPartitionReassignmentsRequest> {
   const m: ListPartitionReassignmentsRequest = {
     timeoutMs: r.int32('timeoutMs'),
-    topics: yield* readListPartitionReassignmentsTopicsArrayOrNull(
+    topics: yield* readArrayOrNull(
       r,
       v,
+      readListPartitionReassignmentsTopics,
       r.compactNullableArrayLength('topics', 3),
       'topics',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readListPartitionReassignmentsTopics(r: Reader, _v: number): ListPartitionReassignmentsTopics {
-  const m: ListPartitionReassignmentsTopics = {
-    name: r.compactString('name'),
-    partitionIndexes: r.int32Array(r.compactArrayLength('partitionIndexes', 4), 'partitionIndexes'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readListPartitionReassignmentsTopicsArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ListPartitionReassignmentsTopics[]> {
-  const array: ListPartitionReassignmentsTopics[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readListPartitionReassignmentsTopics(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readListPartitionReassignmentsTopicsArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ListPartitionReassignmentsTopics[] | null> {
-  return n < 0 ? null : yield* readListPartitionReassignmentsTopicsArray(r, v, n, field);
 }
 
 function* writeListPartitionReassignmentsResponse(
@@ -85,36 +49,8 @@ function* writeListPartitionReassignmentsResponse(
   w.int16(m.errorCode, 'errorCode');
   w.compactNullableString(m.errorMessage, 'errorMessage');
   w.compactArrayLength(m.topics, 'topics');
-  yield* writeOngoingTopicReassignmentArray(w, m.topics, v, 'topics');
+  yield* writeArray(w, v, writeOngoingTopicReassignment, m.topics, 'topics');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeOngoingPartitionReassignment(w: Writer, m: OngoingPartitionReassignment, _v: number): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.compactArrayLength(m.replicas, 'replicas');
-  w.int32Array(m.replicas, 'replicas');
-  w.compactArrayLength(m.addingReplicas, 'addingReplicas');
-  w.int32Array(m.addingReplicas, 'addingReplicas');
-  w.compactArrayLength(m.removingReplicas, 'removingReplicas');
-  w.int32Array(m.removingReplicas, 'removingReplicas');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeOngoingPartitionReassignmentArray(
-  w: Writer,
-  array: readonly OngoingPartitionReassignment[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeOngoingPartitionReassignment(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeOngoingTopicReassignment(
@@ -124,23 +60,6 @@ function* writeOngoingTopicReassignment(
 ): Generator<undefined, void> {
   w.compactString(m.name, 'name');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writeOngoingPartitionReassignmentArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writeOngoingPartitionReassignment, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeOngoingTopicReassignmentArray(
-  w: Writer,
-  array: readonly OngoingTopicReassignment[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeOngoingTopicReassignment(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

@@ -7,13 +7,13 @@
 import {
   type ListTransactionsRequest,
   type ListTransactionsResponse,
-  type TransactionState,
+  writeTransactionState,
 } from '../list-transactions.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements, writeElements } from '../../incremental.ts';
+import { readElements, writeElements, writeArray } from '../../incremental.ts';
 
 export const listTransactionsIncremental: IncrementalCodec = {
   readRequest: readListTransactionsRequest,
@@ -31,8 +31,7 @@ function* readListTransactionsRequest(r: Reader, v: number): Generator<undefined
     durationFilter: v >= 1 ? r.int64('durationFilter') : -1,
     transactionalIdPattern: v >= 2 ? r.compactNullableString('transactionalIdPattern') : null,
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -46,30 +45,6 @@ function* writeListTransactionsResponse(
   w.compactArrayLength(m.unknownStateFilters, 'unknownStateFilters');
   yield* writeElements(m.unknownStateFilters, (chunk) => w.stringArray(chunk, 'unknownStateFilters', true));
   w.compactArrayLength(m.transactionStates, 'transactionStates');
-  yield* writeTransactionStateArray(w, m.transactionStates, v, 'transactionStates');
+  yield* writeArray(w, v, writeTransactionState, m.transactionStates, 'transactionStates');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeTransactionState(w: Writer, m: TransactionState, _v: number): void {
-  w.compactString(m.transactionalId, 'transactionalId');
-  w.int64(m.producerId, 'producerId');
-  w.compactString(m.transactionState, 'transactionState');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTransactionStateArray(
-  w: Writer,
-  array: readonly TransactionState[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeTransactionState(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

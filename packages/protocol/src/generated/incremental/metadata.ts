@@ -6,18 +6,17 @@
 
 import {
   type MetadataRequest,
-  type MetadataRequestTopic,
   type MetadataResponse,
-  type MetadataResponseBroker,
-  type MetadataResponsePartition,
   type MetadataResponseTopic,
+  readMetadataRequestTopic,
+  writeMetadataResponseBroker,
+  writeMetadataResponsePartition,
 } from '../metadata.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { notInVersion, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { ZERO_UUID } from '../../uuid.ts';
+import { readArrayOrNull, writeArray } from '../../incremental.ts';
 
 export const metadataIncremental: IncrementalCodec = {
   readRequest: readMetadataRequest,
@@ -26,9 +25,10 @@ export const metadataIncremental: IncrementalCodec = {
 
 function* readMetadataRequest(r: Reader, v: number): Generator<undefined, MetadataRequest> {
   const m: MetadataRequest = {
-    topics: yield* readMetadataRequestTopicArrayOrNull(
+    topics: yield* readArrayOrNull(
       r,
       v,
+      readMetadataRequestTopic,
       v >= 9
         ? v >= 1
           ? r.compactNullableArrayLength('topics', 2)
@@ -43,188 +43,30 @@ function* readMetadataRequest(r: Reader, v: number): Generator<undefined, Metada
       v >= 8 && v <= 10 ? r.bool('includeClusterAuthorizedOperations') : false,
     includeTopicAuthorizedOperations: v >= 8 ? r.bool('includeTopicAuthorizedOperations') : false,
   };
-  if (v >= 9) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 9) readUnknownTags(r, m);
   return m;
-}
-
-function readMetadataRequestTopic(r: Reader, v: number): MetadataRequestTopic {
-  const m: MetadataRequestTopic = {
-    topicId: v >= 10 ? r.uuid('topicId') : ZERO_UUID,
-    name:
-      v >= 9
-        ? v >= 10
-          ? r.compactNullableString('name')
-          : r.compactString('name')
-        : v >= 10
-          ? r.nullableString('name')
-          : r.string('name'),
-  };
-  if (v >= 9) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readMetadataRequestTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, MetadataRequestTopic[]> {
-  const array: MetadataRequestTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readMetadataRequestTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readMetadataRequestTopicArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, MetadataRequestTopic[] | null> {
-  return n < 0 ? null : yield* readMetadataRequestTopicArray(r, v, n, field);
 }
 
 function* writeMetadataResponse(w: Writer, m: MetadataResponse, v: number): Generator<undefined, void> {
-  if (v >= 3) {
-    w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  }
-  if (v >= 9) {
-    w.compactArrayLength(m.brokers, 'brokers');
-  } else {
-    w.arrayLength(m.brokers, 'brokers');
-  }
-  yield* writeMetadataResponseBrokerArray(w, m.brokers, v, 'brokers');
+  if (v >= 3) w.int32(m.throttleTimeMs, 'throttleTimeMs');
+  if (v >= 9) w.compactArrayLength(m.brokers, 'brokers');
+  else w.arrayLength(m.brokers, 'brokers');
+  yield* writeArray(w, v, writeMetadataResponseBroker, m.brokers, 'brokers');
   if (v >= 2) {
-    if (v >= 9) {
-      w.compactNullableString(m.clusterId, 'clusterId');
-    } else {
-      w.nullableString(m.clusterId, 'clusterId');
-    }
+    if (v >= 9) w.compactNullableString(m.clusterId, 'clusterId');
+    else w.nullableString(m.clusterId, 'clusterId');
   }
-  if (v >= 1) {
-    w.int32(m.controllerId, 'controllerId');
-  }
-  if (v >= 9) {
-    w.compactArrayLength(m.topics, 'topics');
-  } else {
-    w.arrayLength(m.topics, 'topics');
-  }
-  yield* writeMetadataResponseTopicArray(w, m.topics, v, 'topics');
-  if (v >= 8 && v <= 10) {
-    w.int32(m.clusterAuthorizedOperations, 'clusterAuthorizedOperations');
-  } else {
+  if (v >= 1) w.int32(m.controllerId, 'controllerId');
+  if (v >= 9) w.compactArrayLength(m.topics, 'topics');
+  else w.arrayLength(m.topics, 'topics');
+  yield* writeArray(w, v, writeMetadataResponseTopic, m.topics, 'topics');
+  if (v >= 8 && v <= 10) w.int32(m.clusterAuthorizedOperations, 'clusterAuthorizedOperations');
+  else {
     if (m.clusterAuthorizedOperations !== -2147483648) throw notInVersion('clusterAuthorizedOperations');
   }
-  if (v >= 13) {
-    w.int16(m.errorCode, 'errorCode');
-  }
-  if (v >= 9) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeMetadataResponseBroker(w: Writer, m: MetadataResponseBroker, v: number): void {
-  w.int32(m.nodeId, 'nodeId');
-  if (v >= 9) {
-    w.compactString(m.host, 'host');
-  } else {
-    w.string(m.host, 'host');
-  }
-  w.int32(m.port, 'port');
-  if (v >= 1) {
-    if (v >= 9) {
-      w.compactNullableString(m.rack, 'rack');
-    } else {
-      w.nullableString(m.rack, 'rack');
-    }
-  }
-  if (v >= 9) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeMetadataResponseBrokerArray(
-  w: Writer,
-  array: readonly MetadataResponseBroker[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeMetadataResponseBroker(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeMetadataResponsePartition(w: Writer, m: MetadataResponsePartition, v: number): void {
-  w.int16(m.errorCode, 'errorCode');
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int32(m.leaderId, 'leaderId');
-  if (v >= 7) {
-    w.int32(m.leaderEpoch, 'leaderEpoch');
-  }
-  if (v >= 9) {
-    w.compactArrayLength(m.replicaNodes, 'replicaNodes');
-  } else {
-    w.arrayLength(m.replicaNodes, 'replicaNodes');
-  }
-  w.int32Array(m.replicaNodes, 'replicaNodes');
-  if (v >= 9) {
-    w.compactArrayLength(m.isrNodes, 'isrNodes');
-  } else {
-    w.arrayLength(m.isrNodes, 'isrNodes');
-  }
-  w.int32Array(m.isrNodes, 'isrNodes');
-  if (v >= 5) {
-    if (v >= 9) {
-      w.compactArrayLength(m.offlineReplicas, 'offlineReplicas');
-    } else {
-      w.arrayLength(m.offlineReplicas, 'offlineReplicas');
-    }
-    w.int32Array(m.offlineReplicas, 'offlineReplicas');
-  }
-  if (v >= 9) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeMetadataResponsePartitionArray(
-  w: Writer,
-  array: readonly MetadataResponsePartition[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeMetadataResponsePartition(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 13) w.int16(m.errorCode, 'errorCode');
+  if (v >= 9) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeMetadataResponseTopic(
@@ -234,55 +76,21 @@ function* writeMetadataResponseTopic(
 ): Generator<undefined, void> {
   w.int16(m.errorCode, 'errorCode');
   if (v >= 9) {
-    if (v >= 12) {
-      w.compactNullableString(m.name, 'name');
-    } else {
-      w.compactString(m.name, 'name');
-    }
+    if (v >= 12) w.compactNullableString(m.name, 'name');
+    else w.compactString(m.name, 'name');
   } else {
-    if (v >= 12) {
-      w.nullableString(m.name, 'name');
-    } else {
-      w.string(m.name, 'name');
-    }
+    if (v >= 12) w.nullableString(m.name, 'name');
+    else w.string(m.name, 'name');
   }
-  if (v >= 10) {
-    w.uuid(m.topicId, 'topicId');
-  }
-  if (v >= 1) {
-    w.bool(m.isInternal, 'isInternal');
-  }
-  if (v >= 9) {
-    w.compactArrayLength(m.partitions, 'partitions');
-  } else {
-    w.arrayLength(m.partitions, 'partitions');
-  }
-  yield* writeMetadataResponsePartitionArray(w, m.partitions, v, 'partitions');
-  if (v >= 8) {
-    w.int32(m.topicAuthorizedOperations, 'topicAuthorizedOperations');
-  } else {
+  if (v >= 10) w.uuid(m.topicId, 'topicId');
+  if (v >= 1) w.bool(m.isInternal, 'isInternal');
+  if (v >= 9) w.compactArrayLength(m.partitions, 'partitions');
+  else w.arrayLength(m.partitions, 'partitions');
+  yield* writeArray(w, v, writeMetadataResponsePartition, m.partitions, 'partitions');
+  if (v >= 8) w.int32(m.topicAuthorizedOperations, 'topicAuthorizedOperations');
+  else {
     if (m.topicAuthorizedOperations !== -2147483648) throw notInVersion('topicAuthorizedOperations');
   }
-  if (v >= 9) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeMetadataResponseTopicArray(
-  w: Writer,
-  array: readonly MetadataResponseTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeMetadataResponseTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 9) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -6,17 +6,17 @@
 
 import {
   type OffsetCommitRequest,
-  type OffsetCommitRequestPartition,
   type OffsetCommitRequestTopic,
   type OffsetCommitResponse,
-  type OffsetCommitResponsePartition,
   type OffsetCommitResponseTopic,
+  readOffsetCommitRequestPartition,
+  writeOffsetCommitResponsePartition,
 } from '../offset-commit.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 import { ZERO_UUID } from '../../uuid.ts';
 
 export const offsetCommitIncremental: IncrementalCodec = {
@@ -36,87 +36,32 @@ function* readOffsetCommitRequest(r: Reader, v: number): Generator<undefined, Of
           : r.nullableString('groupInstanceId')
         : null,
     retentionTimeMs: v <= 4 ? r.int64('retentionTimeMs') : -1,
-    topics: yield* readOffsetCommitRequestTopicArray(
+    topics: yield* readArray(
       r,
       v,
+      readOffsetCommitRequestTopic,
       v >= 8 ? r.compactArrayLength('topics', 3) : r.arrayLength('topics', 6),
       'topics',
     ),
   };
-  if (v >= 8) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 8) readUnknownTags(r, m);
   return m;
-}
-
-function readOffsetCommitRequestPartition(r: Reader, v: number): OffsetCommitRequestPartition {
-  const m: OffsetCommitRequestPartition = {
-    partitionIndex: r.int32('partitionIndex'),
-    committedOffset: r.int64('committedOffset'),
-    committedLeaderEpoch: v >= 6 ? r.int32('committedLeaderEpoch') : -1,
-    committedMetadata:
-      v >= 8 ? r.compactNullableString('committedMetadata') : r.nullableString('committedMetadata'),
-  };
-  if (v >= 8) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readOffsetCommitRequestPartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, OffsetCommitRequestPartition[]> {
-  const array: OffsetCommitRequestPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readOffsetCommitRequestPartition(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readOffsetCommitRequestTopic(r: Reader, v: number): Generator<undefined, OffsetCommitRequestTopic> {
   const m: OffsetCommitRequestTopic = {
     name: v <= 9 ? (v >= 8 ? r.compactString('name') : r.string('name')) : '',
     topicId: v >= 10 ? r.uuid('topicId') : ZERO_UUID,
-    partitions: yield* readOffsetCommitRequestPartitionArray(
+    partitions: yield* readArray(
       r,
       v,
+      readOffsetCommitRequestPartition,
       v >= 8 ? r.compactArrayLength('partitions', 18) : r.arrayLength('partitions', 14),
       'partitions',
     ),
   };
-  if (v >= 8) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 8) readUnknownTags(r, m);
   return m;
-}
-
-function* readOffsetCommitRequestTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, OffsetCommitRequestTopic[]> {
-  const array: OffsetCommitRequestTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readOffsetCommitRequestTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeOffsetCommitResponse(
@@ -124,47 +69,12 @@ function* writeOffsetCommitResponse(
   m: OffsetCommitResponse,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 3) {
-    w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  }
-  if (v >= 8) {
-    w.compactArrayLength(m.topics, 'topics');
-  } else {
-    w.arrayLength(m.topics, 'topics');
-  }
-  yield* writeOffsetCommitResponseTopicArray(w, m.topics, v, 'topics');
-  if (v >= 8) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeOffsetCommitResponsePartition(w: Writer, m: OffsetCommitResponsePartition, v: number): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 8) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeOffsetCommitResponsePartitionArray(
-  w: Writer,
-  array: readonly OffsetCommitResponsePartition[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeOffsetCommitResponsePartition(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 3) w.int32(m.throttleTimeMs, 'throttleTimeMs');
+  if (v >= 8) w.compactArrayLength(m.topics, 'topics');
+  else w.arrayLength(m.topics, 'topics');
+  yield* writeArray(w, v, writeOffsetCommitResponseTopic, m.topics, 'topics');
+  if (v >= 8) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeOffsetCommitResponseTopic(
@@ -173,41 +83,13 @@ function* writeOffsetCommitResponseTopic(
   v: number,
 ): Generator<undefined, void> {
   if (v <= 9) {
-    if (v >= 8) {
-      w.compactString(m.name, 'name');
-    } else {
-      w.string(m.name, 'name');
-    }
+    if (v >= 8) w.compactString(m.name, 'name');
+    else w.string(m.name, 'name');
   }
-  if (v >= 10) {
-    w.uuid(m.topicId, 'topicId');
-  }
-  if (v >= 8) {
-    w.compactArrayLength(m.partitions, 'partitions');
-  } else {
-    w.arrayLength(m.partitions, 'partitions');
-  }
-  yield* writeOffsetCommitResponsePartitionArray(w, m.partitions, v, 'partitions');
-  if (v >= 8) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeOffsetCommitResponseTopicArray(
-  w: Writer,
-  array: readonly OffsetCommitResponseTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeOffsetCommitResponseTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 10) w.uuid(m.topicId, 'topicId');
+  if (v >= 8) w.compactArrayLength(m.partitions, 'partitions');
+  else w.arrayLength(m.partitions, 'partitions');
+  yield* writeArray(w, v, writeOffsetCommitResponsePartition, m.partitions, 'partitions');
+  if (v >= 8) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

@@ -6,16 +6,16 @@
 
 import {
   type OffsetDeleteRequest,
-  type OffsetDeleteRequestPartition,
   type OffsetDeleteRequestTopic,
   type OffsetDeleteResponse,
-  type OffsetDeleteResponsePartition,
   type OffsetDeleteResponseTopic,
+  readOffsetDeleteRequestPartition,
+  writeOffsetDeleteResponsePartition,
 } from '../offset-delete.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const offsetDeleteIncremental: IncrementalCodec = {
   readRequest: readOffsetDeleteRequest,
@@ -25,62 +25,21 @@ export const offsetDeleteIncremental: IncrementalCodec = {
 function* readOffsetDeleteRequest(r: Reader, v: number): Generator<undefined, OffsetDeleteRequest> {
   return {
     groupId: r.string('groupId'),
-    topics: yield* readOffsetDeleteRequestTopicArray(r, v, r.arrayLength('topics', 6), 'topics'),
+    topics: yield* readArray(r, v, readOffsetDeleteRequestTopic, r.arrayLength('topics', 6), 'topics'),
   };
-}
-
-function readOffsetDeleteRequestPartition(r: Reader, _v: number): OffsetDeleteRequestPartition {
-  return {
-    partitionIndex: r.int32('partitionIndex'),
-  };
-}
-
-function* readOffsetDeleteRequestPartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, OffsetDeleteRequestPartition[]> {
-  const array: OffsetDeleteRequestPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readOffsetDeleteRequestPartition(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readOffsetDeleteRequestTopic(r: Reader, v: number): Generator<undefined, OffsetDeleteRequestTopic> {
   return {
     name: r.string('name'),
-    partitions: yield* readOffsetDeleteRequestPartitionArray(
+    partitions: yield* readArray(
       r,
       v,
+      readOffsetDeleteRequestPartition,
       r.arrayLength('partitions', 4),
       'partitions',
     ),
   };
-}
-
-function* readOffsetDeleteRequestTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, OffsetDeleteRequestTopic[]> {
-  const array: OffsetDeleteRequestTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readOffsetDeleteRequestTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeOffsetDeleteResponse(
@@ -91,29 +50,7 @@ function* writeOffsetDeleteResponse(
   w.int16(m.errorCode, 'errorCode');
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.arrayLength(m.topics, 'topics');
-  yield* writeOffsetDeleteResponseTopicArray(w, m.topics, v, 'topics');
-}
-
-function writeOffsetDeleteResponsePartition(w: Writer, m: OffsetDeleteResponsePartition, _v: number): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int16(m.errorCode, 'errorCode');
-}
-
-function* writeOffsetDeleteResponsePartitionArray(
-  w: Writer,
-  array: readonly OffsetDeleteResponsePartition[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeOffsetDeleteResponsePartition(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  yield* writeArray(w, v, writeOffsetDeleteResponseTopic, m.topics, 'topics');
 }
 
 function* writeOffsetDeleteResponseTopic(
@@ -123,22 +60,5 @@ function* writeOffsetDeleteResponseTopic(
 ): Generator<undefined, void> {
   w.string(m.name, 'name');
   w.arrayLength(m.partitions, 'partitions');
-  yield* writeOffsetDeleteResponsePartitionArray(w, m.partitions, v, 'partitions');
-}
-
-function* writeOffsetDeleteResponseTopicArray(
-  w: Writer,
-  array: readonly OffsetDeleteResponseTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeOffsetDeleteResponseTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  yield* writeArray(w, v, writeOffsetDeleteResponsePartition, m.partitions, 'partitions');
 }

@@ -6,22 +6,21 @@
 
 import {
   type OffsetFetchRequest,
-  type OffsetFetchRequestTopic,
-  type OffsetFetchRequestTopics,
   type OffsetFetchRequestGroup,
   type OffsetFetchResponse,
-  type OffsetFetchResponsePartition,
   type OffsetFetchResponseTopic,
-  type OffsetFetchResponsePartitions,
   type OffsetFetchResponseTopics,
   type OffsetFetchResponseGroup,
+  readOffsetFetchRequestTopic,
+  readOffsetFetchRequestTopics,
+  writeOffsetFetchResponsePartition,
+  writeOffsetFetchResponsePartitions,
 } from '../offset-fetch.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { notInVersion, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { ZERO_UUID } from '../../uuid.ts';
+import { readArray, readArrayOrNull, writeArray } from '../../incremental.ts';
 
 export const offsetFetchIncremental: IncrementalCodec = {
   readRequest: readOffsetFetchRequest,
@@ -33,9 +32,10 @@ function* readOffsetFetchRequest(r: Reader, v: number): Generator<undefined, Off
     groupId: v <= 7 ? (v >= 6 ? r.compactString('groupId') : r.string('groupId')) : '',
     topics:
       v <= 7
-        ? yield* readOffsetFetchRequestTopicArrayOrNull(
+        ? yield* readArrayOrNull(
             r,
             v,
+            readOffsetFetchRequestTopic,
             v >= 6
               ? v >= 2
                 ? r.compactNullableArrayLength('topics', 3)
@@ -48,95 +48,12 @@ function* readOffsetFetchRequest(r: Reader, v: number): Generator<undefined, Off
         : [],
     groups:
       v >= 8
-        ? yield* readOffsetFetchRequestGroupArray(r, v, r.compactArrayLength('groups', 3), 'groups')
+        ? yield* readArray(r, v, readOffsetFetchRequestGroup, r.compactArrayLength('groups', 3), 'groups')
         : [],
     requireStable: v >= 7 ? r.bool('requireStable') : false,
   };
-  if (v >= 6) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 6) readUnknownTags(r, m);
   return m;
-}
-
-function readOffsetFetchRequestTopic(r: Reader, v: number): OffsetFetchRequestTopic {
-  const m: OffsetFetchRequestTopic = {
-    name: v >= 6 ? r.compactString('name') : r.string('name'),
-    partitionIndexes: r.int32Array(
-      v >= 6 ? r.compactArrayLength('partitionIndexes', 4) : r.arrayLength('partitionIndexes', 4),
-      'partitionIndexes',
-    ),
-  };
-  if (v >= 6) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readOffsetFetchRequestTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, OffsetFetchRequestTopic[]> {
-  const array: OffsetFetchRequestTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readOffsetFetchRequestTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readOffsetFetchRequestTopicArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, OffsetFetchRequestTopic[] | null> {
-  return n < 0 ? null : yield* readOffsetFetchRequestTopicArray(r, v, n, field);
-}
-
-function readOffsetFetchRequestTopics(r: Reader, v: number): OffsetFetchRequestTopics {
-  const m: OffsetFetchRequestTopics = {
-    name: v <= 9 ? r.compactString('name') : '',
-    topicId: v >= 10 ? r.uuid('topicId') : ZERO_UUID,
-    partitionIndexes: r.int32Array(r.compactArrayLength('partitionIndexes', 4), 'partitionIndexes'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readOffsetFetchRequestTopicsArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, OffsetFetchRequestTopics[]> {
-  const array: OffsetFetchRequestTopics[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readOffsetFetchRequestTopics(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readOffsetFetchRequestTopicsArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, OffsetFetchRequestTopics[] | null> {
-  return n < 0 ? null : yield* readOffsetFetchRequestTopicsArray(r, v, n, field);
 }
 
 function* readOffsetFetchRequestGroup(r: Reader, v: number): Generator<undefined, OffsetFetchRequestGroup> {
@@ -144,100 +61,36 @@ function* readOffsetFetchRequestGroup(r: Reader, v: number): Generator<undefined
     groupId: r.compactString('groupId'),
     memberId: v >= 9 ? r.compactNullableString('memberId') : null,
     memberEpoch: v >= 9 ? r.int32('memberEpoch') : -1,
-    topics: yield* readOffsetFetchRequestTopicsArrayOrNull(
+    topics: yield* readArrayOrNull(
       r,
       v,
+      readOffsetFetchRequestTopics,
       r.compactNullableArrayLength('topics', 3),
       'topics',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
-function* readOffsetFetchRequestGroupArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, OffsetFetchRequestGroup[]> {
-  const array: OffsetFetchRequestGroup[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readOffsetFetchRequestGroup(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
 function* writeOffsetFetchResponse(w: Writer, m: OffsetFetchResponse, v: number): Generator<undefined, void> {
-  if (v >= 3) {
-    w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  }
+  if (v >= 3) w.int32(m.throttleTimeMs, 'throttleTimeMs');
   if (v <= 7) {
-    if (v >= 6) {
-      w.compactArrayLength(m.topics, 'topics');
-    } else {
-      w.arrayLength(m.topics, 'topics');
-    }
-    yield* writeOffsetFetchResponseTopicArray(w, m.topics, v, 'topics');
+    if (v >= 6) w.compactArrayLength(m.topics, 'topics');
+    else w.arrayLength(m.topics, 'topics');
+    yield* writeArray(w, v, writeOffsetFetchResponseTopic, m.topics, 'topics');
   } else {
     if (m.topics.length > 0) throw notInVersion('topics');
   }
-  if (v >= 2 && v <= 7) {
-    w.int16(m.errorCode, 'errorCode');
-  }
+  if (v >= 2 && v <= 7) w.int16(m.errorCode, 'errorCode');
   if (v >= 8) {
     w.compactArrayLength(m.groups, 'groups');
-    yield* writeOffsetFetchResponseGroupArray(w, m.groups, v, 'groups');
+    yield* writeArray(w, v, writeOffsetFetchResponseGroup, m.groups, 'groups');
   } else {
     if (m.groups.length > 0) throw notInVersion('groups');
   }
-  if (v >= 6) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeOffsetFetchResponsePartition(w: Writer, m: OffsetFetchResponsePartition, v: number): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int64(m.committedOffset, 'committedOffset');
-  if (v >= 5) {
-    w.int32(m.committedLeaderEpoch, 'committedLeaderEpoch');
-  }
-  if (v >= 6) {
-    w.compactNullableString(m.metadata, 'metadata');
-  } else {
-    w.nullableString(m.metadata, 'metadata');
-  }
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 6) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeOffsetFetchResponsePartitionArray(
-  w: Writer,
-  array: readonly OffsetFetchResponsePartition[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeOffsetFetchResponsePartition(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 6) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeOffsetFetchResponseTopic(
@@ -245,65 +98,13 @@ function* writeOffsetFetchResponseTopic(
   m: OffsetFetchResponseTopic,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 6) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
-  }
-  if (v >= 6) {
-    w.compactArrayLength(m.partitions, 'partitions');
-  } else {
-    w.arrayLength(m.partitions, 'partitions');
-  }
-  yield* writeOffsetFetchResponsePartitionArray(w, m.partitions, v, 'partitions');
-  if (v >= 6) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeOffsetFetchResponseTopicArray(
-  w: Writer,
-  array: readonly OffsetFetchResponseTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeOffsetFetchResponseTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeOffsetFetchResponsePartitions(w: Writer, m: OffsetFetchResponsePartitions, _v: number): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int64(m.committedOffset, 'committedOffset');
-  w.int32(m.committedLeaderEpoch, 'committedLeaderEpoch');
-  w.compactNullableString(m.metadata, 'metadata');
-  w.int16(m.errorCode, 'errorCode');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeOffsetFetchResponsePartitionsArray(
-  w: Writer,
-  array: readonly OffsetFetchResponsePartitions[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeOffsetFetchResponsePartitions(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 6) w.compactString(m.name, 'name');
+  else w.string(m.name, 'name');
+  if (v >= 6) w.compactArrayLength(m.partitions, 'partitions');
+  else w.arrayLength(m.partitions, 'partitions');
+  yield* writeArray(w, v, writeOffsetFetchResponsePartition, m.partitions, 'partitions');
+  if (v >= 6) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeOffsetFetchResponseTopics(
@@ -311,32 +112,11 @@ function* writeOffsetFetchResponseTopics(
   m: OffsetFetchResponseTopics,
   v: number,
 ): Generator<undefined, void> {
-  if (v <= 9) {
-    w.compactString(m.name, 'name');
-  }
-  if (v >= 10) {
-    w.uuid(m.topicId, 'topicId');
-  }
+  if (v <= 9) w.compactString(m.name, 'name');
+  if (v >= 10) w.uuid(m.topicId, 'topicId');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writeOffsetFetchResponsePartitionsArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writeOffsetFetchResponsePartitions, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeOffsetFetchResponseTopicsArray(
-  w: Writer,
-  array: readonly OffsetFetchResponseTopics[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeOffsetFetchResponseTopics(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeOffsetFetchResponseGroup(
@@ -346,24 +126,7 @@ function* writeOffsetFetchResponseGroup(
 ): Generator<undefined, void> {
   w.compactString(m.groupId, 'groupId');
   w.compactArrayLength(m.topics, 'topics');
-  yield* writeOffsetFetchResponseTopicsArray(w, m.topics, v, 'topics');
+  yield* writeArray(w, v, writeOffsetFetchResponseTopics, m.topics, 'topics');
   w.int16(m.errorCode, 'errorCode');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeOffsetFetchResponseGroupArray(
-  w: Writer,
-  array: readonly OffsetFetchResponseGroup[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeOffsetFetchResponseGroup(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

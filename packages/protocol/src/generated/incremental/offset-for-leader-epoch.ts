@@ -6,17 +6,17 @@
 
 import {
   type OffsetForLeaderEpochRequest,
-  type OffsetForLeaderPartition,
   type OffsetForLeaderTopic,
   type OffsetForLeaderEpochResponse,
-  type EpochEndOffset,
   type OffsetForLeaderTopicResult,
+  readOffsetForLeaderPartition,
+  writeEpochEndOffset,
 } from '../offset-for-leader-epoch.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const offsetForLeaderEpochIncremental: IncrementalCodec = {
   readRequest: readOffsetForLeaderEpochRequest,
@@ -29,84 +29,31 @@ function* readOffsetForLeaderEpochRequest(
 ): Generator<undefined, OffsetForLeaderEpochRequest> {
   const m: OffsetForLeaderEpochRequest = {
     replicaId: v >= 3 ? r.int32('replicaId') : -2,
-    topics: yield* readOffsetForLeaderTopicArray(
+    topics: yield* readArray(
       r,
       v,
+      readOffsetForLeaderTopic,
       v >= 4 ? r.compactArrayLength('topics', 3) : r.arrayLength('topics', 6),
       'topics',
     ),
   };
-  if (v >= 4) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 4) readUnknownTags(r, m);
   return m;
-}
-
-function readOffsetForLeaderPartition(r: Reader, v: number): OffsetForLeaderPartition {
-  const m: OffsetForLeaderPartition = {
-    partition: r.int32('partition'),
-    currentLeaderEpoch: r.int32('currentLeaderEpoch'),
-    leaderEpoch: r.int32('leaderEpoch'),
-  };
-  if (v >= 4) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readOffsetForLeaderPartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, OffsetForLeaderPartition[]> {
-  const array: OffsetForLeaderPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readOffsetForLeaderPartition(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readOffsetForLeaderTopic(r: Reader, v: number): Generator<undefined, OffsetForLeaderTopic> {
   const m: OffsetForLeaderTopic = {
     topic: v >= 4 ? r.compactString('topic') : r.string('topic'),
-    partitions: yield* readOffsetForLeaderPartitionArray(
+    partitions: yield* readArray(
       r,
       v,
+      readOffsetForLeaderPartition,
       v >= 4 ? r.compactArrayLength('partitions', 13) : r.arrayLength('partitions', 12),
       'partitions',
     ),
   };
-  if (v >= 4) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 4) readUnknownTags(r, m);
   return m;
-}
-
-function* readOffsetForLeaderTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, OffsetForLeaderTopic[]> {
-  const array: OffsetForLeaderTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readOffsetForLeaderTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeOffsetForLeaderEpochResponse(
@@ -115,46 +62,11 @@ function* writeOffsetForLeaderEpochResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 4) {
-    w.compactArrayLength(m.topics, 'topics');
-  } else {
-    w.arrayLength(m.topics, 'topics');
-  }
-  yield* writeOffsetForLeaderTopicResultArray(w, m.topics, v, 'topics');
-  if (v >= 4) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeEpochEndOffset(w: Writer, m: EpochEndOffset, v: number): void {
-  w.int16(m.errorCode, 'errorCode');
-  w.int32(m.partition, 'partition');
-  w.int32(m.leaderEpoch, 'leaderEpoch');
-  w.int64(m.endOffset, 'endOffset');
-  if (v >= 4) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeEpochEndOffsetArray(
-  w: Writer,
-  array: readonly EpochEndOffset[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeEpochEndOffset(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 4) w.compactArrayLength(m.topics, 'topics');
+  else w.arrayLength(m.topics, 'topics');
+  yield* writeArray(w, v, writeOffsetForLeaderTopicResult, m.topics, 'topics');
+  if (v >= 4) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeOffsetForLeaderTopicResult(
@@ -162,37 +74,11 @@ function* writeOffsetForLeaderTopicResult(
   m: OffsetForLeaderTopicResult,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 4) {
-    w.compactString(m.topic, 'topic');
-  } else {
-    w.string(m.topic, 'topic');
-  }
-  if (v >= 4) {
-    w.compactArrayLength(m.partitions, 'partitions');
-  } else {
-    w.arrayLength(m.partitions, 'partitions');
-  }
-  yield* writeEpochEndOffsetArray(w, m.partitions, v, 'partitions');
-  if (v >= 4) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeOffsetForLeaderTopicResultArray(
-  w: Writer,
-  array: readonly OffsetForLeaderTopicResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeOffsetForLeaderTopicResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 4) w.compactString(m.topic, 'topic');
+  else w.string(m.topic, 'topic');
+  if (v >= 4) w.compactArrayLength(m.partitions, 'partitions');
+  else w.arrayLength(m.partitions, 'partitions');
+  yield* writeArray(w, v, writeEpochEndOffset, m.partitions, 'partitions');
+  if (v >= 4) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

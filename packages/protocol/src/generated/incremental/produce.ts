@@ -6,20 +6,21 @@
 
 import {
   type ProduceRequest,
-  type PartitionProduceData,
   type TopicProduceData,
   type ProduceResponse,
-  type BatchIndexAndErrorMessage,
-  type LeaderIdAndEpoch,
   type PartitionProduceResponse,
   type TopicProduceResponse,
-  type NodeEndpoint,
+  readPartitionProduceData,
+  writeBatchIndexAndErrorMessage,
+  writeLeaderIdAndEpochField,
+  isDefaultLeaderIdAndEpoch,
+  writeNodeEndpoint,
 } from '../produce.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { countUnknownTags, notInVersion, rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { countUnknownTags, notInVersion, readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 import { ZERO_UUID } from '../../uuid.ts';
 
 export const produceIncremental: IncrementalCodec = {
@@ -33,93 +34,38 @@ function* readProduceRequest(r: Reader, v: number): Generator<undefined, Produce
       v >= 9 ? r.compactNullableString('transactionalId') : r.nullableString('transactionalId'),
     acks: r.int16('acks'),
     timeoutMs: r.int32('timeoutMs'),
-    topicData: yield* readTopicProduceDataArray(
+    topicData: yield* readArray(
       r,
       v,
+      readTopicProduceData,
       v >= 9 ? r.compactArrayLength('topicData', 3) : r.arrayLength('topicData', 6),
       'topicData',
     ),
   };
-  if (v >= 9) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 9) readUnknownTags(r, m);
   return m;
-}
-
-function readPartitionProduceData(r: Reader, v: number): PartitionProduceData {
-  const m: PartitionProduceData = {
-    index: r.int32('index'),
-    records: v >= 9 ? r.compactNullableByteString('records') : r.nullableByteString('records'),
-  };
-  if (v >= 9) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readPartitionProduceDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, PartitionProduceData[]> {
-  const array: PartitionProduceData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readPartitionProduceData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readTopicProduceData(r: Reader, v: number): Generator<undefined, TopicProduceData> {
   const m: TopicProduceData = {
     name: v <= 12 ? (v >= 9 ? r.compactString('name') : r.string('name')) : '',
     topicId: v >= 13 ? r.uuid('topicId') : ZERO_UUID,
-    partitionData: yield* readPartitionProduceDataArray(
+    partitionData: yield* readArray(
       r,
       v,
+      readPartitionProduceData,
       v >= 9 ? r.compactArrayLength('partitionData', 6) : r.arrayLength('partitionData', 8),
       'partitionData',
     ),
   };
-  if (v >= 9) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 9) readUnknownTags(r, m);
   return m;
 }
 
-function* readTopicProduceDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TopicProduceData[]> {
-  const array: TopicProduceData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readTopicProduceData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
 function* writeProduceResponse(w: Writer, m: ProduceResponse, v: number): Generator<undefined, void> {
-  if (v >= 9) {
-    w.compactArrayLength(m.responses, 'responses');
-  } else {
-    w.arrayLength(m.responses, 'responses');
-  }
-  yield* writeTopicProduceResponseArray(w, m.responses, v, 'responses');
+  if (v >= 9) w.compactArrayLength(m.responses, 'responses');
+  else w.arrayLength(m.responses, 'responses');
+  yield* writeArray(w, v, writeTopicProduceResponse, m.responses, 'responses');
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   if (!(v >= 10) && m.nodeEndpoints.length > 0) throw notInVersion('nodeEndpoints');
   if (v >= 9) {
@@ -132,66 +78,11 @@ function* writeProduceResponse(w: Writer, m: ProduceResponse, v: number): Genera
     if (has0) {
       const tag = w.beginTag(0);
       w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
-      yield* writeNodeEndpointArray(w, m.nodeEndpoints, v, 'nodeEndpoints');
+      yield* writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
       w.endTag(tag);
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeBatchIndexAndErrorMessage(w: Writer, m: BatchIndexAndErrorMessage, v: number): void {
-  w.int32(m.batchIndex, 'batchIndex');
-  if (v >= 9) {
-    w.compactNullableString(m.batchIndexErrorMessage, 'batchIndexErrorMessage');
-  } else {
-    w.nullableString(m.batchIndexErrorMessage, 'batchIndexErrorMessage');
-  }
-  if (v >= 9) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeBatchIndexAndErrorMessageArray(
-  w: Writer,
-  array: readonly BatchIndexAndErrorMessage[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeBatchIndexAndErrorMessage(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeLeaderIdAndEpoch(w: Writer, m: LeaderIdAndEpoch, _v: number): void {
-  w.int32(m.leaderId, 'leaderId');
-  w.int32(m.leaderEpoch, 'leaderEpoch');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeLeaderIdAndEpochField(w: Writer, m: LeaderIdAndEpoch, v: number, field: string): void {
-  try {
-    writeLeaderIdAndEpoch(w, m, v);
-  } catch (error) {
-    throw within(error, field);
-  }
-}
-
-function isDefaultLeaderIdAndEpoch(m: LeaderIdAndEpoch): boolean {
-  return !(
-    m.leaderId !== -1 ||
-    m.leaderEpoch !== -1 ||
-    (m.unknownTaggedFields !== undefined && m.unknownTaggedFields.length > 0)
-  );
+  } else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writePartitionProduceResponse(
@@ -203,23 +94,15 @@ function* writePartitionProduceResponse(
   w.int16(m.errorCode, 'errorCode');
   w.int64(m.baseOffset, 'baseOffset');
   w.int64(m.logAppendTimeMs, 'logAppendTimeMs');
-  if (v >= 5) {
-    w.int64(m.logStartOffset, 'logStartOffset');
+  if (v >= 5) w.int64(m.logStartOffset, 'logStartOffset');
+  if (v >= 8) {
+    if (v >= 9) w.compactArrayLength(m.recordErrors, 'recordErrors');
+    else w.arrayLength(m.recordErrors, 'recordErrors');
+    yield* writeArray(w, v, writeBatchIndexAndErrorMessage, m.recordErrors, 'recordErrors');
   }
   if (v >= 8) {
-    if (v >= 9) {
-      w.compactArrayLength(m.recordErrors, 'recordErrors');
-    } else {
-      w.arrayLength(m.recordErrors, 'recordErrors');
-    }
-    yield* writeBatchIndexAndErrorMessageArray(w, m.recordErrors, v, 'recordErrors');
-  }
-  if (v >= 8) {
-    if (v >= 9) {
-      w.compactNullableString(m.errorMessage, 'errorMessage');
-    } else {
-      w.nullableString(m.errorMessage, 'errorMessage');
-    }
+    if (v >= 9) w.compactNullableString(m.errorMessage, 'errorMessage');
+    else w.nullableString(m.errorMessage, 'errorMessage');
   }
   if (!(v >= 10) && !isDefaultLeaderIdAndEpoch(m.currentLeader)) throw notInVersion('currentLeader');
   if (v >= 9) {
@@ -235,26 +118,7 @@ function* writePartitionProduceResponse(
       w.endTag(tag);
     }
     if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writePartitionProduceResponseArray(
-  w: Writer,
-  array: readonly PartitionProduceResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writePartitionProduceResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  } else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeTopicProduceResponse(
@@ -263,66 +127,13 @@ function* writeTopicProduceResponse(
   v: number,
 ): Generator<undefined, void> {
   if (v <= 12) {
-    if (v >= 9) {
-      w.compactString(m.name, 'name');
-    } else {
-      w.string(m.name, 'name');
-    }
+    if (v >= 9) w.compactString(m.name, 'name');
+    else w.string(m.name, 'name');
   }
-  if (v >= 13) {
-    w.uuid(m.topicId, 'topicId');
-  }
-  if (v >= 9) {
-    w.compactArrayLength(m.partitionResponses, 'partitionResponses');
-  } else {
-    w.arrayLength(m.partitionResponses, 'partitionResponses');
-  }
-  yield* writePartitionProduceResponseArray(w, m.partitionResponses, v, 'partitionResponses');
-  if (v >= 9) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeTopicProduceResponseArray(
-  w: Writer,
-  array: readonly TopicProduceResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeTopicProduceResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeNodeEndpoint(w: Writer, m: NodeEndpoint, _v: number): void {
-  w.int32(m.nodeId, 'nodeId');
-  w.compactString(m.host, 'host');
-  w.int32(m.port, 'port');
-  w.compactNullableString(m.rack, 'rack');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeNodeEndpointArray(
-  w: Writer,
-  array: readonly NodeEndpoint[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeNodeEndpoint(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 13) w.uuid(m.topicId, 'topicId');
+  if (v >= 9) w.compactArrayLength(m.partitionResponses, 'partitionResponses');
+  else w.arrayLength(m.partitionResponses, 'partitionResponses');
+  yield* writeArray(w, v, writePartitionProduceResponse, m.partitionResponses, 'partitionResponses');
+  if (v >= 9) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

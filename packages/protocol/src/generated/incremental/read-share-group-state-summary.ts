@@ -6,16 +6,17 @@
 
 import {
   type ReadShareGroupStateSummaryRequest,
-  type PartitionData,
   type ReadStateSummaryData,
   type ReadShareGroupStateSummaryResponse,
-  type PartitionResult,
   type ReadStateSummaryResult,
+  readPartitionData,
+  writePartitionResult,
 } from '../read-share-group-state-summary.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const readShareGroupStateSummaryIncremental: IncrementalCodec = {
   readRequest: readReadShareGroupStateSummaryRequest,
@@ -28,67 +29,25 @@ function* readReadShareGroupStateSummaryRequest(
 ): Generator<undefined, ReadShareGroupStateSummaryRequest> {
   const m: ReadShareGroupStateSummaryRequest = {
     groupId: r.compactString('groupId'),
-    topics: yield* readReadStateSummaryDataArray(r, v, r.compactArrayLength('topics', 18), 'topics'),
+    topics: yield* readArray(r, v, readReadStateSummaryData, r.compactArrayLength('topics', 18), 'topics'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readPartitionData(r: Reader, _v: number): PartitionData {
-  const m: PartitionData = {
-    partition: r.int32('partition'),
-    leaderEpoch: r.int32('leaderEpoch'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readPartitionDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, PartitionData[]> {
-  const array: PartitionData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readPartitionData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readReadStateSummaryData(r: Reader, v: number): Generator<undefined, ReadStateSummaryData> {
   const m: ReadStateSummaryData = {
     topicId: r.uuid('topicId'),
-    partitions: yield* readPartitionDataArray(r, v, r.compactArrayLength('partitions', 9), 'partitions'),
+    partitions: yield* readArray(
+      r,
+      v,
+      readPartitionData,
+      r.compactArrayLength('partitions', 9),
+      'partitions',
+    ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readReadStateSummaryDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ReadStateSummaryData[]> {
-  const array: ReadStateSummaryData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readReadStateSummaryData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeReadShareGroupStateSummaryResponse(
@@ -97,38 +56,8 @@ function* writeReadShareGroupStateSummaryResponse(
   v: number,
 ): Generator<undefined, void> {
   w.compactArrayLength(m.results, 'results');
-  yield* writeReadStateSummaryResultArray(w, m.results, v, 'results');
+  yield* writeArray(w, v, writeReadStateSummaryResult, m.results, 'results');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writePartitionResult(w: Writer, m: PartitionResult, v: number): void {
-  w.int32(m.partition, 'partition');
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  w.int32(m.stateEpoch, 'stateEpoch');
-  w.int32(m.leaderEpoch, 'leaderEpoch');
-  w.int64(m.startOffset, 'startOffset');
-  if (v >= 1) {
-    w.int32(m.deliveryCompleteCount, 'deliveryCompleteCount');
-  }
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writePartitionResultArray(
-  w: Writer,
-  array: readonly PartitionResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writePartitionResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeReadStateSummaryResult(
@@ -138,23 +67,6 @@ function* writeReadStateSummaryResult(
 ): Generator<undefined, void> {
   w.uuid(m.topicId, 'topicId');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writePartitionResultArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writePartitionResult, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeReadStateSummaryResultArray(
-  w: Writer,
-  array: readonly ReadStateSummaryResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeReadStateSummaryResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

@@ -6,17 +6,18 @@
 
 import {
   type ReadShareGroupStateRequest,
-  type PartitionData,
   type ReadStateData,
   type ReadShareGroupStateResponse,
-  type StateBatch,
   type PartitionResult,
   type ReadStateResult,
+  readPartitionData,
+  writeStateBatch,
 } from '../read-share-group-state.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const readShareGroupStateIncremental: IncrementalCodec = {
   readRequest: readReadShareGroupStateRequest,
@@ -29,67 +30,25 @@ function* readReadShareGroupStateRequest(
 ): Generator<undefined, ReadShareGroupStateRequest> {
   const m: ReadShareGroupStateRequest = {
     groupId: r.compactString('groupId'),
-    topics: yield* readReadStateDataArray(r, v, r.compactArrayLength('topics', 18), 'topics'),
+    topics: yield* readArray(r, v, readReadStateData, r.compactArrayLength('topics', 18), 'topics'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readPartitionData(r: Reader, _v: number): PartitionData {
-  const m: PartitionData = {
-    partition: r.int32('partition'),
-    leaderEpoch: r.int32('leaderEpoch'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readPartitionDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, PartitionData[]> {
-  const array: PartitionData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readPartitionData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readReadStateData(r: Reader, v: number): Generator<undefined, ReadStateData> {
   const m: ReadStateData = {
     topicId: r.uuid('topicId'),
-    partitions: yield* readPartitionDataArray(r, v, r.compactArrayLength('partitions', 9), 'partitions'),
+    partitions: yield* readArray(
+      r,
+      v,
+      readPartitionData,
+      r.compactArrayLength('partitions', 9),
+      'partitions',
+    ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readReadStateDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ReadStateData[]> {
-  const array: ReadStateData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readReadStateData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeReadShareGroupStateResponse(
@@ -98,33 +57,8 @@ function* writeReadShareGroupStateResponse(
   v: number,
 ): Generator<undefined, void> {
   w.compactArrayLength(m.results, 'results');
-  yield* writeReadStateResultArray(w, m.results, v, 'results');
+  yield* writeArray(w, v, writeReadStateResult, m.results, 'results');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeStateBatch(w: Writer, m: StateBatch, _v: number): void {
-  w.int64(m.firstOffset, 'firstOffset');
-  w.int64(m.lastOffset, 'lastOffset');
-  w.int8(m.deliveryState, 'deliveryState');
-  w.int16(m.deliveryCount, 'deliveryCount');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeStateBatchArray(
-  w: Writer,
-  array: readonly StateBatch[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeStateBatch(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writePartitionResult(w: Writer, m: PartitionResult, v: number): Generator<undefined, void> {
@@ -134,47 +68,13 @@ function* writePartitionResult(w: Writer, m: PartitionResult, v: number): Genera
   w.int32(m.stateEpoch, 'stateEpoch');
   w.int64(m.startOffset, 'startOffset');
   w.compactArrayLength(m.stateBatches, 'stateBatches');
-  yield* writeStateBatchArray(w, m.stateBatches, v, 'stateBatches');
+  yield* writeArray(w, v, writeStateBatch, m.stateBatches, 'stateBatches');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writePartitionResultArray(
-  w: Writer,
-  array: readonly PartitionResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writePartitionResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeReadStateResult(w: Writer, m: ReadStateResult, v: number): Generator<undefined, void> {
   w.uuid(m.topicId, 'topicId');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writePartitionResultArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writePartitionResult, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeReadStateResultArray(
-  w: Writer,
-  array: readonly ReadStateResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeReadStateResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

@@ -10,16 +10,15 @@ import {
   type AcknowledgePartition,
   type AcknowledgeTopic,
   type ShareAcknowledgeResponse,
-  type LeaderIdAndEpoch,
-  type PartitionData,
   type ShareAcknowledgeTopicResponse,
-  type NodeEndpoint,
+  writePartitionData,
+  writeNodeEndpoint,
 } from '../share-acknowledge.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements } from '../../incremental.ts';
+import { readElements, readArray, writeArray } from '../../incremental.ts';
 
 export const shareAcknowledgeIncremental: IncrementalCodec = {
   readRequest: readShareAcknowledgeRequest,
@@ -32,10 +31,9 @@ function* readShareAcknowledgeRequest(r: Reader, v: number): Generator<undefined
     memberId: r.compactNullableString('memberId'),
     shareSessionEpoch: r.int32('shareSessionEpoch'),
     isRenewAck: v >= 2 ? r.bool('isRenewAck') : false,
-    topics: yield* readAcknowledgeTopicArray(r, v, r.compactArrayLength('topics', 18), 'topics'),
+    topics: yield* readArray(r, v, readAcknowledgeTopic, r.compactArrayLength('topics', 18), 'topics'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -47,93 +45,38 @@ function* readAcknowledgementBatch(r: Reader, _v: number): Generator<undefined, 
       r.int8Array(n, 'acknowledgeTypes'),
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readAcknowledgementBatchArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AcknowledgementBatch[]> {
-  const array: AcknowledgementBatch[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readAcknowledgementBatch(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readAcknowledgePartition(r: Reader, v: number): Generator<undefined, AcknowledgePartition> {
   const m: AcknowledgePartition = {
     partitionIndex: r.int32('partitionIndex'),
-    acknowledgementBatches: yield* readAcknowledgementBatchArray(
+    acknowledgementBatches: yield* readArray(
       r,
       v,
+      readAcknowledgementBatch,
       r.compactArrayLength('acknowledgementBatches', 18),
       'acknowledgementBatches',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readAcknowledgePartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AcknowledgePartition[]> {
-  const array: AcknowledgePartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readAcknowledgePartition(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readAcknowledgeTopic(r: Reader, v: number): Generator<undefined, AcknowledgeTopic> {
   const m: AcknowledgeTopic = {
     topicId: r.uuid('topicId'),
-    partitions: yield* readAcknowledgePartitionArray(
+    partitions: yield* readArray(
       r,
       v,
+      readAcknowledgePartition,
       r.compactArrayLength('partitions', 6),
       'partitions',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readAcknowledgeTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AcknowledgeTopic[]> {
-  const array: AcknowledgeTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readAcknowledgeTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeShareAcknowledgeResponse(
@@ -144,53 +87,12 @@ function* writeShareAcknowledgeResponse(
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.int16(m.errorCode, 'errorCode');
   w.compactNullableString(m.errorMessage, 'errorMessage');
-  if (v >= 2) {
-    w.int32(m.acquisitionLockTimeoutMs, 'acquisitionLockTimeoutMs');
-  }
+  if (v >= 2) w.int32(m.acquisitionLockTimeoutMs, 'acquisitionLockTimeoutMs');
   w.compactArrayLength(m.responses, 'responses');
-  yield* writeShareAcknowledgeTopicResponseArray(w, m.responses, v, 'responses');
+  yield* writeArray(w, v, writeShareAcknowledgeTopicResponse, m.responses, 'responses');
   w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
-  yield* writeNodeEndpointArray(w, m.nodeEndpoints, v, 'nodeEndpoints');
+  yield* writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeLeaderIdAndEpoch(w: Writer, m: LeaderIdAndEpoch, _v: number): void {
-  w.int32(m.leaderId, 'leaderId');
-  w.int32(m.leaderEpoch, 'leaderEpoch');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeLeaderIdAndEpochField(w: Writer, m: LeaderIdAndEpoch, v: number, field: string): void {
-  try {
-    writeLeaderIdAndEpoch(w, m, v);
-  } catch (error) {
-    throw within(error, field);
-  }
-}
-
-function writePartitionData(w: Writer, m: PartitionData, v: number): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  writeLeaderIdAndEpochField(w, m.currentLeader, v, 'currentLeader');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writePartitionDataArray(
-  w: Writer,
-  array: readonly PartitionData[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writePartitionData(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeShareAcknowledgeTopicResponse(
@@ -200,48 +102,6 @@ function* writeShareAcknowledgeTopicResponse(
 ): Generator<undefined, void> {
   w.uuid(m.topicId, 'topicId');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writePartitionDataArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writePartitionData, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeShareAcknowledgeTopicResponseArray(
-  w: Writer,
-  array: readonly ShareAcknowledgeTopicResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeShareAcknowledgeTopicResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeNodeEndpoint(w: Writer, m: NodeEndpoint, _v: number): void {
-  w.int32(m.nodeId, 'nodeId');
-  w.compactString(m.host, 'host');
-  w.int32(m.port, 'port');
-  w.compactNullableString(m.rack, 'rack');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeNodeEndpointArray(
-  w: Writer,
-  array: readonly NodeEndpoint[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeNodeEndpoint(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

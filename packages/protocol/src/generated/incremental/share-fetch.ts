@@ -9,19 +9,19 @@ import {
   type AcknowledgementBatch,
   type FetchPartition,
   type FetchTopic,
-  type ForgottenTopic,
   type ShareFetchResponse,
-  type LeaderIdAndEpoch,
-  type AcquiredRecords,
   type PartitionData,
   type ShareFetchableTopicResponse,
-  type NodeEndpoint,
+  readForgottenTopic,
+  writeLeaderIdAndEpochField,
+  writeAcquiredRecords,
+  writeNodeEndpoint,
 } from '../share-fetch.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements } from '../../incremental.ts';
+import { readElements, readArray, writeArray } from '../../incremental.ts';
 
 export const shareFetchIncremental: IncrementalCodec = {
   readRequest: readShareFetchRequest,
@@ -40,16 +40,16 @@ function* readShareFetchRequest(r: Reader, v: number): Generator<undefined, Shar
     batchSize: r.int32('batchSize'),
     shareAcquireMode: v >= 2 ? r.int8('shareAcquireMode') : 0,
     isRenewAck: v >= 2 ? r.bool('isRenewAck') : false,
-    topics: yield* readFetchTopicArray(r, v, r.compactArrayLength('topics', 18), 'topics'),
-    forgottenTopicsData: yield* readForgottenTopicArray(
+    topics: yield* readArray(r, v, readFetchTopic, r.compactArrayLength('topics', 18), 'topics'),
+    forgottenTopicsData: yield* readArray(
       r,
       v,
+      readForgottenTopic,
       r.compactArrayLength('forgottenTopicsData', 18),
       'forgottenTopicsData',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -61,116 +61,38 @@ function* readAcknowledgementBatch(r: Reader, _v: number): Generator<undefined, 
       r.int8Array(n, 'acknowledgeTypes'),
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readAcknowledgementBatchArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, AcknowledgementBatch[]> {
-  const array: AcknowledgementBatch[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readAcknowledgementBatch(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readFetchPartition(r: Reader, v: number): Generator<undefined, FetchPartition> {
   const m: FetchPartition = {
     partitionIndex: r.int32('partitionIndex'),
-    acknowledgementBatches: yield* readAcknowledgementBatchArray(
+    acknowledgementBatches: yield* readArray(
       r,
       v,
+      readAcknowledgementBatch,
       r.compactArrayLength('acknowledgementBatches', 18),
       'acknowledgementBatches',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readFetchPartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, FetchPartition[]> {
-  const array: FetchPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readFetchPartition(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readFetchTopic(r: Reader, v: number): Generator<undefined, FetchTopic> {
   const m: FetchTopic = {
     topicId: r.uuid('topicId'),
-    partitions: yield* readFetchPartitionArray(r, v, r.compactArrayLength('partitions', 6), 'partitions'),
+    partitions: yield* readArray(
+      r,
+      v,
+      readFetchPartition,
+      r.compactArrayLength('partitions', 6),
+      'partitions',
+    ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readFetchTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, FetchTopic[]> {
-  const array: FetchTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readFetchTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function readForgottenTopic(r: Reader, _v: number): ForgottenTopic {
-  const m: ForgottenTopic = {
-    topicId: r.uuid('topicId'),
-    partitions: r.int32Array(r.compactArrayLength('partitions', 4), 'partitions'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readForgottenTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, ForgottenTopic[]> {
-  const array: ForgottenTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readForgottenTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): Generator<undefined, void> {
@@ -179,48 +101,10 @@ function* writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): 
   w.compactNullableString(m.errorMessage, 'errorMessage');
   w.int32(m.acquisitionLockTimeoutMs, 'acquisitionLockTimeoutMs');
   w.compactArrayLength(m.responses, 'responses');
-  yield* writeShareFetchableTopicResponseArray(w, m.responses, v, 'responses');
+  yield* writeArray(w, v, writeShareFetchableTopicResponse, m.responses, 'responses');
   w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
-  yield* writeNodeEndpointArray(w, m.nodeEndpoints, v, 'nodeEndpoints');
+  yield* writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeLeaderIdAndEpoch(w: Writer, m: LeaderIdAndEpoch, _v: number): void {
-  w.int32(m.leaderId, 'leaderId');
-  w.int32(m.leaderEpoch, 'leaderEpoch');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeLeaderIdAndEpochField(w: Writer, m: LeaderIdAndEpoch, v: number, field: string): void {
-  try {
-    writeLeaderIdAndEpoch(w, m, v);
-  } catch (error) {
-    throw within(error, field);
-  }
-}
-
-function writeAcquiredRecords(w: Writer, m: AcquiredRecords, _v: number): void {
-  w.int64(m.firstOffset, 'firstOffset');
-  w.int64(m.lastOffset, 'lastOffset');
-  w.int16(m.deliveryCount, 'deliveryCount');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeAcquiredRecordsArray(
-  w: Writer,
-  array: readonly AcquiredRecords[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeAcquiredRecords(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writePartitionData(w: Writer, m: PartitionData, v: number): Generator<undefined, void> {
@@ -232,25 +116,8 @@ function* writePartitionData(w: Writer, m: PartitionData, v: number): Generator<
   writeLeaderIdAndEpochField(w, m.currentLeader, v, 'currentLeader');
   w.compactByteString(m.records, 'records');
   w.compactArrayLength(m.acquiredRecords, 'acquiredRecords');
-  yield* writeAcquiredRecordsArray(w, m.acquiredRecords, v, 'acquiredRecords');
+  yield* writeArray(w, v, writeAcquiredRecords, m.acquiredRecords, 'acquiredRecords');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writePartitionDataArray(
-  w: Writer,
-  array: readonly PartitionData[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writePartitionData(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeShareFetchableTopicResponse(
@@ -260,48 +127,6 @@ function* writeShareFetchableTopicResponse(
 ): Generator<undefined, void> {
   w.uuid(m.topicId, 'topicId');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writePartitionDataArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writePartitionData, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeShareFetchableTopicResponseArray(
-  w: Writer,
-  array: readonly ShareFetchableTopicResponse[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeShareFetchableTopicResponse(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeNodeEndpoint(w: Writer, m: NodeEndpoint, _v: number): void {
-  w.int32(m.nodeId, 'nodeId');
-  w.compactString(m.host, 'host');
-  w.int32(m.port, 'port');
-  w.compactNullableString(m.rack, 'rack');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeNodeEndpointArray(
-  w: Writer,
-  array: readonly NodeEndpoint[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeNodeEndpoint(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

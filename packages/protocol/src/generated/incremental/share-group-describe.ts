@@ -9,14 +9,15 @@ import {
   type ShareGroupDescribeResponse,
   type Member,
   type DescribedGroup,
-  type TopicPartitions,
   type Assignment,
+  writeTopicPartitions,
 } from '../share-group-describe.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
+import { readUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements, writeElements } from '../../incremental.ts';
+import { readElements, writeElements, writeArray } from '../../incremental.ts';
 
 export const shareGroupDescribeIncremental: IncrementalCodec = {
   readRequest: readShareGroupDescribeRequest,
@@ -33,8 +34,7 @@ function* readShareGroupDescribeRequest(
     ),
     includeAuthorizedOperations: r.bool('includeAuthorizedOperations'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -45,7 +45,7 @@ function* writeShareGroupDescribeResponse(
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.compactArrayLength(m.groups, 'groups');
-  yield* writeDescribedGroupArray(w, m.groups, v, 'groups');
+  yield* writeArray(w, v, writeDescribedGroup, m.groups, 'groups');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -61,23 +61,6 @@ function* writeMember(w: Writer, m: Member, v: number): Generator<undefined, voi
   w.unknownTags(m.unknownTaggedFields);
 }
 
-function* writeMemberArray(
-  w: Writer,
-  array: readonly Member[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeMember(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
 function* writeDescribedGroup(w: Writer, m: DescribedGroup, v: number): Generator<undefined, void> {
   w.int16(m.errorCode, 'errorCode');
   w.compactNullableString(m.errorMessage, 'errorMessage');
@@ -87,56 +70,14 @@ function* writeDescribedGroup(w: Writer, m: DescribedGroup, v: number): Generato
   w.int32(m.assignmentEpoch, 'assignmentEpoch');
   w.compactString(m.assignorName, 'assignorName');
   w.compactArrayLength(m.members, 'members');
-  yield* writeMemberArray(w, m.members, v, 'members');
+  yield* writeArray(w, v, writeMember, m.members, 'members');
   w.int32(m.authorizedOperations, 'authorizedOperations');
   w.unknownTags(m.unknownTaggedFields);
 }
 
-function* writeDescribedGroupArray(
-  w: Writer,
-  array: readonly DescribedGroup[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribedGroup(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeTopicPartitions(w: Writer, m: TopicPartitions, _v: number): void {
-  w.uuid(m.topicId, 'topicId');
-  w.compactString(m.topicName, 'topicName');
-  w.compactArrayLength(m.partitions, 'partitions');
-  w.int32Array(m.partitions, 'partitions');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTopicPartitionsArray(
-  w: Writer,
-  array: readonly TopicPartitions[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeTopicPartitions(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
 function* writeAssignment(w: Writer, m: Assignment, v: number): Generator<undefined, void> {
   w.compactArrayLength(m.topicPartitions, 'topicPartitions');
-  yield* writeTopicPartitionsArray(w, m.topicPartitions, v, 'topicPartitions');
+  yield* writeArray(w, v, writeTopicPartitions, m.topicPartitions, 'topicPartitions');
   w.unknownTags(m.unknownTaggedFields);
 }
 

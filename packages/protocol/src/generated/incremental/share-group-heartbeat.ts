@@ -8,13 +8,14 @@ import {
   type ShareGroupHeartbeatRequest,
   type ShareGroupHeartbeatResponse,
   type Assignment,
-  type TopicPartitions,
+  writeTopicPartitions,
 } from '../share-group-heartbeat.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
+import { readUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElementsOrNull } from '../../incremental.ts';
+import { readElementsOrNull, writeArray } from '../../incremental.ts';
 
 export const shareGroupHeartbeatIncremental: IncrementalCodec = {
   readRequest: readShareGroupHeartbeatRequest,
@@ -35,8 +36,7 @@ function* readShareGroupHeartbeatRequest(
       (n) => r.stringArray(n, 'subscribedTopicNames', true),
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -62,7 +62,7 @@ function* writeShareGroupHeartbeatResponse(
 
 function* writeAssignment(w: Writer, m: Assignment, v: number): Generator<undefined, void> {
   w.compactArrayLength(m.topicPartitions, 'topicPartitions');
-  yield* writeTopicPartitionsArray(w, m.topicPartitions, v, 'topicPartitions');
+  yield* writeArray(w, v, writeTopicPartitions, m.topicPartitions, 'topicPartitions');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -76,29 +76,5 @@ function* writeAssignmentField(
     yield* writeAssignment(w, m, v);
   } catch (error) {
     throw within(error, field);
-  }
-}
-
-function writeTopicPartitions(w: Writer, m: TopicPartitions, _v: number): void {
-  w.uuid(m.topicId, 'topicId');
-  w.compactArrayLength(m.partitions, 'partitions');
-  w.int32Array(m.partitions, 'partitions');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTopicPartitionsArray(
-  w: Writer,
-  array: readonly TopicPartitions[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeTopicPartitions(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
   }
 }

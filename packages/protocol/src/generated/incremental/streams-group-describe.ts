@@ -11,23 +11,23 @@ import {
   type Topology,
   type Member,
   type DescribedGroup,
-  type Endpoint,
-  type TaskOffset,
   type Assignment,
-  type TaskIds,
-  type KeyValue,
   type TopicInfo,
   type TopologyDescriptionSubtopology,
   type TopologyDescriptionGlobalStore,
   type TopologyDescription,
   type TopologyDescriptionNode,
+  writeEndpointField,
+  writeTaskOffset,
+  writeTaskIds,
+  writeKeyValue,
 } from '../streams-group-describe.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion } from '../../codec.ts';
+import { notInVersion, readUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements, writeElements } from '../../incremental.ts';
+import { readElements, writeElements, writeArray } from '../../incremental.ts';
 
 export const streamsGroupDescribeIncremental: IncrementalCodec = {
   readRequest: readStreamsGroupDescribeRequest,
@@ -45,8 +45,7 @@ function* readStreamsGroupDescribeRequest(
     includeAuthorizedOperations: r.bool('includeAuthorizedOperations'),
     includeTopologyDescription: v >= 1 ? r.bool('includeTopologyDescription') : false,
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -57,7 +56,7 @@ function* writeStreamsGroupDescribeResponse(
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
   w.compactArrayLength(m.groups, 'groups');
-  yield* writeDescribedGroupArray(w, m.groups, v, 'groups');
+  yield* writeArray(w, v, writeDescribedGroup, m.groups, 'groups');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -70,33 +69,16 @@ function* writeSubtopology(w: Writer, m: Subtopology, v: number): Generator<unde
     w.stringArray(chunk, 'repartitionSinkTopics', true),
   );
   w.compactArrayLength(m.stateChangelogTopics, 'stateChangelogTopics');
-  yield* writeTopicInfoArray(w, m.stateChangelogTopics, v, 'stateChangelogTopics');
+  yield* writeArray(w, v, writeTopicInfo, m.stateChangelogTopics, 'stateChangelogTopics');
   w.compactArrayLength(m.repartitionSourceTopics, 'repartitionSourceTopics');
-  yield* writeTopicInfoArray(w, m.repartitionSourceTopics, v, 'repartitionSourceTopics');
+  yield* writeArray(w, v, writeTopicInfo, m.repartitionSourceTopics, 'repartitionSourceTopics');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeSubtopologyArray(
-  w: Writer,
-  array: readonly Subtopology[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeSubtopology(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeTopology(w: Writer, m: Topology, v: number): Generator<undefined, void> {
   w.int32(m.epoch, 'epoch');
   w.compactNullableArrayLength(m.subtopologies, 'subtopologies');
-  if (m.subtopologies !== null) yield* writeSubtopologyArray(w, m.subtopologies, v, 'subtopologies');
+  if (m.subtopologies !== null) yield* writeArray(w, v, writeSubtopology, m.subtopologies, 'subtopologies');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -124,32 +106,15 @@ function* writeMember(w: Writer, m: Member, v: number): Generator<undefined, voi
     writeEndpointField(w, m.userEndpoint, v, 'userEndpoint');
   }
   w.compactArrayLength(m.clientTags, 'clientTags');
-  yield* writeKeyValueArray(w, m.clientTags, v, 'clientTags');
+  yield* writeArray(w, v, writeKeyValue, m.clientTags, 'clientTags');
   w.compactArrayLength(m.taskOffsets, 'taskOffsets');
-  yield* writeTaskOffsetArray(w, m.taskOffsets, v, 'taskOffsets');
+  yield* writeArray(w, v, writeTaskOffset, m.taskOffsets, 'taskOffsets');
   w.compactArrayLength(m.taskEndOffsets, 'taskEndOffsets');
-  yield* writeTaskOffsetArray(w, m.taskEndOffsets, v, 'taskEndOffsets');
+  yield* writeArray(w, v, writeTaskOffset, m.taskEndOffsets, 'taskEndOffsets');
   yield* writeAssignmentField(w, m.assignment, v, 'assignment');
   yield* writeAssignmentField(w, m.targetAssignment, v, 'targetAssignment');
   w.bool(m.isClassic, 'isClassic');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeMemberArray(
-  w: Writer,
-  array: readonly Member[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeMember(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeDescribedGroup(w: Writer, m: DescribedGroup, v: number): Generator<undefined, void> {
@@ -166,7 +131,7 @@ function* writeDescribedGroup(w: Writer, m: DescribedGroup, v: number): Generato
     yield* writeTopologyField(w, m.topology, v, 'topology');
   }
   w.compactArrayLength(m.members, 'members');
-  yield* writeMemberArray(w, m.members, v, 'members');
+  yield* writeArray(w, v, writeMember, m.members, 'members');
   w.int32(m.authorizedOperations, 'authorizedOperations');
   if (v >= 1) {
     if (m.topologyDescription === null) {
@@ -178,79 +143,21 @@ function* writeDescribedGroup(w: Writer, m: DescribedGroup, v: number): Generato
   } else {
     if (m.topologyDescription !== null) throw notInVersion('topologyDescription');
   }
-  if (v >= 1) {
-    w.int8(m.topologyDescriptionStatus, 'topologyDescriptionStatus');
-  } else {
+  if (v >= 1) w.int8(m.topologyDescriptionStatus, 'topologyDescriptionStatus');
+  else {
     if (m.topologyDescriptionStatus !== 0) throw notInVersion('topologyDescriptionStatus');
   }
-  if (v >= 1) {
-    w.compactNullableString(m.assignorName, 'assignorName');
-  }
+  if (v >= 1) w.compactNullableString(m.assignorName, 'assignorName');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeDescribedGroupArray(
-  w: Writer,
-  array: readonly DescribedGroup[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeDescribedGroup(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeEndpoint(w: Writer, m: Endpoint, _v: number): void {
-  w.compactString(m.host, 'host');
-  w.uint16(m.port, 'port');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeEndpointField(w: Writer, m: Endpoint, v: number, field: string): void {
-  try {
-    writeEndpoint(w, m, v);
-  } catch (error) {
-    throw within(error, field);
-  }
-}
-
-function writeTaskOffset(w: Writer, m: TaskOffset, _v: number): void {
-  w.compactString(m.subtopologyId, 'subtopologyId');
-  w.int32(m.partition, 'partition');
-  w.int64(m.offset, 'offset');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTaskOffsetArray(
-  w: Writer,
-  array: readonly TaskOffset[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeTaskOffset(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeAssignment(w: Writer, m: Assignment, v: number): Generator<undefined, void> {
   w.compactArrayLength(m.activeTasks, 'activeTasks');
-  yield* writeTaskIdsArray(w, m.activeTasks, v, 'activeTasks');
+  yield* writeArray(w, v, writeTaskIds, m.activeTasks, 'activeTasks');
   w.compactArrayLength(m.standbyTasks, 'standbyTasks');
-  yield* writeTaskIdsArray(w, m.standbyTasks, v, 'standbyTasks');
+  yield* writeArray(w, v, writeTaskIds, m.standbyTasks, 'standbyTasks');
   w.compactArrayLength(m.warmupTasks, 'warmupTasks');
-  yield* writeTaskIdsArray(w, m.warmupTasks, v, 'warmupTasks');
+  yield* writeArray(w, v, writeTaskIds, m.warmupTasks, 'warmupTasks');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -267,77 +174,13 @@ function* writeAssignmentField(
   }
 }
 
-function writeTaskIds(w: Writer, m: TaskIds, _v: number): void {
-  w.compactString(m.subtopologyId, 'subtopologyId');
-  w.compactArrayLength(m.partitions, 'partitions');
-  w.int32Array(m.partitions, 'partitions');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTaskIdsArray(
-  w: Writer,
-  array: readonly TaskIds[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeTaskIds(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeKeyValue(w: Writer, m: KeyValue, _v: number): void {
-  w.compactString(m.key, 'key');
-  w.compactString(m.value, 'value');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeKeyValueArray(
-  w: Writer,
-  array: readonly KeyValue[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeKeyValue(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
 function* writeTopicInfo(w: Writer, m: TopicInfo, v: number): Generator<undefined, void> {
   w.compactString(m.name, 'name');
   w.int32(m.partitions, 'partitions');
   w.int16(m.replicationFactor, 'replicationFactor');
   w.compactArrayLength(m.topicConfigs, 'topicConfigs');
-  yield* writeKeyValueArray(w, m.topicConfigs, v, 'topicConfigs');
+  yield* writeArray(w, v, writeKeyValue, m.topicConfigs, 'topicConfigs');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTopicInfoArray(
-  w: Writer,
-  array: readonly TopicInfo[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeTopicInfo(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeTopologyDescriptionSubtopology(
@@ -347,25 +190,8 @@ function* writeTopologyDescriptionSubtopology(
 ): Generator<undefined, void> {
   w.compactString(m.subtopologyId, 'subtopologyId');
   w.compactArrayLength(m.nodes, 'nodes');
-  yield* writeTopologyDescriptionNodeArray(w, m.nodes, v, 'nodes');
+  yield* writeArray(w, v, writeTopologyDescriptionNode, m.nodes, 'nodes');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTopologyDescriptionSubtopologyArray(
-  w: Writer,
-  array: readonly TopologyDescriptionSubtopology[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeTopologyDescriptionSubtopology(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeTopologyDescriptionGlobalStore(
@@ -378,28 +204,11 @@ function* writeTopologyDescriptionGlobalStore(
   w.unknownTags(m.unknownTaggedFields);
 }
 
-function* writeTopologyDescriptionGlobalStoreArray(
-  w: Writer,
-  array: readonly TopologyDescriptionGlobalStore[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeTopologyDescriptionGlobalStore(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
 function* writeTopologyDescription(w: Writer, m: TopologyDescription, v: number): Generator<undefined, void> {
   w.compactArrayLength(m.subtopologies, 'subtopologies');
-  yield* writeTopologyDescriptionSubtopologyArray(w, m.subtopologies, v, 'subtopologies');
+  yield* writeArray(w, v, writeTopologyDescriptionSubtopology, m.subtopologies, 'subtopologies');
   w.compactArrayLength(m.globalStores, 'globalStores');
-  yield* writeTopologyDescriptionGlobalStoreArray(w, m.globalStores, v, 'globalStores');
+  yield* writeArray(w, v, writeTopologyDescriptionGlobalStore, m.globalStores, 'globalStores');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -431,23 +240,6 @@ function* writeTopologyDescriptionNode(
   w.compactArrayLength(m.successors, 'successors');
   yield* writeElements(m.successors, (chunk) => w.stringArray(chunk, 'successors', true));
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTopologyDescriptionNodeArray(
-  w: Writer,
-  array: readonly TopologyDescriptionNode[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeTopologyDescriptionNode(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeTopologyDescriptionNodeField(

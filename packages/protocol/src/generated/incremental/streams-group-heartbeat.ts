@@ -6,27 +6,27 @@
 
 import {
   type StreamsGroupHeartbeatRequest,
-  type CopartitionGroup,
   type Subtopology,
   type Topology,
-  type KeyValue,
   type TopicInfo,
-  type StreamsGroupHeartbeatRequestEndpoint,
-  type TaskOffset,
-  type StreamsGroupHeartbeatRequestTaskIds,
   type StreamsGroupHeartbeatResponse,
   type EndpointToPartitions,
-  type Status,
-  type TopicPartition,
-  type StreamsGroupHeartbeatResponseTaskIds,
-  type StreamsGroupHeartbeatResponseEndpoint,
+  readCopartitionGroup,
+  readKeyValue,
+  readStreamsGroupHeartbeatRequestEndpointField,
+  readTaskOffset,
+  readStreamsGroupHeartbeatRequestTaskIds,
+  writeStatus,
+  writeTopicPartition,
+  writeStreamsGroupHeartbeatResponseTaskIds,
+  writeStreamsGroupHeartbeatResponseEndpointField,
 } from '../streams-group-heartbeat.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { notInVersion } from '../../codec.ts';
+import { notInVersion, readUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements } from '../../incremental.ts';
+import { readElements, readArray, readArrayOrNull, writeArray } from '../../incremental.ts';
 
 export const streamsGroupHeartbeatIncremental: IncrementalCodec = {
   readRequest: readStreamsGroupHeartbeatRequest,
@@ -46,21 +46,24 @@ function* readStreamsGroupHeartbeatRequest(
     rackId: r.compactNullableString('rackId'),
     rebalanceTimeoutMs: r.int32('rebalanceTimeoutMs'),
     topology: r.present('topology') ? yield* readTopologyField(r, v, 'topology') : null,
-    activeTasks: yield* readStreamsGroupHeartbeatRequestTaskIdsArrayOrNull(
+    activeTasks: yield* readArrayOrNull(
       r,
       v,
+      readStreamsGroupHeartbeatRequestTaskIds,
       r.compactNullableArrayLength('activeTasks', 3),
       'activeTasks',
     ),
-    standbyTasks: yield* readStreamsGroupHeartbeatRequestTaskIdsArrayOrNull(
+    standbyTasks: yield* readArrayOrNull(
       r,
       v,
+      readStreamsGroupHeartbeatRequestTaskIds,
       r.compactNullableArrayLength('standbyTasks', 3),
       'standbyTasks',
     ),
-    warmupTasks: yield* readStreamsGroupHeartbeatRequestTaskIdsArrayOrNull(
+    warmupTasks: yield* readArrayOrNull(
       r,
       v,
+      readStreamsGroupHeartbeatRequestTaskIds,
       r.compactNullableArrayLength('warmupTasks', 3),
       'warmupTasks',
     ),
@@ -68,61 +71,31 @@ function* readStreamsGroupHeartbeatRequest(
     userEndpoint: r.present('userEndpoint')
       ? readStreamsGroupHeartbeatRequestEndpointField(r, v, 'userEndpoint')
       : null,
-    clientTags: yield* readKeyValueArrayOrNull(
+    clientTags: yield* readArrayOrNull(
       r,
       v,
+      readKeyValue,
       r.compactNullableArrayLength('clientTags', 3),
       'clientTags',
     ),
-    taskOffsets: yield* readTaskOffsetArrayOrNull(
+    taskOffsets: yield* readArrayOrNull(
       r,
       v,
+      readTaskOffset,
       r.compactNullableArrayLength('taskOffsets', 14),
       'taskOffsets',
     ),
-    taskEndOffsets: yield* readTaskOffsetArrayOrNull(
+    taskEndOffsets: yield* readArrayOrNull(
       r,
       v,
+      readTaskOffset,
       r.compactNullableArrayLength('taskEndOffsets', 14),
       'taskEndOffsets',
     ),
     shutdownApplication: r.bool('shutdownApplication'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readCopartitionGroup(r: Reader, _v: number): CopartitionGroup {
-  const m: CopartitionGroup = {
-    sourceTopics: r.int16Array(r.compactArrayLength('sourceTopics', 2), 'sourceTopics'),
-    sourceTopicRegex: r.int16Array(r.compactArrayLength('sourceTopicRegex', 2), 'sourceTopicRegex'),
-    repartitionSourceTopics: r.int16Array(
-      r.compactArrayLength('repartitionSourceTopics', 2),
-      'repartitionSourceTopics',
-    ),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readCopartitionGroupArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, CopartitionGroup[]> {
-  const array: CopartitionGroup[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readCopartitionGroup(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readSubtopology(r: Reader, v: number): Generator<undefined, Subtopology> {
@@ -134,63 +107,47 @@ function* readSubtopology(r: Reader, v: number): Generator<undefined, Subtopolog
     sourceTopicRegex: yield* readElements(r.compactArrayLength('sourceTopicRegex', 1), (n) =>
       r.stringArray(n, 'sourceTopicRegex', true),
     ),
-    stateChangelogTopics: yield* readTopicInfoArray(
+    stateChangelogTopics: yield* readArray(
       r,
       v,
+      readTopicInfo,
       r.compactArrayLength('stateChangelogTopics', 9),
       'stateChangelogTopics',
     ),
     repartitionSinkTopics: yield* readElements(r.compactArrayLength('repartitionSinkTopics', 1), (n) =>
       r.stringArray(n, 'repartitionSinkTopics', true),
     ),
-    repartitionSourceTopics: yield* readTopicInfoArray(
+    repartitionSourceTopics: yield* readArray(
       r,
       v,
+      readTopicInfo,
       r.compactArrayLength('repartitionSourceTopics', 9),
       'repartitionSourceTopics',
     ),
-    copartitionGroups: yield* readCopartitionGroupArray(
+    copartitionGroups: yield* readArray(
       r,
       v,
+      readCopartitionGroup,
       r.compactArrayLength('copartitionGroups', 4),
       'copartitionGroups',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readSubtopologyArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, Subtopology[]> {
-  const array: Subtopology[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readSubtopology(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readTopology(r: Reader, v: number): Generator<undefined, Topology> {
   const m: Topology = {
     epoch: r.int32('epoch'),
-    subtopologies: yield* readSubtopologyArray(
+    subtopologies: yield* readArray(
       r,
       v,
+      readSubtopology,
       r.compactArrayLength('subtopologies', 8),
       'subtopologies',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -202,171 +159,21 @@ function* readTopologyField(r: Reader, v: number, field: string): Generator<unde
   }
 }
 
-function readKeyValue(r: Reader, _v: number): KeyValue {
-  const m: KeyValue = {
-    key: r.compactString('key'),
-    value: r.compactString('value'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readKeyValueArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, KeyValue[]> {
-  const array: KeyValue[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readKeyValue(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readKeyValueArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, KeyValue[] | null> {
-  return n < 0 ? null : yield* readKeyValueArray(r, v, n, field);
-}
-
 function* readTopicInfo(r: Reader, v: number): Generator<undefined, TopicInfo> {
   const m: TopicInfo = {
     name: r.compactString('name'),
     partitions: r.int32('partitions'),
     replicationFactor: r.int16('replicationFactor'),
-    topicConfigs: yield* readKeyValueArray(r, v, r.compactArrayLength('topicConfigs', 3), 'topicConfigs'),
+    topicConfigs: yield* readArray(
+      r,
+      v,
+      readKeyValue,
+      r.compactArrayLength('topicConfigs', 3),
+      'topicConfigs',
+    ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readTopicInfoArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TopicInfo[]> {
-  const array: TopicInfo[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readTopicInfo(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function readStreamsGroupHeartbeatRequestEndpoint(
-  r: Reader,
-  _v: number,
-): StreamsGroupHeartbeatRequestEndpoint {
-  const m: StreamsGroupHeartbeatRequestEndpoint = {
-    host: r.compactString('host'),
-    port: r.uint16('port'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function readStreamsGroupHeartbeatRequestEndpointField(
-  r: Reader,
-  v: number,
-  field: string,
-): StreamsGroupHeartbeatRequestEndpoint {
-  try {
-    return readStreamsGroupHeartbeatRequestEndpoint(r, v);
-  } catch (error) {
-    throw within(error, field);
-  }
-}
-
-function readTaskOffset(r: Reader, _v: number): TaskOffset {
-  const m: TaskOffset = {
-    subtopologyId: r.compactString('subtopologyId'),
-    partition: r.int32('partition'),
-    offset: r.int64('offset'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readTaskOffsetArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TaskOffset[]> {
-  const array: TaskOffset[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readTaskOffset(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readTaskOffsetArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TaskOffset[] | null> {
-  return n < 0 ? null : yield* readTaskOffsetArray(r, v, n, field);
-}
-
-function readStreamsGroupHeartbeatRequestTaskIds(r: Reader, _v: number): StreamsGroupHeartbeatRequestTaskIds {
-  const m: StreamsGroupHeartbeatRequestTaskIds = {
-    subtopologyId: r.compactString('subtopologyId'),
-    partitions: r.int32Array(r.compactArrayLength('partitions', 4), 'partitions'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readStreamsGroupHeartbeatRequestTaskIdsArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, StreamsGroupHeartbeatRequestTaskIds[]> {
-  const array: StreamsGroupHeartbeatRequestTaskIds[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readStreamsGroupHeartbeatRequestTaskIds(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
-function* readStreamsGroupHeartbeatRequestTaskIdsArrayOrNull(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, StreamsGroupHeartbeatRequestTaskIds[] | null> {
-  return n < 0 ? null : yield* readStreamsGroupHeartbeatRequestTaskIdsArray(r, v, n, field);
 }
 
 function* writeStreamsGroupHeartbeatResponse(
@@ -380,35 +187,37 @@ function* writeStreamsGroupHeartbeatResponse(
   w.compactString(m.memberId, 'memberId');
   w.int32(m.memberEpoch, 'memberEpoch');
   w.int32(m.heartbeatIntervalMs, 'heartbeatIntervalMs');
-  if (v <= 0) {
-    w.int32(m.acceptableRecoveryLagLegacy, 'acceptableRecoveryLagLegacy');
-  } else {
+  if (v <= 0) w.int32(m.acceptableRecoveryLagLegacy, 'acceptableRecoveryLagLegacy');
+  else {
     if (m.acceptableRecoveryLagLegacy !== 0) throw notInVersion('acceptableRecoveryLagLegacy');
   }
   w.int32(m.taskOffsetIntervalMs, 'taskOffsetIntervalMs');
-  if (v >= 1) {
-    w.int64(m.acceptableRecoveryLag, 'acceptableRecoveryLag');
-  }
+  if (v >= 1) w.int64(m.acceptableRecoveryLag, 'acceptableRecoveryLag');
   w.compactNullableArrayLength(m.status, 'status');
-  if (m.status !== null) yield* writeStatusArray(w, m.status, v, 'status');
+  if (m.status !== null) yield* writeArray(w, v, writeStatus, m.status, 'status');
   w.compactNullableArrayLength(m.activeTasks, 'activeTasks');
   if (m.activeTasks !== null)
-    yield* writeStreamsGroupHeartbeatResponseTaskIdsArray(w, m.activeTasks, v, 'activeTasks');
+    yield* writeArray(w, v, writeStreamsGroupHeartbeatResponseTaskIds, m.activeTasks, 'activeTasks');
   w.compactNullableArrayLength(m.standbyTasks, 'standbyTasks');
   if (m.standbyTasks !== null)
-    yield* writeStreamsGroupHeartbeatResponseTaskIdsArray(w, m.standbyTasks, v, 'standbyTasks');
+    yield* writeArray(w, v, writeStreamsGroupHeartbeatResponseTaskIds, m.standbyTasks, 'standbyTasks');
   w.compactNullableArrayLength(m.warmupTasks, 'warmupTasks');
   if (m.warmupTasks !== null)
-    yield* writeStreamsGroupHeartbeatResponseTaskIdsArray(w, m.warmupTasks, v, 'warmupTasks');
-  if (v >= 1) {
-    w.bool(m.topologyDescriptionRequired, 'topologyDescriptionRequired');
-  } else {
+    yield* writeArray(w, v, writeStreamsGroupHeartbeatResponseTaskIds, m.warmupTasks, 'warmupTasks');
+  if (v >= 1) w.bool(m.topologyDescriptionRequired, 'topologyDescriptionRequired');
+  else {
     if (m.topologyDescriptionRequired) throw notInVersion('topologyDescriptionRequired');
   }
   w.int32(m.endpointInformationEpoch, 'endpointInformationEpoch');
   w.compactNullableArrayLength(m.partitionsByUserEndpoint, 'partitionsByUserEndpoint');
   if (m.partitionsByUserEndpoint !== null)
-    yield* writeEndpointToPartitionsArray(w, m.partitionsByUserEndpoint, v, 'partitionsByUserEndpoint');
+    yield* writeArray(
+      w,
+      v,
+      writeEndpointToPartitions,
+      m.partitionsByUserEndpoint,
+      'partitionsByUserEndpoint',
+    );
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -419,123 +228,8 @@ function* writeEndpointToPartitions(
 ): Generator<undefined, void> {
   writeStreamsGroupHeartbeatResponseEndpointField(w, m.userEndpoint, v, 'userEndpoint');
   w.compactArrayLength(m.activePartitions, 'activePartitions');
-  yield* writeTopicPartitionArray(w, m.activePartitions, v, 'activePartitions');
+  yield* writeArray(w, v, writeTopicPartition, m.activePartitions, 'activePartitions');
   w.compactArrayLength(m.standbyPartitions, 'standbyPartitions');
-  yield* writeTopicPartitionArray(w, m.standbyPartitions, v, 'standbyPartitions');
+  yield* writeArray(w, v, writeTopicPartition, m.standbyPartitions, 'standbyPartitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeEndpointToPartitionsArray(
-  w: Writer,
-  array: readonly EndpointToPartitions[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeEndpointToPartitions(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeStatus(w: Writer, m: Status, _v: number): void {
-  w.int8(m.statusCode, 'statusCode');
-  w.compactString(m.statusDetail, 'statusDetail');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeStatusArray(
-  w: Writer,
-  array: readonly Status[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeStatus(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeTopicPartition(w: Writer, m: TopicPartition, _v: number): void {
-  w.compactString(m.topic, 'topic');
-  w.compactArrayLength(m.partitions, 'partitions');
-  w.int32Array(m.partitions, 'partitions');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeTopicPartitionArray(
-  w: Writer,
-  array: readonly TopicPartition[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeTopicPartition(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeStreamsGroupHeartbeatResponseTaskIds(
-  w: Writer,
-  m: StreamsGroupHeartbeatResponseTaskIds,
-  _v: number,
-): void {
-  w.compactString(m.subtopologyId, 'subtopologyId');
-  w.compactArrayLength(m.partitions, 'partitions');
-  w.int32Array(m.partitions, 'partitions');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeStreamsGroupHeartbeatResponseTaskIdsArray(
-  w: Writer,
-  array: readonly StreamsGroupHeartbeatResponseTaskIds[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeStreamsGroupHeartbeatResponseTaskIds(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
-}
-
-function writeStreamsGroupHeartbeatResponseEndpoint(
-  w: Writer,
-  m: StreamsGroupHeartbeatResponseEndpoint,
-  _v: number,
-): void {
-  w.compactString(m.host, 'host');
-  w.uint16(m.port, 'port');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeStreamsGroupHeartbeatResponseEndpointField(
-  w: Writer,
-  m: StreamsGroupHeartbeatResponseEndpoint,
-  v: number,
-  field: string,
-): void {
-  try {
-    writeStreamsGroupHeartbeatResponseEndpoint(w, m, v);
-  } catch (error) {
-    throw within(error, field);
-  }
 }

@@ -12,9 +12,10 @@ import {
   type TopologyDescriptionNode,
 } from '../streams-group-topology-description-update.ts';
 import type { Reader } from '../../reader.ts';
+import { readUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
-import { readElements } from '../../incremental.ts';
+import { readElements, readArray } from '../../incremental.ts';
 
 export const streamsGroupTopologyDescriptionUpdateIncremental: IncrementalCodec = {
   readRequest: readStreamsGroupTopologyDescriptionUpdateRequest,
@@ -31,8 +32,7 @@ function* readStreamsGroupTopologyDescriptionUpdateRequest(
     topologyEpoch: r.int32('topologyEpoch'),
     topologyDescription: yield* readTopologyDescriptionField(r, v, 'topologyDescription'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -42,29 +42,10 @@ function* readTopologyDescriptionSubtopology(
 ): Generator<undefined, TopologyDescriptionSubtopology> {
   const m: TopologyDescriptionSubtopology = {
     subtopologyId: r.compactString('subtopologyId'),
-    nodes: yield* readTopologyDescriptionNodeArray(r, v, r.compactArrayLength('nodes', 7), 'nodes'),
+    nodes: yield* readArray(r, v, readTopologyDescriptionNode, r.compactArrayLength('nodes', 7), 'nodes'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readTopologyDescriptionSubtopologyArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TopologyDescriptionSubtopology[]> {
-  const array: TopologyDescriptionSubtopology[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readTopologyDescriptionSubtopology(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readTopologyDescriptionGlobalStore(
@@ -75,46 +56,28 @@ function* readTopologyDescriptionGlobalStore(
     source: yield* readTopologyDescriptionNodeField(r, v, 'source'),
     processor: yield* readTopologyDescriptionNodeField(r, v, 'processor'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readTopologyDescriptionGlobalStoreArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TopologyDescriptionGlobalStore[]> {
-  const array: TopologyDescriptionGlobalStore[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readTopologyDescriptionGlobalStore(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readTopologyDescription(r: Reader, v: number): Generator<undefined, TopologyDescription> {
   const m: TopologyDescription = {
-    subtopologies: yield* readTopologyDescriptionSubtopologyArray(
+    subtopologies: yield* readArray(
       r,
       v,
+      readTopologyDescriptionSubtopology,
       r.compactArrayLength('subtopologies', 3),
       'subtopologies',
     ),
-    globalStores: yield* readTopologyDescriptionGlobalStoreArray(
+    globalStores: yield* readArray(
       r,
       v,
+      readTopologyDescriptionGlobalStore,
       r.compactArrayLength('globalStores', 15),
       'globalStores',
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -143,27 +106,8 @@ function* readTopologyDescriptionNode(r: Reader, _v: number): Generator<undefine
       r.stringArray(n, 'successors', true),
     ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readTopologyDescriptionNodeArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TopologyDescriptionNode[]> {
-  const array: TopologyDescriptionNode[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readTopologyDescriptionNode(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readTopologyDescriptionNodeField(

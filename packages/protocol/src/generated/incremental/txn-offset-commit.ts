@@ -6,17 +6,17 @@
 
 import {
   type TxnOffsetCommitRequest,
-  type TxnOffsetCommitRequestPartition,
   type TxnOffsetCommitRequestTopic,
   type TxnOffsetCommitResponse,
-  type TxnOffsetCommitResponsePartition,
   type TxnOffsetCommitResponseTopic,
+  readTxnOffsetCommitRequestPartition,
+  writeTxnOffsetCommitResponsePartition,
 } from '../txn-offset-commit.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { rejectUnknownTags } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags, rejectUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 import { ZERO_UUID } from '../../uuid.ts';
 
 export const txnOffsetCommitIncremental: IncrementalCodec = {
@@ -33,51 +33,16 @@ function* readTxnOffsetCommitRequest(r: Reader, v: number): Generator<undefined,
     generationIdOrMemberEpoch: v >= 3 ? r.int32('generationIdOrMemberEpoch') : -1,
     memberId: v >= 3 ? r.compactString('memberId') : '',
     groupInstanceId: v >= 3 ? r.compactNullableString('groupInstanceId') : null,
-    topics: yield* readTxnOffsetCommitRequestTopicArray(
+    topics: yield* readArray(
       r,
       v,
+      readTxnOffsetCommitRequestTopic,
       v >= 3 ? r.compactArrayLength('topics', 3) : r.arrayLength('topics', 6),
       'topics',
     ),
   };
-  if (v >= 3) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 3) readUnknownTags(r, m);
   return m;
-}
-
-function readTxnOffsetCommitRequestPartition(r: Reader, v: number): TxnOffsetCommitRequestPartition {
-  const m: TxnOffsetCommitRequestPartition = {
-    partitionIndex: r.int32('partitionIndex'),
-    committedOffset: r.int64('committedOffset'),
-    committedLeaderEpoch: v >= 2 ? r.int32('committedLeaderEpoch') : -1,
-    committedMetadata:
-      v >= 3 ? r.compactNullableString('committedMetadata') : r.nullableString('committedMetadata'),
-  };
-  if (v >= 3) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
-  return m;
-}
-
-function* readTxnOffsetCommitRequestPartitionArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TxnOffsetCommitRequestPartition[]> {
-  const array: TxnOffsetCommitRequestPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readTxnOffsetCommitRequestPartition(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readTxnOffsetCommitRequestTopic(
@@ -87,36 +52,16 @@ function* readTxnOffsetCommitRequestTopic(
   const m: TxnOffsetCommitRequestTopic = {
     name: v <= 5 ? (v >= 3 ? r.compactString('name') : r.string('name')) : '',
     topicId: v >= 6 ? r.uuid('topicId') : ZERO_UUID,
-    partitions: yield* readTxnOffsetCommitRequestPartitionArray(
+    partitions: yield* readArray(
       r,
       v,
+      readTxnOffsetCommitRequestPartition,
       v >= 3 ? r.compactArrayLength('partitions', 18) : r.arrayLength('partitions', 14),
       'partitions',
     ),
   };
-  if (v >= 3) {
-    const unknown = r.unknownTags();
-    if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  }
+  if (v >= 3) readUnknownTags(r, m);
   return m;
-}
-
-function* readTxnOffsetCommitRequestTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, TxnOffsetCommitRequestTopic[]> {
-  const array: TxnOffsetCommitRequestTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readTxnOffsetCommitRequestTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeTxnOffsetCommitResponse(
@@ -125,48 +70,11 @@ function* writeTxnOffsetCommitResponse(
   v: number,
 ): Generator<undefined, void> {
   w.int32(m.throttleTimeMs, 'throttleTimeMs');
-  if (v >= 3) {
-    w.compactArrayLength(m.topics, 'topics');
-  } else {
-    w.arrayLength(m.topics, 'topics');
-  }
-  yield* writeTxnOffsetCommitResponseTopicArray(w, m.topics, v, 'topics');
-  if (v >= 3) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function writeTxnOffsetCommitResponsePartition(
-  w: Writer,
-  m: TxnOffsetCommitResponsePartition,
-  v: number,
-): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int16(m.errorCode, 'errorCode');
-  if (v >= 3) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeTxnOffsetCommitResponsePartitionArray(
-  w: Writer,
-  array: readonly TxnOffsetCommitResponsePartition[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeTxnOffsetCommitResponsePartition(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 3) w.compactArrayLength(m.topics, 'topics');
+  else w.arrayLength(m.topics, 'topics');
+  yield* writeArray(w, v, writeTxnOffsetCommitResponseTopic, m.topics, 'topics');
+  if (v >= 3) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }
 
 function* writeTxnOffsetCommitResponseTopic(
@@ -175,41 +83,13 @@ function* writeTxnOffsetCommitResponseTopic(
   v: number,
 ): Generator<undefined, void> {
   if (v <= 5) {
-    if (v >= 3) {
-      w.compactString(m.name, 'name');
-    } else {
-      w.string(m.name, 'name');
-    }
+    if (v >= 3) w.compactString(m.name, 'name');
+    else w.string(m.name, 'name');
   }
-  if (v >= 6) {
-    w.uuid(m.topicId, 'topicId');
-  }
-  if (v >= 3) {
-    w.compactArrayLength(m.partitions, 'partitions');
-  } else {
-    w.arrayLength(m.partitions, 'partitions');
-  }
-  yield* writeTxnOffsetCommitResponsePartitionArray(w, m.partitions, v, 'partitions');
-  if (v >= 3) {
-    w.unknownTags(m.unknownTaggedFields);
-  } else {
-    rejectUnknownTags(m.unknownTaggedFields);
-  }
-}
-
-function* writeTxnOffsetCommitResponseTopicArray(
-  w: Writer,
-  array: readonly TxnOffsetCommitResponseTopic[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeTxnOffsetCommitResponseTopic(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
+  if (v >= 6) w.uuid(m.topicId, 'topicId');
+  if (v >= 3) w.compactArrayLength(m.partitions, 'partitions');
+  else w.arrayLength(m.partitions, 'partitions');
+  yield* writeArray(w, v, writeTxnOffsetCommitResponsePartition, m.partitions, 'partitions');
+  if (v >= 3) w.unknownTags(m.unknownTaggedFields);
+  else rejectUnknownTags(m.unknownTaggedFields);
 }

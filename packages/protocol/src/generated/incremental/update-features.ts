@@ -6,14 +6,15 @@
 
 import {
   type UpdateFeaturesRequest,
-  type FeatureUpdateKey,
   type UpdateFeaturesResponse,
-  type UpdatableFeatureResult,
+  readFeatureUpdateKey,
+  writeUpdatableFeatureResult,
 } from '../update-features.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const updateFeaturesIncremental: IncrementalCodec = {
   readRequest: readUpdateFeaturesRequest,
@@ -23,47 +24,17 @@ export const updateFeaturesIncremental: IncrementalCodec = {
 function* readUpdateFeaturesRequest(r: Reader, v: number): Generator<undefined, UpdateFeaturesRequest> {
   const m: UpdateFeaturesRequest = {
     timeoutMs: r.int32('timeoutMs'),
-    featureUpdates: yield* readFeatureUpdateKeyArray(
+    featureUpdates: yield* readArray(
       r,
       v,
+      readFeatureUpdateKey,
       r.compactArrayLength('featureUpdates', 5),
       'featureUpdates',
     ),
     validateOnly: v >= 1 ? r.bool('validateOnly') : false,
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readFeatureUpdateKey(r: Reader, v: number): FeatureUpdateKey {
-  const m: FeatureUpdateKey = {
-    feature: r.compactString('feature'),
-    maxVersionLevel: r.int16('maxVersionLevel'),
-    allowDowngrade: v <= 0 ? r.bool('allowDowngrade') : false,
-    upgradeType: v >= 1 ? r.int8('upgradeType') : 1,
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readFeatureUpdateKeyArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, FeatureUpdateKey[]> {
-  const array: FeatureUpdateKey[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readFeatureUpdateKey(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeUpdateFeaturesResponse(
@@ -76,31 +47,7 @@ function* writeUpdateFeaturesResponse(
   w.compactNullableString(m.errorMessage, 'errorMessage');
   if (v <= 1) {
     w.compactArrayLength(m.results, 'results');
-    yield* writeUpdatableFeatureResultArray(w, m.results, v, 'results');
+    yield* writeArray(w, v, writeUpdatableFeatureResult, m.results, 'results');
   }
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeUpdatableFeatureResult(w: Writer, m: UpdatableFeatureResult, _v: number): void {
-  w.compactString(m.feature, 'feature');
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeUpdatableFeatureResultArray(
-  w: Writer,
-  array: readonly UpdatableFeatureResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeUpdatableFeatureResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

@@ -6,17 +6,18 @@
 
 import {
   type WriteShareGroupStateRequest,
-  type StateBatch,
   type PartitionData,
   type WriteStateData,
   type WriteShareGroupStateResponse,
-  type PartitionResult,
   type WriteStateResult,
+  readStateBatch,
+  writePartitionResult,
 } from '../write-share-group-state.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const writeShareGroupStateIncremental: IncrementalCodec = {
   readRequest: readWriteShareGroupStateRequest,
@@ -29,41 +30,10 @@ function* readWriteShareGroupStateRequest(
 ): Generator<undefined, WriteShareGroupStateRequest> {
   const m: WriteShareGroupStateRequest = {
     groupId: r.compactString('groupId'),
-    topics: yield* readWriteStateDataArray(r, v, r.compactArrayLength('topics', 18), 'topics'),
+    topics: yield* readArray(r, v, readWriteStateData, r.compactArrayLength('topics', 18), 'topics'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readStateBatch(r: Reader, _v: number): StateBatch {
-  const m: StateBatch = {
-    firstOffset: r.int64('firstOffset'),
-    lastOffset: r.int64('lastOffset'),
-    deliveryState: r.int8('deliveryState'),
-    deliveryCount: r.int16('deliveryCount'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readStateBatchArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, StateBatch[]> {
-  const array: StateBatch[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readStateBatch(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readPartitionData(r: Reader, v: number): Generator<undefined, PartitionData> {
@@ -73,57 +43,31 @@ function* readPartitionData(r: Reader, v: number): Generator<undefined, Partitio
     leaderEpoch: r.int32('leaderEpoch'),
     startOffset: r.int64('startOffset'),
     deliveryCompleteCount: v >= 1 ? r.int32('deliveryCompleteCount') : -1,
-    stateBatches: yield* readStateBatchArray(r, v, r.compactArrayLength('stateBatches', 20), 'stateBatches'),
+    stateBatches: yield* readArray(
+      r,
+      v,
+      readStateBatch,
+      r.compactArrayLength('stateBatches', 20),
+      'stateBatches',
+    ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readPartitionDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, PartitionData[]> {
-  const array: PartitionData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readPartitionData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readWriteStateData(r: Reader, v: number): Generator<undefined, WriteStateData> {
   const m: WriteStateData = {
     topicId: r.uuid('topicId'),
-    partitions: yield* readPartitionDataArray(r, v, r.compactArrayLength('partitions', 22), 'partitions'),
+    partitions: yield* readArray(
+      r,
+      v,
+      readPartitionData,
+      r.compactArrayLength('partitions', 22),
+      'partitions',
+    ),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readWriteStateDataArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, WriteStateData[]> {
-  const array: WriteStateData[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readWriteStateData(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeWriteShareGroupStateResponse(
@@ -132,54 +76,13 @@ function* writeWriteShareGroupStateResponse(
   v: number,
 ): Generator<undefined, void> {
   w.compactArrayLength(m.results, 'results');
-  yield* writeWriteStateResultArray(w, m.results, v, 'results');
+  yield* writeArray(w, v, writeWriteStateResult, m.results, 'results');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writePartitionResult(w: Writer, m: PartitionResult, _v: number): void {
-  w.int32(m.partition, 'partition');
-  w.int16(m.errorCode, 'errorCode');
-  w.compactNullableString(m.errorMessage, 'errorMessage');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writePartitionResultArray(
-  w: Writer,
-  array: readonly PartitionResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writePartitionResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeWriteStateResult(w: Writer, m: WriteStateResult, v: number): Generator<undefined, void> {
   w.uuid(m.topicId, 'topicId');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writePartitionResultArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writePartitionResult, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeWriteStateResultArray(
-  w: Writer,
-  array: readonly WriteStateResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeWriteStateResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

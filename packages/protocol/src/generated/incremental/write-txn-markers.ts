@@ -6,17 +6,18 @@
 
 import {
   type WriteTxnMarkersRequest,
-  type WritableTxnMarkerTopic,
   type WritableTxnMarker,
   type WriteTxnMarkersResponse,
-  type WritableTxnMarkerPartitionResult,
   type WritableTxnMarkerTopicResult,
   type WritableTxnMarkerResult,
+  readWritableTxnMarkerTopic,
+  writeWritableTxnMarkerPartitionResult,
 } from '../write-txn-markers.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { within } from '../../protocol-error.ts';
+import { readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
+import { readArray, writeArray } from '../../incremental.ts';
 
 export const writeTxnMarkersIncremental: IncrementalCodec = {
   readRequest: readWriteTxnMarkersRequest,
@@ -25,39 +26,10 @@ export const writeTxnMarkersIncremental: IncrementalCodec = {
 
 function* readWriteTxnMarkersRequest(r: Reader, v: number): Generator<undefined, WriteTxnMarkersRequest> {
   const m: WriteTxnMarkersRequest = {
-    markers: yield* readWritableTxnMarkerArray(r, v, r.compactArrayLength('markers', 17), 'markers'),
+    markers: yield* readArray(r, v, readWritableTxnMarker, r.compactArrayLength('markers', 17), 'markers'),
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function readWritableTxnMarkerTopic(r: Reader, _v: number): WritableTxnMarkerTopic {
-  const m: WritableTxnMarkerTopic = {
-    name: r.compactString('name'),
-    partitionIndexes: r.int32Array(r.compactArrayLength('partitionIndexes', 4), 'partitionIndexes'),
-  };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
-  return m;
-}
-
-function* readWritableTxnMarkerTopicArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, WritableTxnMarkerTopic[]> {
-  const array: WritableTxnMarkerTopic[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(readWritableTxnMarkerTopic(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* readWritableTxnMarker(r: Reader, v: number): Generator<undefined, WritableTxnMarker> {
@@ -65,31 +37,12 @@ function* readWritableTxnMarker(r: Reader, v: number): Generator<undefined, Writ
     producerId: r.int64('producerId'),
     producerEpoch: r.int16('producerEpoch'),
     transactionResult: r.bool('transactionResult'),
-    topics: yield* readWritableTxnMarkerTopicArray(r, v, r.compactArrayLength('topics', 3), 'topics'),
+    topics: yield* readArray(r, v, readWritableTxnMarkerTopic, r.compactArrayLength('topics', 3), 'topics'),
     coordinatorEpoch: r.int32('coordinatorEpoch'),
     transactionVersion: v >= 2 ? r.int8('transactionVersion') : 0,
   };
-  const unknown = r.unknownTags();
-  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  readUnknownTags(r, m);
   return m;
-}
-
-function* readWritableTxnMarkerArray(
-  r: Reader,
-  v: number,
-  n: number,
-  field: string,
-): Generator<undefined, WritableTxnMarker[]> {
-  const array: WritableTxnMarker[] = [];
-  try {
-    for (let i = 0; i < n; i++) {
-      array.push(yield* readWritableTxnMarker(r, v));
-      if (r.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
 }
 
 function* writeWriteTxnMarkersResponse(
@@ -98,35 +51,8 @@ function* writeWriteTxnMarkersResponse(
   v: number,
 ): Generator<undefined, void> {
   w.compactArrayLength(m.markers, 'markers');
-  yield* writeWritableTxnMarkerResultArray(w, m.markers, v, 'markers');
+  yield* writeArray(w, v, writeWritableTxnMarkerResult, m.markers, 'markers');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function writeWritableTxnMarkerPartitionResult(
-  w: Writer,
-  m: WritableTxnMarkerPartitionResult,
-  _v: number,
-): void {
-  w.int32(m.partitionIndex, 'partitionIndex');
-  w.int16(m.errorCode, 'errorCode');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeWritableTxnMarkerPartitionResultArray(
-  w: Writer,
-  array: readonly WritableTxnMarkerPartitionResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      writeWritableTxnMarkerPartitionResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeWritableTxnMarkerTopicResult(
@@ -136,25 +62,8 @@ function* writeWritableTxnMarkerTopicResult(
 ): Generator<undefined, void> {
   w.compactString(m.name, 'name');
   w.compactArrayLength(m.partitions, 'partitions');
-  yield* writeWritableTxnMarkerPartitionResultArray(w, m.partitions, v, 'partitions');
+  yield* writeArray(w, v, writeWritableTxnMarkerPartitionResult, m.partitions, 'partitions');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeWritableTxnMarkerTopicResultArray(
-  w: Writer,
-  array: readonly WritableTxnMarkerTopicResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeWritableTxnMarkerTopicResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }
 
 function* writeWritableTxnMarkerResult(
@@ -164,23 +73,6 @@ function* writeWritableTxnMarkerResult(
 ): Generator<undefined, void> {
   w.int64(m.producerId, 'producerId');
   w.compactArrayLength(m.topics, 'topics');
-  yield* writeWritableTxnMarkerTopicResultArray(w, m.topics, v, 'topics');
+  yield* writeArray(w, v, writeWritableTxnMarkerTopicResult, m.topics, 'topics');
   w.unknownTags(m.unknownTaggedFields);
-}
-
-function* writeWritableTxnMarkerResultArray(
-  w: Writer,
-  array: readonly WritableTxnMarkerResult[],
-  v: number,
-  field: string,
-): Generator<undefined, void> {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) {
-      yield* writeWritableTxnMarkerResult(w, array[i]!, v);
-      if (w.shouldYield()) yield;
-    }
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

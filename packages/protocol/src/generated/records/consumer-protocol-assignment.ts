@@ -7,8 +7,7 @@
 import type { Codec } from '../../codec.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { defineCodec } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { defineCodec, readArray, writeArray } from '../../codec.ts';
 
 /** ConsumerProtocolAssignment, versions 0 to 3. */
 export interface ConsumerProtocolAssignment {
@@ -21,7 +20,7 @@ export interface TopicPartition {
   partitions: number[];
 }
 
-/** Creates a ConsumerProtocolAssignment from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newConsumerProtocolAssignment(
   init: Partial<ConsumerProtocolAssignment> = {},
 ): ConsumerProtocolAssignment {
@@ -32,7 +31,7 @@ export function newConsumerProtocolAssignment(
   return m;
 }
 
-/** Creates a TopicPartition from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newTopicPartition(init: Partial<TopicPartition> = {}): TopicPartition {
   const m: TopicPartition = {
     topic: init.topic ?? '',
@@ -53,9 +52,10 @@ export const consumerProtocolAssignment: Codec<ConsumerProtocolAssignment> = def
 
 function readConsumerProtocolAssignment(r: Reader, v: number): ConsumerProtocolAssignment {
   return {
-    assignedPartitions: readTopicPartitionArray(
+    assignedPartitions: readArray(
       r,
       v,
+      readTopicPartition,
       r.arrayLength('assignedPartitions', 6),
       'assignedPartitions',
     ),
@@ -65,7 +65,7 @@ function readConsumerProtocolAssignment(r: Reader, v: number): ConsumerProtocolA
 
 function writeConsumerProtocolAssignment(w: Writer, m: ConsumerProtocolAssignment, v: number): void {
   w.arrayLength(m.assignedPartitions, 'assignedPartitions');
-  writeTopicPartitionArray(w, m.assignedPartitions, v, 'assignedPartitions');
+  writeArray(w, v, writeTopicPartition, m.assignedPartitions, 'assignedPartitions');
   w.nullableByteString(m.userData, 'userData');
 }
 
@@ -76,32 +76,8 @@ function readTopicPartition(r: Reader, _v: number): TopicPartition {
   };
 }
 
-function readTopicPartitionArray(r: Reader, v: number, n: number, field: string): TopicPartition[] {
-  const array: TopicPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) array.push(readTopicPartition(r, v));
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
 function writeTopicPartition(w: Writer, m: TopicPartition, _v: number): void {
   w.string(m.topic, 'topic');
   w.arrayLength(m.partitions, 'partitions');
   w.int32Array(m.partitions, 'partitions');
-}
-
-function writeTopicPartitionArray(
-  w: Writer,
-  array: readonly TopicPartition[],
-  v: number,
-  field: string,
-): void {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) writeTopicPartition(w, array[i]!, v);
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

@@ -7,8 +7,7 @@
 import type { Codec } from '../../codec.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { defineCodec } from '../../codec.ts';
-import { within } from '../../protocol-error.ts';
+import { defineCodec, readArray, writeArray } from '../../codec.ts';
 
 /** ConsumerProtocolSubscription, versions 0 to 3. */
 export interface ConsumerProtocolSubscription {
@@ -27,7 +26,7 @@ export interface TopicPartition {
   partitions: number[];
 }
 
-/** Creates a ConsumerProtocolSubscription from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newConsumerProtocolSubscription(
   init: Partial<ConsumerProtocolSubscription> = {},
 ): ConsumerProtocolSubscription {
@@ -41,7 +40,7 @@ export function newConsumerProtocolSubscription(
   return m;
 }
 
-/** Creates a TopicPartition from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newTopicPartition(init: Partial<TopicPartition> = {}): TopicPartition {
   const m: TopicPartition = {
     topic: init.topic ?? '',
@@ -65,7 +64,9 @@ function readConsumerProtocolSubscription(r: Reader, v: number): ConsumerProtoco
     topics: r.stringArray(r.arrayLength('topics', 2), 'topics', false),
     userData: r.nullableByteString('userData'),
     ownedPartitions:
-      v >= 1 ? readTopicPartitionArray(r, v, r.arrayLength('ownedPartitions', 6), 'ownedPartitions') : [],
+      v >= 1
+        ? readArray(r, v, readTopicPartition, r.arrayLength('ownedPartitions', 6), 'ownedPartitions')
+        : [],
     generationId: v >= 2 ? r.int32('generationId') : -1,
     rackId: v >= 3 ? r.nullableString('rackId') : null,
   };
@@ -77,14 +78,10 @@ function writeConsumerProtocolSubscription(w: Writer, m: ConsumerProtocolSubscri
   w.nullableByteString(m.userData, 'userData');
   if (v >= 1) {
     w.arrayLength(m.ownedPartitions, 'ownedPartitions');
-    writeTopicPartitionArray(w, m.ownedPartitions, v, 'ownedPartitions');
+    writeArray(w, v, writeTopicPartition, m.ownedPartitions, 'ownedPartitions');
   }
-  if (v >= 2) {
-    w.int32(m.generationId, 'generationId');
-  }
-  if (v >= 3) {
-    w.nullableString(m.rackId, 'rackId');
-  }
+  if (v >= 2) w.int32(m.generationId, 'generationId');
+  if (v >= 3) w.nullableString(m.rackId, 'rackId');
 }
 
 function readTopicPartition(r: Reader, _v: number): TopicPartition {
@@ -94,32 +91,8 @@ function readTopicPartition(r: Reader, _v: number): TopicPartition {
   };
 }
 
-function readTopicPartitionArray(r: Reader, v: number, n: number, field: string): TopicPartition[] {
-  const array: TopicPartition[] = [];
-  try {
-    for (let i = 0; i < n; i++) array.push(readTopicPartition(r, v));
-  } catch (error) {
-    throw within(error, field, array.length);
-  }
-  return array;
-}
-
 function writeTopicPartition(w: Writer, m: TopicPartition, _v: number): void {
   w.string(m.topic, 'topic');
   w.arrayLength(m.partitions, 'partitions');
   w.int32Array(m.partitions, 'partitions');
-}
-
-function writeTopicPartitionArray(
-  w: Writer,
-  array: readonly TopicPartition[],
-  v: number,
-  field: string,
-): void {
-  let i = 0;
-  try {
-    for (; i < array.length; i++) writeTopicPartition(w, array[i]!, v);
-  } catch (error) {
-    throw within(error, field, i);
-  }
 }

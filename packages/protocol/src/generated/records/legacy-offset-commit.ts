@@ -16,7 +16,7 @@ export interface LegacyOffsetCommitKey {
   partition: number;
 }
 
-/** Creates a LegacyOffsetCommitKey from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newLegacyOffsetCommitKey(init: Partial<LegacyOffsetCommitKey> = {}): LegacyOffsetCommitKey {
   const m: LegacyOffsetCommitKey = {
     group: init.group ?? '',
@@ -57,7 +57,7 @@ export interface LegacyOffsetCommitValue {
   commitTimestamp: number;
 }
 
-/** Creates a LegacyOffsetCommitValue from `init`, with schema defaults for omitted fields. */
+/** Omitted fields get their schema defaults. */
 export function newLegacyOffsetCommitValue(
   init: Partial<LegacyOffsetCommitValue> = {},
 ): LegacyOffsetCommitValue {
