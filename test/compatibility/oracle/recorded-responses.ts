@@ -1,31 +1,41 @@
 // Reads and writes recorded Kafka responses. Each file is stored beside its test in a readable text format:
 //
-//   == Heartbeat 4                        the request
-//   -- only GROUP READ; everything        the rounds that got this response
-//   errorCode = "UNKNOWN_MEMBER_ID"       the response's fields
+//   nothing; everything; only GROUP READ       all rounds
+//   == Heartbeat 4                             the request
+//   -- other rounds                            the most common response, for the rounds not named below
+//   errorCode = "UNKNOWN_MEMBER_ID"            its fields
+//   -- nothing                                 the rounds that got another response
+//   as above, except                           optional: only the differences from the previous one follow
+//   errorCode = "GROUP_AUTHORIZATION_FAILED"
+//
+// A request that was not sent in every round names its rounds instead of "other rounds".
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { differingFields, type Difference } from './compare.ts';
 
+type Fields = ReadonlyMap<string, string>;
+
 /** Response fields, keyed by request, then by round (or principal), then by field path. */
-export type RecordedResponses = Map<string, Map<string, ReadonlyMap<string, string>>>;
+export type RecordedResponses = Map<string, Map<string, Fields>>;
 
 const ROUND_SEPARATOR = '; ';
 const VALUE_SEPARATOR = ' = ';
+const OTHER_ROUNDS = 'other rounds';
+const AS_ABOVE = 'as above, except';
+/** The value of a field that only the previous response has. */
+const MISSING = 'missing';
 
 export function readResponses(file: URL): RecordedResponses {
   const responses: RecordedResponses = new Map();
-  for (const request of readFileSync(file, 'utf8').split(/^== /m).slice(1)) {
-    const [name = '', ...distinct] = request.replace(/\n$/, '').split(/\n-- /);
-    const byRound = new Map<string, ReadonlyMap<string, string>>();
+  const [allRounds = '', ...requests] = readFileSync(file, 'utf8').trimEnd().split('\n== ');
+  for (const request of requests) {
+    const [name = '', ...distinct] = request.split('\n-- ');
+    const byRound = new Map<string, Fields>();
+    let fields: Fields = new Map();
     for (const response of distinct) {
-      const [rounds = '', ...lines] = response.split('\n');
-      const fields = new Map(
-        lines.map((line) => {
-          const end = line.indexOf(VALUE_SEPARATOR);
-          return [line.slice(0, end), line.slice(end + VALUE_SEPARATOR.length)] as const;
-        }),
-      );
+      const [heading = '', ...lines] = response.split('\n');
+      fields = lines[0] === AS_ABOVE ? applyChanges(fields, lines.slice(1)) : applyChanges(new Map(), lines);
+      const rounds = heading === OTHER_ROUNDS ? allRounds : heading;
       for (const round of rounds.split(ROUND_SEPARATOR)) byRound.set(round, fields);
     }
     responses.set(name, byRound);
@@ -50,17 +60,39 @@ export function* differences(
 }
 
 export function writeResponses(file: URL, responses: RecordedResponses): void {
-  const lines: string[] = [];
+  const allRounds = new Set(responses.values().flatMap((byRound) => byRound.keys()));
+  const lines = [[...allRounds].join(ROUND_SEPARATOR)];
   for (const [request, byRound] of responses) {
     lines.push(`== ${request}`);
-    const distinct = new Map<string, string[]>();
-    for (const [round, fields] of byRound) {
-      const text = [...fields].map(([path, value]) => `${path}${VALUE_SEPARATOR}${value}`).join('\n');
-      const rounds = distinct.get(text);
-      if (rounds === undefined) distinct.set(text, [round]);
-      else rounds.push(round);
+    const byResponse = Map.groupBy(byRound.keys(), (round) => JSON.stringify([...byRound.get(round)!]));
+    const groups = [...byResponse.values()].sort((a, b) => b.length - a.length);
+    let previous: Fields = new Map();
+    for (const rounds of groups) {
+      const fields = byRound.get(rounds[0]!)!;
+      const isDefault = rounds === groups[0] && rounds.length > 1 && byRound.size === allRounds.size;
+      lines.push(`-- ${isDefault ? OTHER_ROUNDS : rounds.join(ROUND_SEPARATOR)}`);
+      const changes = [AS_ABOVE, ...listChanges(previous, fields)];
+      lines.push(...(changes.length < fields.size ? changes : listChanges(new Map(), fields)));
+      previous = fields;
     }
-    for (const [text, rounds] of distinct) lines.push(`-- ${rounds.join(ROUND_SEPARATOR)}`, text);
   }
   writeFileSync(file, `${lines.join('\n')}\n`);
+  assert.deepEqual(readResponses(file), responses);
+}
+
+function listChanges(previous: Fields, fields: Fields): string[] {
+  return [...new Set([...fields.keys(), ...previous.keys()])]
+    .filter((path) => fields.get(path) !== previous.get(path))
+    .map((path) => `${path}${VALUE_SEPARATOR}${fields.get(path) ?? MISSING}`);
+}
+
+function applyChanges(previous: Fields, changes: readonly string[]): Fields {
+  const fields = new Map(previous);
+  for (const change of changes) {
+    const path = change.slice(0, change.indexOf(VALUE_SEPARATOR));
+    const value = change.slice(path.length + VALUE_SEPARATOR.length);
+    if (value === MISSING) fields.delete(path);
+    else fields.set(path, value);
+  }
+  return fields;
 }

@@ -3,9 +3,10 @@
 //
 //   java -cp 'KAFKA_LIBS/*' KafkaTransforms.java < kafka-transforms.golden.jsonl > new.jsonl
 //
-// Each line is one case, and its "kafka" field is overwritten:
+// A record is the input of the cases that follow it. The "kafka" field of each case is overwritten:
 //
-//   {"settings": {"transforms": "a", "transforms.a.type": ...}, "record": {...}}
+//   {"record": {...}}
+//   {"settings": {"transforms": "a", "transforms.a.type": ...}}
 //
 // Keys and values use Connect's JSON envelope. A case of the form {"class": ...} records the names and
 // defaults of that transform's configs.
@@ -45,9 +46,11 @@ public class KafkaTransforms {
         CONVERTER.configure(Map.of("schemas.enable", "true"), false);
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         PrintStream out = new PrintStream(System.out, true, StandardCharsets.UTF_8);
+        JsonNode record = null;
         for (String line; (line = in.readLine()) != null; ) {
             ObjectNode test = (ObjectNode) JSON.readTree(line);
-            test.set("kafka", test.has("class") ? describeConfigs(test.get("class").asText()) : runCase(test));
+            if (test.has("record")) record = test.get("record");
+            else test.set("kafka", test.has("class") ? describeConfigs(test.get("class").asText()) : runCase(test, record));
             out.println(JSON.writeValueAsString(test));
         }
     }
@@ -61,9 +64,8 @@ public class KafkaTransforms {
         return all;
     }
 
-    static JsonNode runCase(ObjectNode test) throws Exception {
+    static JsonNode runCase(ObjectNode test, JsonNode given) throws Exception {
         Map<String, String> configs = JSON.convertValue(test.get("settings"), JSON.getTypeFactory().constructMapType(HashMap.class, String.class, String.class));
-        JsonNode given = test.get("record");
         ObjectNode result = JSON.createObjectNode();
         try {
             ConnectRecord<?> record = recordOf(given);

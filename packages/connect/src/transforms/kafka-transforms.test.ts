@@ -39,7 +39,16 @@ interface ClassDefaults {
 const LINES = readFileSync(new URL('kafka-transforms.golden.jsonl', import.meta.url), 'utf8')
   .trim()
   .split('\n')
-  .map((line) => JSON.parse(line) as Case | ClassDefaults);
+  .map((line) => JSON.parse(line) as Pick<Case, 'record'> | Omit<Case, 'record'> | ClassDefaults);
+
+/** A record is the input of the cases that follow it. */
+function* listCases(): Generator<Case> {
+  let record: Case['record'] | undefined;
+  for (const line of LINES) {
+    if ('record' in line) record = line.record;
+    else if ('settings' in line) yield { ...line, record: record! };
+  }
+}
 
 const converter = openConverter('JsonConverter');
 
@@ -97,7 +106,7 @@ const WITHOUT_ORACLE = new Set([
 
 for (const { name } of TRANSFORMS.filter((testCase) => !WITHOUT_ORACLE.has(testCase.name)))
   void test(`${name} produces the same output as Kafka's`, () => {
-    const cases = LINES.filter((line): line is Case => 'settings' in line).filter(
+    const cases = [...listCases()].filter(
       ({ settings: config }) => config['transforms.a.type']!.split('.').at(-1)!.split('$')[0] === name,
     );
     assert.ok(cases.length > 0);
