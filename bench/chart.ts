@@ -147,9 +147,14 @@ export function drawBars({ title, subtitle, labels, series }: Bars): string {
         : {}),
     })),
   });
+  return finishChart(chart);
+}
+
+/** Disposes of the chart and returns its SVG, without the hover effects that an image cannot show. */
+export function finishChart(chart: { renderToSVGString(): string; dispose(): void }): string {
   const svg = chart.renderToSVGString();
   chart.dispose();
-  return svg;
+  return svg.replaceAll(/ (?:class|pointer-events|ecmeta_\w+)="[^"]*"|<style.*<\/style>\n/gs, '');
 }
 
 /** CPU is charted only for the durable load. The other rows show the same at a lower rate. */

@@ -35,7 +35,7 @@ for (const [path, sections] of Object.entries(PAGES)) {
   for (const [name, render] of Object.entries(sections)) page = replaceSection(page, name, render());
   update(path, page);
 }
-update('deploy/grafana/moldau.json', renderDashboard());
+update('deploy/grafana/moldau.json', await renderDashboard());
 
 function update(path: string, content: string): void {
   if (content === readFileSync(join(root, path), 'utf8')) return;

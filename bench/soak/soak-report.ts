@@ -6,6 +6,7 @@ import { LineChart } from 'echarts/charts';
 import { GridComponent, LegendComponent, TitleComponent } from 'echarts/components';
 import { init, use } from 'echarts/core';
 import { SVGRenderer } from 'echarts/renderers';
+import { finishChart } from '../chart.ts';
 import { median } from '../measurement.ts';
 import { page, table } from '../report.ts';
 
@@ -109,7 +110,5 @@ export function soakChart(results: readonly EngineResult[]): string {
       })),
     ).flat(),
   });
-  const svg = chart.renderToSVGString();
-  chart.dispose();
-  return svg;
+  return finishChart(chart);
 }

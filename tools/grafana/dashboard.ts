@@ -4,6 +4,7 @@ import * as grafana from '@grafana/grafana-foundation-sdk/dashboard';
 import { DataqueryBuilder } from '@grafana/grafana-foundation-sdk/prometheus';
 import { PanelBuilder as StatBuilder } from '@grafana/grafana-foundation-sdk/stat';
 import { PanelBuilder as GraphBuilder } from '@grafana/grafana-foundation-sdk/timeseries';
+import { format } from 'oxfmt';
 import { CLUSTER, type Panel } from './panel.ts';
 import { ROWS } from './panels.ts';
 
@@ -12,7 +13,7 @@ const GRID_WIDTH = 24;
 const STAT_COLORS = { warning: 'orange', critical: 'red' };
 
 /** Returns the content of deploy/grafana/moldau.json. */
-export function renderDashboard(): string {
+export async function renderDashboard(): Promise<string> {
   const dashboard = new grafana.DashboardBuilder('Moldau')
     .uid('moldau')
     .description('Health, traffic, consumer lag and storage of a Moldau cluster or single process.')
@@ -59,7 +60,8 @@ export function renderDashboard(): string {
     dashboard.withRow(row.collapsed(collapsed));
     if (!collapsed) for (const builder of builders) dashboard.withPanel(builder);
   }
-  return `${JSON.stringify(dashboard.build(), undefined, 2)}\n`;
+  const { code } = await format('moldau.json', JSON.stringify(dashboard.build()), { printWidth: 110 });
+  return code;
 }
 
 function variable(name: string, title: string, series: string, label: string): grafana.QueryVariableBuilder {
