@@ -169,6 +169,30 @@ describe('compaction', () => {
       assert.deepEqual(await fixture.restoreValues('t'), ['a', '', 'roll']);
     }));
 
+  test('completes a copy that takes many passes, while older tombstones expire', () =>
+    simulateBackup({ config: NO_CLEANER_RUNS, limits: { objectBytes: 1 } }, async (fixture, client) => {
+      const { primary, store } = fixture;
+      await createTopic(client, 't', 1, COMPACTED);
+      await primary.sleep(POINT_MS);
+      store.setAvailable(false);
+      const values = Array.from({ length: 60 }, (_, index) => `v${index}`);
+      for (const value of values) await put(primary, 't', value);
+      await put(primary, 't', null, values.pop());
+      await rollAndCompact(primary);
+      store.setAvailable(true);
+      const objects = store.objects.size;
+      while (store.objects.size === objects) await primary.sleep(1);
+      for (let pass = 0; pass < 3; pass++) await rollAndCompact(primary);
+      await primary.sleep(2 * POINT_MS);
+      const starts = fixture.manifests.flatMap(({ copies }) => copies.map(({ since }) => since));
+      assert.equal(new Set(starts).size, 1);
+      const restored = await fixture.restoreValues('t');
+      assert.deepEqual(
+        restored.filter((value) => value.startsWith('v')),
+        values,
+      );
+    }));
+
   test('copies a partition again if a tombstone was removed before it was read', () =>
     simulateBackup({ config: NO_CLEANER_RUNS }, async (fixture, client) => {
       const { primary } = fixture;
@@ -323,6 +347,23 @@ describe('ownership', () => {
       const newest = fixture.manifests.at(-1)!;
       assert.equal((await Ownership.open(disk, '/data', random)).isOwn(newest), true);
       assert.equal((await Ownership.open(disk, '/drill', random)).isOwn(newest), false);
+    }));
+
+  test('an exact copy of the data directory on another machine is not the owner', () =>
+    simulateBackup({}, async ({ primary, store }) => {
+      const restartOn = async (machine: string): Promise<string | undefined> => {
+        await primary.stop();
+        await replaceFileAtomically(primary.disk, '/etc/machine-id', Buffer.from(machine));
+        await primary.start();
+        await primary.sleep(3 * POINT_MS);
+        return backupProblem(primary);
+      };
+      await primary.disk.makeDirectory('/etc');
+      assert.equal(await restartOn('original'), undefined);
+      const puts = store.requests.put;
+      assert.match((await restartOn('drill'))!, /or machine/);
+      assert.equal(store.requests.put, puts);
+      assert.equal(await restartOn('original'), undefined);
     }));
 
   test('only one of two nodes that start together gets an empty location', () =>

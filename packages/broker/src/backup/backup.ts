@@ -305,7 +305,7 @@ export class Backup {
     if (!context.ownership.isOwn(newest.manifest))
       throw notOwnerError(
         context,
-        'was written from another data directory or from another path, so this broker leaves it alone.',
+        'was written from another data directory, path or machine, so this broker leaves it alone.',
       );
     const { generation } = newest.manifest;
     const writer = await this.#resume(store, context, newest);

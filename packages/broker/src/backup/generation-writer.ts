@@ -17,7 +17,6 @@ import { batchCrc, batchLastOffset, batchPositions } from '@moldau/protocol/reco
 import type { MetadataImage } from '../metadata-image/image.ts';
 import {
   type ConsistentPoint,
-  findSafePasses,
   mayLackTombstones,
   type PartitionPoint,
   readAtPoint,
@@ -37,8 +36,6 @@ import {
 import type { Ownership } from './ownership.ts';
 
 const READ_BYTES = 1024 * 1024;
-/** Stands for `safePasses` if this process has not read the log yet. */
-const NO_SAFE_PASSES = -1;
 
 export interface WriterContext extends UploadContext {
   readonly ownership: Ownership;
@@ -60,8 +57,8 @@ interface TrackedCopy {
   readonly copy: PartitionCopy;
   /** The open log that is known to continue the copy. Undefined after a restart. */
   readonly log: PartitionLog | undefined;
-  /** See `findSafePasses`. */
-  readonly safePasses: number;
+  /** See `mayLackTombstones`. */
+  readonly cleanedAtStart: number;
 }
 
 interface Round {
@@ -86,7 +83,7 @@ export class GenerationWriter {
     this.generation = generation;
     this.#head = state?.manifest;
     for (const [key, copy] of state?.copies ?? [])
-      this.#copies.set(key, { copy, log: undefined, safePasses: NO_SAFE_PASSES });
+      this.#copies.set(key, { copy, log: undefined, cleanedAtStart: 0 });
   }
 
   /** The last manifest that is known to be stored. */
@@ -109,9 +106,8 @@ export class GenerationWriter {
       hasSentManifest: false,
     };
     try {
-      for (const partition of point.partitions) {
+      for (const partition of this.#listChanged(point)) {
         if (round.outcome === 'more') break;
-        if (this.#isUpToDate(partition)) continue;
         await this.#context.scheduler.yieldIfNeeded(this);
         await this.#copyPartition(partition, round);
       }
@@ -121,6 +117,12 @@ export class GenerationWriter {
       throw error;
     }
     return round.outcome;
+  }
+
+  /** Compacted partitions come first, so that a long round does not give compaction time to overtake them. */
+  #listChanged({ partitions }: ConsistentPoint): PartitionPoint[] {
+    const rank = ({ partition }: PartitionPoint): number => ((partition.log.compactedBelow ?? 0) > 0 ? 0 : 1);
+    return partitions.filter((each) => !this.#isUpToDate(each)).sort((a, b) => rank(a) - rank(b));
   }
 
   #isUpToDate({ partition, startOffset, endOffset }: PartitionPoint): boolean {
@@ -134,9 +136,9 @@ export class GenerationWriter {
     const { startOffset } = point;
     const { log } = point.partition;
     const key = partitionIdKey(log.id);
-    const { copy, safePasses } = (await this.#findContinuableCopy(point)) ?? {
+    const { copy, cleanedAtStart } = (await this.#findContinuableCopy(point)) ?? {
       copy: { key, since: round.sequence, startOffset, endOffset: startOffset, lastCrc: 0 },
-      safePasses: log.compactionPasses,
+      cleanedAtStart: log.cleanedTo ?? 0,
     };
     let endOffset = Math.max(copy.endOffset, startOffset);
     let { lastCrc } = copy;
@@ -146,7 +148,7 @@ export class GenerationWriter {
         round.outcome = 'more';
         break;
       }
-      const read = await readAtPoint(point, endOffset, readBytes, safePasses);
+      const read = await readAtPoint(point, endOffset, readBytes, cleanedAtStart);
       if (read.state !== 'exact') round.outcome = 'overtaken';
       if (read.state === 'lost') break;
       const last = describeLastBatch(read.slice);
@@ -161,7 +163,7 @@ export class GenerationWriter {
     round.updates.set(key, {
       copy: { ...copy, startOffset, endOffset, lastCrc },
       log,
-      safePasses: findSafePasses(point, endOffset, safePasses),
+      cleanedAtStart,
     });
   }
 
@@ -173,11 +175,11 @@ export class GenerationWriter {
     // A repair, or a power failure with `--durability os`, can have taken back what the copy has.
     if (copy.startOffset > point.startOffset || copy.endOffset > point.endOffset) return undefined;
     if (copy.endOffset <= point.startOffset) return undefined;
-    const isKnownLog = tracked.log === log;
-    if (!isKnownLog && !(await hasLastBatch(log, copy))) return undefined;
-    const previous = isKnownLog ? tracked.safePasses : NO_SAFE_PASSES;
-    const safePasses = findSafePasses(point, copy.endOffset, previous);
-    return mayLackTombstones(log, copy.endOffset, safePasses) ? undefined : { copy, log, safePasses };
+    if (tracked.log === log)
+      return mayLackTombstones(log, copy.endOffset, tracked.cleanedAtStart) ? undefined : tracked;
+    // Nothing records which tombstones have expired before the log was opened.
+    if (copy.endOffset < (log.compactedBelow ?? 0) || !(await hasLastBatch(log, copy))) return undefined;
+    return { copy, log, cleanedAtStart: 0 };
   }
 
   async #commit(point: ConsistentPoint, round: Round): Promise<void> {

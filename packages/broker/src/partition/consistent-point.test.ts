@@ -4,7 +4,7 @@ import { findPartition, put } from '../../test-support/backup/backup-fixture.ts'
 import { recordsIn } from '../../test-support/batches.ts';
 import { createTopic, deleteTopic } from '../../test-support/requests/topics.ts';
 import { simulate, type SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
-import { findSafePasses, type PartitionPoint, readAtPoint, takeConsistentPoint } from './consistent-point.ts';
+import { type PartitionPoint, readAtPoint, takeConsistentPoint } from './consistent-point.ts';
 
 /** Runs `body` with a point at which the topic `t` has the records `a` and `b`, each in its own segment. */
 function withPoint(
@@ -12,7 +12,11 @@ function withPoint(
   body: (cluster: SimulatedCluster, point: PartitionPoint) => Promise<void>,
 ) {
   return simulate({ config: ['log.cleaner.backoff.ms=100000000'] }, async (cluster) => {
-    await createTopic(await cluster.connect(), 't', 1, { 'cleanup.policy': policy, 'segment.ms': '1' });
+    await createTopic(await cluster.connect(), 't', 1, {
+      'cleanup.policy': policy,
+      'segment.ms': '1',
+      'delete.retention.ms': '0',
+    });
     for (const value of ['a', 'b']) await putInNewSegment(cluster, value);
     const { metadata, partitions } = cluster.running.brokers[0]!.context;
     const attempt = takeConsistentPoint(metadata.image, partitions, cluster.now());
@@ -26,8 +30,8 @@ async function putInNewSegment(cluster: SimulatedCluster, value: string): Promis
   await put(cluster, 't', value);
 }
 
-async function read(point: PartitionPoint, offset: number, safePasses = 0): Promise<string> {
-  const result = await readAtPoint(point, offset, 1, safePasses);
+async function read(point: PartitionPoint, offset: number, cleanedAtStart = 0): Promise<string> {
+  const result = await readAtPoint(point, offset, 1, cleanedAtStart);
   if (result.state === 'lost') return result.state;
   return [result.state, ...recordsIn(result.slice.buffers).map(({ value }) => value)].join(' ');
 }
@@ -53,18 +57,20 @@ test('reports the records of a deleted topic as lost', () =>
     assert.equal(await read(point, 0), 'lost');
   }));
 
-test('distinguishes a compaction within the point from one with newer records, and from a second pass', () =>
+test('distinguishes compaction within the point, with newer records, and of an expired tombstone', () =>
   withPoint('compact', async (cluster, point) => {
     const { log } = point.partition;
-    const safePasses = findSafePasses(point, point.endOffset, 0);
-    assert.equal(findSafePasses(point, 0, 0), safePasses - 1);
-    assert.equal(findSafePasses({ ...point, isMirrored: true }, point.endOffset, 0), safePasses - 1);
     await log.compact(cluster.now());
-    assert.equal(await read(point, 0, safePasses), 'exact a');
-    for (const value of ['a', 'c']) await putInNewSegment(cluster, value);
+    assert.equal(await read(point, 0), 'exact a');
+    await put(cluster, 't', null, 'a');
+    await putInNewSegment(cluster, 'c');
     await log.compact(cluster.now());
-    assert.equal(await read(point, 0, safePasses + 1), 'newer b');
-    assert.equal(await read(point, 0, safePasses), 'lost');
+    assert.equal(await read(point, 0), 'newer b');
+    const { cleanedTo } = log;
+    await putInNewSegment(cluster, 'd');
+    await log.compact(cluster.now());
+    assert.equal(await read(point, 0), 'lost');
+    assert.equal(await read(point, 0, cleanedTo), 'newer b');
   }));
 
 test('takes no point while a partition is not open', () =>

@@ -7,7 +7,7 @@
 //
 //   after the point, the log has ...                            the read is
 //   deleted the batches                                         `lost`
-//   compacted them so that unread tombstones can be gone        `lost`
+//   removed an expired tombstone that the reader needs          `lost`
 //   compacted them with records that are newer than the point   `newer`
 //
 // Invariants:
@@ -34,7 +34,6 @@ export interface PartitionPoint {
   readonly endOffset: number;
   /** Compaction up to this offset depends only on the records and transaction outcomes of the point. */
   readonly compactableOffset: number;
-  readonly isMirrored: boolean;
 }
 
 export type PointAttempt =
@@ -63,7 +62,6 @@ export function takeConsistentPoint(
         startOffset: log.startOffset,
         endOffset: log.durableEndOffset,
         compactableOffset: Math.max(partition.lastStableOffset, compactedBelow(log)),
-        isMirrored: image.mirroredTopics.has(topic.name),
       });
     }
   }
@@ -73,14 +71,14 @@ export function takeConsistentPoint(
 /**
  * Reads the point's batches from `offset` on. The caller must release the slice's memory.
  *
- * @param safePasses see `findSafePasses`
+ * @param cleanedAtStart see `mayLackTombstones`
  * @throws LogError `CORRUPT`, `IO` or `OFFLINE`
  */
 export async function readAtPoint(
   { partition, endOffset, compactableOffset }: PartitionPoint,
   offset: number,
   maxBytes: number,
-  safePasses: number,
+  cleanedAtStart: number,
 ): Promise<PointRead> {
   const { log } = partition;
   let slice: LogSlice;
@@ -95,7 +93,7 @@ export async function readAtPoint(
   // constantly deletes its processed records would spoil most points.
   const hasGap = first === undefined || batchBaseOffset(first, 0) > offset;
   const isDeleted = hasGap && (partition.closed || log.startOffset > offset);
-  if (isDeleted || mayLackTombstones(log, offset, safePasses)) {
+  if (isDeleted || mayLackTombstones(log, offset, cleanedAtStart)) {
     for (const buffer of slice.memory ?? []) buffer.release();
     return { state: 'lost' };
   }
@@ -103,24 +101,15 @@ export async function readAtPoint(
 }
 
 /**
- * Returns the highest value of `log.compactionPasses` at which a reader that has reached `offset` still gets
- * the tombstones and markers for the records that it has.
+ * Returns true if a reader at `offset` has to discard its records and start again. As for a consumer, that
+ * happens only if it falls behind by more than `delete.retention.ms`.
  *
- * The first pass over a new tombstone never removes it, so a reader that has caught up can miss one pass. A
- * tombstone from a mirror's source or from a restore can have had that pass elsewhere.
- *
- * @param previous the previous result. A reader that has no records yet starts with `log.compactionPasses`.
+ * @param cleanedAtStart `log.cleanedTo` before the first read. The reader needs no tombstone or abort
+ *   marker before that offset, because their records were already gone. A commit marker there expires only
+ *   after all of its records are superseded, so their outcome no longer matters.
  */
-export function findSafePasses(point: PartitionPoint, offset: number, previous: number): number {
-  const { log } = point.partition;
-  if (offset < compactedBelow(log)) return previous;
-  const canMissPass = offset >= point.endOffset && !point.isMirrored;
-  return Math.max(previous, log.compactionPasses + Number(canMissPass));
-}
-
-/** Returns true if a reader at `offset` has to discard its records and start again. */
-export function mayLackTombstones(log: PartitionLog, offset: number, safePasses: number): boolean {
-  return offset < compactedBelow(log) && log.compactionPasses > safePasses;
+export function mayLackTombstones(log: PartitionLog, offset: number, cleanedAtStart: number): boolean {
+  return (log.expiredBelow ?? 0) > Math.max(offset, cleanedAtStart);
 }
 
 const compactedBelow = (log: PartitionLog): number => log.compactedBelow ?? 0;

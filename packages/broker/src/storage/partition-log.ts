@@ -251,6 +251,13 @@ export interface PartitionLog {
    * the local engine has this property.
    */
   readonly compactedBelow?: number;
+  /** Compaction has removed every record that a record before this offset supersedes. Local engine only. */
+  readonly cleanedTo?: number;
+  /**
+   * Since the log was opened, no tombstone or marker at or after this offset has expired. It rises
+   * before one is removed. Local engine only.
+   */
+  readonly expiredBelow?: number;
   /**
    * Advances the log start offset (DeleteRecords) and resolves once the change is durable. Segments entirely
    * below `offset` are deleted.
@@ -367,6 +374,8 @@ export interface SharedLogStore extends LogStore {
 export type StorageService = 'postgres' | 'object_store';
 
 export interface StorageProblem {
+  /** Set if the problem is that this service has failed its probe. */
+  readonly service?: StorageService;
   /** The database, bucket or object that has the problem. Contains no credentials. */
   readonly location: string;
   readonly message: string;

@@ -116,6 +116,8 @@ export interface FilterRules {
   readonly nowMs: number;
   readonly deleteRetentionMs: number;
   lastOfProducer(producerId: number): ProducerLastRecord | undefined;
+  /** Called with the offset of each tombstone or marker that is removed because its horizon has passed. */
+  onExpired?(offset: number): void;
   readonly scratch: ScratchBuffer;
 }
 
@@ -147,6 +149,7 @@ export async function filterBatch(
   const horizon = batchDeleteHorizon(bytes, at);
   const dropAll = removable && (!control || (horizon !== undefined && horizon <= rules.nowMs));
   const count = batchRecordCount(bytes, at);
+  if (dropAll && control) rules.onExpired?.(batchLastOffset(bytes, at));
   if (dropAll || count === 0) return dropOrKeepHeader(bytes, at, count, rules);
   const records = await loadRecords(bytes, at, throttler);
   // A mirror does not check a batch's record count against its records.
@@ -172,7 +175,9 @@ function isKept(cursor: RecordCursor, horizon: number | undefined, rules: Filter
   if (cursor.offset >= rules.mappedTo) return true;
   const { key } = cursor;
   if (key === null || cursor.offset < rules.keys.get(key)) return false;
-  return cursor.hasValue || horizon === undefined || rules.nowMs < horizon;
+  if (cursor.hasValue || horizon === undefined || rules.nowMs < horizon) return true;
+  rules.onExpired?.(cursor.offset);
+  return false;
 }
 
 function dropOrKeepHeader(bytes: Uint8Array, at: number, count: number, rules: FilterRules): FilterResult {

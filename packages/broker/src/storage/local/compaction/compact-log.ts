@@ -368,6 +368,7 @@ class LogCompaction {
         deleteRetentionMs:
           Math.max(0, log.config.deleteRetentionMs) + (log.context.clock.expiryLagMs?.() ?? 0),
         lastOfProducer: (producerId) => log.lastOfProducer(producerId),
+        onExpired: (offset) => log.compaction.onExpired(offset),
         scratch: this.#scratch,
       });
       passes += 1;

@@ -105,6 +105,14 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
     return this.state.compaction.mark?.gapsBelow ?? 0;
   }
 
+  get cleanedTo(): number {
+    return this.state.compaction.cleanedTo;
+  }
+
+  get expiredBelow(): number {
+    return this.state.compaction.expiredBelow;
+  }
+
   get offlineError(): LogError | undefined {
     return this.state.offlineError;
   }

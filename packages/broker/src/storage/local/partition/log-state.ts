@@ -288,6 +288,8 @@ export function isRetriable(error: unknown): boolean {
 export class CompactionProgress {
   /** See `PartitionLog.compactionPasses`. */
   passes = 0;
+  /** See `PartitionLog.expiredBelow`. */
+  expiredBelow = 0;
   #cleanedTo: number;
   #gapsBelow: number;
   #running: Mutex | undefined;
@@ -310,6 +312,10 @@ export class CompactionProgress {
   /** Notes that segments below `offset` may have gaps. The next checkpoint stores this. */
   allowGapsBelow(offset: number): void {
     this.#gapsBelow = Math.max(this.#gapsBelow, offset);
+  }
+
+  onExpired(offset: number): void {
+    this.expiredBelow = Math.max(this.expiredBelow, offset + 1);
   }
 
   advanceTo(offset: number): void {
