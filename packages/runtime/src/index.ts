@@ -20,7 +20,7 @@ export type {
   TlsPeer,
   Network,
 } from './network.ts';
-export { formatAddress } from './network.ts';
+export { formatAddress, splitCertificates } from './network.ts';
 export {
   type ObjectRange,
   type ObjectStore,

@@ -126,3 +126,8 @@ export interface Network extends Dialer {
     tls?: ListenerTls,
   ): Promise<Listener>;
 }
+
+/** Returns each certificate of a PEM text. */
+export function splitCertificates(text: string): string[] {
+  return text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+}

@@ -1,7 +1,7 @@
 // One broker: its listeners, API handlers and coordinators. The ProcessContext and the NetworkContext are
 // shared by all brokers of the process.
 import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
-import type { Address } from '@moldau/runtime';
+import { type Address, formatAddress } from '@moldau/runtime';
 import { allApis } from '../api/all-apis.ts';
 import { DELAYED_FETCH_PARTITION_BYTES, DelayedFetches } from '../api/fetch/delayed-fetches.ts';
 import { FetchSessionCache } from '../api/fetch/fetch-session.ts';
@@ -212,7 +212,7 @@ export class Broker {
         await peers.send(id, METADATA, newMetadataRequest({ topics: [] }));
         return [];
       } catch (error) {
-        return [{ id, address: `${address.host}:${address.port}`, reason: (error as Error).message }];
+        return [{ id, address: formatAddress(address), reason: (error as Error).message }];
       }
     };
     const found = await Promise.all(Array.from(this.context.metadata.image.brokers.keys(), probe));

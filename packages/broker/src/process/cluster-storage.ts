@@ -167,16 +167,22 @@ async function openClusterStorage(
       clock,
       session: () => cluster.members.id,
       async check() {
-        const [storeWorks, ...problems] = await Promise.all([
-          probeStore(),
-          logs.checkHealth().then((found) => found.map(({ message }) => message)),
+        const [storageProblems, ...problems] = await Promise.all([
+          logs.checkHealth(),
           openConfigCipher({ database, objects, random, readOnly: true }).then(
             () => [],
             (error: Error) => (error instanceof MetadataError ? [error.message] : []),
           ),
           probePeers(),
         ]);
-        return { storeWorks, problems: [...problems.flat(), ...decryptionProblems(cluster.metadata.image)] };
+        return {
+          storeWorks: storageProblems.every(({ service }) => service !== 'object_store'),
+          problems: [
+            ...storageProblems.map(({ message }) => message),
+            ...problems.flat(),
+            ...decryptionProblems(cluster.metadata.image),
+          ],
+        };
       },
     });
     cleanup.push(async () => stopHealthRequests());

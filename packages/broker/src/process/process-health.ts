@@ -9,6 +9,7 @@ import {
   assessHealth,
   type BackupFacts,
   type CertificateExpiry,
+  COMPLETE_REPORT_WAIT_MS,
   HEALTH_CHECKS,
   type HealthFacts,
   type HealthReport,
@@ -25,8 +26,6 @@ const SERVICE_PROBE_MAX_AGE_MS = 10_000;
 const DISK_PROBE_MAX_AGE_MS = 1000;
 /** Short enough for a metrics scrape. */
 const DEFAULT_MAX_WAIT_MS = 250;
-/** Longer than the 10 seconds after which the slowest probe fails. */
-const COMPLETE_MAX_WAIT_MS = 11_000;
 /** A partition is unopened for a moment after it is created or moved. After this long, it is offline. */
 const OPEN_GRACE_MS = 10_000;
 
@@ -144,7 +143,7 @@ export class ProcessHealth {
 
   /** Returns the current problems, after waiting for all probes. Never rejects. */
   completeReport(): Promise<HealthReport> {
-    return this.report(COMPLETE_MAX_WAIT_MS);
+    return this.report(COMPLETE_REPORT_WAIT_MS);
   }
 
   /** Exports the report as metrics. */

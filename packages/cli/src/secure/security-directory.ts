@@ -19,12 +19,8 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, sta
 import { isIP } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import {
-  createCa,
-  issueCertificate,
-  splitCertificates,
-  type CertificateWithKey,
-} from '@moldau/broker/certificates';
+import { createCa, issueCertificate, type CertificateWithKey } from '@moldau/broker/certificates';
+import { splitCertificates } from '@moldau/runtime';
 import { syncDirectory, writePrivateFile } from '../command/private-file.ts';
 
 export const ADMIN = 'admin';

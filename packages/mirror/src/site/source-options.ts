@@ -7,12 +7,11 @@ import type { ConnectOptions } from '@moldau/client';
 import { invariant } from '@moldau/primitives';
 import type { MirrorSasl, MirrorSource } from '@moldau/protocol/messages/alter-mirror';
 import type { MirrorTarget } from '@moldau/protocol/mirror';
-import type { Clock } from '@moldau/runtime';
+import { type Clock, splitCertificates } from '@moldau/runtime';
 import { finding, type Finding, invalidRequest } from '../finding.ts';
 
 const PASSWORD_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] as const;
 const MAX_STORED_LENGTH = 512 * 1024;
-const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----/g;
 const MAX_BROKERS = 100;
 const TOKEN_TIMEOUT_MS = 8000;
 const MAX_TOKEN_RESPONSE_BYTES = 1024 * 1024;
@@ -144,7 +143,7 @@ function toTlsConfig(tls: NonNullable<MirrorSource['tls']>, targetCa: string | u
 /** A subset is not enough, because the mirror would then trust CAs that the operator has not named. */
 function hasSameCertificates(first: string, second: string): boolean {
   const listCertificates = (pem: string): Set<string> =>
-    new Set(Array.from(pem.matchAll(PEM_CERTIFICATE), ([, body]) => body!.replaceAll(/\s/g, '')));
+    new Set(splitCertificates(pem).map((certificate) => certificate.replaceAll(/\s/g, '')));
   return listCertificates(first).symmetricDifference(listCertificates(second)).size === 0;
 }
 

@@ -18,6 +18,9 @@ export const HEALTH_CHECKS = [
   'backup',
 ] as const;
 
+/** How long a complete report waits for its probes. The slowest one fails after 10 seconds. */
+export const COMPLETE_REPORT_WAIT_MS = 11_000;
+
 const DAY_MS = 86_400_000;
 const MIB = 2 ** 20;
 /** Below this much free space, the broker is about to reject appends. */

@@ -123,11 +123,6 @@ export function getCommonName(certificate: X509Certificate): string {
   return /^CN=(.*)$/m.exec(certificate.subject)?.[1] ?? '';
 }
 
-/** Returns each certificate of a PEM text. */
-export function splitCertificates(text: string): string[] {
-  return text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
-}
-
 interface Signer {
   readonly name: string;
   readonly key: KeyObject;

@@ -8,7 +8,7 @@ import { constants, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { loadKeystore, loadTruststore, toCertificateError } from '@moldau/runtime/node/key-stores';
 import type { TlsConfig } from '../../config/tls-config.ts';
-import { splitCertificates } from './certificate-authority.ts';
+import { splitCertificates } from '@moldau/runtime';
 
 export { CertificateError } from '@moldau/runtime/node/key-stores';
 

@@ -76,21 +76,31 @@ export class StorageHealth {
   }
 
   async #check(): Promise<readonly StorageProblem[]> {
-    const { database, objects, outages, readOnly } = this.#deps;
-    const postgres = `postgres://${database.name}`;
-    const [commit, roundTrip, missing] = await Promise.allSettled([
-      this.#track(outages.database, database.query(AWAIT_REPLICATION)),
-      readOnly ? undefined : this.#track(outages.store, this.#writeAndRead()),
-      this.#withTimeout(this.#findMissing()),
+    const { database, objects } = this.#deps;
+    const [postgresError, storeError, [missing]] = await Promise.all([
+      this.probe('postgres'),
+      this.probe('object_store'),
+      Promise.allSettled([this.#withTimeout(this.#findMissing())]),
     ]);
     const problems: StorageProblem[] = [];
-    const report = (location: string, description: string, { reason }: PromiseRejectedResult): void =>
-      void problems.push({ location, message: `${description}: ${(reason as Error).message}` });
-    if (commit.status === 'rejected') report(postgres, 'cannot commit to PostgreSQL', commit);
-    if (roundTrip.status === 'rejected')
-      report(`probe/ in ${objects.name}`, 'cannot write to and read from object storage', roundTrip);
+    if (postgresError !== undefined)
+      problems.push({
+        service: 'postgres',
+        location: `postgres://${database.name}`,
+        message: `cannot commit to PostgreSQL: ${postgresError}`,
+      });
+    if (storeError !== undefined)
+      problems.push({
+        service: 'object_store',
+        location: `probe/ in ${objects.name}`,
+        message: `cannot write to and read from object storage: ${storeError}`,
+      });
     if (missing.status === 'fulfilled') problems.push(...missing.value);
-    else if (problems.length === 0) report(`log/ in ${objects.name}`, 'cannot check stored objects', missing);
+    else if (problems.length === 0)
+      problems.push({
+        location: `log/ in ${objects.name}`,
+        message: `cannot check stored objects: ${(missing.reason as Error).message}`,
+      });
     return problems;
   }
 
