@@ -180,7 +180,8 @@ export class ConsumerCore {
     if (this.membership !== undefined) this.membershipState = this.membership.state;
     this.committer.start();
     this.#sampleLoops();
-    this.#stopWatchingStalls = watchStalls(this.cluster, this.config.group?.groupId, () => this.status);
+    if (!this.source.ownerLogsStalls)
+      this.#stopWatchingStalls = watchStalls(this.cluster, this.config.group?.groupId, () => this.status);
     this.#wake();
   }
 

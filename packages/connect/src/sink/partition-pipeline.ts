@@ -99,6 +99,11 @@ export class PartitionPipeline {
     return { ...this.#read, offset: this.durable };
   }
 
+  /** The position after the records that were read but are not durable. Undefined if there are none. */
+  get bufferedPosition(): LogPosition | undefined {
+    return this.#readOffset > this.durable ? { ...this.#read, offset: this.#readOffset } : undefined;
+  }
+
   /**
    * Delivers one batch. The first call opens the writer.
    *

@@ -1,4 +1,4 @@
-// Tier: ci, because it restores a broker eight times.
+// Tier: ci, because it restores a broker for each case.
 // Tests running sinks while the broker is restored from a copy of its data directory, in simulated time.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -100,6 +100,24 @@ void test('a sink reads its buffered records again if the log is rewound to a la
     await simulation.produce('clicks', 3);
     await simulation.sleep(3 * SECOND);
     await restore(simulation, backup, 4);
+    destination.isFlushing = true;
+    await running.close();
+    assert.deepEqual(destination.records, ['1@0', '2@1', '4@2']);
+  }));
+
+void test('a sink that rejoins its group reports that the log has lost its buffered records', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const destination = new Destination();
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1, 2);
+    const running = await run(simulation, destination.sink);
+    await simulation.sleep(20 * SECOND);
+    const backup = await simulation.backUp();
+    destination.isFlushing = false;
+    await simulation.produce('clicks', 3);
+    await simulation.sleep(20 * SECOND);
+    await restore(simulation, () => backup().then(() => simulation.sleep(60 * SECOND)), 4);
+    assert.match(running.status.connectors[0]!.warning!, /offset 3, and continued at 2\./);
     destination.isFlushing = true;
     await running.close();
     assert.deepEqual(destination.records, ['1@0', '2@1', '4@2']);

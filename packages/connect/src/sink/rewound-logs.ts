@@ -4,7 +4,7 @@
 // Invariant: a writer gets no record before its history has been checked against the log.
 
 import type { Kafka, Logger, TopicPartition } from '@moldau/client';
-import { openLogReader } from '@moldau/client/service';
+import { checkPosition, type LogPosition, openLogReader } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { type BufferingSinkWriter, ConnectorFailure, RetriableError } from '../connector.ts';
 import { DestinationHistory, type LogRewind } from './destination-history.ts';
@@ -31,7 +31,8 @@ export class RewoundLogs {
       this.#rewinds.values(),
       ({ topic, partition, offset, previousOffset }) =>
         `The log of ${topic}-${partition} was rewound or recreated. The sink had reached offset ` +
-        `${previousOffset}, and continued at ${offset}. The destination keeps the records that the log has lost.`,
+        `${previousOffset}, and continued at ${offset}. Of the records that the log has lost, the destination ` +
+        'keeps those that it had already stored.',
     );
   }
 
@@ -53,7 +54,23 @@ export class RewoundLogs {
       return { writer, history };
     } catch (error) {
       await writer.discard();
-      throw isRetriableKafkaError(error) ? new RetriableError(errorMessage(error), { cause: error }) : error;
+      throw toSinkError(error);
+    }
+  }
+
+  /**
+   * Reports a rewind before a position that neither the destination nor the group has stored.
+   *
+   * @throws RetriableError or KafkaError
+   */
+  async check(partition: TopicPartition, read: LogPosition, signal: AbortSignal): Promise<void> {
+    try {
+      const log = openLogReader(this.#options.kafka.cluster, partition, { signal });
+      const { outcome, position } = await checkPosition(log, read);
+      if (outcome !== 'intact')
+        this.report(partition, { offset: position.offset, previousOffset: read.offset });
+    } catch (error) {
+      throw toSinkError(error);
     }
   }
 
@@ -68,4 +85,8 @@ export class RewoundLogs {
       'the log was rewound or recreated, continuing with its new records',
     );
   }
+}
+
+function toSinkError(error: unknown): unknown {
+  return isRetriableKafkaError(error) ? new RetriableError(errorMessage(error), { cause: error }) : error;
 }

@@ -80,6 +80,7 @@ interface Rewind {
 }
 
 const TICK_MS = 1000;
+const MAX_CHECK_RETRIES = 8;
 /** A broker stores a commit as one batch, which must stay below message.max.bytes. */
 const MAX_COMMIT_PARTITIONS = 1000;
 /** The lowest value of offsets.retention.minutes. */
@@ -146,9 +147,10 @@ export class SinkTask {
       heartbeatInterval: sessionTimeout / 4,
       // Use the classic protocol, because with KIP-848 only the broker can set the session timeout.
       protocol: 'classic',
-      onRebalance: { assigned: options.backup.onAssigned },
+      onRebalance: { assigned: () => this.#onAssigned() },
       onOffsetReset: (reset) => this.#onOffsetReset(reset),
     });
+    this.#consumer.source.ownerLogsStalls = true;
     this.#deadLetters = new DeadLetters({
       name,
       task,
@@ -343,6 +345,38 @@ export class SinkTask {
     if (!this.#commitsStarts) pipeline.committed = startOffset;
     this.#pipelines.set(name, pipeline);
     return pipeline;
+  }
+
+  /** Drops the pipelines of lost partitions. The next owner reads their buffered records again. */
+  #onAssigned(): void {
+    this.#options.backup.onAssigned();
+    this.#forgetStaleErrors();
+    for (const [name, pipeline] of this.#pipelines) {
+      if (!pipeline.partition.signal.aborted || hasMoved(pipeline.partition)) continue;
+      this.#pipelines.delete(name);
+      void pipeline.discard();
+      void this.#checkBufferedRecords(pipeline);
+    }
+  }
+
+  /** If the log has lost the records that a dropped pipeline had buffered, only this task can notice it. */
+  async #checkBufferedRecords({ partition, bufferedPosition }: PartitionPipeline): Promise<void> {
+    if (bufferedPosition === undefined) return;
+    const { signal } = this.#abortController;
+    const name = `lost ${partitionKey(partition)}`;
+    try {
+      await retry({ ...this.#retryOptions(name), maxRetries: MAX_CHECK_RETRIES }, signal, () =>
+        this.#rewoundLogs.check(partition, bufferedPosition, signal),
+      );
+    } catch (error) {
+      // The topic can be gone, which must not stop the delivery of the others.
+      this.#errors.delete(name);
+      if (signal.aborted) return;
+      this.#options.logger.warn(
+        { event: 'sink.log_check_failed', partition: partitionKey(partition), reason: errorMessage(error) },
+        'cannot check that the log still has the records that were buffered',
+      );
+    }
   }
 
   #onOffsetReset({ topic, partition: index, offset, previousOffset, reason, message }: OffsetReset): void {

@@ -183,7 +183,7 @@ export class GlobalTables {
       return true;
     }
     env.counters.failed++;
-    env.logger.warn({ event: 'streams.record_failed', err: error }, 'record failed');
+    env.logger.warn({ event: 'streams.record_failed', outcome: 'skipped', err: error }, 'record failed');
     return false;
   }
 }

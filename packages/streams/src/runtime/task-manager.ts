@@ -276,6 +276,7 @@ export class TaskManager {
     signal.throwIfAborted();
     const retries = new RetryPolicy(config.retry ?? {}, env.kafka.cluster.random);
     rollBack();
+    const outcome = config.onFailure === 'skip' ? 'skipped' : 'dead-lettered';
     const host: TaskHost = {
       ...config,
       topology,
@@ -287,7 +288,8 @@ export class TaskManager {
       setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
       retryDelay: (error, attempt) => retries.nextDelay(error, attempt),
       wake: () => env.wake(),
-      onFailed: (error) => env.logger.warn({ event: 'streams.record_failed', err: error }, 'record failed'),
+      onFailed: (error) =>
+        env.logger.warn({ event: 'streams.record_failed', outcome, err: error }, 'record failed'),
     };
     assigned.run(
       new Task(host, assigned.subtopology, assigned.partition, clock.now(), clock.monotonic()),

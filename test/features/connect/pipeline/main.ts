@@ -44,7 +44,13 @@ async function runRewinds(name: string): Promise<void> {
   const target = TARGETS[name]!;
   const service = await KillableService.start(target.service);
   try {
-    await deliverAcrossRewinds(target.config(service.port, suite.scratchDirectory()));
+    const config = target.config(service.port, suite.scratchDirectory());
+    if (config['connector.class'] === 'search')
+      await assert.rejects(
+        deliverAcrossRewinds({ ...config, 'offsets.index': 'Rejected' }),
+        /"offsets.index"/,
+      );
+    await deliverAcrossRewinds(config);
     const stored = await target.read(service.port);
     const numbers =
       'numbers' in stored

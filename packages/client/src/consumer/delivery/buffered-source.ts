@@ -56,6 +56,7 @@ export interface PolledSlice extends FetchedRecords {
 }
 
 export class BufferedSource implements RecordSource {
+  ownerLogsStalls = false;
   stallReason: (() => string | undefined) | undefined;
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #hooks: SourceHooks;

@@ -2,11 +2,10 @@
 //
 // Invariants:
 // - The row is updated only if it still has the values that this writer has read or written.
-// - A table of an older version works even if the user may not add the column `history` to it.
+// - An offset is never stored without its history. After a rewind, it would make the sink skip new records.
 
 import type { TopicPartition } from '@moldau/client';
-import { sqlState } from '@moldau/postgres';
-import { RewindError } from '../../connector.ts';
+import { ConnectorFailure, RewindError } from '../../connector.ts';
 import type { PostgresDatabase, Query } from './postgres-database.ts';
 import { quoteTable, runDdl, tableExists } from './table-definition.ts';
 
@@ -15,13 +14,11 @@ export interface StoredOffset {
   readonly history: string | undefined;
 }
 
-const INSUFFICIENT_PRIVILEGE = '42501';
 const WHERE_PARTITION = 'where connector = $1 and topic = $2 and "partition" = $3';
 
 export class OffsetRow {
   readonly #table: string;
   readonly #id: readonly [connector: string, topic: string, partition: number];
-  #hasHistory = false;
   #stored: StoredOffset = { next: 0, history: undefined };
 
   constructor(table: string, connector: string, { topic, partition }: TopicPartition) {
@@ -34,7 +31,7 @@ export class OffsetRow {
   }
 
   /** Reads the row. Creates the row, the table and its column `history` if they are missing. */
-  async open(query: Query, onHistoryDisabled: (reason: string) => void): Promise<void> {
+  async open(query: Query): Promise<void> {
     const table = this.#table;
     if (!(await tableExists(query, table)))
       await runDdl(
@@ -47,7 +44,9 @@ export class OffsetRow {
     );
     const { next, history } = rows[0]!;
     this.#stored = { next: Number(next), history: history ?? undefined };
-    this.#hasHistory = history !== undefined || (await this.#addHistoryColumn(query, onHistoryDisabled));
+    if (history !== undefined) return;
+    await checkHistoryColumn(query, table);
+    await runDdl(query, addHistoryColumn(table));
   }
 
   /**
@@ -58,23 +57,17 @@ export class OffsetRow {
    */
   async advance(query: Query, to: StoredOffset): Promise<boolean> {
     const from = this.#stored;
-    const { rowCount } = this.#hasHistory
-      ? await query(
-          `update ${this.#table} set next = $4, history = $6 ${WHERE_PARTITION} and next = $5 and history is not distinct from $7`,
-          [...this.#id, to.next, from.next, to.history ?? null, from.history ?? null],
-        )
-      : await query(`update ${this.#table} set next = $4 ${WHERE_PARTITION} and next = $5`, [
-          ...this.#id,
-          to.next,
-          from.next,
-        ]);
+    const { rowCount } = await query(
+      `update ${this.#table} set next = $4, history = $6 ${WHERE_PARTITION} and next = $5 and history is not distinct from $7`,
+      [...this.#id, to.next, from.next, to.history ?? null, from.history ?? null],
+    );
     if (rowCount !== 0) return true;
     const { rows } = await query<{ next: string; history?: string | null }>(
       `select * from ${this.#table} ${WHERE_PARTITION}`,
       this.#id,
     );
     await query('rollback');
-    const hasSameHistory = !this.#hasHistory || (rows[0]?.history ?? undefined) === to.history;
+    const hasSameHistory = (rows[0]?.history ?? undefined) === to.history;
     if (Number(rows[0]?.next) === to.next && hasSameHistory) return false;
     throw new RewindError('Another worker has written records of this partition.');
   }
@@ -82,19 +75,25 @@ export class OffsetRow {
   onCommitted(stored: StoredOffset): void {
     this.#stored = stored;
   }
-
-  async #addHistoryColumn(query: Query, onDenied: (reason: string) => void): Promise<boolean> {
-    const statement = `alter table ${this.#table} add column if not exists history text`;
-    try {
-      await runDdl(query, statement);
-      return true;
-    } catch (error) {
-      if (sqlState((error as Error).cause) !== INSUFFICIENT_PRIVILEGE) throw error;
-      onDenied(`The user may not alter the offsets table. As its owner, run: ${statement}`);
-      return false;
-    }
-  }
 }
+
+/** @throws ConnectorFailure if the offsets table lacks the column `history`, and the user may not add it */
+export async function checkHistoryColumn(query: Query, quotedTable: string): Promise<void> {
+  const { rowCount } = await query(
+    `select from pg_class c where oid = to_regclass($1) and not pg_has_role(relowner, 'usage')
+       and not exists (select from pg_attribute where attrelid = c.oid and attname = 'history')`,
+    [quotedTable],
+  );
+  if (rowCount === 0) return;
+  throw new ConnectorFailure(
+    `The offsets table ${quotedTable} lacks the column "history", and the user may not add it. Without it, ` +
+      'the sink would skip records after a failover or a restore. Run this as the owner of the table, and ' +
+      `restart the task: ${addHistoryColumn(quotedTable)}`,
+  );
+}
+
+const addHistoryColumn = (quotedTable: string): string =>
+  `alter table ${quotedTable} add column if not exists history text`;
 
 /**
  * Sets the connector's stored offsets to 0, for `partitions` or else for all. The histories stay, so that a

@@ -43,7 +43,7 @@ import { errorMessage, probeDestination } from '../../sink/retry.ts';
 import type { Change } from './changes.ts';
 import { parseTimeZone, type TimeZone } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
-import { OffsetRow, type StoredOffset } from './offset-row.ts';
+import { checkHistoryColumn, OffsetRow, type StoredOffset } from './offset-row.ts';
 import { rethrowAsConnectorFailure, type PostgresDatabase, type Query } from './postgres-database.ts';
 import {
   ddlStatement,
@@ -117,10 +117,8 @@ class PostgresWriter implements PartitionWriter {
     this.#offset = new OffsetRow(options.offsetsTable, options.connector, partition);
   }
 
-  async open(onHistoryDisabled: (reason: string) => void): Promise<this> {
-    await this.#options.database
-      .use((query) => this.#offset.open(query, onHistoryDisabled))
-      .catch(rethrowAsConnectorFailure);
+  async open(): Promise<this> {
+    await this.#options.database.use((query) => this.#offset.open(query)).catch(rethrowAsConnectorFailure);
     this.#position = this.#offset.stored.next;
     return this;
   }
@@ -190,6 +188,7 @@ class PostgresWriter implements PartitionWriter {
     await this.put(records, 0, reject, () => Promise.resolve());
     await database.use(async (query) => {
       await requirePrivileges(query, offsetsTable, ['select', 'insert', 'update'], undefined);
+      await checkHistoryColumn(query, quoteTable(offsetsTable));
       const { plans, rejected } = await this.#encode(query, this.#pending);
       for (const [{ record }, reason] of rejected) reject(record, reason);
       const needed = mode === 'upsert' ? ['insert', 'update'] : [mode];
@@ -411,17 +410,8 @@ export async function openPostgresSink(
     await database.close();
     throw error;
   }
-  let hasWarned = false;
-  const onHistoryDisabled = (reason: string): void => {
-    if (hasWarned) return;
-    hasWarned = true;
-    context.logger.warn(
-      { event: 'sink.history_disabled', reason },
-      'the destination cannot store the history, so a rewound log can go unnoticed',
-    );
-  };
   return {
-    openPartition: (partition) => new PostgresWriter(options, partition).open(onHistoryDisabled),
+    openPartition: (partition) => new PostgresWriter(options, partition).open(),
     close: () => database.close(),
   };
 }

@@ -199,7 +199,7 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     assert.match(history!, / 2 0$/);
   });
 
-  void test('uses an offsets table of an older version that the user may not alter', async (t) => {
+  void test('fails until the owner has added the history to an offsets table of an older version', async (t) => {
     const user = `limited_${process.pid}`;
     await rows(`create role ${user} login; create table limited (n int);
       create table limited_offsets (connector text, topic text, "partition" int, next bigint not null,
@@ -208,12 +208,14 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
       grant select, insert, update on limited, limited_offsets to ${user}`);
     t.after(() => rows(`drop owned by ${user}; drop role ${user}`));
     const sinkWriter = await sink('limited', { 'connection.user': user });
+    const failure = (await open(sinkWriter).catch((error: unknown) => error)) as Error;
+    assert.equal(failure.name, 'ConnectorFailure');
+    await rows(/alter table .*/.exec(failure.message)![0]);
     const writer = await open(sinkWriter);
     assert.equal(writer.position, 4);
     await writeAndFlush(writer, [sinkRecord(4, null, { n: 1 })]);
     await sinkWriter.close?.();
     assert.deepEqual(await rows('select next::int from limited_offsets'), [[5]]);
-    assert.match(sinkWriter.logged.join(), /add column if not exists history text/);
   });
 
   void test('resets the stored offsets of some or all partitions', async () => {

@@ -3,10 +3,10 @@
 //
 // Invariants:
 // - A stored history is never replaced by an earlier one, because the document has an external version.
-// - A user that may not use the index can still write documents. The sink then warns once.
+// - If the history cannot be read or stored, the task fails before it writes a document.
 
-import type { Logger, TopicPartition } from '@moldau/client';
-import type { HistoryStore, StoredHistory } from '../../connector.ts';
+import type { TopicPartition } from '@moldau/client';
+import { ConnectorFailure, type HistoryStore, type StoredHistory } from '../../connector.ts';
 import type { HttpResponse } from '../http-client.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
 
@@ -14,7 +14,6 @@ export interface HistoryIndexOptions {
   readonly engine: SearchEngine;
   readonly index: string;
   readonly connector: string;
-  readonly logger: Logger;
 }
 
 const INDEX_DEFINITION = JSON.stringify({
@@ -25,21 +24,19 @@ const INDEX_DEFINITION = JSON.stringify({
 export class HistoryIndex implements HistoryStore {
   readonly #options: HistoryIndexOptions;
   #isMissing = false;
-  #isDisabled = false;
 
   constructor(options: HistoryIndexOptions) {
     this.#options = options;
   }
 
   async read(partition: TopicPartition, signal: AbortSignal): Promise<string | undefined> {
-    if (this.#isDisabled) return undefined;
     const { engine, index } = this.#options;
     const response = await engine.send({ method: 'GET', path: this.#path(partition), signal });
     if (response.status === 404) {
       this.#isMissing ||= response.text.includes('index_not_found');
       return undefined;
     }
-    if (this.#disableIfRejected(response)) return undefined;
+    this.#requireSuccess(response, 'read');
     const document = requireJson(response, `read the index ${index}`) as { _source?: { history?: unknown } };
     const history = document['_source']?.history;
     return typeof history === 'string' ? history : undefined;
@@ -51,17 +48,16 @@ export class HistoryIndex implements HistoryStore {
     signal: AbortSignal,
   ): Promise<void> {
     const { engine, index } = this.#options;
-    if (this.#isMissing && !this.#isDisabled) {
+    if (this.#isMissing) {
       const path = `/${encodeURIComponent(index)}`;
       const created = await engine.send({ method: 'PUT', path, body: INDEX_DEFINITION, signal });
-      if (!created.text.includes('resource_already_exists')) this.#disableIfRejected(created);
+      if (!created.text.includes('resource_already_exists')) this.#requireSuccess(created, 'create');
       this.#isMissing = false;
     }
-    if (this.#isDisabled) return;
     const path = `${this.#path(partition)}?version=${version}&version_type=external_gte`;
     const body = JSON.stringify({ history: text });
     const response = await engine.send({ method: 'PUT', path, body, signal });
-    if (response.status !== 409) this.#disableIfRejected(response);
+    if (response.status !== 409) this.#requireSuccess(response, 'write');
   }
 
   #path({ topic, partition }: TopicPartition): string {
@@ -69,15 +65,12 @@ export class HistoryIndex implements HistoryStore {
     return `/${encodeURIComponent(index)}/_doc/${encodeURIComponent(`${connector}+${topic}+${partition}`)}`;
   }
 
-  #disableIfRejected({ status, text }: HttpResponse): boolean {
-    if (status < 300 || this.#isDisabled) return this.#isDisabled;
-    this.#isDisabled = true;
-    const { logger, index } = this.#options;
-    const reason = `Cannot use the index ${index} ("offsets.index"): ${status} ${text.slice(0, 300)}`;
-    logger.warn(
-      { event: 'sink.history_disabled', reason },
-      'the destination cannot store the history, so a rewound log can go unnoticed',
+  #requireSuccess({ status, text }: HttpResponse, action: 'create' | 'read' | 'write'): void {
+    if (status < 300) return;
+    throw new ConnectorFailure(
+      `Cannot ${action} the index ${this.#options.index}. Without it, new records would replace other documents ` +
+        'after a failover or a restore. Let the user create, read and write it, or set "offsets.index" to a ' +
+        `name that the user may use. The search engine responded with ${status}: ${text.slice(0, 300)}`,
     );
-    return true;
   }
 }

@@ -48,7 +48,7 @@ export type RejectionReason = 'null' | 'invalid' | 'malformed' | 'conflict';
 export interface SearchWriterOptions {
   readonly engine: SearchEngine;
   readonly catalog: IndexCatalog;
-  readonly histories: HistoryStore;
+  readonly histories: HistoryStore | undefined;
   readonly bulk: BulkOptions;
   readonly documentOptions: (topic: string) => DocumentOptions;
   readonly maxRequestBytes: number;
@@ -77,7 +77,7 @@ type RejectHandler = (kind: RejectionReason, record: SinkRecord, error: unknown)
 const MAX_COMPARED_DEPTH = 20;
 
 export class SearchWriter implements SinkWriter {
-  readonly histories: HistoryStore;
+  readonly histories: HistoryStore | undefined;
   readonly #options: SearchWriterOptions;
 
   constructor(options: SearchWriterOptions) {

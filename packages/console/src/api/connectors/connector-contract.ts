@@ -40,6 +40,7 @@ const Status = z.object({
   state: z.string(),
   worker: z.string().nullable(),
   trace: z.string().nullable().describe('The error and its stack trace.'),
+  warning: z.string().nullable().describe('How the destination differs from the topics.'),
 });
 
 export const Connector = ConnectorSummary.extend({

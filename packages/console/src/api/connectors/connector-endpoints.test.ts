@@ -31,7 +31,13 @@ const STATUS = {
   type: 'sink',
   connector: { state: 'RUNNING', worker_id: 'w:8083' },
   tasks: [
-    { id: 0, state: 'FAILED', worker_id: 'w:8083', trace: 'Cannot open postgres://app:hunter2@db/shop' },
+    {
+      id: 0,
+      state: 'FAILED',
+      worker_id: 'w:8083',
+      trace: 'Cannot open postgres://app:hunter2@db/shop',
+      warning: 'Rewound',
+    },
   ],
 };
 const RESPONSES: Readonly<Record<string, unknown>> = {
@@ -137,6 +143,7 @@ test('reports failed tasks and lag, masks secrets, and never submits a stored se
   const connector = (await api.request<Connector>('GET', '/connectors/db')).body;
   assert.doesNotMatch(JSON.stringify([list, connector]), /hunter/);
   assert.equal(connector.taskStatuses[0]!.trace, 'Cannot open ********');
+  assert.equal(connector.taskStatuses[0]!.warning, 'Rewound');
   assert.equal(connector.config['connection.password'], '${env:DB_PASSWORD}');
   const edit = await api.request('PUT', '/connectors/db/config', { config: connector.config });
   assert.deepEqual([edit.status, edit.body.code], [400, 'SECRET_REQUIRED']);

@@ -47,6 +47,7 @@ const WorkerState = z.object({
   condition: z.string().optional(),
   worker_id: z.string().nullish(),
   trace: z.string().nullish(),
+  warning: z.string().nullish(),
 });
 const WorkerStatus = z.object({
   type: z.string().default('unknown'),
@@ -218,10 +219,11 @@ function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {
       ]);
       const definitions = await ifFound(fetchDefinitions(worker, config['connector.class'] ?? ''));
       const masked = maskConfig(config, definitions ?? []);
-      const toStatus = ({ worker_id, trace, ...reported }: z.infer<typeof WorkerState>) => ({
+      const toStatus = ({ worker_id, trace, warning, ...reported }: z.infer<typeof WorkerState>) => ({
         state: taskState(reported),
         worker: worker_id ?? null,
         trace: trace ? maskText(trace, config, masked) : null,
+        warning: warning ? maskText(warning, config, masked) : null,
       });
       const summary = summarize(name, status ?? NO_STATUS, config, groups);
       await addActiveTopics(worker, [summary]);

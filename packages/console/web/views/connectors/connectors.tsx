@@ -52,6 +52,7 @@ const t = defineMessages({
     types: { sink: 'Sink', source: 'Source' },
     lagTime: 'Behind by',
     connectorError: 'The connector reported an error',
+    taskWarning: (id: number) => `Task ${id} reported a warning`,
     taskError: (id: number) => `Task ${id} reported an error`,
     trace: 'Full trace',
     none: 'No connectors',
@@ -114,6 +115,7 @@ const t = defineMessages({
     types: { sink: '싱크', source: '소스' },
     lagTime: '지연',
     connectorError: '커넥터에서 오류가 발생했습니다',
+    taskWarning: (id) => `태스크 ${id}에서 경고가 발생했습니다`,
     taskError: (id) => `태스크 ${id}에서 오류가 발생했습니다`,
     trace: '전체 트레이스',
     none: '커넥터가 없습니다',
@@ -371,6 +373,19 @@ function Details({ connector }: { readonly connector: Connector }) {
       {taskStatuses.map(({ id, trace }) => (
         <ErrorTrace key={id} title={t.taskError(id)} trace={trace} />
       ))}
+      {taskStatuses
+        .filter(({ warning }) => warning !== null)
+        .map(({ id, warning }) => (
+          <Alert
+            key={id}
+            color="yellow"
+            icon={<CircleAlert size={18} />}
+            title={t.taskWarning(id)}
+            className="name"
+          >
+            {warning}
+          </Alert>
+        ))}
       <Stats
         items={[
           {
