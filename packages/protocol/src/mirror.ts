@@ -175,7 +175,7 @@ export interface MirrorTarget {
   readonly canTruncate: boolean;
   /**
    * Durably removes the batches from `offset` on, and opens the partition again. It requires `canTruncate`,
-   * and that the partition gets no appends.
+   * and that the partition gets no appends. The offset 0 is always valid, and resets the log start offset.
    * @throws MirrorError OFFSET_OUT_OF_RANGE if the offset is deleted, compacted or inside a batch, or if the
    *   log is corrupt. After any other error, the call can be repeated.
    */

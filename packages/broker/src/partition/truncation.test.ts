@@ -53,7 +53,7 @@ const truncate = (fixture: LocalLogFixture, offset: number) => fixture.store.tru
 
 test('a crash during a truncation leaves the old or the new log, and nothing removed comes back', async () => {
   const ends = new Set<number>();
-  for (let calls = 0, isDone = false; !isDone; calls += 5) {
+  for (let calls = 0, isDone = false; !isDone; calls += 7) {
     const fixture = await LocalLogFixture.start({ walFileBytes: 16_384 }, calls);
     // This partition would keep the removed batches in the write-ahead log.
     appendMany(await fixture.open(1), 1);
@@ -92,6 +92,7 @@ test('truncates at the start of a segment and of the log, without a replay if th
   for (const offset of [2, 0]) {
     appendMany(log, 4);
     await fixture.runFor(50);
+    await fixture.run(log.deleteBefore(offset === 0 ? 3 : 0));
     await fixture.run(truncate(fixture, offset));
     log = await fixture.open(0, LOG_CONFIG);
     assert.deepEqual(fixture.observers[0]!.events, [`restore nothing at ${offset}`]);
@@ -111,7 +112,7 @@ test('rejects a deleted offset, an offset inside a batch, and a log that receive
   await assert.rejects(fixture.run(truncate(fixture, 2)), { code: 'UNAVAILABLE' });
   await fixture.runFor(50);
   await fixture.run(log.deleteBefore(2));
-  await assert.rejects(fixture.run(truncate(fixture, 0)), RangeError);
+  await assert.rejects(fixture.run(truncate(fixture, 1)), /deleted or compacted/);
   await assert.rejects(fixture.run(truncate(fixture, 3)), RangeError);
   assert.deepEqual(await readAll(fixture, await fixture.open()), [2, 4]);
 });

@@ -323,7 +323,8 @@ export interface LogStore {
   onRecovered?(listener: (id: PartitionId) => void): void;
   /**
    * Durably removes the batches from `offset` on, from an open log that gets no appends. A crash leaves
-   * the old or the new end. Only the local engine has this method.
+   * the old or the new end. The offset 0 is always valid, and also resets the log start offset.
+   * Only the local engine has this method.
    * @param onClosing called if the log is closed for this. The `onRecovered` listener is then called at the
    *   end, also after an error.
    * @throws RangeError if `offset` is deleted, compacted or inside a batch, or LogError

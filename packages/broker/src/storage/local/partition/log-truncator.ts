@@ -21,6 +21,7 @@ import { SegmentProgress, type SegmentProgressState } from '../segment/segment-p
 import { scanSegment } from '../segment/segment-scan.ts';
 import { Segment } from '../segment/segment.ts';
 import { walkAborted, writeAborted } from '../segment/transaction-index.ts';
+import { emptyCheckpoint } from '../wal-replay.ts';
 import type { LocalPartitionLog } from './local-partition-log.ts';
 import type { LogState } from './log-state.ts';
 import { offsetName, SEGMENT_FILES } from './partition-files.ts';
@@ -69,7 +70,7 @@ export class LogTruncator {
       if (!isWalReleased || hasChanged || log.closed)
         throw new LogError('UNAVAILABLE', `${log.name} cannot be truncated yet, because it is in use.`);
       const lowest = Math.max(startOffset, log.compactedBelow);
-      if (offset < lowest)
+      if (offset > 0 && offset < lowest)
         throw new RangeError(`The offsets of ${log.name} before ${lowest} are deleted or compacted.`);
       onClosing();
       log.close();
@@ -93,26 +94,50 @@ export class LogTruncator {
     const { context, directory } = log;
     const segments = new SegmentList(context.files, directory, log.checkpoint);
     try {
-      const cut = await this.#fileWork.run(() => findCut(log, segments, offset));
-      log.checkpoint = { ...log.checkpoint, snapshot: cut.snapshot, aborted: undefined };
-      await this.#checkpointer.awaitCheckpoint(undefined);
-      const progress = await this.#fileWork.run(() => removeDerivedData(log, cut));
-      log.checkpoint = buildTruncatedEntry(log.checkpoint, segments, cut, progress);
-      await this.#checkpointer.awaitCheckpoint(undefined).catch((cause: unknown) => {
-        // Only a restart can tell which end is durable, so even a full disk stops the store.
-        throw context.writeFailed(new Error(`The truncation of ${directory} cannot be stored.`, { cause }));
-      });
-      await this.#fileWork.run(() => removeBatches(segments, cut));
+      await this.#fileWork.run(() => segments.load());
+      await (offset === 0 ? this.#clear(log, segments) : this.#cut(log, segments, offset));
     } catch (error) {
       throw error instanceof DiskError ? context.writeFailed(error) : error;
     } finally {
       for (const segment of segments.known) await segment.close();
     }
   }
+
+  async #cut(log: LogState, segments: SegmentList, offset: number): Promise<void> {
+    const cut = await this.#fileWork.run(() => findCut(log, segments, offset));
+    await this.#storeSnapshot(log, cut.snapshot);
+    const progress = await this.#fileWork.run(async () => {
+      await removeDerivedFiles(log, cut.laterSegments, offset);
+      return await truncateIndexes(log, cut);
+    });
+    await this.#storeEnd(log, buildTruncatedEntry(log.checkpoint, segments, cut, progress));
+    await this.#fileWork.run(() => removeBatches(segments, cut));
+  }
+
+  /** Also resets the log start offset and the progress of compaction. */
+  async #clear(log: LogState, segments: SegmentList): Promise<void> {
+    await this.#storeSnapshot(log, undefined);
+    await this.#fileWork.run(() => removeDerivedFiles(log, segments.known, 0));
+    await this.#storeEnd(log, emptyCheckpoint(log.id));
+    for (const segment of segments.known) await segment.destroy();
+    await segments.syncDirectory();
+  }
+
+  #storeSnapshot(log: LogState, snapshot: SnapshotMark | undefined): Promise<void> {
+    log.checkpoint = { ...log.checkpoint, snapshot, aborted: undefined };
+    return this.#checkpointer.awaitCheckpoint(undefined);
+  }
+
+  async #storeEnd(log: LogState, entry: PartitionCheckpoint): Promise<void> {
+    log.checkpoint = entry;
+    await this.#checkpointer.awaitCheckpoint(undefined).catch((cause: unknown) => {
+      // Only a restart can tell which end is durable, so even a full disk stops the store.
+      throw log.context.writeFailed(new Error(`cannot store the truncation of ${log.directory}`, { cause }));
+    });
+  }
 }
 
 async function findCut(log: LogState, segments: SegmentList, offset: number): Promise<Cut> {
-  await segments.load();
   const segment = segments.find(offset);
   if (segment === undefined) throw new LogError('CORRUPT', `${log.directory} lacks the offset ${offset}.`);
   let position: number | undefined;
@@ -157,22 +182,31 @@ async function hasProducerFrom(segments: readonly Segment[], offset: number): Pr
   return hasProducer;
 }
 
+/** Removes the indexes of the segments, and the snapshots after `offset`. */
+async function removeDerivedFiles(
+  log: LogState,
+  segments: readonly Segment[],
+  offset: number,
+): Promise<void> {
+  const { disk } = log.context;
+  for (const segment of segments)
+    for (const kind of SEGMENT_FILES) if (kind !== '.log') await disk.remove(segment.path(kind));
+  for (const each of await log.snapshots.list())
+    if (each > offset) await disk.remove(`${log.directory}/${offsetName(each)}.snapshot`);
+  await disk.syncDirectory(log.directory);
+}
+
 /** Resolves to the totals of the part of the segment that remains. */
-async function removeDerivedData(log: LogState, cut: Cut): Promise<SegmentProgressState> {
-  const { offset, segment, position, laterSegments } = cut;
+async function truncateIndexes(log: LogState, cut: Cut): Promise<SegmentProgressState> {
+  const { offset, segment, position } = cut;
   const { disk, files } = log.context;
   if (await segment.txnIndexExists()) {
     const { count, valid } = await walkAborted(segment, offset, () => false);
     if (!valid) throw new LogError('CORRUPT', `${segment.txnIndex.path} is corrupt.`);
     await writeAborted(segment, count, []);
   }
-  for (const later of laterSegments)
-    for (const kind of SEGMENT_FILES) if (kind !== '.log') await disk.remove(later.path(kind));
-  for (const each of await log.snapshots.list())
-    if (each > offset) await disk.remove(`${log.directory}/${offsetName(each)}.snapshot`);
   const indexEntries = await truncateIndex(disk, segment, '.index', offset);
   await truncateIndex(disk, segment, '.timeindex', offset);
-  await disk.syncDirectory(log.directory);
 
   const known = { ...new SegmentProgress().state(), size: position, indexEntries };
   const remainder = new Segment(files, log.directory, segment.baseOffset, known);
