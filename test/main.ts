@@ -283,7 +283,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     needs: `micromamba; for the part debezium: ${JAVA}`,
     short: '--short --only stream,ddl,safety,security,outbox,commands',
     runs: [
-      ['ci', 50, '--short --only stream,safety'],
+      ['ci', 60, '--short --only stream,safety,repair'],
       ['nightly', 60, '--short --only ddl,security,outbox,commands'],
       ['nightly', 90, '--only snapshots,docs,fidelity'],
       ['nightly', 400, '--only servers,debezium'],

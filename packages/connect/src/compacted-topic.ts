@@ -6,9 +6,11 @@
 // Invariants:
 // - write() resolves only after this worker has applied the record.
 // - Records are applied in partition order. Existing records are applied before open() resolves.
-// - Once the topic was deleted or truncated, nothing more is applied, and every call fails.
+// - After a failover or a restore has removed applied records, the topic is read again. The handler then gets
+//   a tombstone for each key and all current records, in one synchronous step.
+// - Once the topic was deleted, nothing more is applied, and every call fails.
 
-import { type Kafka, KafkaError, type Producer } from '@moldau/client';
+import { type Kafka, KafkaError, type Producer, type StoredRecord } from '@moldau/client';
 import {
   ensureStateTopic,
   messageOf,
@@ -35,15 +37,23 @@ export const OFFSETS_TOPIC = {
 /** A key and its value. A null value deletes the key. */
 export type TopicEntry = readonly [key: string, value: unknown];
 
-/** Applies a record. `isReplay` is true for records that existed at startup. A null value is a tombstone. */
+/** Applies a record. `isReplay` is true while the whole topic is loaded. A null value is a tombstone. */
 export type RecordHandler = (key: string, value: unknown, isReplay: boolean) => void;
+
+type Reading = (reader: StateReader) => Promise<void>;
 
 export class CompactedTopic {
   readonly topic: string;
   readonly partitions: number;
+  /** How often the state was replaced, because the log had lost records. */
+  reloads = 0;
   readonly #cluster: Kafka['cluster'];
   readonly #producer: Producer;
-  readonly #reader: StateReader;
+  #reader: StateReader;
+  /** The keys that have a value. */
+  readonly #keys = new Set<string>();
+  /** What the new reader has read, during a reload. */
+  #reloaded: Map<string, unknown> | undefined;
   readonly #onRecord: RecordHandler;
   /** Its reason is the error for later calls. */
   readonly #stopped = new AbortController();
@@ -62,14 +72,7 @@ export class CompactedTopic {
     this.#cluster = kafka.cluster;
     this.#producer = producer;
     this.#onRecord = onRecord;
-    this.#reader = new StateReader(kafka.cluster, {
-      topic,
-      partitions: Array.from({ length: partitions }, (_, partition) => partition),
-      signal: this.#stopped.signal,
-      apply: (batch) => {
-        for (const { key, value } of recordsOf(batch)) this.#applyRecord(key, value);
-      },
-    });
+    this.#reader = this.#createReader();
   }
 
   /**
@@ -107,9 +110,17 @@ export class CompactedTopic {
    * @throws KafkaError if the record cannot be produced, or `TIMED_OUT` if it cannot be read back
    */
   async write(entry: TopicEntry): Promise<void> {
-    const { partition, offset } = await this.#producer.send(this.topic, toTopicRecord(entry));
+    await this.readTo(await this.#producer.send(this.topic, toTopicRecord(entry)));
+  }
+
+  /**
+   * Resolves when this worker has read a record.
+   *
+   * @throws KafkaError `TIMED_OUT`
+   */
+  async readTo({ partition, offset }: StoredRecord): Promise<void> {
     await this.#read(
-      () => this.#reader.readTo(partition, offset + 1),
+      (reader) => reader.readTo(partition, offset + 1),
       (reason) => {
         const message = `the record was stored, but cannot be read back: ${reason}`;
         return new KafkaError('TIMED_OUT', { message, topic: this.topic, partition, offset });
@@ -126,11 +137,11 @@ export class CompactedTopic {
    * Resolves when all records up to the topic's current end offsets have been applied. By default, it waits
    * for open transactions, because committed records can follow theirs.
    *
-   * @throws KafkaError, or ConnectorFailure if the topic no longer has the records that were applied
+   * @throws KafkaError, or ConnectorFailure if the topic was deleted
    */
   readToEnd(end: 'last-stable' | 'high-watermark' = 'high-watermark'): Promise<void> {
     return this.#read(
-      () => this.#reader.readToEnd(end),
+      (reader) => reader.readToEnd(end),
       (reason) => {
         const message = `cannot read the topic ${this.topic} to its end: ${reason}`;
         return new KafkaError('TIMED_OUT', { message, retriable: true });
@@ -139,11 +150,11 @@ export class CompactedTopic {
   }
 
   /** @param toTimeout returns the error for a transient failure that has lasted too long */
-  async #read(reading: () => Promise<void>, toTimeout: (reason: string) => Error): Promise<void> {
+  async #read(reading: Reading, toTimeout: (reason: string) => Error): Promise<void> {
     const { signal } = this.#stopped;
     try {
       signal.throwIfAborted();
-      await reading();
+      await this.#readOrReload(reading);
     } catch (error) {
       if (error instanceof StaleStateError) this.#fail(error);
       signal.throwIfAborted();
@@ -151,11 +162,57 @@ export class CompactedTopic {
     }
   }
 
+  async #readOrReload(reading: Reading): Promise<void> {
+    for (;;) {
+      const reader = this.#reader;
+      try {
+        if (this.#reloaded !== undefined) await this.#reload(reader);
+        await reading(reader);
+        if (reader === this.#reader) return;
+      } catch (error) {
+        if (!(error instanceof StaleStateError) || error.code === 'TOPIC_DELETED') throw error;
+        if (reader !== this.#reader) continue;
+        this.#reloaded = new Map();
+        this.#reader = this.#createReader();
+      }
+    }
+  }
+
+  /** Concurrent calls share the reader, and the first one to finish replaces the state. */
+  async #reload(reader: StateReader): Promise<void> {
+    await reader.readToEnd('last-stable');
+    const entries = this.#reloaded;
+    if (reader !== this.#reader || entries === undefined) return;
+    this.#reloaded = undefined;
+    this.reloads++;
+    for (const key of this.#keys) this.#deliver(key, null, true);
+    for (const [key, value] of entries) this.#deliver(key, value, true);
+    this.#cluster.logger.warn(
+      { event: 'connect.state_reloaded', topic: this.topic },
+      'an internal topic has lost records, continuing with its current state',
+    );
+  }
+
+  #createReader(): StateReader {
+    const reader: StateReader = new StateReader(this.#cluster, {
+      topic: this.topic,
+      partitions: Array.from({ length: this.partitions }, (_, partition) => partition),
+      signal: this.#stopped.signal,
+      apply: (batch) => {
+        if (reader !== this.#reader) return;
+        for (const { key, value } of recordsOf(batch)) this.#applyRecord(key, value);
+      },
+    });
+    return reader;
+  }
+
   async #follow(): Promise<void> {
     const { clock, random, closed } = this.#cluster;
     const signal = AbortSignal.any([this.#stopped.signal, closed]);
     const loop = new SupervisedLoop({ clock, random, signal, retryIf: isTemporary });
-    await loop.repeat(() => this.#reader.poll()).catch((error: unknown) => this.#fail(error));
+    await loop
+      .repeat(() => this.#readOrReload((reader) => reader.poll()))
+      .catch((error: unknown) => this.#fail(error));
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
@@ -181,7 +238,15 @@ export class CompactedTopic {
       // Ignore a record whose value is not JSON. Neither Moldau nor Kafka Connect writes such records.
       return;
     }
-    this.#onRecord(Buffer.from(key).toString(), parsed, this.#following === undefined);
+    const text = Buffer.from(key).toString();
+    if (this.#reloaded === undefined) this.#deliver(text, parsed, this.#following === undefined);
+    else this.#reloaded.set(text, parsed);
+  }
+
+  #deliver(key: string, value: unknown, isReplay: boolean): void {
+    if (value === null) this.#keys.delete(key);
+    else this.#keys.add(key);
+    this.#onRecord(key, value, isReplay);
   }
 }
 

@@ -352,7 +352,49 @@ export interface SourceTransactions {
    * @throws the error of `body` or of a record. The transaction has then been aborted.
    */
   run<T>(body: (transaction: SourceTransaction) => Promise<T> | T): Promise<T>;
+  /**
+   * Checks that the cluster still has the committed offsets, which a failover or a restore can lose. `run`
+   * checks that too. Call it between transactions.
+   *
+   * @throws RetriableError if it does not. Call `transactions()` again, and resume from its offsets.
+   */
+  verify(): Promise<void>;
+  readonly topics: SourceTopics;
 }
+
+/** Lets a source repair its topics. The asynchronous methods throw RetriableError or KafkaError. */
+export interface SourceTopics {
+  findTransformEffect(topic: string): TransformEffect;
+  /** Omits the topics that do not exist, or that the source may not describe. */
+  describe(topics: readonly string[]): Promise<TopicExtents>;
+  /** Yields the keys of the committed records, one partition after the other. A batch can be empty. */
+  readKeys(topic: string): AsyncIterator<readonly StoredKey[], void>;
+}
+
+export interface TopicExtents {
+  readonly clusterId: string | null;
+  readonly topics: ReadonlyMap<string, TopicExtent>;
+}
+
+/** The offsets are sums over all partitions. */
+export interface TopicExtent {
+  readonly id: string | undefined;
+  readonly startOffset: number;
+  readonly endOffset: number;
+}
+
+export interface StoredKey {
+  readonly partition: number;
+  /** Undefined if the key converter cannot read the key. */
+  readonly key: unknown;
+  readonly isTombstone: boolean;
+}
+
+/**
+ * What the transforms do to the records of one topic. With `changes-keys`, the key or the topic can change.
+ * With `makes-events`, the records are those of an outbox table.
+ */
+export type TransformEffect = 'keeps-keys' | 'changes-keys' | 'makes-events';
 
 /** An open transaction of a source. */
 export interface SourceTransaction {
@@ -411,6 +453,8 @@ export interface RunningSource {
   readonly ended?: Promise<void>;
   /** The error that the source is currently retrying, if any. The task is then reported as `stalled`. */
   readonly lastError?: string | undefined;
+  /** How the topics can differ from the external system, although the source is running. */
+  readonly warning?: string | undefined;
   /** The progress of a finite part of the work, such as a snapshot. */
   readonly progress?: SourceProgress | undefined;
   /** The bytes of its log that the external system retains for this source. */

@@ -18,8 +18,8 @@ import {
 } from './config/parse-config.ts';
 import { CONVERTERS } from './converters/built-in-converters.ts';
 import type { Converter } from './converters/converter.ts';
-import { planTransforms, type TransformAliases } from './transforms/transform-chain.ts';
-import type { Part, Transform } from './transforms/transform.ts';
+import { planTransforms, type TransformAliases, type TransformChain } from './transforms/transform-chain.ts';
+import type { Part } from './transforms/transform.ts';
 
 export interface Conversion {
   /**
@@ -28,7 +28,7 @@ export interface Conversion {
    */
   readonly key: Converter | undefined;
   readonly value: Converter | undefined;
-  readonly transform: Transform | undefined;
+  readonly transform: TransformChain | undefined;
 }
 
 export interface ConversionConfig extends TransformAliases {

@@ -34,7 +34,7 @@ export type ConnectorStatus = Status & ConnectorProgress;
 interface ConnectorProgress {
   readonly name: string;
   readonly kind: 'sink' | 'source';
-  /** How the destination differs from the topics, for example after a log was rewound. */
+  /** How the output differs from the input, for example after a log was rewound. */
   readonly warning?: string;
   /** Number of records written (sink) or produced (source) since the connector started. */
   readonly records: number;
@@ -352,6 +352,7 @@ async function openSource(
       skipped: 0,
       deadLetters: 0,
       lag: 0,
+      ...(source.warning === undefined ? {} : { warning: maskValues(source.warning) }),
       ...(source.address === undefined ? {} : { address: source.address }),
       ...(source.progress === undefined ? {} : { progress: source.progress }),
       ...(source.retainedBytes === undefined ? {} : { retainedBytes: source.retainedBytes }),

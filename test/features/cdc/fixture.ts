@@ -11,6 +11,7 @@ import {
 import { type LoggedEvent, recordInto } from '@moldau/connect/test-support';
 import { eventually, waitUntil } from '@moldau/runtime/test-support';
 import { startBroker, type TestBroker } from '@moldau/testing';
+import { BrokerProcess } from '../../harness/broker-process.ts';
 import { PostgresServer } from '../../harness/postgres-server.ts';
 
 const TIMEOUT = { timeoutMs: 90_000, intervalMs: 50 };
@@ -49,9 +50,10 @@ export class Fixture implements AsyncDisposable {
   readonly cleanup = new AsyncDisposableStack();
   readonly logged: LoggedEvent[] = [];
   readonly broker: TestBroker;
-  readonly kafka: Kafka;
+  kafka: Kafka;
   readonly options: RunOptions;
   postgres: PostgresServer;
+  readonly #brokers: BrokerProcess[] = [];
   #source: RunningConnectors | undefined;
 
   private constructor({ broker, postgres }: Services, options: RunOptions) {
@@ -72,6 +74,27 @@ export class Fixture implements AsyncDisposable {
     this.postgres = this.cleanup.use(await PostgresServer.start(version, config));
     await this.postgres.sql(`create database ${this.name}`);
     return this.postgres;
+  }
+
+  /** Starts a broker process, whose topics have three partitions. */
+  async startBroker(data: string, flags: readonly string[] = [], port = 0): Promise<BrokerProcess> {
+    const broker = new BrokerProcess(data, port, ['--set', 'num.partitions=3', ...flags]);
+    this.#brokers.push(broker);
+    await broker.start();
+    return broker;
+  }
+
+  /** Moves the fixture to another broker, before anything has started. */
+  async useBroker({ bootstrap }: BrokerProcess): Promise<void> {
+    await this.kafka.close();
+    this.kafka = connect({ brokers: [bootstrap], logger: recordInto([]) });
+  }
+
+  async readSlot(expression: string): Promise<unknown> {
+    const rows = await this.sql(
+      `select ${expression} as value from pg_replication_slots where slot_name = '${this.slot}'`,
+    );
+    return rows[0]?.value;
   }
 
   sql(text: string): Promise<Record<string, Json>[]> {
@@ -119,6 +142,11 @@ export class Fixture implements AsyncDisposable {
     this.#source = undefined;
   }
 
+  async stopAndRelease(): Promise<void> {
+    await this.stop();
+    await this.until(async () => (await this.readSlot('active')) === false);
+  }
+
   get status(): ConnectorStatus {
     return this.#source!.status.connectors[0]!;
   }
@@ -152,10 +180,10 @@ export class Fixture implements AsyncDisposable {
   }
 
   /** Follows a topic as a `read_committed` consumer. The result grows as records arrive. */
-  follow(topic: string): RawRecord[] {
+  follow(topic: string, partition = 0): RawRecord[] {
     const records: RawRecord[] = [];
     const consumer = this.cleanup.use(
-      this.kafka.consumer({ assign: [{ topic, partition: 0 }], from: 'earliest' }),
+      this.kafka.consumer({ assign: [{ topic, partition }], from: 'earliest' }),
     );
     void (async () => {
       for await (const record of consumer) records.push(record);
@@ -197,6 +225,7 @@ export class Fixture implements AsyncDisposable {
       }
     };
     return {
+      status: () => running.status.connectors[0]!,
       waitUntilEqual: async (columns) => {
         const hasFailed = (): boolean =>
           [running.status.connectors[0]!, this.status].some(({ state }) => state === 'failed');
@@ -213,10 +242,12 @@ export class Fixture implements AsyncDisposable {
     await this.stop();
     await this.cleanup.disposeAsync();
     await this.kafka.close();
+    for (const broker of this.#brokers) await broker.kill();
   }
 }
 
 export interface Replica {
+  status(): ConnectorStatus;
   /**
    * Fails with the difference if the tables do not become equal.
    *

@@ -8,6 +8,7 @@ const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }
   snapshots: () => import('./snapshot-cases.ts'),
   ddl: () => import('./ddl-cases.ts'),
   safety: () => import('./safety-cases.ts'),
+  repair: () => import('./repair-cases.ts'),
   security: () => import('./security-cases.ts'),
   outbox: () => import('./outbox-cases.ts'),
   commands: () => import('./command-cases.ts'),

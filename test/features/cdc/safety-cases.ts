@@ -1,6 +1,6 @@
-// The source never harms the database, and never continues after a gap.
+// The source never harms the database, and never continues silently after a gap.
 import assert from 'node:assert/strict';
-import { brief, type CaseTable, type Fixture } from './fixture.ts';
+import { brief, type CaseTable } from './fixture.ts';
 
 const TABLE = 'create table t (id int primary key)';
 
@@ -11,7 +11,7 @@ export const CASES: CaseTable = {
     const [{ lsn }] = (await f.postgres.sql(
       `create table ${f.name} as select generate_series(1, 50000); select pg_current_wal_lsn() as lsn`,
     )) as [{ lsn: string }];
-    await f.until(async () => (await readSlot(f, `confirmed_flush_lsn >= '${lsn}'`)) === true);
+    await f.until(async () => (await f.readSlot(`confirmed_flush_lsn >= '${lsn}'`)) === true);
     assert.equal(typeof f.status.retainedBytes, 'number');
     await f.start();
     await f.sql('insert into t values (1)');
@@ -23,7 +23,7 @@ export const CASES: CaseTable = {
     await f.launch({ 'table.include.list': 'public.t,public.log' });
     await f.waitForFailure(/ALTER TABLE public\.log REPLICA IDENTITY FULL/);
     assert.deepEqual(await f.sql('select from pg_publication'), []);
-    assert.equal(await readSlot(f, 'true'), undefined);
+    assert.equal(await f.readSlot('true'), undefined);
     await f.start({ 'publication.autocreate.mode': 'all_tables' });
     assert.match(JSON.stringify(f.logged), /public\.log has no primary key/);
     await f.sql('update log set n = 2; alter table log add primary key (n)');
@@ -57,7 +57,7 @@ export const CASES: CaseTable = {
     assert.match((await f.verify()).join(), /synchronous standby/);
   },
 
-  async 'a missing, advanced or invalidated slot stops the source'(f) {
+  async 'a missing, advanced or invalidated slot stops a source with trust_offset'(f) {
     const server = await f.useOwnServer(18, ['max_slot_wal_keep_size = 16MB']);
     await f.sql(TABLE);
     const faults: readonly (readonly [RegExp, () => Promise<unknown>])[] = [
@@ -78,10 +78,10 @@ export const CASES: CaseTable = {
     await f.start();
     const records = f.follow(`${f.name}.public.t`);
     for (const [index, [pattern, cause]] of faults.entries()) {
-      await stopAndRelease(f);
+      await f.stopAndRelease();
       await f.sql(`insert into t values (${index})`);
       await cause();
-      await f.launch();
+      await f.launch({ 'offset.mismatch.strategy': 'trust_offset' });
       await f.waitForFailure(pattern);
       await f.start({ 'snapshot.mode': 'when_needed' });
       await f.until(() => records.some(({ key }) => Buffer.from(key!).includes(`:${index}}`)));
@@ -142,14 +142,3 @@ export const CASES: CaseTable = {
     await f.waitForFailure(/changes that the database has lost/);
   },
 };
-
-async function readSlot(f: Fixture, expression: string): Promise<unknown> {
-  return (
-    await f.sql(`select ${expression} as value from pg_replication_slots where slot_name = '${f.slot}'`)
-  )[0]?.value;
-}
-
-async function stopAndRelease(f: Fixture): Promise<void> {
-  await f.stop();
-  await f.until(async () => (await readSlot(f, 'active')) === false);
-}

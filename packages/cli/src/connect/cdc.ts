@@ -31,7 +31,7 @@ const COMMAND_TERMS: readonly (readonly [connector: string, command: string])[] 
   ['"outbox.table"', '--outbox-table'],
   ['the user and "connection.password"', 'the user, as in postgres://USER@host/database, and PGPASSWORD'],
   ['"connection.url"', 'the URL'],
-  ['stop the connector and reset its offsets', 'run this command once with --drop'],
+  ['set "snapshot.mode" to when_needed', 'pass --config snapshot.mode=when_needed'],
 ];
 
 interface CdcOptions {
@@ -65,7 +65,7 @@ export function addCdc(parent: Command): void {
     )
     .option('--outbox <topics>', 'publish what applications send to these topics with sendToOutbox()')
     .option('--outbox-table <table>', 'read the outbox from this table, instead of from logical messages')
-    .option('--copy <tables>', 'copy these tables again, while their changes continue')
+    .option('--copy <tables>', 'copy these tables again, deletes included, while their changes continue')
     .option('--no-snapshot', 'do not copy the existing rows')
     .option('-c, --config <name=value...>', 'further configs of the connector postgres-source')
     .option('--check', 'check the database and exit')
@@ -234,6 +234,7 @@ function describeEvent(logged: LogFields): string | undefined {
     'postgres.streaming':
       'Following the changes. Read a topic with "moldau consume TOPIC". Press Ctrl-C to stop.',
     'postgres.check_failed': `Warning: ${toCommandTerms(String(fields.reason))}`,
+    'postgres.repair_incomplete': `Warning: ${toCommandTerms(String(fields.reason))}`,
     'postgres.table_released': `Warning: ${fields.table} is no longer captured.`,
     'postgres.slot_missing': `The slot ${fields.slot} does not exist. ${fields.reason}`,
   };

@@ -30,6 +30,10 @@ export class SourceOffsetStore {
     else this.#values.set(key, value);
   }
 
+  get(key: string): unknown {
+    return this.#values.get(key);
+  }
+
   all(connector: string): readonly StoredOffset[] {
     return this.#entriesFor(connector).map(({ partition, offset }) => ({ partition, offset }));
   }

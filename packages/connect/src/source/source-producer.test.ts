@@ -6,7 +6,8 @@ import { test } from 'node:test';
 import type { Kafka } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import { defineSource } from '../connector.ts';
+import type { ConfigDef } from '../config/config-def.ts';
+import { defineSource, type SourceContext } from '../connector.ts';
 import { parseOffset, StreamPosition } from '../connectors/postgres-source/stream-position.ts';
 import { ConnectorOffsets } from '../rest/connector-offsets.ts';
 import { ConnectorViews } from '../rest/connector-views.ts';
@@ -127,6 +128,51 @@ test('a transaction that is open when its source is stopped does not undo a rese
     await new ConnectorOffsets(worker, new ConnectorViews(worker)).reset('slow');
     await simulation.sleep(30 * SECOND);
     assert.deepEqual(worker.offsets.all('slow'), []);
+  });
+});
+
+test('a running worker continues from the offsets and the configs of a restored broker', async () => {
+  await SimulatedConnect.run(async (simulation) => {
+    await simulation.createTopic('numbers');
+    const worker = await simulation.startWorker([numbers]);
+    await worker.writeConfigs(configRecord('count', { 'connector.class': 'numbers', topic: 'numbers' }));
+    await simulation.sleep(20 * SECOND);
+    const restore = await simulation.backUp();
+    await worker.writeConfigs(configRecord('lost', { 'connector.class': 'numbers', topic: 'other' }));
+    await simulation.sleep(20 * SECOND);
+    await restore();
+    await assertEachOnce(simulation);
+    assert.deepEqual(worker.connectors.names, ['count']);
+  });
+});
+
+test('no transaction commits after one whose commit a restore has lost', async () => {
+  await SimulatedConnect.run(async (simulation) => {
+    await simulation.createTopic('numbers');
+    let context!: SourceContext<ConfigDef>;
+    const manual = defineSource({
+      ...numbers,
+      open(given) {
+        context = given;
+        return Promise.resolve({ close: async () => {} });
+      },
+    });
+    const connectors = { count: { 'connector.class': 'numbers', topic: 'numbers' } };
+    await startConnectors({ kafka: simulation.connect('a'), connectors, plugins: [manual] });
+    const transactions = await context.transactions();
+    const restore = await transactions.run(async (tx) => {
+      await tx.send([{ value: 1 }]);
+      tx.setOffset({}, { n: 1 });
+      await simulation.sleep(SECOND);
+      return await simulation.backUp();
+    });
+    await restore();
+    await simulation.sleep(90 * SECOND);
+    await assert.rejects(
+      transactions.run((tx) => tx.setOffset({}, { n: 2 })),
+      { name: 'RetriableError' },
+    );
+    assert.equal((await context.transactions()).get({}), undefined);
   });
 });
 

@@ -8,32 +8,43 @@
 // Invariants:
 // - Offsets are read only after the fencing, so no earlier instance of the source can commit later ones.
 // - After a transaction with an unknown outcome, nothing is written until the offsets have been read again.
+// - No transaction commits after one that a failover or a restore has lost. Its offsets would hide the gap.
 // - The records of a topic are sent in the order in which the source has passed them.
 
-import { type Kafka, KafkaError, type Transaction, type TransactionalProducer } from '@moldau/client';
+import {
+  type Kafka,
+  KafkaError,
+  type StoredRecord,
+  type Transaction,
+  type TransactionalProducer,
+} from '@moldau/client';
 import { createTopicIfMissing } from '@moldau/client/service';
 import { DataError } from '@moldau/schemas/data/data-error';
-import { isObject } from '@moldau/schemas/data/json';
 import { toTopicRecord } from '../compacted-topic.ts';
 import {
   RetriableError,
   type SourceOffset,
   type SourcePartition,
+  type SourceTopics,
   type SourceTransaction,
   type SourceTransactions,
 } from '../connector.ts';
 import type { Conversion } from '../conversion.ts';
 import { errorMessage, isRejection } from '../sink/retry.ts';
 import type { TaskScope } from '../task-scope.ts';
+import { CommittedOffsets } from './committed-offsets.ts';
 import type { SourceConfig } from './source-config.ts';
 import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
 import { classifyRecordError, type SerializedRecord, serializeRecord } from './source-record.ts';
+import { describeExtents, readKeys } from './source-topics.ts';
 import type { SourceWrites } from './source-writes.ts';
 
 /** The topic's `max.message.bytes` is the effective limit. The producer allocates on demand. */
 const MAX_RECORD_BYTES = 64 * 1024 * 1024;
 /** Half of the transaction timeout, so that a failed send reports its own cause. */
 const SEND_TIMEOUT_MS = 30_000;
+/** A failover or a restore interrupts a source for longer, so a busy source rarely pays for the check. */
+const VERIFY_AFTER_MS = 250;
 const TOPIC_CONFIGS = ['cleanup.policy', 'retention.ms', 'max.message.bytes'] as const;
 const MAX_KNOWN_TOPICS = 10_000;
 const CONFIG_ERRORS = /_AUTHORIZATION_FAILED$|^INVALID_(?:CONFIG|PARTITIONS|TRANSACTION_TIMEOUT)$|^POLICY_/;
@@ -58,6 +69,8 @@ export class SourceProducer {
   readonly #options: SourceProducerOptions;
   readonly #knownTopics = new Set<string>();
   #producer: TransactionalProducer | undefined;
+  /** The monotonic time at which the previous transaction was ready to commit. */
+  #commitStartedAtMs = -Infinity;
 
   constructor(options: SourceProducerOptions) {
     this.#options = options;
@@ -68,6 +81,7 @@ export class SourceProducer {
     const { kafka, connector, transactionalId, config, conversion, scope, writes } = this.#options;
     return writes.run(async () => {
       await this.close();
+      this.#knownTopics.clear();
       const producer = (this.#producer = kafka.producer({
         transactionalId,
         compression: config['producer.override.compression.type'] ?? 'none',
@@ -84,28 +98,18 @@ export class SourceProducer {
         });
         return opened;
       });
-      const committed = new Map(
-        offsets.store.all(connector).map(({ partition, offset }) => [canonicalJson(partition), offset]),
-      );
+      const committed = new CommittedOffsets(offsets, connector);
+      this.#commitStartedAtMs = -Infinity;
       return {
-        get(partition) {
-          const offset = committed.get(canonicalJson(partition));
-          return isObject(offset) ? offset : undefined;
-        },
+        get: (partition) => committed.get(partition),
+        verify: () => this.#read(() => committed.verify()),
+        topics: this.#openTopics(),
         createTopic: (topic) =>
           writes.run(async () => {
             if (conversion.transform === undefined)
               await this.#explainFailure(() => this.#createTopic(topic));
           }),
-        run: (body) =>
-          writes.run(async () => {
-            const changed: Offsets = new Map();
-            const result = await this.#transact(producer, offsets, changed, body);
-            for (const [key, [, offset]] of changed)
-              if (offset === null) committed.delete(key);
-              else committed.set(key, offset);
-            return result;
-          }),
+        run: (body) => writes.run(() => this.#transact(producer, offsets, committed, body)),
       };
     });
   }
@@ -117,16 +121,40 @@ export class SourceProducer {
     await producer?.close();
   }
 
+  #openTopics(): SourceTopics {
+    const { kafka, conversion, scope } = this.#options;
+    return {
+      findTransformEffect: (topic) => conversion.transform?.findEffect(topic) ?? 'keeps-keys',
+      describe: (topics) => this.#read(() => describeExtents(kafka, topics, scope.signal)),
+      readKeys: (topic) => {
+        const keys = readKeys(kafka, topic, conversion.key, scope.signal);
+        return { next: () => this.#read(() => keys.next()) };
+      },
+    };
+  }
+
+  /** Unlike a write, a failed read leaves the producer open. It can outlive its session. */
+  async #read<T>(work: () => Promise<T>): Promise<T> {
+    try {
+      return await this.#options.scope.callRuntime(work);
+    } catch (cause) {
+      if (!(cause instanceof KafkaError) || CONFIG_ERRORS.test(cause.code)) throw cause;
+      throw new RetriableError(errorMessage(cause), { cause });
+    }
+  }
+
   async #transact<T>(
     producer: TransactionalProducer,
     { topic, store }: OffsetsTopic,
-    changed: Offsets,
+    committed: CommittedOffsets,
     body: (transaction: SourceTransaction) => Promise<T> | T,
   ): Promise<T> {
     const { connector, scope, onCommitted } = this.#options;
     if (producer !== this.#producer)
       throw new RetriableError('An earlier transaction has failed. Call transactions() again.');
     const counts = new Map<string, number>();
+    const changed: Offsets = new Map();
+    let stored: StoredRecord[] = [];
     const write = async (tx: Transaction): Promise<T> => {
       let sent: Promise<unknown> = Promise.resolve();
       const send: SourceTransaction['send'] = async (records, reject) => {
@@ -143,11 +171,17 @@ export class SourceProducer {
           setOffset: (partition, offset) => void changed.set(canonicalJson(partition), [partition, offset]),
         }),
       );
-      for (const [partition, offset] of changed.values())
-        void tx.send(topic.topic, toTopicRecord(store.entry(connector, partition, offset)));
+      const sending = Array.from(changed.values(), ([partition, offset]) =>
+        tx.send(topic.topic, toTopicRecord(store.entry(connector, partition, offset))),
+      );
+      stored = await Promise.all(sending);
+      const nowMs = scope.clock.monotonic();
+      if (nowMs - this.#commitStartedAtMs >= VERIFY_AFTER_MS) await committed.verify(stored);
+      this.#commitStartedAtMs = nowMs;
       return value;
     };
     const result = await this.#explainFailure(() => producer.transaction(write, { retries: 0 }));
+    committed.add([...changed.values()], stored);
     onCommitted(counts);
     return result;
   }
@@ -160,7 +194,6 @@ export class SourceProducer {
       if (!(cause instanceof KafkaError)) throw cause;
       if (classifyRecordError(cause) !== undefined || CONFIG_ERRORS.test(cause.code)) throw cause;
       await this.close();
-      this.#knownTopics.clear();
       const hint = ['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH'].includes(cause.code)
         ? ' Check that only one process runs this source.'
         : '';

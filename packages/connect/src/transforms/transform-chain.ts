@@ -17,6 +17,7 @@ import {
   type ParsedConfig,
 } from '../config/config-def.ts';
 import { parseConfigSection, type RawConfig, type ValidationOptions } from '../config/parse-config.ts';
+import type { TransformEffect } from '../connector.ts';
 import { cast } from './cast.ts';
 import { extractNewDocumentState, extractNewRecordState, unwrapFromEnvelope } from './debezium.ts';
 import {
@@ -78,6 +79,15 @@ export interface TransformAliases {
   readonly predicates: readonly string[];
 }
 
+export type TransformChain = Transform & { readonly findEffect: (topic: string) => TransformEffect };
+
+interface Step {
+  readonly definition: TransformDefinition;
+  readonly changesKeys: boolean;
+  readonly selects: Predicate;
+  readonly apply: Transform;
+}
+
 /**
  * Composes the configured transforms into one, or returns undefined if there are none. Appends validation
  * errors to `errors`.
@@ -87,12 +97,12 @@ export function planTransforms(
   raw: RawConfig,
   options: ValidationOptions,
   errors: string[],
-): Transform | undefined {
+): TransformChain | undefined {
   const predicatesByAlias = new Map(
     predicates.map((name) => [name, planPredicate(`predicates.${name}.`, raw, options, errors)]),
   );
-  const steps = transforms.map((name) =>
-    planStep(`transforms.${name}.`, raw, predicatesByAlias, options, errors),
+  const steps = transforms.flatMap(
+    (name) => planStep(`transforms.${name}.`, raw, predicatesByAlias, options, errors) ?? [],
   );
   for (const name of Object.keys(raw)) {
     const [kind, alias] = name.split('.');
@@ -105,11 +115,28 @@ export function planTransforms(
     else options.warnUnknown(`"${name}" has no effect: ${alias} is not listed in "${kind}".`);
   }
   if (steps.length === 0) return undefined;
-  return (record) => {
+  const chain: Transform = (record) => {
     let current: ReturnType<Transform> = record;
-    for (const step of steps) if (current !== undefined) current = step(current);
+    for (const { selects, apply } of steps)
+      if (current !== undefined && selects(current)) current = apply(current);
     return current;
   };
+  return Object.assign(chain, { findEffect: (topic: string) => findEffect(steps, topic) });
+}
+
+/** The predicates see a record that has a value and no headers. */
+function findEffect(steps: readonly Step[], topic: string): TransformEffect {
+  const data = { schema: undefined, value: {} };
+  const position = { partition: undefined, offset: undefined, timestamp: undefined };
+  let record: DataRecord = { topic, ...position, key: data, value: data, headers: [] };
+  let effect: TransformEffect = 'keeps-keys';
+  for (const { definition, changesKeys, selects, apply } of steps) {
+    if (!selects(record)) continue;
+    if (definition === eventRouter) return 'makes-events';
+    if (definition === regexRouter) record = apply(record)!;
+    if (changesKeys || record.topic !== topic) effect = 'changes-keys';
+  }
+  return effect;
 }
 
 /** A predicate selects the records that a transform applies to (KIP-585). */
@@ -211,7 +238,7 @@ function planStep(
   predicatesByAlias: ReadonlyMap<string, Predicate>,
   options: ValidationOptions,
   errors: string[],
-): Transform {
+): Step | undefined {
   const [name, part] = configuredType(raw, prefix).split('$');
   const found = TRANSFORMS.find((item) => item.name === name || item.className === name);
   if (found === undefined || found.hasKeyValueVariants !== (part === 'Key' || part === 'Value')) {
@@ -219,7 +246,7 @@ function planStep(
       item.hasKeyValueVariants ? [`${item.name}$Value`, `${item.name}$Key`] : [item.name],
     );
     errors.push(unknownTypeError(`${prefix}type`, name!, names, options));
-    return (record) => record;
+    return undefined;
   }
   const initialErrorCount = errors.length;
   // A transform without a `className` is one of Kafka's own. Its ConfigDef is complete: it lists every config
@@ -235,10 +262,14 @@ function planStep(
     );
   if (predicate === undefined && negate)
     errors.push(`${options.connector}: "${prefix}negate" needs "${prefix}predicate".`);
-  if (errors.length > initialErrorCount) return (record) => record;
-  const transform = found.open(config, part === 'Key' ? ('key' satisfies Part) : 'value');
-  if (condition === undefined) return transform;
-  return (record) => (condition(record) === negate ? record : transform(record));
+  if (errors.length > initialErrorCount) return undefined;
+  const isRouter = found === timestampRouter || raw[`${prefix}route.by.field`] !== undefined;
+  return {
+    definition: found,
+    changesKeys: isRouter || part === 'Key' || found === valueToKey,
+    selects: (record) => condition === undefined || condition(record) !== negate,
+    apply: found.open(config, part === 'Key' ? ('key' satisfies Part) : 'value'),
+  };
 }
 
 /** Returns the configured type without Kafka's package name, or '' if it is not set. */

@@ -38,6 +38,8 @@ export class CaptureConfig {
   readonly editsPublication: boolean;
   readonly publishesViaRoot: boolean;
   readonly copiesTables: boolean;
+  /** True if the source repairs a table whose topic can lack changes. */
+  readonly repairsGaps: boolean;
   readonly skippedOperations: readonly string[];
   readonly emitsTombstones: boolean;
   readonly hasContextHeaders: boolean;
@@ -62,6 +64,8 @@ export class CaptureConfig {
     this.editsPublication = configs['publication.autocreate.mode'] !== 'disabled';
     this.publishesViaRoot = configs['publish.via.partition.root'];
     this.copiesTables = configs['snapshot.mode'] !== 'no_data';
+    this.repairsGaps =
+      configs['offset.mismatch.strategy'] === 'repair' || configs['snapshot.mode'] === 'when_needed';
     this.skippedOperations = configs['skipped.operations'];
     this.emitsTombstones = configs['tombstones.on.delete'];
     this.hasContextHeaders = configs['extended.headers.enabled'];
@@ -115,6 +119,14 @@ export class CaptureConfig {
 
   copiesTable(table: TableName): boolean {
     return this.copiesTables && this.roleOf(table) === 'data';
+  }
+
+  /** Returns whether the source copies the existing rows of a table without a request. */
+  includesInSnapshot(table: TableName): boolean {
+    return (
+      this.copiesTables &&
+      selects(this.configs['snapshot.include.collection.list'], undefined, qualify(table))
+    );
   }
 
   /** Returns a message for each name or pattern of the config that matches none of the tables. */

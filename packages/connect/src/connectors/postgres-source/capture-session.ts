@@ -26,13 +26,15 @@ import { BATCH_RECORDS, EventWriter } from './events/event-writer.ts';
 import { TableFormat } from './events/table-format.ts';
 import type { CONFIG_DEF } from './postgres-source-configs.ts';
 import { inspectDatabase } from './preflight.ts';
+import { Repairs } from './repair/repairs.ts';
+import { findSlotGap } from './repair/slot-gap.ts';
 import type { CurrentTable } from './server/catalog.ts';
 import { type Connection, Server, stateOf } from './server/connection.ts';
 import { extendPublication, inspectPublication, type PublicationState } from './server/publication.ts';
 import { ReplicationStream } from './server/replication-stream.ts';
 import { readSlot, type ServerState } from './server/server-state.ts';
 import { SlotMonitor } from './slot-monitor.ts';
-import { findSlotGap, type SlotStart, slotStart } from './slot-start.ts';
+import { type SlotStart, slotStart } from './slot-start.ts';
 import { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
 import { initialSnapshot } from './snapshot/initial-snapshot.ts';
 import type { SnapshotContext } from './snapshot/snapshot-context.ts';
@@ -58,6 +60,8 @@ export interface CaptureStatus {
   retainedBytes: number | undefined;
   /** Returns what keeps a table from being captured, while the others continue. */
   findProblem: () => string | undefined;
+  /** Returns how the topics can differ from the database. */
+  findWarnings: () => readonly string[];
   /** True until a session has started. */
   isFirstSession: boolean;
   /** The tables and the warnings that have been logged, and still apply. */
@@ -124,7 +128,8 @@ export class CaptureSession {
         () => this.#committedLsn,
       ),
     ));
-    if (start.exportedSnapshot !== undefined && this.#work.plan.pending.length > 0)
+    const { plan } = this.#work;
+    if (start.exportedSnapshot !== undefined && plan.pending.length > 0 && plan.namesInRepair.length === 0)
       await initialSnapshot(this.#work, start.exportedSnapshot);
     if (signal.aborted) return;
     const { slot, publication, readsMessages: includesMessages } = this.#config;
@@ -133,7 +138,7 @@ export class CaptureSession {
     await stream.started;
     // Until now, another client could have used the slot.
     const gap = findSlotGap(slot, await readSlot(this.#catalog, slot), start);
-    if (gap !== undefined) throw new RetriableError(gap);
+    if (gap !== undefined) throw new RetriableError(gap.reason);
     monitor.watch(stream);
     this.#context.logger.info({ event: 'postgres.streaming', slot }, 'following the changes');
     await this.#follow(stream);
@@ -163,12 +168,30 @@ export class CaptureSession {
     this.#serverWarnings = warnings;
     const extended = await extendPublication(this.#catalog, config, publication);
     const replication = await this.#server.connect('replication');
-    const start = await slotStart({ connection: replication, config, logger, server, slot, stored });
-    const plan = start.isFresh ? new SnapshotPlan(config, undefined) : this.#loadPlan(publication);
+    const storedPlan = stored && this.#loadPlan(publication);
+    const hasKnownTables = storedPlan?.recognizes(publication) === true;
+    const start = await slotStart({
+      connection: replication,
+      config,
+      logger,
+      server,
+      slot,
+      stored,
+      hasKnownTables,
+    });
+    const plan = start.isFresh ? new SnapshotPlan(config, undefined) : storedPlan!;
     this.#work = this.#createWork(server, start, plan);
     this.#resumedRows = new Map(plan.pending.map(({ oid, rows }) => [oid, rows]));
     await this.#applyPublication(extended);
     if (status.isFirstSession && config.configs['snapshot.mode'] === 'always') plan.request(() => true);
+    const { repairs, topics } = this.#work;
+    const extents = await topics.describe(repairs.topicNames);
+    if (start.gap !== undefined) repairs.onGap(start.gap, start.isFresh);
+    else if (stored === undefined && slot !== undefined)
+      repairs.onMissingOffsets(extents, start.position.lsn);
+    else if (stored === undefined) repairs.onFirstStart(extents);
+    repairs.checkTopics(extents);
+    status.findWarnings = () => repairs.warnings;
     await this.#commit();
     status.isFirstSession = false;
     return { replication, start };
@@ -203,6 +226,8 @@ export class CaptureSession {
           'values that cannot be converted become null',
         ),
     };
+    const { topics } = this.#transactions;
+    const storedRepairs = this.#transactions.get({ ...this.#positionKey, state: 'repairs' });
     return {
       config,
       clock,
@@ -210,6 +235,8 @@ export class CaptureSession {
       signal,
       server: this.#server,
       plan,
+      repairs: new Repairs({ config, plan, topics, clock, logger }, storedRepairs),
+      topics,
       position,
       events: new EventWriter(config, database, toUuid(random.bytes(16))),
       createFormat: (table) => new TableFormat(table, options),
@@ -269,8 +296,8 @@ export class CaptureSession {
   }
 
   async #follow(stream: ReplicationStream): Promise<void> {
-    const { clock, signal, events, position, plan } = this.#work;
-    const snapshot = new IncrementalSnapshot(this.#work);
+    const { clock, signal, events, position, plan, repairs } = this.#work;
+    using snapshot = new IncrementalSnapshot(this.#work);
     const processor = new ChangeProcessor(this.#work, this.#catalog, snapshot);
     this.#status.findProblem = () => this.#problems[0] ?? snapshot.problem;
     const heartbeatMs = this.#config.configs['heartbeat.interval.ms'];
@@ -285,6 +312,7 @@ export class CaptureSession {
         maintainAtMs = clock.monotonic() + MAINTENANCE_INTERVAL_MS;
       }
       if (!position.isInTransaction) await snapshot.step();
+      if (position.isInTransaction || !snapshot.canStep) await stream.wait();
       await this.#readBatch(stream, processor, position.isInTransaction);
       const startedAtMs = clock.monotonic();
       if (startedAtMs >= heartbeatAtMs) {
@@ -295,6 +323,7 @@ export class CaptureSession {
       if (
         events.records.length === 0 &&
         !plan.isChanged &&
+        !repairs.isChanged &&
         !(isMaintained && position.lsn > this.#committedLsn)
       )
         continue;
@@ -309,7 +338,9 @@ export class CaptureSession {
               : isDue || !stream.hasMessages
           )
             return;
-          await this.#readBatch(stream, processor, isDue || !stream.hasMessages);
+          const stopsAtCommit = isDue || !stream.hasMessages;
+          await stream.wait();
+          await this.#readBatch(stream, processor, stopsAtCommit);
           await tx.send(events.drain());
         }
       });
@@ -318,14 +349,13 @@ export class CaptureSession {
     }
   }
 
-  /** Waits for messages for at most a second, and applies a batch of them. */
+  /** Applies a batch of the buffered messages. */
   async #readBatch(
     stream: ReplicationStream,
     processor: ChangeProcessor,
     stopsAtCommit: boolean,
   ): Promise<void> {
     const { clock, events } = this.#work;
-    await stream.wait();
     events.setTime(clock.now());
     const endBytes = stream.takenBytes + BATCH_BYTES;
     const endMs = clock.monotonic() + COMMIT_AFTER_MS;
@@ -344,12 +374,12 @@ export class CaptureSession {
 
   /** Commits the collected events, those that `sendMore` sends, and the position after them. */
   async #commit(sendMore?: (tx: SourceTransaction) => Promise<void>): Promise<void> {
-    const { events, position, plan } = this.#work;
+    const { events, position, plan, repairs } = this.#work;
     this.#committedLsn = await this.#transactions.run(async (tx) => {
       await tx.send(events.drain());
       await sendMore?.(tx);
       tx.setOffset(this.#positionKey, position.toOffset());
-      for (const [state, offset] of Object.entries(plan.toOffsets()))
+      for (const [state, offset] of Object.entries({ ...plan.toOffsets(), ...repairs.toOffsets() }))
         tx.setOffset({ ...this.#positionKey, state }, offset);
       return position.lsn;
     });
@@ -357,8 +387,10 @@ export class CaptureSession {
     if (this.#monitor !== undefined) this.#onProgress();
   }
 
-  /** Adds the tables that were created or repaired since the last check. */
+  /** Checks the offsets and the topics, and adds the tables that can be captured since the last check. */
   async #maintain(): Promise<void> {
+    const { repairs, topics } = this.#work;
+    await this.#transactions.verify();
     this.#onProgress();
     try {
       const publication = await inspectPublication(this.#catalog, this.#config);
@@ -370,5 +402,6 @@ export class CaptureSession {
       if (stateOf(error) === undefined) throw error;
       this.#problems = [errorMessage(error)];
     }
+    repairs.checkTopics(await topics.describe(repairs.topicNames));
   }
 }

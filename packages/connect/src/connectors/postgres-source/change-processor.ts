@@ -78,6 +78,8 @@ export class ChangeProcessor {
         return void (this.#requireTransaction().replication = message);
       case 'commit':
         events.addCommit(this.#requireTransaction(), message.lsn);
+        // A replicated transaction has the time of its origin, which can be any number.
+        if (this.#transaction!.replication === undefined) position.commitMicros = this.#transaction!.time.us;
         this.#transaction = undefined;
         position.commit(message.lsn);
         return this.#snapshot.onPosition();
@@ -137,7 +139,7 @@ export class ChangeProcessor {
     if (change.kind === 'truncate') {
       for (const table of change.oids.map((oid) => this.#getTable(oid))) {
         if (table.role !== 'data' || plan.isCopied(table.format.table.oid, xid)) continue;
-        this.#snapshot.beforeChange(table.format.table, xid);
+        this.#snapshot.beforeChange(table.format, xid);
         if (!config.skippedOperations.includes('t'))
           events.addTruncate(table.format, transaction, change.lsn);
       }
@@ -149,7 +151,7 @@ export class ChangeProcessor {
     const { format } = table;
     const { old } = change;
     checkWidth(format.table, change);
-    if (isNew) this.#snapshot.beforeChange(format.table, xid, change);
+    if (isNew) this.#snapshot.beforeChange(format, xid, change);
     if (change.row?.includes(undefined) !== true) return events.addChange(format, change, transaction);
     const row = change.row.map((text, index) => (text === undefined ? (old?.[index] ?? undefined) : text));
     const needsAll =

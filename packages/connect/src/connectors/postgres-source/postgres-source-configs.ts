@@ -95,18 +95,18 @@ export const CONFIG_DEF = {
     { default: false },
   ),
   'offset.mismatch.strategy': oneOf(
-    'with `trust_slot`, the source continues from a slot that does not match its offset, although changes can be missing',
-    ['trust_offset', 'trust_slot'],
+    'if the slot does not match the offset, the source fails (`trust_offset`), continues although changes can be missing (`trust_slot`), or repairs its tables (`repair`)',
+    ['trust_offset', 'trust_slot', 'repair'],
     { default: 'trust_offset', aliases: { no_validation: 'trust_offset', trust_greater_lsn: 'trust_slot' } },
   ),
   'snapshot.mode': oneOf(
-    'when tables are copied: once (`initial`), never (`no_data`), at each start (`always`), or also when the slot was lost (`when_needed`)',
+    'when tables are copied: once (`initial`), never (`no_data`), at each start (`always`), or also as a repair after any gap (`when_needed`)',
     ['initial', 'no_data', 'always', 'when_needed'],
     { default: 'initial', aliases: { never: 'no_data', exported: 'initial' } },
   ),
   'snapshot.include.collection.list': patterns('the captured tables that are copied. Default: all'),
   'snapshot.request.id': optional(
-    nonEmptyString('any text. When it changes, snapshot.request.tables are copied again'),
+    nonEmptyString('any text. When it changes, snapshot.request.tables are repaired'),
   ),
   'snapshot.request.tables': patterns('the tables of that request. Default: all'),
   'signal.data.collection': optional(
@@ -202,6 +202,7 @@ export type SourceConfigs = ParsedConfig<typeof CONFIG_DEF>;
 export const SHORT_NAME_DEFAULTS = {
   'publish.via.partition.root': 'true',
   'skipped.operations': 'none',
+  'offset.mismatch.strategy': 'repair',
   'extended.headers.enabled': 'false',
   'decimal.handling.mode': 'string',
   'interval.handling.mode': 'string',

@@ -68,6 +68,7 @@ export const postgresSource = defineSource({
       progress: undefined,
       retainedBytes: undefined,
       findProblem: () => undefined,
+      findWarnings: () => [],
       isFirstSession: true,
       tables: new Set(),
       warnings: new Set(),
@@ -79,6 +80,9 @@ export const postgresSource = defineSource({
       ended: sessions.ended,
       get lastError() {
         return sessions.lastError ?? status.findProblem();
+      },
+      get warning() {
+        return status.findWarnings().join(' ') || undefined;
       },
       get progress() {
         return status.progress;

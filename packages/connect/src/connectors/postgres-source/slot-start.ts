@@ -5,22 +5,24 @@
 //     none     none or invalidated                       a new slot, with a snapshot at its position
 //     none     usable                                    the slot's position
 //     stored   at or before the offset                   the offset
-//     stored   missing, invalidated or after the offset  failure, unless the config accepts the gap
+//     stored   missing, invalidated or after the offset  a gap: see repair/slot-gap.ts
 //
-// Invariant: the source never continues after a gap, or on another history, unless the config says so.
+// Invariant: if the source continues after a gap, the result describes that gap.
 
 import type { Logger } from '@moldau/client';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
 import { quoteIdentifier } from '../postgres/table-definition.ts';
 import type { CaptureConfig } from './capture-config.ts';
+import type { AcceptedGap } from './repair/repairs.ts';
+import { findSlotGap, type Gap, respondToGap } from './repair/slot-gap.ts';
 import type { Connection } from './server/connection.ts';
 import { formatLsn, parseLsn } from './server/pgoutput.ts';
 import { FAILOVER_SLOTS_VERSION, type ServerState, type SlotState } from './server/server-state.ts';
 import { type StoredPosition, StreamPosition, type Timeline } from './stream-position.ts';
 
 const REMEDY =
-  'To copy the tables again, stop the connector and reset its offsets, or set "snapshot.mode" to when_needed. ' +
-  'The topics then lack the deletes in the gap.';
+  'If this is the right database, set "snapshot.mode" to when_needed once. The source then makes its topics ' +
+  'equal to the tables, deletes included. Outbox events in the gap are lost.';
 
 export interface SlotStart {
   readonly position: StreamPosition;
@@ -30,6 +32,7 @@ export interface SlotStart {
   readonly exportedSnapshot?: string;
   /** True if the topics do not continue from an earlier position, so that every table must be copied. */
   readonly isFresh: boolean;
+  readonly gap?: AcceptedGap;
 }
 
 export interface SlotStartOptions {
@@ -40,64 +43,65 @@ export interface SlotStartOptions {
   readonly server: ServerState;
   readonly slot: SlotState | undefined;
   readonly stored: StoredPosition | undefined;
+  /** True if the publication still has a table that the source has captured through it. */
+  readonly hasKnownTables: boolean;
 }
 
 /** @throws ConnectorFailure or RetriableError */
 export async function slotStart(options: SlotStartOptions): Promise<SlotStart> {
-  const { connection, config, logger, slot, stored } = options;
+  const { connection, config, slot, stored, hasKnownTables } = options;
   const [system] = await connection.query<{ systemid: string; timeline: unknown; xlogpos: string }>(
     'IDENTIFY_SYSTEM',
   );
   const history = { system: system!.systemid, timeline: Number(system!.timeline) };
-  const name = quoteIdentifier(config.slot);
-  const isUsable = slot !== undefined && slot.invalidation === undefined;
-  if (isUsable && slot.confirmedLsn === undefined)
+  const isSlotUsable = slot !== undefined && slot.invalidation === undefined;
+  if (isSlotUsable && slot.confirmedLsn === undefined)
     throw new RetriableError(`The slot ${config.slot} is being created.`);
-  const gap =
-    stored &&
-    (findSlotGap(config.slot, slot, stored) ??
-      (await findDivergence(connection, stored, history, parseLsn(system!.xlogpos))));
-  const trustsSlot = isUsable && config.configs['offset.mismatch.strategy'] === 'trust_slot';
-  if (gap !== undefined && !trustsSlot && config.configs['snapshot.mode'] !== 'when_needed') {
-    const accept = isUsable
+  if (stored === undefined) return await openSlot(options, history, undefined);
+  const divergence = await findDivergence(connection, stored, history, parseLsn(system!.xlogpos));
+  const gap: Gap | undefined =
+    divergence === undefined
+      ? findSlotGap(config.slot, slot, stored)
+      : { kind: 'other-history', reason: divergence };
+  if (gap === undefined) return await openSlot(options, history, stored);
+  const response = respondToGap(gap, config, { isSlotUsable, hasKnownTables });
+  if (response === 'fail') {
+    const accept = isSlotUsable
       ? ' If you know that no change is missing, set "offset.mismatch.strategy" to trust_slot once.'
       : '';
-    throw new ConnectorFailure(`${gap} ${REMEDY}${accept}`);
+    throw new ConnectorFailure(`${gap.reason} ${REMEDY}${accept}`);
   }
-  if (gap !== undefined)
-    logger.warn(
-      { event: 'postgres.gap_accepted', reason: gap },
-      'continuing although changes can be missing',
-    );
-  if (isUsable) {
-    if (config.failover === true && !slot.failsOver)
-      await connection.query(`ALTER_REPLICATION_SLOT ${name} (FAILOVER true)`);
-    const resumed = gap === undefined ? stored : undefined;
-    const lsn = resumed?.lsn ?? slot.confirmedLsn!;
-    return {
-      position: new StreamPosition(lsn, resumed?.partial, history),
-      highestLsn: resumed?.highestLsn ?? lsn,
-      isFresh: stored === undefined || stored.isInSnapshot || (gap !== undefined && !trustsSlot),
-    };
-  }
-  if (slot !== undefined) await connection.query(`DROP_REPLICATION_SLOT ${name}`);
-  return await createSlot(options, history);
+  const { position, highestLsn } = await openSlot(options, history, undefined);
+  position.commitMicros = stored.commitMicros;
+  const fromTimeMs = stored.commitMicros && stored.commitMicros / 1000;
+  return {
+    position,
+    highestLsn,
+    // The stored plan identifies tables by their OIDs, which mean nothing in another history.
+    isFresh: stored.isInSnapshot || (gap.kind === 'other-history' && response === 'repair'),
+    gap: { response, reason: gap.reason, fromLsn: stored.lsn ?? 0, toLsn: position.lsn, fromTimeMs },
+  };
 }
 
-/** Returns why the slot cannot continue from the stored position, if it cannot. */
-export function findSlotGap(
-  name: string,
-  slot: SlotState | undefined,
-  { highestLsn }: Pick<StoredPosition, 'highestLsn'>,
-): string | undefined {
-  const lost = `so the changes after LSN ${formatLsn(highestLsn)} cannot be read`;
-  if (slot === undefined) return `The replication slot ${name} does not exist, ${lost}.`;
-  if (slot.invalidation !== undefined)
-    return `PostgreSQL has invalidated the slot ${name} (${slot.invalidation}), ${lost}.`;
-  const { confirmedLsn = Infinity } = slot;
-  return confirmedLsn > highestLsn
-    ? `Another client has advanced or recreated the slot ${name}. It is ahead of the stored offset, ${lost}.`
-    : undefined;
+/** Starts at `resumed`, or else at the position of the slot. Replaces a slot that is not usable. */
+async function openSlot(
+  options: SlotStartOptions,
+  history: Timeline,
+  resumed: StoredPosition | undefined,
+): Promise<SlotStart> {
+  const { connection, config, slot } = options;
+  const name = quoteIdentifier(config.slot);
+  if (slot?.invalidation !== undefined) await connection.query(`DROP_REPLICATION_SLOT ${name}`);
+  if (slot === undefined || slot.invalidation !== undefined) return await createSlot(options, history);
+  if (config.failover === true && !slot.failsOver)
+    await connection.query(`ALTER_REPLICATION_SLOT ${name} (FAILOVER true)`);
+  const position = new StreamPosition(resumed?.lsn ?? slot.confirmedLsn!, resumed?.partial, history);
+  position.commitMicros = resumed?.commitMicros;
+  return {
+    position,
+    highestLsn: resumed?.highestLsn ?? position.lsn,
+    isFresh: resumed?.isInSnapshot ?? true,
+  };
 }
 
 /** Finds out whether the topics have changes that the database has lost in a failover or a restore. */

@@ -28,6 +28,8 @@ export interface StoredPosition {
   readonly lsn: number | undefined;
   /** No transaction that commits before this LSN is missing from the topics. */
   readonly highestLsn: number;
+  /** When the last complete transaction has committed, in microseconds since the Unix epoch. */
+  readonly commitMicros: number | undefined;
   readonly partial: PartialTransaction | undefined;
   /** Undefined in an offset of Debezium. */
   readonly history: Timeline | undefined;
@@ -38,6 +40,8 @@ export interface StoredPosition {
 export class StreamPosition {
   /** Every transaction that commits before this LSN has been processed. */
   lsn: number;
+  /** See `StoredPosition`. */
+  commitMicros: number | undefined;
   readonly #history: Timeline;
   /** The changes that were published before the restart. */
   #published: PartialTransaction | undefined;
@@ -94,6 +98,7 @@ export class StreamPosition {
       lsn,
       messageType: partial === undefined ? 'COMMIT' : 'INSERT',
       ...(partial !== undefined && { txId: partial.xid, lsn_events_processed: partial.count }),
+      ...(this.commitMicros !== undefined && { ts_usec: this.commitMicros }),
       moldau_system: this.#history.system,
       moldau_timeline: this.#history.timeline,
     };
@@ -127,6 +132,7 @@ export function parseOffset(offset: SourceOffset): StoredPosition {
   return {
     lsn,
     highestLsn: Math.max(lsn ?? 0, processed ?? 0),
+    commitMicros: read('ts_usec'),
     // Without a count, an older Debezium has published at least one change at that LSN.
     partial:
       isPartial && xid !== undefined && processed !== undefined

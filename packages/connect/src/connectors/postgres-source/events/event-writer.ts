@@ -126,6 +126,13 @@ export class EventWriter {
       this.#add(format, 'c', newKey!, null, format.toRow(row), source, block(), keyHeader('oldkey', oldKey));
   }
 
+  /** Adds the delete of a row that a repair has found only in the topic. */
+  addDelete(format: TableFormat, key: Row, origin: Origin, lsn: number): void {
+    const source = this.#toSource(format.table, origin, lsn, 'incremental');
+    this.#add(format, 'd', key, format.toDeletedRow(key), NO_ROW, source, null);
+    if (this.#config.emitsTombstones) this.records.push({ ...this.records.at(-1)!, value: null });
+  }
+
   addTruncate(format: TableFormat, origin: Origin, lsn: number): void {
     const block = this.#count(`${format.table.schema}.${format.table.name}`, origin, lsn);
     this.#add(format, 't', null, null, NO_ROW, this.#toSource(format.table, origin, lsn, 'false'), block);

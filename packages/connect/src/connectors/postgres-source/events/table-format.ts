@@ -121,6 +121,13 @@ export class TableFormat {
     return row;
   }
 
+  /** Returns the old row of a delete of which only the key is known. */
+  toDeletedRow(key: Row): Row {
+    const row = this.toOldRow([]);
+    for (const [name, value] of Object.entries(key)) if (Object.hasOwn(row, name)) setField(row, name, value);
+    return row;
+  }
+
   #convert(field: Field, tuple: Tuple, isKey: boolean): unknown {
     const text = tuple[field.index];
     if (typeof text === 'string')

@@ -7,6 +7,8 @@
 // The rows of a table without a key cannot be matched with changes. Such a table gets a truncate event and
 // all its rows while the stream waits, and the stream then skips the transactions that the copy includes.
 //
+// A repair reads its table twice. The first pass publishes no rows, and gives their keys to a TableSweep.
+//
 // Invariants:
 // - The events of one row are in the order of its versions. A read event never follows a later change.
 // - A chunk is used only if it includes every transaction that has been published. PostgreSQL streams a
@@ -17,6 +19,7 @@
 import { qualify } from '../capture-config.ts';
 import { type Origin, wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
+import type { TableSweep } from '../repair/table-sweep.ts';
 import type { CurrentTable, Table } from '../server/catalog.ts';
 import type { Connection, TextRow } from '../server/connection.ts';
 import { parseLsn, type RowChange, type Tuple } from '../server/pgoutput.ts';
@@ -30,6 +33,7 @@ export const WATERMARK_PREFIX = 'moldau.watermark';
 const RETRY_MS = 250;
 /** A wait for open transactions or for a lock is reported after this time. */
 const REPORTED_WAIT_MS = 60_000;
+const NO_ROWS: Chunk = { rows: [], isLast: false, cursor: undefined };
 
 interface HeldChunk extends Chunk {
   readonly pending: PendingTable;
@@ -42,7 +46,7 @@ interface HeldChunk extends Chunk {
   remaining?: Map<string, TextRow>;
 }
 
-export class IncrementalSnapshot {
+export class IncrementalSnapshot implements Disposable {
   readonly #context: SnapshotContext;
   /** The published transactions that were not visible at the last check. */
   readonly #unseen = new Set<number>();
@@ -50,6 +54,7 @@ export class IncrementalSnapshot {
   #barrier: { readonly generation: number; readonly xids: readonly number[] } | undefined;
   #visibility: Visibility | undefined;
   #held: HeldChunk | undefined;
+  #sweep: TableSweep | undefined;
   #wait: { readonly reason: string; readonly sinceMs: number; readonly untilMs: number } | undefined;
 
   constructor(context: SnapshotContext) {
@@ -64,11 +69,18 @@ export class IncrementalSnapshot {
       : undefined;
   }
 
+  /** True if `step` has work that does not depend on the stream. */
+  get canStep(): boolean {
+    return this.#held === undefined && this.#sweep?.canStep === true;
+  }
+
   /** Reads the next chunk, unless one is held. Call it between transactions, with no uncommitted events. */
   async step(): Promise<void> {
     const { plan, server, clock } = this.#context;
     const [pending] = plan.pending;
     if (this.#held?.pending !== pending) this.#held = undefined;
+    if (this.#sweep?.pending !== pending || pending?.repair !== 'deleting') this.#closeSweep();
+    if (this.canStep) return await this.#sweep!.step();
     if (pending === undefined) {
       this.#open?.connection.close();
       this.#unseen.clear();
@@ -95,7 +107,9 @@ export class IncrementalSnapshot {
   }
 
   /** Called before the events of a change. A truncate has no `change`. */
-  beforeChange(table: Table, xid: number, change?: RowChange): void {
+  beforeChange(format: TableFormat, xid: number, change?: RowChange): void {
+    const { table } = format;
+    if (this.#sweep?.pending.oid === table.oid && change !== undefined) this.#sweep.onChange(format, change);
     if (this.#context.plan.pending.length > 0 && this.#visibility?.includes(xid) !== true)
       this.#unseen.add(xid);
     const held = this.#held;
@@ -119,9 +133,19 @@ export class IncrementalSnapshot {
     if (held === undefined || position.lsn < held.watermarkLsn) return;
     this.#held = undefined;
     if (held.pending.replaces === true) return this.#removeEarlierRows(held);
+    if (held.pending.repair === 'deleting') return this.#sweep!.onChunk(held);
     this.#addRows(held, held.remaining?.values() ?? held.rows);
     plan.advance(held.pending, held.cursor, held.rows.length);
     onCopied(held.table, held.rows.length, held.isLast);
+  }
+
+  [Symbol.dispose](): void {
+    this.#closeSweep();
+  }
+
+  #closeSweep(): void {
+    this.#sweep?.[Symbol.dispose]();
+    this.#sweep = undefined;
   }
 
   #removeEarlierRows({ pending, table, format, origin }: HeldChunk): void {
@@ -131,8 +155,7 @@ export class IncrementalSnapshot {
       { event: 'postgres.table_replaced', table: qualify(table), topic: format.topic },
       'the topic no longer matches its table, which is copied again',
     );
-    pending.replaces = undefined;
-    plan.isChanged = true;
+    plan.endRemoval(pending);
   }
 
   #addRows({ format, origin }: Pick<HeldChunk, 'format' | 'origin'>, rows: Iterable<TextRow>): void {
@@ -143,7 +166,7 @@ export class IncrementalSnapshot {
   /** Returns why the table cannot be read yet, if it cannot. */
   async #read(pending: PendingTable): Promise<string | undefined> {
     const { plan, config, clock, position } = this.#context;
-    const { connection, reader } = this.#open!;
+    const { connection } = this.#open!;
     const select = async (expression: string): Promise<string> =>
       (await connection.query<{ value: string }>(`select (${expression})::text as value`))[0]!.value;
     if (this.#barrier?.generation !== plan.generation)
@@ -164,14 +187,7 @@ export class IncrementalSnapshot {
       previousLsn: position.lsn,
     };
     const target = { pending, table, format: this.#context.createFormat(table), visibility, origin };
-    // The truncate event waits for the watermark, so that it follows the changes of the topic's earlier
-    // table.
-    const chunk =
-      pending.replaces === true
-        ? { rows: [], isLast: false, cursor: undefined }
-        : table.key.length > 0
-          ? await reader.readChunk(table, pending.cursor)
-          : await this.#copyWithoutKey(target);
+    const chunk = await this.#readChunk(target);
     await connection.query('commit');
     const watermarkLsn = parseLsn(await select(`pg_logical_emit_message(true, '${WATERMARK_PREFIX}', '')`));
     if (chunk !== undefined) this.#held = { ...target, ...chunk, watermarkLsn };
@@ -181,6 +197,36 @@ export class IncrementalSnapshot {
       await this.#context.commit();
     }
     return undefined;
+  }
+
+  /** Returns undefined if it has copied the whole table. */
+  async #readChunk(
+    target: Pick<HeldChunk, 'pending' | 'table' | 'format' | 'origin'>,
+  ): Promise<Chunk | undefined> {
+    const { plan, repairs } = this.#context;
+    const { pending, table, format } = target;
+    const { reader } = this.#open!;
+    // The truncate event waits for the watermark, so that it follows the changes of the topic's earlier
+    // table.
+    if (pending.replaces === true) return NO_ROWS;
+    if (this.#sweep !== undefined) {
+      if (table.key.length === 0) throw new TableChangedError('A table has lost its key.');
+      const chunk = await reader.readChunk(table, this.#sweep.cursor);
+      this.#sweep.onRows(format, chunk.rows);
+      return { ...chunk, rows: [] };
+    }
+    if (pending.repair === 'deleting') {
+      if (repairs.beginTable(table)) {
+        // Only a repair loads SQLite.
+        const { TableSweep } = await import('../repair/table-sweep.ts');
+        this.#sweep = new TableSweep(this.#context, pending, format);
+        return NO_ROWS;
+      }
+      plan.endRemoval(pending);
+    }
+    return await (table.key.length > 0
+      ? reader.readChunk(table, pending.cursor)
+      : this.#copyWithoutKey(target));
   }
 
   /** Leaves the last chunk uncommitted, so that a small table is replaced in one Kafka transaction. */

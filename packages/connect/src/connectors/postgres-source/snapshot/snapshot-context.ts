@@ -2,10 +2,11 @@
 
 import type { Logger } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
-import type { SourceTransaction } from '../../../connector.ts';
+import type { SourceTopics, SourceTransaction } from '../../../connector.ts';
 import type { CaptureConfig } from '../capture-config.ts';
 import type { EventWriter } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
+import type { Repairs } from '../repair/repairs.ts';
 import type { CurrentTable, Table } from '../server/catalog.ts';
 import type { Server } from '../server/connection.ts';
 import type { StreamPosition } from '../stream-position.ts';
@@ -18,6 +19,8 @@ export interface SnapshotContext {
   readonly signal: AbortSignal;
   readonly server: Server;
   readonly plan: SnapshotPlan;
+  readonly repairs: Repairs;
+  readonly topics: SourceTopics;
   readonly position: StreamPosition;
   readonly events: EventWriter;
   readonly createFormat: (table: Table) => TableFormat;

@@ -4,8 +4,9 @@
 // Invariants:
 // - A captured table is copied whenever the stream can lack some of its history, unless the config asks for
 //   no copy of the rows that existed before.
-// - If its topic can have rows that the table lacks, the copy replaces them.
+// - If its topic can have rows that the table lacks, a truncate or deletes precede the copy.
 
+import { invariant } from '@moldau/primitives';
 import { ConnectorFailure, type SourceOffset } from '../../../connector.ts';
 import { type CaptureConfig, matches, qualify } from '../capture-config.ts';
 import type { CapturedTable, PublicationState } from '../server/publication.ts';
@@ -15,6 +16,8 @@ export interface PendingTable {
   readonly oid: number;
   /** True until the event that removes the topic's earlier rows has been added. */
   replaces?: boolean | undefined;
+  /** Present in a repair, which first deletes the rows that only the topic has. */
+  repair?: 'deleting' | 'copying' | undefined;
   /** The number of rows that have been published. */
   rows?: number | undefined;
   /** The key of the last row that was published, and the columns and types of that key. */
@@ -91,7 +94,13 @@ export class SnapshotPlan {
         Object.entries(tables).map(([oid, table]) => [Number(oid), [...table]]),
       );
       this.#formerNames = [...formerNames];
-      this.pending = pending.map(({ oid, cursor, rows, replaces }) => ({ oid, cursor, rows, replaces }));
+      this.pending = pending.map(({ oid, cursor, rows, replaces, repair }) => ({
+        oid,
+        cursor,
+        rows,
+        replaces,
+        repair,
+      }));
       this.#overlaps = overlaps.map(({ snapshot, ...rest }) => ({
         ...rest,
         visibility: new Visibility(snapshot),
@@ -109,15 +118,28 @@ export class SnapshotPlan {
     for (const table of captured) this.#tables.set(table.oid, describe(table));
   }
 
+  /** Returns whether the publication has a table of the stored plan, with the same OID and entry. */
+  recognizes({ captured }: PublicationState): boolean {
+    return captured.some((table) => this.#storedTables.get(table.oid)?.join() === describe(table).join());
+  }
+
   /** Returns the names of the tables that were captured at the last update. */
   get names(): string[] {
     return Array.from(this.#tables.values(), ([, name]) => name);
   }
 
+  /** The captured tables whose rows the source publishes. */
+  get tables(): CapturedTable[] {
+    return this.#captured.filter((table) => this.#config.roleOf(table) === 'data');
+  }
+
+  get namesInRepair(): string[] {
+    return this.pending.flatMap(({ oid, repair }) => (repair && this.#tables.get(oid)?.[1]) ?? []);
+  }
+
   /** Applies the tables that are captured now, and a new snapshot request of the config. */
   update({ captured, hasAllTables, newestOid }: PublicationState): void {
-    const { copiesTables, configs } = this.#config;
-    const included = configs['snapshot.include.collection.list'];
+    const { configs } = this.#config;
     const known = this.#tables;
     this.#captured = captured;
     this.#tables = new Map(captured.map((table) => [table.oid, describe(table)]));
@@ -131,10 +153,9 @@ export class SnapshotPlan {
     const isWanted = (table: CapturedTable): boolean =>
       changed.has(table.oid) ||
       (!known.has(table.oid) &&
-        ((table.oid > this.#newestOid && !hasAllTables) ||
-          (copiesTables && (included === undefined || matches(included, qualify(table))))));
-    for (const replaces of [false, true])
-      this.request((table) => isWanted(table) && formerNames.has(qualify(table)) === replaces, replaces);
+        ((table.oid > this.#newestOid && !hasAllTables) || this.#config.includesInSnapshot(table)));
+    this.request((table) => isWanted(table) && !formerNames.has(qualify(table)));
+    this.request((table) => isWanted(table) && formerNames.has(qualify(table)), 'replace');
     // A new table can be captured late, for example once it has a primary key.
     this.#newestOid = Math.min(this.#newestOid, newestOid);
     const { 'snapshot.request.id': requestId = this.#requestId, 'snapshot.request.tables': requested } =
@@ -142,7 +163,7 @@ export class SnapshotPlan {
     if (requestId === this.#requestId) return;
     this.#requestId = requestId;
     this.isChanged = true;
-    this.request((table) => requested === undefined || matches(requested, qualify(table)));
+    this.request((table) => requested === undefined || matches(requested, qualify(table)), 'repair');
   }
 
   /** Records the name under which the stream delivers a table's changes. */
@@ -160,24 +181,41 @@ export class SnapshotPlan {
     return key;
   }
 
-  /** Copies the selected tables from their start. */
-  request(selects: (table: CapturedTable) => boolean, replaces = false): void {
-    const tables = this.#captured.filter((table) => this.#config.roleOf(table) === 'data' && selects(table));
+  /** Copies the selected tables from their start. A truncate or deletes that are still due precede that. */
+  request(selects: (table: CapturedTable) => boolean, kind: 'copy' | 'repair' | 'replace' = 'copy'): void {
+    const tables = this.tables.filter(selects);
     if (tables.length === 0) return;
-    const oids = new Set(tables.map(({ oid }) => oid));
-    const replaced = replaces
-      ? oids
-      : new Set(this.pending.filter((each) => each.replaces).map(({ oid }) => oid));
-    this.pending = [
-      ...this.pending.filter(({ oid }) => !oids.has(oid)),
-      ...tables.map(({ oid }) => ({ oid, replaces: replaced.has(oid) || undefined })),
-    ];
+    const pending = new Map(this.pending.map((each) => [each.oid, each]));
+    for (const { oid } of tables) {
+      const earlier = pending.get(oid);
+      pending.delete(oid);
+      pending.set(oid, {
+        oid,
+        replaces: kind === 'replace' || earlier?.replaces,
+        repair: kind === 'repair' ? 'deleting' : earlier?.repair,
+      });
+    }
+    this.pending = [...pending.values()];
     this.generation++;
+    this.isChanged = true;
+  }
+
+  cancel(selects: (table: CapturedTable) => boolean): void {
+    const oids = new Set(this.tables.filter(selects).map(({ oid }) => oid));
+    this.pending = this.pending.filter(({ oid }) => !oids.has(oid));
+    this.isChanged = true;
+  }
+
+  /** Records that the truncate, or else the deletes, that precede a table's copy are among the events. */
+  endRemoval(table: PendingTable): void {
+    if (table.replaces === true) table.replaces = undefined;
+    else table.repair = 'copying';
     this.isChanged = true;
   }
 
   /** Records that the rows up to `cursor` are published, or all rows if it is undefined. */
   advance(table: PendingTable, cursor: PendingTable['cursor'], addedRows = 0): void {
+    invariant(table.repair !== 'deleting', 'a table is copied before its deletes');
     table.rows = (table.rows ?? 0) + addedRows;
     table.cursor = cursor;
     if (cursor === undefined) this.pending = this.pending.filter((each) => each !== table);

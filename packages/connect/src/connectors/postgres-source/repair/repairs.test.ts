@@ -1,0 +1,140 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { recordInto } from '../../../../test-support/recorded-log.ts';
+import type { RawConfig } from '../../../config/parse-config.ts';
+import { trustedAccess } from '../../../connector-access.ts';
+import { planConnectors } from '../../../connector-plan.ts';
+import type { SourceOffset, TopicExtents } from '../../../connector.ts';
+import { CaptureConfig } from '../capture-config.ts';
+import type { SourceConfigs } from '../postgres-source-configs.ts';
+import { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
+import { Repairs } from './repairs.ts';
+import { respondToGap } from './slot-gap.ts';
+
+const TABLE = { oid: 1, schema: 'public', name: 't', entry: 1, key: ['id'] };
+const PUBLICATION = {
+  exists: true,
+  hasAllTables: false,
+  captured: [TABLE],
+  addable: [],
+  problems: [],
+  warnings: [],
+  unmatched: [],
+  newestOid: 1,
+};
+const GAP = { response: 'repair', reason: 'A gap.', fromLsn: 16, toLsn: 32, fromTimeMs: 0 } as const;
+const DEBEZIUM = { 'connector.class': 'io.debezium.connector.postgresql.PostgresConnector' };
+const OUTBOX = { 'outbox.topics': 'events' };
+const WEEK_MS = 7 * 24 * 60 * 60 * 1000;
+
+test('a gap is repaired only from the same database, unless the config decides otherwise', async () => {
+  for (const [raw, kind, hasKnownTables, expected] of [
+    [OUTBOX, 'slot-ahead', false, 'repair'],
+    [OUTBOX, 'slot-invalidated', true, 'repair'],
+    [{}, 'slot-missing', true, 'repair'],
+    [{}, 'slot-missing', false, 'fail'],
+    [OUTBOX, 'slot-missing', true, 'fail'],
+    [{}, 'other-history', true, 'fail'],
+    [DEBEZIUM, 'slot-ahead', true, 'fail'],
+    [{ ...DEBEZIUM, 'snapshot.mode': 'when_needed' }, 'other-history', false, 'repair'],
+    [{ 'offset.mismatch.strategy': 'trust_slot' }, 'slot-ahead', true, 'skip'],
+    [{ 'offset.mismatch.strategy': 'trust_slot' }, 'slot-missing', true, 'fail'],
+  ] as const) {
+    const { config } = await open(raw);
+    const response = respondToGap({ kind }, config, { isSlotUsable: kind === 'slot-ahead', hasKnownTables });
+    assert.equal(response, expected, `${kind} ${JSON.stringify(raw)}`);
+  }
+});
+
+test('a restart or another request keeps the deletes that are due, and the warning lasts a week', async () => {
+  const first = await open(OUTBOX);
+  first.repairs.onGap(GAP, false);
+  const second = await open(OUTBOX, first.store(), WEEK_MS - 1);
+  second.plan.request(() => true);
+  assert.equal(second.plan.pending[0]!.repair, 'deleting');
+  assert.match(second.repairs.warnings.join(), /LSN 0\/10 and 0\/20.*public\.t is in progress/);
+  second.plan.endRemoval(second.plan.pending[0]!);
+  const third = await open(OUTBOX, second.store(), WEEK_MS);
+  assert.equal(third.plan.pending[0]!.repair, 'copying');
+  third.plan.advance(third.plan.pending[0]!, undefined);
+  assert.deepEqual(third.repairs.warnings, []);
+});
+
+test('events are reported, and never copied as a repair', async () => {
+  for (const [raw, warning] of [
+    [{ ...OUTBOX, 'outbox.table': 'public.t' }, /^Outbox events/],
+    [{ transforms: 'a', 'transforms.a.type': 'EventRouter' }, /^Outbox events/],
+    [{ 'snapshot.mode': 'no_data' }, /^The topic of public\.t can lack changes/],
+  ] as const) {
+    const { plan, repairs } = await open(raw);
+    repairs.onGap(GAP, false);
+    assert.deepEqual(plan.pending, []);
+    assert.match(repairs.warnings.join(), warning);
+  }
+});
+
+test('no row is deleted from a topic whose keys can belong to something else', async () => {
+  for (const [step, deletes] of [
+    [{ 'transforms.a.type': 'ExtractNewRecordState' }, true],
+    [{ 'transforms.a.type': 'ExtractField$Key', 'transforms.a.field': 'id' }, false],
+    [
+      { 'transforms.a.type': 'RegexRouter', 'transforms.a.regex': '.*', 'transforms.a.replacement': 'all' },
+      false,
+    ],
+  ] as const) {
+    const { repairs } = await open({ transforms: 'a', ...step });
+    assert.equal(repairs.beginTable(TABLE), deletes);
+    assert.equal(repairs.warnings.length, deletes ? 0 : 1);
+  }
+  const { plan, repairs } = await open({});
+  repairs.onFirstStart(extents('a', 'x', 5));
+  assert.deepEqual(plan.namesInRepair, []);
+  assert.match(repairs.warnings.join(), /had records before/);
+  repairs.onMissingOffsets(extents('a', 'x', 5), 16);
+  assert.deepEqual(plan.namesInRepair, ['public.t']);
+});
+
+test('a deleted, recreated or shortened topic is repaired, but not its copy in another cluster', async () => {
+  for (const [current, expected] of [
+    [extents('a', 'x', 5), 0],
+    [extents('b', 'y', 5), 0],
+    [extents('a', 'x', 4), 1],
+    [extents('a', 'y', 9), 1],
+    [{ clusterId: 'a', topics: new Map() }, 1],
+  ] as const) {
+    const first = await open({});
+    first.repairs.checkTopics(extents('a', 'x', 5));
+    const { plan, repairs } = await open({}, first.store());
+    repairs.checkTopics(current);
+    assert.equal(plan.namesInRepair.length, expected);
+  }
+});
+
+function extents(clusterId: string, id: string, endOffset: number): TopicExtents {
+  return { clusterId, topics: new Map([['shop.public.t', { id, startOffset: 0, endOffset }]]) };
+}
+
+/** Starts a session of a source that has copied its table. */
+async function open(raw: RawConfig, stored: Readonly<Record<string, SourceOffset>> = {}, nowMs = 0) {
+  const shop = {
+    'connector.class': 'postgres-source',
+    'connection.url': 'postgres://a@db/shop',
+    'topic.prefix': 'shop',
+    ...raw,
+  };
+  const [planned] = await planConnectors(
+    { shop },
+    { directory: '.', access: trustedAccess({}, []), plugins: [] },
+  );
+  const config = new CaptureConfig(planned!.config as SourceConfigs);
+  const plan = new SnapshotPlan(config, stored.snapshots && { ...stored.snapshots, ...stored.tables });
+  plan.adopt(PUBLICATION);
+  plan.update(PUBLICATION);
+  const clock = { now: () => nowMs };
+  const { transform } = planned!.conversion(clock as never);
+  const topics = { findTransformEffect: (topic: string) => transform?.findEffect(topic) ?? 'keeps-keys' };
+  const repairs = new Repairs({ config, plan, topics, clock, logger: recordInto([]) }, stored.repairs);
+  const store = () =>
+    JSON.parse(JSON.stringify({ ...stored, ...plan.toOffsets(), ...repairs.toOffsets() })) as typeof stored;
+  return { config, plan, repairs, store };
+}

@@ -1,0 +1,261 @@
+// Decides which tables need a repair, and reports what a repair cannot restore. It does no I/O. It is stored
+// as a source offset, in the same transaction as the position.
+//
+// A repair deletes the rows that only the topic has, and then copies the table, while the stream continues.
+//
+// Invariants:
+// - A table whose topic can lack changes is repaired, or a warning names it.
+// - Events are never copied as a repair: neither an outbox, nor a table that the config does not copy.
+
+import type { Logger } from '@moldau/client';
+import type { Clock } from '@moldau/runtime';
+import {
+  ConnectorFailure,
+  type SourceOffset,
+  type SourceTopics,
+  type TopicExtents,
+  type TransformEffect,
+} from '../../../connector.ts';
+import { type CaptureConfig, qualify, type TableName } from '../capture-config.ts';
+import { formatLsn } from '../server/pgoutput.ts';
+import type { CapturedTable } from '../server/publication.ts';
+import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
+
+/** The status keeps a warning for this long, also across restarts. */
+const WARNING_MS = 7 * 24 * 60 * 60 * 1000;
+const MAX_WARNINGS = 10;
+
+const REQUEST = 'repair the table with "snapshot.request.tables"';
+const REBUILD = 'Remove those rows from the destinations yourself.';
+const MISSING_DELETES = {
+  denied: `the source may not read its topic. Allow that, and ${REQUEST}.`,
+  foreign: `its topic had records before the source first started. If they are from this table, ${REQUEST}.`,
+  expired: `its topic no longer has its oldest records. ${REBUILD}`,
+  transformed: `a transform changes its topic or its keys. ${REBUILD}`,
+  unreadable: `its topic has keys in another format. ${REBUILD}`,
+};
+
+export interface RepairsOptions {
+  readonly config: CaptureConfig;
+  readonly plan: SnapshotPlan;
+  readonly topics: Pick<SourceTopics, 'findTransformEffect'>;
+  readonly clock: Pick<Clock, 'now'>;
+  readonly logger: Logger;
+}
+
+/** The transactions that the topics can lack, because the slot no longer sends them. */
+interface LostRange {
+  readonly fromLsn: number;
+  readonly toLsn: number;
+  /** When the last transaction before the range has committed, in ms since the Unix epoch. */
+  readonly fromTimeMs: number | undefined;
+}
+
+export interface AcceptedGap extends LostRange {
+  readonly reason: string;
+  readonly response: 'repair' | 'skip';
+}
+
+interface Warning {
+  /** The qualified name. Undefined if the warning is about events. */
+  readonly table?: string | undefined;
+  readonly text: string;
+  readonly timeMs: number;
+}
+
+type KnownTopic = readonly [id: string | null, endOffset: number];
+
+interface StoredRepairs {
+  readonly clusterId: string | null;
+  readonly topics: Readonly<Record<string, KnownTopic>>;
+  readonly warnings: readonly Warning[];
+}
+
+export class Repairs {
+  /** True until the next call of `toOffsets`. */
+  isChanged = false;
+  readonly #options: RepairsOptions;
+  #clusterId: string | null = null;
+  #topics = new Map<string, KnownTopic>();
+  #warnings: readonly Warning[] = [];
+
+  /** @throws ConnectorFailure if the stored offset is malformed */
+  constructor(options: RepairsOptions, stored: SourceOffset | undefined) {
+    this.#options = options;
+    if (stored === undefined) return;
+    try {
+      const { clusterId, topics, warnings } = stored as unknown as StoredRepairs;
+      this.#clusterId = clusterId;
+      this.#topics = new Map(Object.entries(topics).map(([name, [id, end]]) => [name, [id, end]]));
+      this.#warnings = warnings.map(({ table, text, timeMs }) => ({ table, text, timeMs }));
+    } catch (cause) {
+      throw new ConnectorFailure('The stored state of the repairs is malformed. Reset the offsets.', {
+        cause,
+      });
+    }
+  }
+
+  /** How the topics and their destinations can differ from the database. */
+  get warnings(): string[] {
+    const { clock, plan } = this.#options;
+    const texts = this.#warnings
+      .filter(({ timeMs }) => clock.now() - timeMs < WARNING_MS)
+      .map(({ text }) => text);
+    if (texts.length === MAX_WARNINGS) texts.push('The log can have further warnings.');
+    const [first, ...others] = plan.namesInRepair;
+    if (first !== undefined)
+      texts.push(
+        `The repair of ${first}${others.length > 0 ? ` and ${others.length} more` : ''} is in progress.`,
+      );
+    return texts;
+  }
+
+  /** The topics that `checkTopics` needs. */
+  get topicNames(): string[] {
+    return this.#readableTables.map((table) => this.#options.config.topicOf(table));
+  }
+
+  /** Makes the topics of these tables equal to them, or reports why it does not. */
+  repair(tables: readonly CapturedTable[], reason: string): void {
+    const { config, plan, logger } = this.#options;
+    const repaired = new Set<number>();
+    for (const table of tables) {
+      if (this.#effectOn(table) === 'makes-events') continue;
+      if (config.repairsGaps && config.includesInSnapshot(table)) repaired.add(table.oid);
+      else
+        this.#reportTable(
+          table,
+          `The topic of ${qualify(table)} can lack changes. ${reason} To add them, ${REQUEST}.`,
+        );
+    }
+    if (repaired.size === 0) return;
+    plan.request(({ oid }) => repaired.has(oid), 'repair');
+    logger.warn(
+      { event: 'postgres.repair_started', tables: repaired.size, reason },
+      'topics can lack changes, repairing their tables',
+    );
+  }
+
+  /** @param isPlanNew true if the plan has forgotten which tables it has copied */
+  onGap(gap: AcceptedGap, isPlanNew: boolean): void {
+    const { plan, logger } = this.#options;
+    const { reason, response } = gap;
+    logger.warn({ event: 'postgres.gap_accepted', reason }, 'continuing although changes can be missing');
+    this.#reportLostEvents(gap);
+    if (response === 'skip') return;
+    if (isPlanNew) plan.cancel((table) => this.#effectOn(table) === 'makes-events');
+    this.repair(plan.tables, reason);
+  }
+
+  /** Called if the slot exists, but the offsets were reset or lost. */
+  onMissingOffsets(extents: TopicExtents, slotLsn: number): void {
+    if (!this.#options.config.repairsGaps) return this.onFirstStart(extents);
+    this.#reportLostEvents({ fromLsn: 0, toLsn: slotLsn, fromTimeMs: undefined });
+    this.repair(this.#findTablesWithRecords(extents), 'The source has a slot, but no stored offset.');
+  }
+
+  /** Nothing shows that the records in a topic are from its table, so none of them is deleted. */
+  onFirstStart(extents: TopicExtents): void {
+    for (const table of this.#findTablesWithRecords(extents)) this.reportMissingDeletes(table, 'foreign');
+  }
+
+  /** Repairs the tables whose topics have lost records since the last check. */
+  checkTopics({ clusterId, topics }: TopicExtents): void {
+    const damaged = this.#readableTables.filter((table) => {
+      const name = this.#options.config.topicOf(table);
+      const known = this.#topics.get(name);
+      if (known === undefined) return false;
+      const [id, endOffset] = known;
+      const extent = topics.get(name);
+      if (extent === undefined || extent.endOffset < endOffset) return true;
+      // A mirror's copy in another cluster has another id.
+      return clusterId === this.#clusterId && id !== null && extent.id !== id;
+    });
+    this.repair(damaged, 'The topic was deleted, or has lost its newest records.');
+    const current = new Map<string, KnownTopic>();
+    for (const [name, { id = null, endOffset }] of topics) current.set(name, [id, endOffset]);
+    if (clusterId !== this.#clusterId || [...current].join() !== [...this.#topics].join())
+      this.isChanged = true;
+    this.#clusterId = clusterId;
+    this.#topics = current;
+  }
+
+  /** Starts the repair of one table. Returns whether the keys of its topic decide which rows to delete. */
+  beginTable(table: TableName & { readonly key: readonly unknown[] }): boolean {
+    this.#warnings = this.#warnings.filter((warning) => warning.table !== qualify(table));
+    this.isChanged = true;
+    // The copy of a table without a key starts with a truncate event.
+    if (table.key.length === 0 || this.#options.config.skippedOperations.includes('d')) return false;
+    if (this.#effectOn(table) === 'changes-keys') this.reportMissingDeletes(table, 'transformed');
+    return this.#effectOn(table) === 'keeps-keys';
+  }
+
+  reportMissingDeletes(table: TableName, cause: keyof typeof MISSING_DELETES): void {
+    this.#reportTable(
+      table,
+      `Copies of ${qualify(table)} can keep deleted rows, because ${MISSING_DELETES[cause]}`,
+    );
+  }
+
+  /** Returns the offset by its name, if it has changed. */
+  toOffsets(): Readonly<Record<string, SourceOffset>> {
+    if (!this.isChanged) return {};
+    this.isChanged = false;
+    const topics = Object.fromEntries(this.#topics);
+    return {
+      repairs: { clusterId: this.#clusterId, topics, warnings: this.#warnings } satisfies StoredRepairs,
+    };
+  }
+
+  get #readableTables(): CapturedTable[] {
+    return this.#options.plan.tables.filter((table) => this.#effectOn(table) === 'keeps-keys');
+  }
+
+  #effectOn(table: TableName): TransformEffect {
+    return this.#options.topics.findTransformEffect(this.#options.config.topicOf(table));
+  }
+
+  #findTablesWithRecords({ topics }: TopicExtents): CapturedTable[] {
+    const { config } = this.#options;
+    return this.#readableTables.filter((table) => (topics.get(config.topicOf(table))?.endOffset ?? 0) > 0);
+  }
+
+  /** Reports the events of the range as possibly lost, if the source publishes any. */
+  #reportLostEvents(range: LostRange): void {
+    const { config, plan, clock, logger } = this.#options;
+    const routesEvents = plan.tables.some((table) => this.#effectOn(table) === 'makes-events');
+    if (config.outbox === undefined && !config.readsMessages && !routesEvents) return;
+    const fromLsn = formatLsn(range.fromLsn);
+    const toLsn = formatLsn(range.toLsn);
+    const fromTime = range.fromTimeMs === undefined ? undefined : new Date(range.fromTimeMs).toISOString();
+    const toTime = new Date(clock.now()).toISOString();
+    logger.warn(
+      { event: 'postgres.events_lost', fromLsn, toLsn, fromTime, toTime },
+      'outbox events may be lost',
+    );
+    const period = fromTime === undefined ? `before ${toTime}` : `between ${fromTime} and ${toTime}`;
+    this.#addWarning(
+      undefined,
+      `Outbox events may be lost if their transactions committed between LSN ${fromLsn} and ${toLsn}, ` +
+        `which was ${period}. The source does not publish them again.`,
+    );
+  }
+
+  #reportTable(table: TableName, reason: string): void {
+    this.#options.logger.warn(
+      { event: 'postgres.repair_incomplete', table: qualify(table), reason },
+      'copies of a table can differ from it',
+    );
+    this.#addWarning(qualify(table), reason);
+  }
+
+  #addWarning(table: string | undefined, text: string): void {
+    const timeMs = this.#options.clock.now();
+    const recent = this.#warnings.filter((each) => each.text !== text && timeMs - each.timeMs < WARNING_MS);
+    // Lost events come first, so that many tables cannot displace them.
+    this.#warnings = [{ table, text, timeMs }, ...recent]
+      .toSorted((a, b) => Number(a.table !== undefined) - Number(b.table !== undefined))
+      .slice(0, MAX_WARNINGS);
+    this.isChanged = true;
+  }
+}
