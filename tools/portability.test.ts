@@ -38,6 +38,21 @@ const RULES = [
     example: "test('a', { timeout: 30_000 }, async (t) => {})",
     files: quickTests,
   },
+  {
+    name: 'no package or quick test uses a clock that test-time.ts does not replace',
+    pattern: /process\.hrtime|\bsetTimeout\b.* from 'node:timers'/,
+    example: "import { setTimeout } from 'node:timers';",
+    files: [
+      ...quickTests,
+      ...sources.filter(({ path }) => /^packages\/[^/]+\/src\/(?!.*\.test\.ts)/.test(path)),
+    ],
+  },
+  {
+    name: 'no quick test sleeps',
+    pattern: /\bsetTimeout\b.* from 'node:timers\/promises'/,
+    example: "import { setTimeout as sleep } from 'node:timers/promises';",
+    files: quickTests,
+  },
 ];
 
 for (const { name, pattern, example, files } of RULES)

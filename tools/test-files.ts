@@ -22,6 +22,8 @@ export interface TestRun {
   readonly timeoutMs: number;
   /** If a file has not reported this long after the timeout, its process is killed. */
   readonly graceMs: number;
+  /** Whether a file runs with the clock of test-time.ts. Default: no file does. */
+  readonly usesTestTime?: (file: string) => boolean;
   readonly onReport: (file: string, report: FileReport) => void;
 }
 
@@ -30,7 +32,8 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)));
 export async function runTestFiles(run: TestRun): Promise<void> {
   const isIsolated = (file: string): boolean => file.endsWith('.isolated.test.ts');
   const queues = run.files.filter(isIsolated).map((file) => [file]);
-  queues.push(run.files.filter((file) => !isIsolated(file)));
+  const shared = run.files.filter((file) => !isIsolated(file));
+  queues.push(...Map.groupBy(shared, (file) => run.usesTestTime?.(file)).values());
   const worker = async (): Promise<void> => {
     for (;;) {
       const queue = queues.find(({ length }) => length > 0);
@@ -42,7 +45,10 @@ export async function runTestFiles(run: TestRun): Promise<void> {
 }
 
 /** Runs files from the queue in one process, until the queue is empty or the process exits. */
-async function runQueue(queue: string[], { timeoutMs, graceMs, onReport }: TestRun): Promise<void> {
+async function runQueue(
+  queue: string[],
+  { timeoutMs, graceMs, usesTestTime, onReport }: TestRun,
+): Promise<void> {
   const options = [
     '--import=./tools/own-imports.ts',
     '--import=./tools/test-tracking.ts',
@@ -51,10 +57,18 @@ async function runQueue(queue: string[], { timeoutMs, graceMs, onReport }: TestR
     '--disable-warning=MoldauWarning',
   ];
   const program = [join('tools', 'test-process.ts'), String(timeoutMs)];
+  // These variables would make the child report to an enclosing `node --test` or to a tier's run.
+  const env: NodeJS.ProcessEnv = {
+    ...process.env,
+    NODE_TEST_CONTEXT: undefined,
+    MOLDAU_SUITE_REPORT: undefined,
+  };
+  // The programs that a test starts inherit this variable.
+  if (usesTestTime?.(queue[0]!))
+    env['NODE_OPTIONS'] = `${env['NODE_OPTIONS'] ?? ''} --import=${import.meta.resolve('./test-time.ts')}`;
   const child = spawn(process.execPath, [...options, '--test-reporter-destination=stdout', ...program], {
     cwd: root,
-    // These variables would make the child report to an enclosing `node --test` or to a tier's run.
-    env: { ...process.env, NODE_TEST_CONTEXT: undefined, MOLDAU_SUITE_REPORT: undefined },
+    env,
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });
   const exited = once(child, 'exit') as Promise<[number | null, string | null]>;

@@ -4,7 +4,7 @@
 // Invariant: each file passes or fails as if it ran alone. It is wrapped in a suite, so its hooks affect only
 // itself. An unhandled rejection, a violated invariant or a leaked resource fails it.
 import { AsyncResource } from 'node:async_hooks';
-import { subscribe } from 'node:diagnostics_channel';
+import { channel, subscribe } from 'node:diagnostics_channel';
 import { on } from 'node:events';
 import { after, before, describe, test } from 'node:test';
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
@@ -56,6 +56,7 @@ await test('files', async () => {
   const scope = new AsyncResource('files');
   for await (const [file] of on(process, 'message', { close: ['disconnect'] })) {
     const baseline = activeResources().length;
+    channel('moldau:test-file').publish(file);
     setTracking(true);
     await scope.runInAsyncScope(() =>
       describe(file, { timeout }, async () => {

@@ -80,6 +80,7 @@ await runTestFiles({
   timeoutMs: FILE_TIMEOUT_MS,
   // A test that hangs also leaks its resources, and test-process.ts waits a minute for those to close.
   graceMs: 120_000,
+  usesTestTime: (file) => tierOf(file) === 'quick',
   onReport(file, { ms, passed, skipped, failures: found }) {
     total.passed += passed;
     total.skipped += skipped;
