@@ -112,6 +112,7 @@ const modules: Record<string, readonly string[]> = {
   mirror: [
     'mirror-service.ts',
     'mirror-metrics.ts',
+    'standby.ts',
     'operations',
     'running-mirror.ts',
     'follow',

@@ -166,6 +166,16 @@ export const SIMULATIONS = {
       return [];
     },
   },
+  switch: {
+    description:
+      'A primary and its standby that switch and fail back under faults, while an application runs',
+    weight: 1,
+    regressions: [1, 2],
+    run: async (swarm) => {
+      await (await import('./mirror/switch-simulation.ts')).runSwitchSimulation(swarm);
+      return [];
+    },
+  },
 } satisfies Record<string, Simulation>;
 
 export type Kind = keyof typeof SIMULATIONS;

@@ -158,9 +158,17 @@ export const COMMANDS: CommandTable = {
         summary: 'finish copying from a stopped source, and make the topics writable',
         add: async (parent) => (await import('./mirror/cut-over.ts')).addMirrorPromote(parent),
       },
+      switch: {
+        summary: 'exchange the roles of this standby and its primary, while clients run',
+        add: async (parent) => (await import('./mirror/standby.ts')).addMirrorSwitch(parent),
+      },
       failover: {
         summary: 'make the topics writable without the source',
         add: async (parent) => (await import('./mirror/cut-over.ts')).addMirrorFailover(parent),
+      },
+      failback: {
+        summary: 'make a former primary the standby, after a failover',
+        add: async (parent) => (await import('./mirror/standby.ts')).addMirrorFailback(parent),
       },
       delete: {
         summary: 'remove a mirror that has no read-only topics',

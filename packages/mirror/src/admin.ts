@@ -36,7 +36,18 @@ const ALTER_MIRROR = { request: alterMirrorRequest, response: alterMirrorRespons
 /** The response to an operation can follow its deadline by this long. */
 const RESPONSE_GRACE_MS = 10_000;
 
-export type MirrorOperation = 'create' | 'update' | 'promote' | 'failover' | 'delete';
+/** A switch consists of `permit`, `switch` and `fence`, and a failback of `failback` and `reverse`. */
+export type MirrorOperation =
+  | 'create'
+  | 'update'
+  | 'promote'
+  | 'failover'
+  | 'delete'
+  | 'permit'
+  | 'switch'
+  | 'fence'
+  | 'failback'
+  | 'reverse';
 
 /**
  * The states of everything that runs, except that a partition names its failure instead of being `failed`.

@@ -22,6 +22,7 @@ const IS_BLOCKING = {
   'still-committing': true,
   'open-transaction': true,
   'not-copied': true,
+  fenced: true,
   'config-skipped': false,
   'entry-skipped': false,
   'offsets-kept': false,
@@ -36,7 +37,7 @@ const IS_BLOCKING = {
   note: false,
 } as const;
 
-/** What becomes of divergent data if the operator passes `--discard-divergent`. */
+/** What becomes of divergent data in a failback, or with `--discard-divergent`. */
 const DISCARDED_KINDS: ReadonlyMap<FindingKind, FindingKind> = new Map([
   ['divergent-records', 'discarded-records'],
   ['divergent-entry', 'discarded-entry'],

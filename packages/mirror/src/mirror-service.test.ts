@@ -64,7 +64,7 @@ test('rejects an invalid operation before it changes anything', async (t) => {
   for (const [operation, fields, expected] of cases) assert.match(await alter(operation, fields), expected);
   mirror.changeMirror({ state: 'promoted' });
   assert.match(await alter('failover'), /already promoted/);
-  assert.match(await alter('create'), /mirror delete/);
+  assert.match(await alter('create'), /already exists/);
   assert.deepEqual([mirror.commands, mirror.logged], [[], []]);
   assert.deepEqual([await alter('delete'), mirror.commands], ['applied: true', [{ kind: 'delete' }]]);
 });

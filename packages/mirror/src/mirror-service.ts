@@ -8,7 +8,7 @@ import { type ConnectOptions, KafkaError, type Status } from '@moldau/client';
 import { BaseService, mostSevereStatus } from '@moldau/client/service';
 import type { MetricFamily } from '@moldau/metrics';
 import { invariant, KeyedMutex } from '@moldau/primitives';
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, MIRROR_CLIENT_ID } from '@moldau/protocol';
 import {
   type AlterMirrorRequest,
   type AlterMirrorResponse,
@@ -33,12 +33,15 @@ import type { CutOverResult } from './operations/cut-over.ts';
 import { defineMirror, type MirrorPlan } from './operations/define-mirror.ts';
 import { failover } from './operations/failover.ts';
 import { promote } from './operations/promote.ts';
+import { abandonReversal, beginFailback, fence, resume } from './operations/reverse.ts';
+import { switchRoles } from './operations/switch.ts';
 import { canceledError, type MirrorEnvironment, RunningMirror } from './running-mirror.ts';
 import { Site } from './site/site.ts';
 
 const MAX_TIMEOUT_MS = 3_600_000;
 /** The mirror fetches an idle partition twice per second, and a promotion needs one such fetch. */
 const MIN_QUIET_MS = 1000;
+const CUT_OVERS = { promote, failover, switch: switchRoles };
 
 export interface MirrorServiceOptions extends Omit<MirrorEnvironment, 'targetSite'> {
   /** Connects to the target with the brokers' identity. */
@@ -52,14 +55,14 @@ export class MirrorService extends BaseService implements HostedMirrors {
   readonly #running = new Map<string, RunningMirror>();
   readonly #stopping = new Set<Promise<void>>();
   readonly #operations = new KeyedMutex<string>();
-  /** The names of the mirrors, by the controller of each promotion or update that is running or waiting. */
+  /** The names of the mirrors, by the controller of each operation that a failover cancels. */
   readonly #cancelable = new Map<AbortController, string>();
 
   constructor({ connection, signal, ...environment }: MirrorServiceOptions) {
     super();
     this.#environment = {
       ...environment,
-      targetSite: new Site({ ...connection, clientId: 'moldau-mirror', logger: environment.logger }),
+      targetSite: new Site({ ...connection, clientId: MIRROR_CLIENT_ID, logger: environment.logger }),
     };
     this.update();
     this.closeWith(signal);
@@ -77,7 +80,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
     }
     for (const name of mirrors.keys())
       if (isActive(name) && !this.#running.has(name))
-        this.#running.set(name, new RunningMirror(name, this.#environment));
+        this.#running.set(name, new RunningMirror(name, this.#environment, resume));
   }
 
   async alter(request: AlterMirrorRequest, signal: AbortSignal): Promise<AlterMirrorResponse> {
@@ -86,10 +89,19 @@ export class MirrorService extends BaseService implements HostedMirrors {
     if (!target.isCoordinator || this.closing.aborted)
       return newAlterMirrorResponse({ errorCode: ErrorCode.NOT_CONTROLLER });
     try {
-      const { isApplied, topics, findings } = await this.#runInTurn(request, signal);
+      const { isApplied, topics, findings, tails = [] } = await this.#runInTurn(request, signal);
       if (isApplied) logger.info({ event: 'mirror.altered', mirror, operation }, 'mirror operation applied');
-      return newAlterMirrorResponse({ isApplied, topics: [...topics], findings: limitFindings(findings) });
+      return newAlterMirrorResponse({
+        isApplied,
+        topics: [...topics],
+        findings: limitFindings(findings),
+        tails,
+      });
     } catch (err) {
+      if (this.closing.aborted) {
+        const errorMessage = 'The broker is shutting down. Run the command again after its restart.';
+        return newAlterMirrorResponse({ errorCode: ErrorCode.BROKER_NOT_AVAILABLE, errorMessage });
+      }
       if (!(err instanceof MirrorError || err instanceof KafkaError))
         logger.error({ event: 'mirror.operation_failed', mirror, operation, err }, 'mirror operation failed');
       // The code of a KafkaError can be the source's, and the client would take it for the target's.
@@ -104,7 +116,18 @@ export class MirrorService extends BaseService implements HostedMirrors {
       const { name, state, brokers, security, sourceClusterId, definition } = mirror;
       const notices = target.isCoordinator ? limitFindings(this.#running.get(name)?.findings ?? []) : [];
       const topics = this.#describeTopics(mirror, brokerId === undefined ? [] : [brokerId]);
-      return { name, state, brokers: [...brokers], security, sourceClusterId, definition, notices, topics };
+      const switchId = mirror.switchId ?? this.#running.get(name)?.switchId ?? '';
+      return {
+        name,
+        state,
+        switchId,
+        brokers: [...brokers],
+        security,
+        sourceClusterId,
+        definition,
+        notices,
+        topics,
+      };
     });
   }
 
@@ -152,7 +175,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
     });
   }
 
-  /** A failover does not wait for a promotion or an update, which can hang on a lost source. */
+  /** A failover does not wait for another operation, which can hang on a lost source. */
   async #runInTurn(request: AlterMirrorRequest, disconnected: AbortSignal): Promise<CutOverResult> {
     const { name, operation, dryRun } = request;
     const replaced = new AbortController();
@@ -162,7 +185,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
       if (dryRun) return await run();
       for (const [controller, mirror] of this.#cancelable) if (mirror === name) controller.abort();
     }
-    if (operation === 'promote' || operation === 'update') this.#cancelable.set(replaced, name);
+    if (!['create', 'failover', 'delete'].includes(operation)) this.#cancelable.set(replaced, name);
     try {
       return await this.#operations.run(name, run);
     } finally {
@@ -181,18 +204,23 @@ export class MirrorService extends BaseService implements HostedMirrors {
       throw invalidRequest(`The timeout must be between 1 and ${MAX_TIMEOUT_MS} ms.`);
     const mirror = target.image.mirrors.get(name);
     if (operation === 'create') {
-      if (mirror !== undefined) throw duplicateError(mirror);
+      if (mirror !== undefined && !hasEnded(mirror)) throw duplicateError(mirror);
       return await this.#define(request, undefined, signal);
     }
+    if (operation === 'fence') return await fence(this.#environment, request, signal);
+    if (operation === 'failback') return await beginFailback(this.#environment, request, signal);
     if (mirror === undefined)
       throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${name}.`);
     if (operation === 'delete') {
       if (!dryRun) await target.apply(name, { kind: 'delete' });
       return { isApplied: !dryRun, topics: [], findings: [] };
     }
+    if (operation === 'reverse') return await this.#reverse(request, mirror);
+    if (operation === 'failover' && (mirror.state === 'fenced' || mirror.state === 'reversing'))
+      return await this.#failOverFenced(request, mirror, signal);
     if (mirror.state !== 'following') throw invalidRequest(`The mirror ${name} is already ${mirror.state}.`);
     if (operation === 'update') return await this.#define(request, mirror, signal);
-    if (operation === 'promote' || operation === 'failover')
+    if (operation === 'promote' || operation === 'failover' || operation === 'switch')
       return await this.#cutOver(request, mirror, signal);
     throw invalidRequest('The operation is unknown.');
   }
@@ -209,11 +237,48 @@ export class MirrorService extends BaseService implements HostedMirrors {
     if (selectedTopics !== null && !listMirroredTopics({ target, mirror }).some(isSelected))
       throw invalidRequest(`No read-only topic of the mirror ${name} matches.`);
     const running = this.#require(name);
-    const run = operation === 'promote' ? promote : failover;
+    const run = CUT_OVERS[operation as keyof typeof CUT_OVERS];
     const cutOver = (context: () => TargetContext): Promise<CutOverResult> =>
       run({ request, running, context, logger, isSelected });
     if (operation === 'failover' && dryRun) return await cutOver(() => running.context(signal));
     return await running.exclusively(timeoutMs, cutOver, signal);
+  }
+
+  /** The second step of a failback, after the operator has saved the divergent records. */
+  async #reverse(
+    { name, timeoutMs, dryRun }: AlterMirrorRequest,
+    { primary }: Mirror,
+  ): Promise<CutOverResult> {
+    if (primary === undefined || dryRun) throw invalidRequest(`No failback of the mirror ${name} has begun.`);
+    const running = this.#require(name);
+    running.findings = await running.exclusively(timeoutMs, async (context) => {
+      await context().target.apply(name, { kind: 'reverse', primary });
+      // The periodic work retries what fails here.
+      return await resume(running, context).catch((error: unknown) => [
+        finding('fenced', describeError(error)),
+      ]);
+    });
+    return { isApplied: true, topics: [], findings: running.findings };
+  }
+
+  async #failOverFenced(
+    request: AlterMirrorRequest,
+    mirror: Mirror,
+    signal: AbortSignal,
+  ): Promise<CutOverResult> {
+    if (request.selectedTopics !== null)
+      throw invalidRequest('A fenced node fails over with all its topics.');
+    const message =
+      'This node is fenced. It lacks what the other node has received since it took over, if it did.';
+    const result = {
+      isApplied: !request.dryRun,
+      topics: [],
+      findings: [finding('missing-records', message)],
+    };
+    if (request.dryRun) return result;
+    const running = this.#require(mirror.name);
+    const isWritable = await running.exclusively(request.timeoutMs, (context) => abandonReversal(context()));
+    return isWritable ? result : await this.#cutOver(request, mirror, signal);
   }
 
   async #define(
@@ -271,11 +336,9 @@ export class MirrorService extends BaseService implements HostedMirrors {
 /** The last step of a promotion or a failover erases the connection config. */
 const hasEnded = ({ encryptedSource }: Mirror): boolean => encryptedSource === '';
 
-function duplicateError({ name, state }: Mirror): MirrorError {
-  const advice =
-    state === 'following' ? 'Change it with "moldau mirror update"' : 'Remove it with "moldau mirror delete"';
+function duplicateError({ name }: Mirror): MirrorError {
   return new MirrorError(
     ErrorCode.DUPLICATE_RESOURCE,
-    `The mirror ${name} already exists. ${advice}, or choose another name.`,
+    `The mirror ${name} already exists. Change it with "moldau mirror update", or choose another name.`,
   );
 }

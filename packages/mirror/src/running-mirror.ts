@@ -9,7 +9,7 @@
 import type { ConnectOptions, Logger, Status } from '@moldau/client';
 import { SupervisedLoop } from '@moldau/client/service';
 import { invariant, Mutex, sleep } from '@moldau/primitives';
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, MIRROR_CLIENT_ID, uuidToString } from '@moldau/protocol';
 import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
 import type { Clock, Random } from '@moldau/runtime';
 import { describeMirroredTopics, hasContact, STOPPED_STATES } from './admin.ts';
@@ -41,6 +41,9 @@ export interface MirrorEnvironment {
   readonly sourceRuntime?: ConnectOptions['runtime'];
 }
 
+/** Continues a switch or a failback. */
+type Resume = (running: RunningMirror, context: () => TargetContext) => Promise<Finding[]>;
+
 export class RunningMirror {
   readonly name: string;
   readonly copier: Copier;
@@ -51,6 +54,7 @@ export class RunningMirror {
   lastCopy: { readonly atMs: number; readonly clamped: readonly Finding[] } | undefined;
   readonly #environment: MirrorEnvironment;
   readonly #source: SourceConnection;
+  readonly #resume: Resume | undefined;
   readonly #mutex = new Mutex();
   readonly #closed = new AbortController();
   readonly #loop: SupervisedLoop;
@@ -59,8 +63,10 @@ export class RunningMirror {
   #selection: { readonly definition: Mirror['definition']; readonly value: Selection } | undefined;
   #isOperationRunning = false;
   #maintainedAtMs = -Infinity;
+  #switchId: string | undefined;
 
-  constructor(name: string, environment: MirrorEnvironment) {
+  constructor(name: string, environment: MirrorEnvironment, resume?: Resume) {
+    this.#resume = resume;
     this.name = name;
     this.#environment = environment;
     const connect = (config: SourceConfig): Site => connectSource(name, config, environment);
@@ -130,6 +136,20 @@ export class RunningMirror {
     }
   }
 
+  /** The id of the switch that this standby is running. A restart forgets it. */
+  get switchId(): string | undefined {
+    return this.#switchId;
+  }
+
+  async announceSwitch<Result>(work: (switchId: string) => Promise<Result>): Promise<Result> {
+    this.#switchId = uuidToString(this.#environment.random.bytes(16));
+    try {
+      return await work(this.#switchId);
+    } finally {
+      this.#switchId = undefined;
+    }
+  }
+
   context(signal: AbortSignal): TargetContext {
     const { target, targetSite, clock } = this.#environment;
     const mirror = this.#mirror;
@@ -191,7 +211,8 @@ export class RunningMirror {
   async #runRound(signal: AbortSignal): Promise<Finding[]> {
     const { clock, logger } = this.#environment;
     await releaseClosingTopics(this.context(signal), logger);
-    if (this.#mirror.state !== 'following') return [];
+    if (this.#mirror.state !== 'following')
+      return (await this.#resume?.(this, () => this.context(signal))) ?? [];
     if (clock.monotonic() - this.#maintainedAtMs >= MAINTENANCE_INTERVAL_MS)
       await this.#maintain(this.context(signal));
     const context = { ...this.context(signal), source: await this.openSource() };
@@ -237,5 +258,10 @@ export function connectSource(
   { clock, logger, sourceRuntime }: MirrorEnvironment,
 ): Site {
   const runtime = sourceRuntime ?? { clock };
-  return new Site({ ...sourceOptions(config, clock), clientId: `moldau-mirror-${name}`, logger, runtime });
+  return new Site({
+    ...sourceOptions(config, clock),
+    clientId: `${MIRROR_CLIENT_ID}-${name}`,
+    logger,
+    runtime,
+  });
 }

@@ -51,6 +51,10 @@ export class MemoryMirror {
     hasBackpressure: false as boolean,
     schemasTopic: '_schemas',
     ca: undefined,
+    endpoints: [],
+    readCoordinators: () => {
+      throw new Error('only the simulation runs a switch');
+    },
     canTruncate: false as boolean,
     truncate: async () => {},
     apply: async (_: string, command: MirrorCommand) => this.#apply(command),
@@ -180,6 +184,6 @@ export class MemoryMirror {
         });
       return { name, partitionCount: partitions.length, partitions };
     });
-    return { ...this.image.mirrors.get(MIRROR)!, brokers: [], notices: [], topics };
+    return { ...this.image.mirrors.get(MIRROR)!, switchId: '', brokers: [], notices: [], topics };
   }
 }

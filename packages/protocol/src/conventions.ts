@@ -38,6 +38,15 @@ export const MIRRORED_OFFSET = {
 /** Returns whether a request or a stored offset has the field of `MIRRORED_OFFSET`. */
 export const isMirroredOffset = (item: Tagged): boolean => hasTag(item, MIRRORED_OFFSET_TAG);
 
+/** The client id of mirrors, or its prefix. */
+export const MIRROR_CLIENT_ID = 'moldau-mirror';
+/** The client id of the CLI's administrative commands, or its prefix. */
+export const ADMIN_CLIENT_ID = 'moldau-admin';
+
+/** Returns true for a client that means one node. A former primary sends all others to the new primary. */
+export const isDirectClient = (clientId: string): boolean =>
+  [MIRROR_CLIENT_ID, ADMIN_CLIENT_ID, 'moldau-console'].some((prefix) => clientId.startsWith(prefix));
+
 /** Returns true for the key of an API that only Moldau has. */
 export const isExtensionApi = (apiKey: number): boolean => apiKey >= 21_000;
 

@@ -4,7 +4,12 @@
 //
 // Invariant: only `MirrorTarget.apply` changes the state, and the change is durable when it resolves.
 import type { AlterMirrorRequest, AlterMirrorResponse, MirrorDefinition } from './generated/alter-mirror.ts';
-import type { DescribedMirror, ExportedCredential, OverriddenUser } from './generated/describe-mirrors.ts';
+import type {
+  DescribedMirror,
+  ExportedCredential,
+  ListenerEndpoint,
+  OverriddenUser,
+} from './generated/describe-mirrors.ts';
 
 /** An operation on a mirror has failed. The message is for the operator. */
 export class MirrorError extends Error {
@@ -18,10 +23,20 @@ export class MirrorError extends Error {
 }
 
 /**
- *   following --> promoting ----> promoted
- *       +-------> failing-over -> failed-over
+ *   fenced -> reversing -> following --> promoting or switching -> promoted
+ *                              +-------> failing-over -----------> failed-over
+ *
+ * Only the mirror of a former primary starts as `fenced`.
  */
-type MirrorState = 'following' | 'promoting' | 'failing-over' | 'promoted' | 'failed-over';
+type MirrorState =
+  | 'fenced'
+  | 'reversing'
+  | 'following'
+  | 'switching'
+  | 'promoting'
+  | 'failing-over'
+  | 'promoted'
+  | 'failed-over';
 
 export interface Mirror {
   readonly name: string;
@@ -38,6 +53,33 @@ export interface Mirror {
   readonly completeAsOfMs: number;
   /** The topics that were made writable ahead of the others. The mirror does not copy them again. */
   readonly releasedTopics: readonly string[];
+  /** The switch that has fenced this node, or in which it has taken over. Absent while the mirror follows. */
+  readonly switchId?: string | undefined;
+  /** Where a former primary sends its clients. */
+  readonly primary?: readonly ListenerEndpoint[] | undefined;
+  /** The state of the source's coordinators. Present only while the mirror is `switching`. */
+  readonly coordinators?: readonly CoordinatorTopic[] | undefined;
+}
+
+/** The compacted content of an internal topic. */
+export interface CoordinatorTopic {
+  readonly name: string;
+  /** The source's leader epoch of each partition. */
+  readonly leaderEpochs: readonly number[];
+  /** Keys and values are base64. `producer` is set for a record of an open transaction. */
+  readonly records: readonly {
+    readonly partition: number;
+    readonly key: string;
+    readonly value: string;
+    readonly producer?: { readonly producerId: number; readonly producerEpoch: number };
+  }[];
+}
+
+/** Compacts the internal topics of a source in memory. */
+export interface CoordinatorReader {
+  /** Adds the next batch of a partition. @throws MirrorError if the state is too large */
+  add(topic: string, partition: number, batch: Uint8Array): void;
+  finish(topic: string, leaderEpochs: readonly number[]): CoordinatorTopic;
 }
 
 /** Why a partition is no longer copied. */
@@ -103,6 +145,20 @@ export type MirrorCommand =
    */
   | { readonly kind: 'create' | 'update'; readonly mirror: Mirror; readonly claims?: readonly string[] }
   | { readonly kind: 'delete' }
+  /** Lets the running writes finish, and stores a mirror as `fenced`. */
+  | { readonly kind: 'fence'; readonly mirror: Mirror }
+  /** Removes the mirror, unless another switch has fenced the node since. */
+  | { readonly kind: 'unfence'; readonly switchId: string | undefined }
+  | { readonly kind: 'reverse'; readonly primary: readonly ListenerEndpoint[] }
+  /** Deletes the internal topics, whose state is stale, and starts to follow. */
+  | { readonly kind: 'complete-reversal'; readonly claims: readonly string[] }
+  | {
+      readonly kind: 'decide-switch';
+      readonly switchId: string;
+      readonly coordinators: readonly CoordinatorTopic[];
+    }
+  /** Replaces the internal topics, and makes all topics writable. Open transactions stay open. */
+  | { readonly kind: 'complete-switch' }
   /** Creates the topics, and adds their partitions and configs. */
   | { readonly kind: 'follow'; readonly topics: readonly SourceTopic[] }
   /** Moves the cluster's producer ids away from the source's. `sourceNextId` is 0 if it is unknown. */
@@ -167,6 +223,9 @@ export interface MirrorTarget {
   readonly schemasTopic: string;
   /** The CAs that the inter-broker listener trusts now, as PEM text. Undefined if it has no truststore. */
   readonly ca: string | undefined;
+  /** The advertised addresses of the coordinator. */
+  readonly endpoints: readonly ListenerEndpoint[];
+  readCoordinators(): CoordinatorReader;
   /** @throws MirrorError */
   apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]>;
   /** Returns undefined unless the topic is mirrored, and this process leads and has opened the partition. */

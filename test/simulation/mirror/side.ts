@@ -4,9 +4,11 @@
 import { SimulatedCluster } from '@moldau/broker/test-support';
 import type { ConnectOptions, Kafka } from '@moldau/client';
 import { type ApiCodecs, type OpenCluster, openCluster } from '@moldau/client/cluster';
+import type { RecordBytes } from '@moldau/client/record-lines';
 import { alterMirror, describeMirrors, type MirrorStatus } from '@moldau/mirror/admin';
+import { failBack, switchToStandby } from '@moldau/mirror/standby';
 import { partitionKey } from '@moldau/primitives';
-import { ErrorCode, errorName, isRetriable, ZERO_UUID } from '@moldau/protocol';
+import { ADMIN_CLIENT_ID, ErrorCode, errorName, isRetriable, ZERO_UUID } from '@moldau/protocol';
 import { newMirrorDefinition, newMirrorSource } from '@moldau/protocol/messages/alter-mirror';
 import {
   fetchRequest,
@@ -40,14 +42,16 @@ export class Side {
   readonly kafka: Kafka;
   readonly cluster: OpenCluster;
   readonly #world: World;
+  readonly #connection: ConnectOptions;
 
   constructor(world: World, name: string, brokers: Brokers, options: Partial<ConnectOptions> = {}) {
     this.name = name;
     this.brokers = brokers;
     this.#world = world;
     const process = world.spawn(`${name}-operator`, brokers);
-    this.kafka = process.connect(options);
-    this.cluster = openCluster({ ...process.connectOptions, ...options });
+    this.#connection = { ...process.connectOptions, clientId: ADMIN_CLIENT_ID, ...options };
+    this.kafka = process.connect({ clientId: ADMIN_CLIENT_ID, ...options });
+    this.cluster = openCluster(this.#connection);
   }
 
   /** The stored state of the mirror, read without a request. Undefined while a local engine is down. */
@@ -73,6 +77,31 @@ export class Side {
         brokers: source.brokers.addresses.map(({ host, port }) => `${host}:${port}`),
       }),
     });
+  }
+
+  /** Makes this standby the primary. */
+  switch(signal?: AbortSignal) {
+    return switchToStandby(this.#connection, { name: MIRROR }, { timeout: 30 * SECOND, signal });
+  }
+
+  /** Makes this former primary the standby of `primary`. */
+  failBack(primary: Side, save: (records: RecordBytes[]) => void) {
+    const brokers = primary.brokers.addresses.map(({ host, port }) => `${host}:${port}`);
+    return failBack(
+      this.#connection,
+      {
+        name: MIRROR,
+        source: newMirrorSource({ brokers }),
+        definition: newMirrorDefinition({ topics: ['.*'], groups: ['.*'], standby: true }),
+        dryRun: false,
+        async save(records) {
+          const all: RecordBytes[] = [];
+          for await (const record of records) all.push(record);
+          save(all);
+        },
+      },
+      { timeout: 30 * SECOND },
+    );
   }
 
   async status(): Promise<MirrorStatus> {

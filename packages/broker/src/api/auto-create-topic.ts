@@ -58,7 +58,7 @@ export function createDeadLetterTopic(broker: BrokerContext, name: string): Prom
   return create(broker, { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs });
 }
 
-function internalTopicSpec(name: string, config: BrokerConfig, brokerCount: number): TopicToCreate {
+export function internalTopicSpec(name: string, config: BrokerConfig, brokerCount: number): TopicToCreate {
   // The replication factor is capped at the number of brokers. In Moldau, durability does not depend on the
   // replication factor.
   if (name === SHARE_STATE_TOPIC) {

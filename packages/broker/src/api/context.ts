@@ -28,6 +28,7 @@ import type { PartitionManager } from '../partition/partition-manager.ts';
 import type { Peers } from '../peers/peers.ts';
 import type { Decompressor } from '../resources/decompressor.ts';
 import type { AccessControl } from '../security/acls/access-control.ts';
+import type { Fence } from '../security/fence.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import type { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import type { SaslAuthenticator } from '../security/sasl/authenticator.ts';
@@ -117,6 +118,7 @@ export interface ProcessContext extends StorageContext {
    */
   readonly scheduler: CooperativeScheduler;
   readonly decompression: Decompressor;
+  readonly fence: Fence;
 }
 
 /** The state of one broker. The inherited fields are shared with the other brokers of the process. */

@@ -106,7 +106,7 @@ export const findCoordinator = defineApi<FindCoordinatorRequest, FindCoordinator
 
 async function findCoordinatorForKey(
   broker: BrokerContext,
-  { connection }: RequestContext,
+  context: RequestContext,
   key: string,
   keyType: number,
 ): Promise<Coordinator> {
@@ -120,13 +120,22 @@ async function findCoordinatorForKey(
       ErrorCode.INVALID_REQUEST,
       `Invalid share coordinator key ${key}. Expected groupId:topicId:partition.`,
     );
+  const primary = broker.fence.findPrimary(context);
+  if (primary !== undefined)
+    return newCoordinator({
+      key,
+      nodeId: primary.id,
+      host: primary.host,
+      port: primary.port,
+      errorMessage: null,
+    });
   const { topic, getCoordinator } = type;
   const error = await ensureInternalTopic(broker, topic);
   if (error !== ErrorCode.NONE)
     return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, `The topic ${topic} could not be created.`);
   const image = broker.metadata.image;
   const partition = image.topics.get(topic)?.partitions[getCoordinator(broker).partitionFor(key)];
-  const node = partition && findBrokerNode(image.brokers, partition.leader, connection.listener);
+  const node = partition && findBrokerNode(image.brokers, partition.leader, context.connection.listener);
   if (node === undefined) return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, null);
   return newCoordinator({
     key,

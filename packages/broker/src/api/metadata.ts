@@ -18,7 +18,12 @@ import {
   newMetadataResponseTopic,
 } from '@moldau/protocol/messages/metadata';
 import { AclOperation } from '@moldau/protocol/acls';
-import { listBrokerNodes, type MetadataImage, type TopicImage } from '../metadata-image/image.ts';
+import {
+  type BrokerNode,
+  listBrokerNodes,
+  type MetadataImage,
+  type TopicImage,
+} from '../metadata-image/image.ts';
 import { autoCreateTopics } from './auto-create-topic.ts';
 import { defineApi } from './define-api.ts';
 import {
@@ -107,6 +112,8 @@ export const metadata = defineApi<MetadataRequest, MetadataResponse>({
     size: 50,
   },
   async handle(broker, context, request) {
+    const primary = broker.fence.findPrimary(context);
+    if (primary !== undefined) return await redirect(broker, context, request, primary);
     const topics = await describeRequestedTopics(broker, context, request);
     const image = broker.metadata.image;
     return newMetadataResponse({
@@ -122,6 +129,39 @@ export const metadata = defineApi<MetadataRequest, MetadataResponse>({
     });
   },
 });
+
+/** The response of a former primary, which names the new one as the only broker. */
+async function redirect(
+  broker: BrokerContext,
+  context: RequestContext,
+  request: MetadataRequest,
+  { id, host, port }: BrokerNode,
+): Promise<MetadataResponse> {
+  const topics = await describeRequestedTopics(broker, context, {
+    ...request,
+    allowAutoTopicCreation: false,
+  });
+  const { mirroredTopics, clusterId } = broker.metadata.image;
+  for (const topic of topics) {
+    // Only the primary knows whether the topic exists.
+    if (topic.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+      topic.errorCode = ErrorCode.LEADER_NOT_AVAILABLE;
+    const mirrored = topic.name === null ? undefined : mirroredTopics.get(topic.name);
+    if (mirrored !== undefined) topic.topicId = uuidFromString(mirrored.sourceId);
+    // The epochs of a copy are above the primary's, and a client that has seen them would ignore the primary.
+    topic.partitions = topic.partitions.map(({ partitionIndex }) =>
+      newMetadataResponsePartition({
+        partitionIndex,
+        leaderId: id,
+        leaderEpoch: -1,
+        replicaNodes: [id],
+        isrNodes: [id],
+      }),
+    );
+  }
+  const brokers = [newMetadataResponseBroker({ nodeId: id, host, port })];
+  return newMetadataResponse({ brokers, clusterId, controllerId: id, topics });
+}
 
 async function describeRequestedTopics(
   broker: BrokerContext,

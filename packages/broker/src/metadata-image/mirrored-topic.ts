@@ -1,5 +1,6 @@
-// The error for a request that would change a mirrored topic. Only its mirror may do that.
-import type { MetadataImage } from './image.ts';
+// What the stored mirrors mean for requests.
+import type { ListenerEndpoint } from '@moldau/protocol/messages/describe-mirrors';
+import { listEndpoints, type MetadataImage } from './image.ts';
 
 /** Returns the message for POLICY_VIOLATION, or undefined if the topic is not mirrored. */
 export function findMirroredTopicError(image: MetadataImage, topic: string): string | undefined {
@@ -9,4 +10,20 @@ export function findMirroredTopicError(image: MetadataImage, topic: string): str
     `The topic ${topic} is a read-only copy that belongs to the mirror ${mirror}. Send the request to the ` +
     `source, or make the topic writable with "moldau mirror promote ${mirror}".`
   );
+}
+
+/** Returns true during a switch or a failback. The node then accepts no write, and runs no coordinator. */
+export function isFrozen({ mirrors }: MetadataImage): boolean {
+  if (mirrors.size === 0) return false;
+  return mirrors
+    .values()
+    .some(({ state }) => state === 'fenced' || state === 'reversing' || state === 'switching');
+}
+
+/** Lists the advertised addresses of the broker with the lowest id. */
+export function listCoordinatorEndpoints({ brokers }: MetadataImage): ListenerEndpoint[] {
+  const nodeId = Math.min(...brokers.keys());
+  const broker = brokers.get(nodeId);
+  if (broker === undefined) return [];
+  return listEndpoints(broker).map(({ name: listener, host, port }) => ({ listener, nodeId, host, port }));
 }

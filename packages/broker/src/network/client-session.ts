@@ -10,6 +10,7 @@ import type { BrokerContext, ClientConnection } from '../api/context.ts';
 import type { InProcessConnections } from '../peers/peers.ts';
 import type { BufferPool, PooledBuffer } from '../storage/buffer-pool.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
+import { FencedError } from '../security/fence.ts';
 import { ANONYMOUS, SaslAuthenticator } from '../security/sasl/authenticator.ts';
 import {
   checkUnauthenticatedRequest,
@@ -520,7 +521,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
         { event: 'connection.invalid_request', remote: this.remote, reason: error.message },
         'connection closed after an invalid request',
       );
-    else
+    else if (!(error instanceof FencedError))
       logger.error(
         { event: 'connection.internal_error', remote: this.remote, err: error },
         'connection closed after an internal error',

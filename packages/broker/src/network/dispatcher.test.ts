@@ -20,6 +20,7 @@ const broker = {
   quotas: { active: false },
   clock: new SimulatedClock(),
   requestMetrics: new RequestMetrics(),
+  fence: { admit: () => 'serve', mayRespond: () => true },
 } as unknown as BrokerContext;
 
 /** Dispatches a frame. Returns the request that the handler saw, the response bytes, or the failure. */
@@ -51,6 +52,7 @@ function dispatchFrame(
       },
       principal: 'ANONYMOUS',
       mute: () => {},
+      stop: () => {},
       reserveResponseBytes: (requested: number) => requested,
       onClosed: () => () => {},
     },

@@ -40,6 +40,7 @@ import { buildApiVersionsResponse } from '../api/api-versions.ts';
 import type { AnyApi, ClientConnection, BrokerContext } from '../api/context.ts';
 import { type ApiMetrics, ErrorCountingWriter } from '../instrumentation/metrics/request-metrics.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
+import { FencedError } from '../security/fence.ts';
 import { LENGTH_SIZE } from './frame-reader.ts';
 import { LargeRequestLimiter } from './large-request-limiter.ts';
 import type { EncodedResponse, ReceivedFrame } from './request-pipeline.ts';
@@ -71,6 +72,8 @@ export type RequestInterceptor = (request: InterceptedRequest, handle: () => unk
 const FIXED_HEADER_SIZE = 8;
 /** A request up to this size is decoded even if the time slice is used up. */
 const MAX_UNSCHEDULED_BYTES = 8 * 1024;
+/** A client that has been sent to the primary would otherwise keep asking this node for metadata. */
+const REDIRECTED_CONNECTION_MS = 1000;
 
 type Respond = (encoded: EncodedResponse | undefined) => void;
 export type Fail = (error: Error) => void;
@@ -163,6 +166,8 @@ export class Dispatcher {
       fail(error);
     };
     const finish = (response: unknown): void => {
+      if (running !== undefined && !this.#broker.fence.mayRespond(handled.api.request.apiKey, running))
+        return failed(new FencedError());
       let encoded: EncodedResponse | undefined;
       try {
         encoded = response === undefined ? undefined : encodeResponse(handled, response);
@@ -284,7 +289,7 @@ export class Dispatcher {
     releasePermit?: () => void,
   ): HandledRequest {
     const { api, version, correlationId, startedMs, metrics, receivedMs } = header;
-    const { quotas, clock } = this.#broker;
+    const { quotas, clock, fence } = this.#broker;
     const clientId = header.clientId ?? '';
     channel.connection.clientId = clientId;
     const activeQuotas = startedMs === undefined ? undefined : quotas;
@@ -296,6 +301,10 @@ export class Dispatcher {
       activeQuotas,
     );
     running.permit = releasePermit;
+    const admission = fence.admit(api.request.apiKey, running);
+    if (admission === 'refuse')
+      return { api, version, correlationId, running, result: fence.refuse(), metrics, receivedMs };
+    if (admission === 'redirect') clock.setTimer(REDIRECTED_CONNECTION_MS, () => channel.stop());
     running.startWork(startedMs);
     const result =
       this.#interceptor === undefined
@@ -312,6 +321,7 @@ export class Dispatcher {
             () => api.handle(this.#broker, running, request),
           );
     running.pauseWork();
+    if (result instanceof Promise) fence.track(api.request.apiKey, result);
     return { api, version, correlationId, running, result, metrics, receivedMs };
   }
 

@@ -24,6 +24,8 @@ export interface RequestChannel {
    */
   reserveResponseBytes(requestedBytes: number, force: boolean): number | Promise<number>;
   onClosed(callback: () => void): () => void;
+  /** Closes the connection after the responses that were already written. */
+  stop(): void;
 }
 
 export class RunningRequest implements RequestContext {

@@ -28,7 +28,7 @@ test('a broker becomes coordinator immediately and loads its state once the part
       { leader: 2, leaderEpoch: 0 },
     ],
   };
-  const image = { topics: new Map([[GROUP_METADATA_TOPIC, topic]]) };
+  const image = { mirrors: new Map(), topics: new Map([[GROUP_METADATA_TOPIC, topic]]) };
   const opened = Promise.withResolvers<void>();
   const partitions = {
     whenIdle: () => opened.promise,

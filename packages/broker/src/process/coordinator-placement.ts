@@ -14,6 +14,7 @@ import {
   PartitionCoordinatorLog,
 } from '../coordinator/runtime/partition-coordinator-log.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
+import { isFrozen } from '../metadata-image/mirrored-topic.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
 import type { Logger } from '../instrumentation/logger.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
@@ -86,7 +87,10 @@ export class CoordinatorPlacement {
 
   #onMetadataChange(image: MetadataImage, previous: MetadataImage, changed: ReadonlySet<string>): void {
     for (const type of COORDINATOR_TYPES)
-      if (image.topics.get(type.topic) !== previous.topics.get(type.topic))
+      if (
+        image.topics.get(type.topic) !== previous.topics.get(type.topic) ||
+        isFrozen(image) !== isFrozen(previous)
+      )
         this.#updateLeadership(type, image);
     const deleted = [...changed].flatMap((name) => {
       const topic = previous.topics.get(name);
@@ -98,7 +102,8 @@ export class CoordinatorPlacement {
   }
 
   #updateLeadership(type: CoordinatorType, image: MetadataImage): void {
-    const topic = image.topics.get(type.topic);
+    // The timers of a coordinator would abort transactions and expire members that move in a switch.
+    const topic = isFrozen(image) ? undefined : image.topics.get(type.topic);
     const reported = this.#reportedFor(type);
     for (const [index, { topicId, leader }] of reported) {
       if (topic?.id === topicId) continue;

@@ -50,6 +50,7 @@ import {
 } from '../resources/memory-budget.ts';
 import { maxWorkerThreads, WorkerPool } from '../resources/worker-pool.ts';
 import { QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas.ts';
+import { Fence } from '../security/fence.ts';
 import { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import { BufferPool } from '../storage/buffer-pool.ts';
 import { buildBrokerRegistrations, listBindAddresses, toLocalAddress } from './broker-addresses.ts';
@@ -410,6 +411,7 @@ function createProcessContext(
     staticConfig: config,
     scheduler,
     decompression,
+    fence: new Fence(image, clock, runtime.random),
     partitions: new PartitionManager({
       metadata,
       logs,

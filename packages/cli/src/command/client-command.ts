@@ -219,7 +219,11 @@ class RunningCommand implements CommandContext {
   cluster(): Promise<OpenCluster> {
     this.#cluster ??= this.#open(async (options) => {
       const { openCluster } = await import('@moldau/client/cluster');
-      return openCluster(options);
+      const { ADMIN_CLIENT_ID } = await import('@moldau/protocol');
+      // With another client id, a former primary would send "topics delete" to the new primary.
+      const clientId =
+        options.clientId === 'moldau' ? ADMIN_CLIENT_ID : `${ADMIN_CLIENT_ID}-${options.clientId}`;
+      return openCluster({ ...options, clientId });
     });
     return this.#cluster;
   }

@@ -45,6 +45,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'mirror status': ['moldau mirror status', 'moldau mirror status old --partitions'],
   'mirror promote': ['moldau mirror promote old --dry-run', "moldau mirror promote old --topics 'orders.*'"],
   'mirror failover': ['moldau mirror failover primary --dry-run'],
+  'mirror switch': ['moldau mirror switch standby'],
+  'mirror failback': ['moldau mirror failback standby --from host-2:9092 --save divergent.jsonl'],
   'mirror delete': ['moldau mirror delete old'],
   'queues list': ['moldau queues list', 'moldau queues list mailers -o json'],
   'queues redrive': ['moldau queues redrive mailers --to mails'],

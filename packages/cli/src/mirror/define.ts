@@ -12,7 +12,7 @@ import { sendOperation, showOutcome } from './findings.ts';
 import { addSourceOptions, resolveSource, type SourceOptions } from './source-options.ts';
 import { findMirror } from './status.ts';
 
-const DEFAULTS: MirrorDefinition = {
+export const DEFAULT_DEFINITION: MirrorDefinition = {
   topics: ['.*'],
   excludedTopics: [],
   groups: ['.*'],
@@ -42,7 +42,7 @@ export function addMirrorCreate(parent: Command): void {
     )
     .action(
       commandAction<DefineOptions>((context, options, name: string) =>
-        define(context, 'create', name, options, DEFAULTS),
+        define(context, 'create', name, options, DEFAULT_DEFINITION),
       ),
     );
 }
@@ -140,7 +140,7 @@ async function define(
   throw new CommandFailure(
     EXIT.failed,
     'This cluster has records, users or ACLs that the source lacks.',
-    'Save what you need. Then pass --discard-divergent, which deletes those topics and entries, and copies ' +
-      'them from the source. To keep a topic, skip it with --exclude.',
+    'After a failover, use "moldau mirror failback". Otherwise, --discard-divergent deletes those topics and ' +
+      'entries, and copies them from the source. To keep a topic, skip it with --exclude.',
   );
 }

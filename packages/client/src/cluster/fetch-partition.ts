@@ -3,6 +3,7 @@
 
 import { ErrorCode } from '@moldau/protocol';
 import {
+  type AbortedTransaction,
   fetchRequest,
   fetchResponse,
   newFetchPartition,
@@ -26,11 +27,18 @@ interface PartitionFetch extends TopicPartition {
   readonly maxBytes: number;
   /** How long the broker waits for records, in ms. Default: 0. */
   readonly maxWaitMs?: number;
+  /** 1 for `read_committed`, which also lists the aborted transactions. Default: 0. */
+  readonly isolationLevel?: number;
 }
 
 /** The batches in `bytes` are not validated, and the last one can be incomplete. */
 type FetchResult =
-  | { readonly ok: true; readonly bytes: Uint8Array; readonly highWatermark: number }
+  | {
+      readonly ok: true;
+      readonly bytes: Uint8Array;
+      readonly highWatermark: number;
+      readonly aborted: readonly AbortedTransaction[];
+    }
   | { readonly ok: false; readonly errorCode: number };
 
 /**
@@ -40,7 +48,16 @@ type FetchResult =
  */
 export async function fetchPartition(
   cluster: Pick<Cluster, 'request'>,
-  { topic, partition, leader, leaderEpoch = -1, offset, maxBytes, maxWaitMs = 0 }: PartitionFetch,
+  {
+    topic,
+    partition,
+    leader,
+    leaderEpoch = -1,
+    offset,
+    maxBytes,
+    maxWaitMs = 0,
+    isolationLevel = 0,
+  }: PartitionFetch,
   options: RequestOptions,
 ): Promise<FetchResult> {
   const requested = newFetchPartition({
@@ -50,7 +67,7 @@ export async function fetchPartition(
     partitionMaxBytes: maxBytes,
   });
   const topics = [newFetchTopic({ topic, partitions: [requested] })];
-  const request = newFetchRequest({ minBytes: 1, maxBytes, maxWaitMs, topics });
+  const request = newFetchRequest({ minBytes: 1, maxBytes, maxWaitMs, isolationLevel, topics });
   const byName = { ...options, maxVersion: FETCH_BY_NAME_VERSION };
   const { message } = await cluster.request(leader, FETCH, request, byName);
   if (message.errorCode !== ErrorCode.NONE) return { ok: false, errorCode: message.errorCode };
@@ -58,5 +75,6 @@ export async function fetchPartition(
   // A broker that enforces a quota omits the partition.
   if (data === undefined) return { ok: false, errorCode: ErrorCode.THROTTLING_QUOTA_EXCEEDED };
   if (data.errorCode !== ErrorCode.NONE) return { ok: false, errorCode: data.errorCode };
-  return { ok: true, bytes: concatRecords(data.records), highWatermark: data.highWatermark };
+  const { records, highWatermark, abortedTransactions } = data;
+  return { ok: true, bytes: concatRecords(records), highWatermark, aborted: abortedTransactions ?? [] };
 }

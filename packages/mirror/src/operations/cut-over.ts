@@ -1,8 +1,9 @@
 // What `promote` and `failover` have in common: their input, closing the topics, and their notes about
 // clients.
 import type { Logger } from '@moldau/client';
-import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
-import { finding, type Finding, listSome } from '../finding.ts';
+import type { AlterMirrorRequest, DivergentTail } from '@moldau/protocol/messages/alter-mirror';
+import type { MirrorTarget } from '@moldau/protocol/mirror';
+import { finding, type Finding, invalidRequest, listSome } from '../finding.ts';
 import type { TargetContext } from '../follow/follow-context.ts';
 import type { RunningMirror } from '../running-mirror.ts';
 
@@ -20,6 +21,8 @@ export interface CutOverResult {
   readonly isApplied: boolean;
   readonly topics: readonly string[];
   readonly findings: readonly Finding[];
+  /** What the operator must save before a failback continues. */
+  readonly tails?: DivergentTail[];
 }
 
 /** Ends the copying of the topics, or of the whole mirror if none were selected. */
@@ -58,4 +61,13 @@ export function listClientNotes(
         'id of one in the source. Restart it before it writes to these topics.',
     );
   return notes.map((message) => finding('note', message));
+}
+
+/** @throws MirrorError for the cluster engine, which can neither fence all its processes nor truncate */
+export function requireSingleNode({ canTruncate }: MirrorTarget): void {
+  if (canTruncate) return;
+  throw invalidRequest(
+    'A switch and a failback need single nodes. For a cluster, use "moldau mirror promote", and "moldau ' +
+      'mirror create" for the reverse direction.',
+  );
 }

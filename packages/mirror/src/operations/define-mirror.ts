@@ -4,8 +4,9 @@
 // Nothing is stored or deleted here, so a rejected request leaves no trace.
 import { ErrorCode } from '@moldau/protocol';
 import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
-import { type Mirror, MirrorError, type MirrorTarget, type SourceTopic } from '@moldau/protocol/mirror';
-import { describeError, finding, type Finding, invalidRequest } from '../finding.ts';
+import type { DescribeMirrorsResponse } from '@moldau/protocol/messages/describe-mirrors';
+import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
+import { describeError, finding, invalidRequest } from '../finding.ts';
 import { findDivergentEntries } from '../follow/entries.ts';
 import { type FollowContext, identifySource, listSourceCopies } from '../follow/follow-context.ts';
 import { Selection } from '../follow/selection.ts';
@@ -19,7 +20,7 @@ import {
   type SourceConfig,
   toSourceConfig,
 } from '../site/source-options.ts';
-import { findDivergence } from './divergence.ts';
+import { type Divergence, findDivergence } from './divergence.ts';
 
 const ONLY_HERE =
   'The source lacks the topic, so it stays writable on this cluster and has no copy. Move its records, or delete it.';
@@ -28,14 +29,24 @@ const VALID_NAME = /^[A-Za-z0-9][\w.-]{0,63}$/;
 /** An unreachable source is reported after this time, even if the operation may take longer. */
 const CONNECT_TIMEOUT_MS = 10_000;
 
-export interface MirrorPlan {
-  readonly mirror: Mirror;
+export interface Comparison extends Divergence {
   /** The topics that the mirror would copy now. */
   readonly topics: readonly string[];
-  readonly existing: ReadonlyMap<string, SourceTopic['existing']>;
+  /** The selected writable topics that a related source lacks. */
+  readonly targetOnlyTopics: readonly string[];
   /** The keys of the divergent ACLs, users, quotas and group configs. */
   readonly claims: readonly string[];
-  readonly findings: readonly Finding[];
+}
+
+export interface MirrorPlan extends Comparison {
+  readonly mirror: Mirror;
+}
+
+/** A source that has responded, with the mirror that would be stored for it. */
+interface NewSource extends FollowContext {
+  readonly config: SourceConfig;
+  readonly metadata: SiteMetadata;
+  readonly moldau: DescribeMirrorsResponse | undefined;
 }
 
 /**
@@ -48,14 +59,34 @@ export async function defineMirror(
   before: Mirror | undefined,
   canceled: AbortSignal,
 ): Promise<MirrorPlan> {
+  return await withNewSource(environment, request, before, canceled, async (context) => {
+    const { mirror, config, metadata, moldau } = context;
+    const comparison = await compareClusters(context, metadata, moldau);
+    const findings = [...comparison.findings, ...listSecurityNotes(config, mirror.definition)];
+    if (comparison.topics.length === 0)
+      findings.push(finding('note', "No topic that the mirror's user may describe matches yet."));
+    // The address of the primary can have changed.
+    const primary = before?.primary && moldau?.endpoints;
+    return { ...comparison, mirror: { ...mirror, primary }, findings };
+  });
+}
+
+/** Validates the request, and calls `work` with a connection to its source. Throws as `defineMirror` does. */
+export async function withNewSource<Result>(
+  environment: MirrorEnvironment,
+  request: AlterMirrorRequest,
+  before: Mirror | undefined,
+  canceled: AbortSignal,
+  work: (source: NewSource) => Promise<Result>,
+): Promise<Result> {
   // The source decides how many requests a comparison needs, so their own timeouts do not bound it.
   const deadline = new AbortController();
   const timer = environment.clock.setTimer(request.timeoutMs, () => deadline.abort());
   const signal = AbortSignal.any([deadline.signal, canceled]);
   try {
-    const plan = await planMirror(environment, request, before, signal);
+    const result = await useSource(environment, request, before, signal, work);
     signal.throwIfAborted();
-    return plan;
+    return result;
   } catch (cause) {
     const isUnreachable = cause instanceof MirrorError && cause.errorCode === ErrorCode.NETWORK_EXCEPTION;
     if (!signal.aborted || isUnreachable) throw cause;
@@ -67,12 +98,13 @@ export async function defineMirror(
   }
 }
 
-async function planMirror(
+async function useSource<Result>(
   environment: MirrorEnvironment,
   request: AlterMirrorRequest,
   before: Mirror | undefined,
   signal: AbortSignal,
-): Promise<MirrorPlan> {
+  work: (source: NewSource) => Promise<Result>,
+): Promise<Result> {
   const { target, targetSite, clock } = environment;
   const { name, definition, timeoutMs } = request;
   if (!VALID_NAME.test(name))
@@ -113,31 +145,33 @@ async function planMirror(
       completeAsOfMs: 0,
       releasedTopics: before?.releasedTopics ?? [],
     };
-    const selected = selectTopics({ mirror, selection, target }, metadata);
-    const comparison = { ...context, target, mirror, selection };
-    const writable = listWritableTopics(target, selected, listSourceCopies(moldau));
-    const { existing, isRelated, findings } = await findDivergence(comparison, writable);
-    const claims: string[] = [];
-    if (isRelated) {
-      for (const [key, divergent] of await findDivergentEntries(comparison)) {
-        claims.push(key);
-        findings.push(divergent);
-      }
-      findings.push(...(await findTargetOnlyTopics(comparison, metadata)));
-    }
-    findings.push(...listSecurityNotes(config, definition));
-    if (selected.length === 0)
-      findings.push(finding('note', "No topic that the mirror's user may describe matches yet."));
-    return {
-      mirror,
-      topics: selected.map((topic) => topic.name).sort(),
-      existing,
-      claims,
-      findings,
-    };
+    return await work({ ...context, target, mirror, selection, config, metadata, moldau });
   } finally {
     await source.close();
   }
+}
+
+/** Compares the topics and the entries that exist on both clusters. */
+export async function compareClusters(
+  context: FollowContext,
+  metadata: SiteMetadata,
+  moldau: DescribeMirrorsResponse | undefined,
+): Promise<Comparison> {
+  const selected = selectTopics(context, metadata);
+  const topics = selected.map(({ name }) => name).sort();
+  const writable = listWritableTopics(context.target, selected, listSourceCopies(moldau));
+  const divergence = await findDivergence(context, writable);
+  // An interrupted reversal can have attached all related topics.
+  if (divergence.relatedTopics.size === 0 && context.mirror.state !== 'reversing')
+    return { ...divergence, topics, targetOnlyTopics: [], claims: [] };
+  const entries = await findDivergentEntries(context);
+  const targetOnlyTopics = await findTargetOnlyTopics(context, metadata);
+  const findings = [
+    ...divergence.findings,
+    ...entries.values(),
+    ...targetOnlyTopics.map((topic) => finding('only-here', ONLY_HERE, { topic })),
+  ];
+  return { ...divergence, topics, targetOnlyTopics, claims: [...entries.keys()], findings };
 }
 
 /** A request replaces the whole source, so that stored credentials are never sent to another address. */
@@ -171,14 +205,14 @@ function listWritableTopics(
   );
 }
 
-/** Reports the writable topics of the target that the patterns select, and that the source lacks. */
+/** Lists the writable topics of the target that the patterns select, and that the source lacks. */
 async function findTargetOnlyTopics(
   { target, targetSite, selection, call }: FollowContext,
   source: SiteMetadata,
-): Promise<Finding[]> {
+): Promise<string[]> {
   const { topics } = await targetSite.metadata('all', call);
   return [...topics.values()]
     .filter(({ name, isInternal }) => !isInternal && selection.hasTopic(name))
     .filter(({ name }) => !source.topics.has(name) && !target.image.mirroredTopics.has(name))
-    .map(({ name: topic }) => finding('only-here', ONLY_HERE, { topic }));
+    .map(({ name }) => name);
 }

@@ -52,7 +52,7 @@ for (const [target, source, id, divergent, isRelated] of [
       [
         result.findings.map(({ message }) => /\d+ to \d+|no records/.exec(message)![0]),
         result.existing.get('a')!.action,
-        result.isRelated,
+        result.relatedTopics.size > 0,
       ],
       divergent === undefined ? [[], 'attach', isRelated] : [[divergent], 'replace', isRelated],
     );

@@ -42,13 +42,23 @@ interface Search extends Pick<CompareContext, 'call'>, Pick<LogPair, 'tombstones
   readonly comparer: LogComparer;
 }
 
-interface Divergence {
+/** The offsets of a partition of the target, from `from` on, that the source lacks. */
+interface Tail {
+  readonly topic: string;
+  readonly partition: number;
+  readonly from: number;
+  /** The source's partition, if it has the offset `from`. */
+  readonly sourceLeader: PartitionLeader | undefined;
+}
+
+export interface Divergence {
   /** What to do with each topic of the target. */
   readonly existing: Map<string, SourceTopic['existing']>;
   /** One finding for each partition with divergent records. */
   readonly findings: Finding[];
-  /** True if one cluster has had a copy of a topic of the other. */
-  readonly isRelated: boolean;
+  readonly tails: readonly Tail[];
+  /** The topics of which one cluster has had a copy from the other. */
+  readonly relatedTopics: ReadonlySet<string>;
 }
 
 /** Compares the source's `topics`, which must all exist on the target. */
@@ -70,7 +80,8 @@ export async function findDivergence(
   const timestamps = new Map<string, Record<number, number>>(targetTopics.map(({ name }) => [name, {}]));
   /** The partitions of the target that are a prefix of the source's. */
   const common = new Set<string>();
-  let isRelated = false;
+  const relatedTopics = new Set<string>();
+  const tails: Tail[] = [];
   await forEachConcurrent(targetLogs, CONCURRENT_PARTITIONS.value, async ([key, targetLog]) => {
     const { topic, partition, leaderEpoch } = targetLog.at;
     const lastBatch = await readLastBatch(targetLog, context);
@@ -86,9 +97,16 @@ export async function findDivergence(
     const sourceLog = sourceLogs.get(key);
     const commonEnd =
       sourceLog === undefined ? NOTHING_IN_COMMON : await findCommonEnd(targetLog, sourceLog, search);
-    isRelated ||= search.isSameTopic || commonEnd > targetLog.start;
-    if (sourceLog !== undefined && commonEnd >= targetLog.end) common.add(key);
-    else findings.push(describeDivergence(targetLog, commonEnd));
+    if (search.isSameTopic || commonEnd > targetLog.start) relatedTopics.add(topic);
+    if (sourceLog !== undefined && commonEnd >= targetLog.end) {
+      common.add(key);
+      return;
+    }
+    const from = Math.max(commonEnd, targetLog.start);
+    const isInSource = sourceLog !== undefined && from >= sourceLog.start && from < sourceLog.end;
+    const sourceLeader = isInSource ? sourceLog.at : undefined;
+    tails.push({ topic, partition, from, sourceLeader });
+    findings.push(describeDivergence(targetLog, from));
   });
   const divergent = new Set(findings.map(({ topic }) => topic));
   const existing: Divergence['existing'] = new Map();
@@ -104,11 +122,11 @@ export async function findDivergence(
     existing.set(name, { action: 'attach', id, timestamps: timestamps.get(name)! });
   }
   findings.sort((a, b) => a.topic!.localeCompare(b.topic!) || a.partition - b.partition);
-  return { existing, isRelated, findings };
+  tails.sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
+  return { existing, relatedTopics, tails, findings };
 }
 
-function describeDivergence({ at, start, end }: Log, commonEnd: number): Finding {
-  const from = Math.max(commonEnd, start);
+function describeDivergence({ at, end }: Log, from: number): Finding {
   const message =
     from < end
       ? `The offsets ${from} to ${end - 1} of this cluster are not in the source.`

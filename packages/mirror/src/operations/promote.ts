@@ -108,7 +108,7 @@ async function observeQuietPeriod(
 }
 
 /** @param earlier a read that must have ended before the offsets are read */
-async function readEnds(
+export async function readEnds(
   { source, call }: FollowContext,
   topics: ReadonlySet<string>,
   earlier?: Promise<unknown>,
@@ -150,9 +150,9 @@ async function findNewTopics(
 }
 
 /** Waits until every partition has reached the baseline, with a fetch that was sent after it was read. */
-async function awaitCopy(
+export async function awaitCopy(
   { targetSite, mirror, clock, call }: FollowContext,
-  { topics, ends, readAtMs }: Baseline,
+  { topics, ends, readAtMs }: Pick<Baseline, 'topics' | 'ends' | 'readAtMs'>,
   deadlineMs: number,
 ): Promise<Finding[]> {
   const names = new Set(topics);

@@ -29,7 +29,7 @@ import {
   offsetForLeaderEpochRequest,
   offsetForLeaderEpochResponse,
 } from '@moldau/protocol/messages/offset-for-leader-epoch';
-import { MirrorError } from '@moldau/protocol/mirror';
+import { MirrorError, type OpenTransaction } from '@moldau/protocol/mirror';
 import { batchEnd, batchPositions, checkBatch } from '@moldau/protocol/records';
 import { DESCRIBE_MIRRORS } from '../admin.ts';
 import { describeError } from '../finding.ts';
@@ -49,6 +49,7 @@ const READ_UNCOMMITTED = 0;
 const READ_COMMITTED = 1;
 const OFFSETS_RETRY = { intervalMs: 100, totalMs: 2000 };
 
+type Fetched = Extract<Awaited<ReturnType<typeof fetchPartition>>, { ok: true }>;
 type OffsetKind = 'start' | 'end' | 'stable';
 
 export interface PartitionLeader {
@@ -239,16 +240,7 @@ export class Site {
   reader({ topic, partition, leader }: Omit<PartitionLeader, 'leaderEpoch'>, call: CallOptions): ReadLog {
     return async (offset, maxBytes) => {
       const fetch = { topic, partition, leader, offset, maxBytes, maxWaitMs: READ_WAIT_MS };
-      const { bytes, highWatermark } = await executeOne<{ bytes: Uint8Array; highWatermark: number }>(
-        new AdminContext(this.cluster),
-        'Fetch',
-        leader,
-        async (_leader, options) => {
-          const result = await fetchPartition(this.cluster, fetch, toAttempt(options));
-          return result.ok ? { value: result } : { errorCode: result.errorCode };
-        },
-        call,
-      );
+      const { bytes, highWatermark } = await this.#fetch(fetch, call);
       const positions = [...batchPositions(bytes)];
       // A response can end with a part of a batch, but its first batch must be complete.
       if (positions.length === 0 && bytes.length > 0) positions.push(0);
@@ -260,6 +252,28 @@ export class Site {
       });
       return { batches, endOffset: highWatermark };
     };
+  }
+
+  /** Lists the transactions that began before `offset`, and were aborted at or after it. */
+  async abortedAt(at: PartitionLeader, offset: number, call: CallOptions): Promise<OpenTransaction[]> {
+    const { aborted } = await this.#fetch(
+      { ...at, offset, maxBytes: 1, isolationLevel: READ_COMMITTED },
+      call,
+    );
+    return aborted.filter(({ firstOffset }) => firstOffset < offset);
+  }
+
+  #fetch(fetch: Parameters<typeof fetchPartition>[1], call: CallOptions): Promise<Fetched> {
+    return executeOne<Fetched>(
+      new AdminContext(this.cluster),
+      'Fetch',
+      fetch.leader,
+      async (_leader, options) => {
+        const result = await fetchPartition(this.cluster, fetch, toAttempt(options));
+        return result.ok ? { value: result } : { errorCode: result.errorCode };
+      },
+      call,
+    );
   }
 
   /** Returns the largest epoch up to `leaderEpoch` and its end offset, or -1 for both (KIP-101). */

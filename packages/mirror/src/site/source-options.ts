@@ -82,6 +82,19 @@ export function toSourceConfig(
   return config;
 }
 
+/** Returns the source of the reverse mirror, which has the same credentials and CAs. */
+export function toReverseSource({ tls, sasl }: SourceConfig, brokers: string[]): MirrorSource {
+  if (tls === undefined) return { brokers, tls: null, sasl: sasl ?? null };
+  const toBytes = (pem: string | undefined): Uint8Array | null =>
+    pem === undefined ? null : Buffer.from(pem);
+  const files = { ca: toBytes(tls.ca), cert: toBytes(tls.cert), key: toBytes(tls.key) };
+  return {
+    brokers,
+    tls: { ...files, serverName: null, insecure: !tls.rejectUnauthorized },
+    sasl: sasl ?? null,
+  };
+}
+
 export function describeSecurity({ tls, sasl }: SourceConfig): string {
   let transport = 'plaintext';
   if (tls !== undefined) transport = tls.rejectUnauthorized ? 'TLS' : 'TLS without verification';

@@ -60,9 +60,18 @@ export interface DescribeMirrorsResponse extends Flexible {
   errorMessage: string | null;
   processId: string;
   nextProducerId: number;
+  topicCount: number;
+  endpoints: ListenerEndpoint[];
   mirrors: DescribedMirror[];
   users: ExportedCredential[];
   overriddenUsers: OverriddenUser[];
+}
+
+export interface ListenerEndpoint extends Flexible {
+  listener: string;
+  nodeId: number;
+  host: string;
+  port: number;
 }
 
 export interface DescribedDefinition extends Flexible {
@@ -110,6 +119,7 @@ export interface DescribedTopic extends Flexible {
 export interface DescribedMirror extends Flexible {
   name: string;
   state: string;
+  switchId: string;
   brokers: string[];
   security: string;
   sourceClusterId: string;
@@ -142,9 +152,23 @@ export function newDescribeMirrorsResponse(
     errorMessage: init.errorMessage ?? null,
     processId: init.processId ?? '',
     nextProducerId: init.nextProducerId ?? 0,
+    topicCount: init.topicCount ?? 0,
+    endpoints: init.endpoints ?? [],
     mirrors: init.mirrors ?? [],
     users: init.users ?? [],
     overriddenUsers: init.overriddenUsers ?? [],
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
+/** Omitted fields get their schema defaults. */
+export function newListenerEndpoint(init: Partial<ListenerEndpoint> = {}): ListenerEndpoint {
+  const m: ListenerEndpoint = {
+    listener: init.listener ?? '',
+    nodeId: init.nodeId ?? 0,
+    host: init.host ?? '',
+    port: init.port ?? 0,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -222,6 +246,7 @@ export function newDescribedMirror(init: Partial<DescribedMirror> = {}): Describ
   const m: DescribedMirror = {
     name: init.name ?? '',
     state: init.state ?? '',
+    switchId: init.switchId ?? '',
     brokers: init.brokers ?? [],
     security: init.security ?? '',
     sourceClusterId: init.sourceClusterId ?? '',
@@ -274,7 +299,9 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
     errorMessage: r.compactNullableString('errorMessage'),
     processId: r.compactString('processId'),
     nextProducerId: r.int64('nextProducerId'),
-    mirrors: readArray(r, v, readDescribedMirror, r.compactArrayLength('mirrors', 23), 'mirrors'),
+    topicCount: r.int32('topicCount'),
+    endpoints: readArray(r, v, readListenerEndpoint, r.compactArrayLength('endpoints', 11), 'endpoints'),
+    mirrors: readArray(r, v, readDescribedMirror, r.compactArrayLength('mirrors', 24), 'mirrors'),
     users: readArray(r, v, readExportedCredential, r.compactArrayLength('users', 10), 'users'),
     overriddenUsers: readArray(
       r,
@@ -294,12 +321,34 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
   w.compactNullableString(m.errorMessage, 'errorMessage');
   w.compactString(m.processId, 'processId');
   w.int64(m.nextProducerId, 'nextProducerId');
+  w.int32(m.topicCount, 'topicCount');
+  w.compactArrayLength(m.endpoints, 'endpoints');
+  writeArray(w, v, writeListenerEndpoint, m.endpoints, 'endpoints');
   w.compactArrayLength(m.mirrors, 'mirrors');
   writeArray(w, v, writeDescribedMirror, m.mirrors, 'mirrors');
   w.compactArrayLength(m.users, 'users');
   writeArray(w, v, writeExportedCredential, m.users, 'users');
   w.compactArrayLength(m.overriddenUsers, 'overriddenUsers');
   writeArray(w, v, writeOverriddenUser, m.overriddenUsers, 'overriddenUsers');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function readListenerEndpoint(r: Reader, _v: number): ListenerEndpoint {
+  const m: ListenerEndpoint = {
+    listener: r.compactString('listener'),
+    nodeId: r.int32('nodeId'),
+    host: r.compactString('host'),
+    port: r.int32('port'),
+  };
+  readUnknownTags(r, m);
+  return m;
+}
+
+function writeListenerEndpoint(w: Writer, m: ListenerEndpoint, _v: number): void {
+  w.compactString(m.listener, 'listener');
+  w.int32(m.nodeId, 'nodeId');
+  w.compactString(m.host, 'host');
+  w.int32(m.port, 'port');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -443,6 +492,7 @@ function readDescribedMirror(r: Reader, v: number): DescribedMirror {
   const m: DescribedMirror = {
     name: r.compactString('name'),
     state: r.compactString('state'),
+    switchId: r.compactString('switchId'),
     brokers: r.stringArray(r.compactArrayLength('brokers', 1), 'brokers', true),
     security: r.compactString('security'),
     sourceClusterId: r.compactString('sourceClusterId'),
@@ -457,6 +507,7 @@ function readDescribedMirror(r: Reader, v: number): DescribedMirror {
 function writeDescribedMirror(w: Writer, m: DescribedMirror, v: number): void {
   w.compactString(m.name, 'name');
   w.compactString(m.state, 'state');
+  w.compactString(m.switchId, 'switchId');
   w.compactArrayLength(m.brokers, 'brokers');
   w.stringArray(m.brokers, 'brokers', true);
   w.compactString(m.security, 'security');
@@ -508,4 +559,10 @@ function writeOverriddenUser(w: Writer, m: OverriddenUser, _v: number): void {
 }
 
 // For the incremental codec.
-export { writeDescribedNotice, writeDescribedTransaction, writeExportedCredential, writeOverriddenUser };
+export {
+  writeListenerEndpoint,
+  writeDescribedNotice,
+  writeDescribedTransaction,
+  writeExportedCredential,
+  writeOverriddenUser,
+};

@@ -2,6 +2,7 @@
 //
 //   request                       requires
 //   AlterMirror                   ALTER on the cluster
+//   ... the operation `fence`     CLUSTER_ACTION on the cluster, and a permit from the operation `permit`
 //   DescribeMirrors               DESCRIBE on the cluster, and on each topic and group that it reports
 //   ... with `includeUsers`       CLUSTER_ACTION on the cluster, and an authorizer that enforces it
 //
@@ -23,6 +24,7 @@ import {
   newDescribeMirrorsResponse,
 } from '@moldau/protocol/messages/describe-mirrors';
 import { enumName } from '../../instrumentation/audit-log.ts';
+import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
 import { PRODUCER_ID_RANGE } from '../../metadata/controller/producer-ids.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { defineApi } from '../define-api.ts';
@@ -30,6 +32,11 @@ import { defineApi } from '../define-api.ts';
 const UNAVAILABLE = {
   errorCode: ErrorCode.BROKER_NOT_AVAILABLE,
   errorMessage: 'This broker does not run mirrors. It is starting, read-only or a test broker.',
+};
+
+const NOT_PERMITTED = {
+  errorCode: ErrorCode.POLICY_VIOLATION,
+  errorMessage: 'No administrator of this node has permitted the switch, or the permit has expired.',
 };
 
 /** Names the mirror and the addresses of its source. The rest of a token URL can contain a secret. */
@@ -43,7 +50,7 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
   request: alterMirrorRequest,
   response: alterMirrorResponse,
   guard: (acl, request) =>
-    acl.allowsCluster(AclOperation.ALTER)
+    acl.allowsCluster(request.operation === 'fence' ? AclOperation.CLUSTER_ACTION : AclOperation.ALTER)
       ? { allowed: request }
       : { denied: newAlterMirrorResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }) },
   // Dry runs and errors are audited too. Both can make the broker connect to an address of the client's
@@ -58,7 +65,11 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
     return [{ action: isApplied && !dryRun ? `mirror.${operation}` : 'mirror.check', resources: [resource] }];
   },
   onArrayTooLong: (error) => newAlterMirrorResponse(error),
-  async handle({ mirrors }, context, request) {
+  async handle({ mirrors, fence }, context, request) {
+    if (request.operation === 'permit')
+      return newAlterMirrorResponse({ isApplied: true, permit: fence.issuePermit(request.timeoutMs) });
+    if (request.operation === 'fence' && !fence.usePermit(request.permit))
+      return newAlterMirrorResponse(NOT_PERMITTED);
     const disconnected = new AbortController();
     const unsubscribe = context.onClosed(() => disconnected.abort());
     try {
@@ -99,6 +110,8 @@ export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrors
       audit.recordRateLimited(context, 'user.export', ['all users']);
       return exported;
     }
+    response.topicCount = metadata.image.topics.size;
+    response.endpoints = listCoordinatorEndpoints(metadata.image);
     if (metadata.image.mirrors.size === 0) return response;
     const hosted = await host?.load();
     if (hosted === undefined) return { ...response, ...UNAVAILABLE };

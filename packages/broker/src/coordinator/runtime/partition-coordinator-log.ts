@@ -152,7 +152,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
 /**
  * Visits the records at or after `offset`. `bytes` holds complete batches. Returns the next offset to read.
  */
-function visitBatches(bytes: Uint8Array, offset: number, visitor: LogVisitor): number {
+export function visitBatches(bytes: Uint8Array, offset: number, visitor: LogVisitor): number {
   let next = offset;
   for (let position = 0; position < bytes.length; position += batchSizeInBytes(bytes, position)) {
     if (batchIsControl(bytes, position)) visitMarker(bytes, position, next, visitor);

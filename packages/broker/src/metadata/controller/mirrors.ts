@@ -13,6 +13,8 @@ import {
   MirrorError,
   type TopicNotice,
 } from '@moldau/protocol/mirror';
+import { INTERNAL_TOPICS } from '../../config/internal-topics.ts';
+import { applyChanges } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { importCredentials, importOverrides } from '../../security/scram-credentials.ts';
@@ -35,7 +37,7 @@ export function applyMirrorCommand(
   context: MirrorContext,
 ): { readonly changes: readonly MetadataChange[]; readonly response: readonly TopicNotice[] } {
   if (command.kind === 'follow')
-    return followTopics(image, requireFollowing(image, name), command.topics, context);
+    return followTopics(image, requireState(image, name, 'following', 'reversing'), command.topics, context);
   return { changes: planChanges(image, name, command, context), response: [] };
 }
 
@@ -47,7 +49,7 @@ function planChanges(
 ): MetadataChange[] {
   switch (command.kind) {
     case 'create':
-      if (image.mirrors.has(name))
+      if (isActive(image.mirrors.get(name)))
         throw new MirrorError(ErrorCode.DUPLICATE_RESOURCE, `The mirror ${name} already exists.`);
       if (image.mirrors.size >= MAX_MIRRORS)
         throw new MirrorError(
@@ -61,6 +63,31 @@ function planChanges(
     }
     case 'delete':
       return [deleteMirror(image, requireMirror(image, name))];
+    case 'fence':
+      return [fence(image, command.mirror)];
+    case 'unfence': {
+      const mirror = requireState(image, name, 'fenced', 'reversing');
+      assert(listTopics(image, name).length === 0, 'a node is unfenced after it has begun to copy');
+      return mirror.switchId === command.switchId
+        ? [{ kind: 'mirrors-changed', mirrors: [[name, null]] }]
+        : [];
+    }
+    case 'reverse':
+      return [
+        setMirror({ ...requireState(image, name, 'fenced'), state: 'reversing', primary: command.primary }),
+      ];
+    case 'complete-reversal': {
+      const mirror = requireState(image, name, 'reversing');
+      const following = setMirror({ ...mirror, state: 'following', switchId: undefined }, command.claims);
+      return [...deleteInternalTopics(image), following];
+    }
+    case 'decide-switch': {
+      const { switchId, coordinators } = command;
+      const mirror = requireFollowing(image, name);
+      return [setMirror({ ...mirror, state: 'switching', switchId, coordinators, primary: undefined })];
+    }
+    case 'complete-switch':
+      return completeSwitch(image, requireState(image, name, 'switching'));
     case 'separate-producer-ids':
       return separateProducerIds(image, command.sourceNextId, random);
     case 'stop':
@@ -99,9 +126,12 @@ function requireMirror(image: MetadataImage, name: string): Mirror {
   return mirror;
 }
 
-function requireFollowing(image: MetadataImage, name: string): Mirror {
+const requireFollowing = (image: MetadataImage, name: string): Mirror =>
+  requireState(image, name, 'following');
+
+function requireState(image: MetadataImage, name: string, ...states: Mirror['state'][]): Mirror {
   const mirror = requireMirror(image, name);
-  if (mirror.state === 'following') return mirror;
+  if (states.includes(mirror.state)) return mirror;
   throw new MirrorError(ErrorCode.INVALID_REQUEST, `The mirror ${name} is already ${mirror.state}.`);
 }
 
@@ -117,7 +147,43 @@ const listTopics = (image: MetadataImage, name: string): [string, MirroredTopic]
 const releaseEntries = (image: MetadataImage, name: string): (readonly [string, null])[] =>
   [...image.mirroredEntries].filter(([, mirror]) => mirror === name).map(([key]) => [key, null]);
 
-function deleteMirror(image: MetadataImage, { name }: Mirror): MetadataChange {
+/** A new mirror replaces one of the same name that has ended. */
+const isActive = (mirror: Mirror | undefined): boolean =>
+  mirror !== undefined && mirror.state !== 'promoted' && mirror.state !== 'failed-over';
+
+export function deleteInternalTopics({ topics }: MetadataImage): MetadataChange[] {
+  return [...INTERNAL_TOPICS].flatMap((name) => {
+    const id = topics.get(name)?.id;
+    return id === undefined ? [] : { kind: 'topic-deleted', name, id };
+  });
+}
+
+/** The fence does not stop the appends of another mirror. */
+function fence(image: MetadataImage, mirror: Mirror): MetadataChange {
+  const other = image.mirrors
+    .values()
+    .find((each) => isActive(each) && !(each.name === mirror.name && each.state === 'fenced'));
+  if (other === undefined) return setMirror({ ...mirror, state: 'fenced' });
+  throw new MirrorError(
+    ErrorCode.INVALID_REQUEST,
+    `The node's own mirror ${other.name} is ${other.state}. End it first with "moldau mirror promote".`,
+  );
+}
+
+function completeSwitch(image: MetadataImage, mirror: Mirror): MetadataChange[] {
+  const scope = { state: 'promoting' } as const;
+  const closing = closeTopics(image, { ...mirror, coordinators: undefined }, { kind: 'close', scope });
+  const closed = applyChanges(image, closing);
+  const topics = new Set(closed.mirroredTopics.keys());
+  return [...closing, releaseTopics(closed, requireMirror(closed, mirror.name), topics)];
+}
+
+function deleteMirror(image: MetadataImage, { name, state }: Mirror): MetadataChange {
+  if (state === 'fenced' || state === 'reversing' || state === 'switching')
+    throw new MirrorError(
+      ErrorCode.INVALID_REQUEST,
+      `The mirror ${name} cannot be deleted while it is ${state}.`,
+    );
   if (listTopics(image, name).length === 0)
     return { kind: 'mirrors-changed', mirrors: [[name, null]], entries: releaseEntries(image, name) };
   throw new MirrorError(
@@ -163,7 +229,7 @@ function releaseTopics(image: MetadataImage, mirror: Mirror, selected: ReadonlyS
   const released = all.flatMap(([topic, { isClosing }]) => (isClosing && selected.has(topic) ? [topic] : []));
   const isEnding = (state === 'promoting' || state === 'failing-over') && released.length === all.length;
   const next: Mirror = isEnding
-    ? { ...mirror, state: FINAL_STATES[state], encryptedSource: '', releasedTopics: [] }
+    ? { ...mirror, state: FINAL_STATES[state], encryptedSource: '', releasedTopics: [], primary: undefined }
     : { ...mirror, releasedTopics: [...mirror.releasedTopics, ...released] };
   return {
     kind: 'mirrors-changed',

@@ -6,7 +6,9 @@
 // Invariant: the key file is durable before any metadata depends on it.
 import { createHmac } from 'node:crypto';
 import { ErrorCode } from '@moldau/protocol';
+import type { ListenerEndpoint } from '@moldau/protocol/messages/describe-mirrors';
 import {
+  type CoordinatorReader,
   type MirrorCommand,
   type MirroredLog,
   MirrorError,
@@ -17,6 +19,7 @@ import { type Disk, DiskError, readFileIfExists } from '@moldau/runtime';
 import type { ProcessContext } from '../../api/context.ts';
 import { aesGcmCipher, type ValueCipher } from '../../metadata/value-cipher.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
+import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
 import { applyMirrorCommand } from '../../metadata/controller/mirrors.ts';
 import { MetadataError } from '../../metadata/metadata-store.ts';
 import { MirroredPartition } from '../../partition/mirrored-partition.ts';
@@ -24,6 +27,7 @@ import { type BoundedPattern, compileBoundedPattern } from '../../resources/boun
 import type { Certificates } from '../../security/tls/certificate-store.ts';
 import type { BufferPool } from '../../storage/buffer-pool.ts';
 import { LogError } from '../../storage/partition-log.ts';
+import { CoordinatorCopy, planInternalTopics, restoreCoordinators } from './coordinator-copy.ts';
 
 const KEY_FILE = 'mirror.key';
 const KEY_BYTES = 32;
@@ -68,7 +72,25 @@ export class BrokerMirrorTarget implements MirrorTarget {
     return this.#options.context.logs.pressure;
   }
 
+  get endpoints(): readonly ListenerEndpoint[] {
+    return listCoordinatorEndpoints(this.image);
+  }
+
+  readCoordinators(): CoordinatorReader {
+    return new CoordinatorCopy(() => this.image);
+  }
+
   async apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]> {
+    const { context } = this.#options;
+    if (command.kind === 'fence') return await context.fence.drain(() => this.#propose(mirror, command));
+    // A limit must reject the switch before it is decided.
+    if (command.kind === 'decide-switch') planInternalTopics(this.image, command.coordinators, context);
+    if (command.kind === 'complete-switch')
+      await restoreCoordinators(context, this.image.mirrors.get(mirror)!.coordinators!);
+    return await this.#propose(mirror, command);
+  }
+
+  async #propose(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]> {
     const { metadata, partitions, staticConfig: config, random, clock } = this.#options.context;
     try {
       const notices = await metadata.propose((image) =>

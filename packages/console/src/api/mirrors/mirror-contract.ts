@@ -18,7 +18,7 @@ const progress = {
 export const Mirror = z
   .object({
     name: z.string(),
-    state: z.string().describe('`following`, `promoting`, `failing-over`, `promoted` or `failed-over`.'),
+    state: z.string().describe('Such as `following`, `fenced`, `promoted` or `failed-over`.'),
     source: z.array(z.string()).describe("The source's bootstrap servers."),
     security: z.string().describe('How the mirror connects to the source, such as `TLS, SCRAM-SHA-512`.'),
     topics: z.number().int().describe('The number of read-only topics.'),

@@ -34,6 +34,9 @@ const t = defineMessages({
     more: (count: string) => `"moldau mirror status" lists ${count} more.`,
     states: {
       following: 'Following',
+      fenced: 'Fenced',
+      reversing: 'Reversing',
+      switching: 'Switching',
       promoting: 'Promoting',
       'failing-over': 'Failing over',
       promoted: 'Promoted',
@@ -72,6 +75,9 @@ const t = defineMessages({
     more: (count) => `나머지 ${count}개는 "moldau mirror status"로 확인하세요.`,
     states: {
       following: '미러링 중',
+      fenced: '쓰기 차단됨',
+      reversing: '방향 전환 중',
+      switching: '전환 중',
       promoting: '승격 중',
       'failing-over': '장애 조치 중',
       promoted: '승격됨',
@@ -95,6 +101,7 @@ const STATE_COLORS: Readonly<Record<string, string>> = {
   following: 'green',
   running: 'green',
   stalled: 'yellow',
+  fenced: 'red',
 };
 const MAX_NOTICES = 5;
 

@@ -9,9 +9,11 @@ import {
   type MirrorDefinition,
   type MirrorSource,
   type AlterMirrorResponse,
+  type DivergentTail,
   readMirrorTlsField,
   readMirrorSaslField,
   writeMirrorFinding,
+  writeLostTransaction,
 } from '../alter-mirror.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
@@ -38,6 +40,8 @@ function* readAlterMirrorRequest(r: Reader, v: number): Generator<undefined, Alt
       r.stringArray(n, 'selectedTopics', true),
     ),
     quietMs: r.int32('quietMs'),
+    permit: r.compactString('permit'),
+    switchId: r.compactString('switchId'),
   };
   readUnknownTags(r, m);
   return m;
@@ -100,5 +104,17 @@ function* writeAlterMirrorResponse(w: Writer, m: AlterMirrorResponse, v: number)
   yield* writeElements(m.topics, (chunk) => w.stringArray(chunk, 'topics', true));
   w.compactArrayLength(m.findings, 'findings');
   yield* writeArray(w, v, writeMirrorFinding, m.findings, 'findings');
+  w.compactString(m.permit, 'permit');
+  w.compactArrayLength(m.tails, 'tails');
+  yield* writeArray(w, v, writeDivergentTail, m.tails, 'tails');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function* writeDivergentTail(w: Writer, m: DivergentTail, v: number): Generator<undefined, void> {
+  w.compactString(m.topic, 'topic');
+  w.int32(m.partition, 'partition');
+  w.int64(m.from, 'from');
+  w.compactArrayLength(m.abortedTransactions, 'abortedTransactions');
+  yield* writeArray(w, v, writeLostTransaction, m.abortedTransactions, 'abortedTransactions');
   w.unknownTags(m.unknownTaggedFields);
 }

@@ -10,6 +10,7 @@ import {
   type DescribedPartition,
   type DescribedTopic,
   type DescribedMirror,
+  writeListenerEndpoint,
   writeDescribedNotice,
   writeDescribedTransaction,
   writeExportedCredential,
@@ -35,6 +36,9 @@ function* writeDescribeMirrorsResponse(
   w.compactNullableString(m.errorMessage, 'errorMessage');
   w.compactString(m.processId, 'processId');
   w.int64(m.nextProducerId, 'nextProducerId');
+  w.int32(m.topicCount, 'topicCount');
+  w.compactArrayLength(m.endpoints, 'endpoints');
+  yield* writeArray(w, v, writeListenerEndpoint, m.endpoints, 'endpoints');
   w.compactArrayLength(m.mirrors, 'mirrors');
   yield* writeArray(w, v, writeDescribedMirror, m.mirrors, 'mirrors');
   w.compactArrayLength(m.users, 'users');
@@ -100,6 +104,7 @@ function* writeDescribedTopic(w: Writer, m: DescribedTopic, v: number): Generato
 function* writeDescribedMirror(w: Writer, m: DescribedMirror, v: number): Generator<undefined, void> {
   w.compactString(m.name, 'name');
   w.compactString(m.state, 'state');
+  w.compactString(m.switchId, 'switchId');
   w.compactArrayLength(m.brokers, 'brokers');
   yield* writeElements(m.brokers, (chunk) => w.stringArray(chunk, 'brokers', true));
   w.compactString(m.security, 'security');

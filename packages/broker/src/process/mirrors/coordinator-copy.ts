@@ -1,0 +1,244 @@
+// Moves the state of the group, transaction and share coordinators to the new primary of a switch. Members
+// and open transactions then continue there as they do after a restart.
+//
+//   source's logs -> CoordinatorCopy (compacts in memory) -> the mirror's metadata -> new internal topics
+//
+// Invariants:
+// - A coordinator loads the same state from the copied records as from the source's log.
+// - The internal topics are replaced only while the node is frozen, so that step can be repeated.
+import assert from 'node:assert';
+import { ErrorCode, uuidFromString } from '@moldau/protocol';
+import { type CoordinatorReader, type CoordinatorTopic, MirrorError } from '@moldau/protocol/mirror';
+import { buildBatch, setBatchBaseOffset, setBatchLeaderEpoch } from '@moldau/protocol/records';
+import { internalTopicSpec } from '../../api/auto-create-topic.ts';
+import type { ProcessContext } from '../../api/context.ts';
+import { SHARE_STATE_TOPIC } from '../../config/internal-topics.ts';
+import type { CoordinatorRecord, TransactionalProducer } from '../../coordinator/runtime/coordinator-log.ts';
+import { coordinatorPartition } from '../../coordinator/runtime/coordinator-partition.ts';
+import { visitBatches } from '../../coordinator/runtime/partition-coordinator-log.ts';
+import { readShareRecord, shareKey } from '../../coordinator/share/share-records.ts';
+import { applyChanges } from '../../metadata-image/apply-change.ts';
+import type { MetadataChange } from '../../metadata-image/change.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
+import { isFrozen } from '../../metadata-image/mirrored-topic.ts';
+import { deleteInternalTopics } from '../../metadata/controller/mirrors.ts';
+import { createTopics } from '../../metadata/controller/topics.ts';
+
+/** The state is part of one metadata change. */
+const MAX_STATE_BYTES = 32 * 1024 * 1024;
+const RECORD_OVERHEAD_BYTES = 40;
+
+interface KeptRecord extends CoordinatorRecord {
+  readonly offset: number;
+  /** Set while the record's transaction is open. */
+  readonly producer: TransactionalProducer | undefined;
+}
+
+export class CoordinatorCopy implements CoordinatorReader {
+  readonly #image: () => MetadataImage;
+  readonly #topics = new Map<string, Map<number, CompactedLog>>();
+  #bytes = 0;
+
+  constructor(image: () => MetadataImage) {
+    this.#image = image;
+  }
+
+  add(topic: string, partition: number, batch: Uint8Array): void {
+    const logs = this.#topics.get(topic) ?? new Map<number, CompactedLog>();
+    const log = logs.get(partition) ?? new CompactedLog(topic);
+    this.#topics.set(topic, logs.set(partition, log));
+    this.#bytes -= log.bytes;
+    visitBatches(batch, 0, log);
+    this.#bytes += log.bytes;
+    if (this.#bytes > MAX_STATE_BYTES)
+      throw new MirrorError(
+        ErrorCode.POLICY_VIOLATION,
+        `The state of the primary's groups and transactions exceeds ${MAX_STATE_BYTES} bytes. Delete unused ` +
+          'groups, or stop the clients and use "moldau mirror promote".',
+      );
+  }
+
+  finish(name: string, leaderEpochs: readonly number[]): CoordinatorTopic {
+    const replaceIds = createIdReplacer(this.#image());
+    const records: CoordinatorTopic['records'][number][] = [];
+    for (const [sourcePartition, log] of this.#topics.get(name) ?? [])
+      for (const { producer, ...record } of log.list()) {
+        const key = replaceIds(record.key);
+        const value = replaceIds(record.value!);
+        // The partition of a share record depends on the topic id.
+        const share = name === SHARE_STATE_TOPIC ? readShareRecord({ key, value }) : undefined;
+        records.push({
+          partition:
+            share === undefined
+              ? sourcePartition
+              : coordinatorPartition(shareKey(share), leaderEpochs.length),
+          key: key.toString('base64'),
+          value: value.toString('base64'),
+          ...(producer !== undefined && { producer }),
+        });
+      }
+    return { name, leaderEpochs, records };
+  }
+}
+
+/** The records of one partition that its coordinator still needs. */
+class CompactedLog {
+  bytes = 0;
+  readonly #topic: string;
+  /** The latest record of each key. The snapshot of a share partition is followed by its updates. */
+  readonly #committed = new Map<string, KeptRecord[]>();
+  /** The records of open transactions, by producer id and key. */
+  readonly #pending = new Map<number, Map<string, KeptRecord[]>>();
+
+  constructor(topic: string) {
+    this.#topic = topic;
+  }
+
+  record(record: CoordinatorRecord, offset: number, _timeMs: number, producer?: TransactionalProducer): void {
+    const share = this.#topic === SHARE_STATE_TOPIC ? readShareRecord(record) : undefined;
+    const key = share === undefined ? Buffer.from(record.key).toString('latin1') : shareKey(share);
+    if (record.value === null) {
+      for (const records of [this.#committed, ...this.#pending.values()]) this.#remove(records, key);
+      return;
+    }
+    let records = this.#committed;
+    if (producer !== undefined) {
+      records = this.#pending.get(producer.producerId) ?? new Map<string, KeptRecord[]>();
+      this.#pending.set(producer.producerId, records);
+    }
+    if (share?.kind !== 'update') this.#remove(records, key);
+    // A view would keep the whole response in memory.
+    const copy = { key: new Uint8Array(record.key), value: new Uint8Array(record.value) };
+    this.#append(records, key, { ...copy, offset, producer });
+  }
+
+  marker(producerId: number, isCommit: boolean): void {
+    const pending = this.#pending.get(producerId);
+    if (pending === undefined) return;
+    this.#pending.delete(producerId);
+    for (const [key, [record]] of pending) {
+      this.#remove(pending, key);
+      const isLatest = this.#committed.get(key)?.every(({ offset }) => offset < record!.offset) ?? true;
+      if (!isCommit || !isLatest) continue;
+      this.#remove(this.#committed, key);
+      this.#append(this.#committed, key, { ...record!, producer: undefined });
+    }
+  }
+
+  /** Returns the records in the order of the log. None is a tombstone. */
+  list(): KeptRecord[] {
+    return [this.#committed, ...this.#pending.values()]
+      .flatMap((records) => [...records.values()].flat())
+      .sort((a, b) => a.offset - b.offset);
+  }
+
+  #append(records: Map<string, KeptRecord[]>, key: string, record: KeptRecord): void {
+    const ofKey = records.get(key) ?? [];
+    ofKey.push(record);
+    records.set(key, ofKey);
+    this.bytes += sizeOf(record);
+  }
+
+  #remove(records: Map<string, KeptRecord[]>, key: string): void {
+    for (const record of records.get(key) ?? []) this.bytes -= sizeOf(record);
+    records.delete(key);
+  }
+}
+
+const sizeOf = ({ key, value }: CoordinatorRecord): number =>
+  RECORD_OVERHEAD_BYTES + key.length + (value?.length ?? 0);
+
+/**
+ * A second copy of a topic has another id than the source's, so a coordinator would ignore its offsets.
+ * An id is 16 random bytes in every type of record, so it can be replaced without decoding the record.
+ */
+function createIdReplacer({ mirroredTopics, topics }: MetadataImage): (bytes: Uint8Array) => Buffer {
+  const replacements = [...mirroredTopics].flatMap(([name, { sourceId }]) => {
+    const { id } = topics.get(name)!;
+    return id === sourceId ? [] : { from: uuidFromString(sourceId), to: uuidFromString(id) };
+  });
+  return (bytes) => {
+    const copy = Buffer.from(bytes);
+    for (const { from, to } of replacements)
+      for (let at = copy.indexOf(from); at >= 0; at = copy.indexOf(from, at + from.length)) copy.set(to, at);
+    return copy;
+  };
+}
+
+/**
+ * Returns the changes that replace the internal topics with empty ones.
+ * @throws MirrorError if a limit of this node prevents that
+ */
+export function planInternalTopics(
+  image: MetadataImage,
+  topics: readonly CoordinatorTopic[],
+  { staticConfig: config, random }: ProcessContext,
+): MetadataChange[] {
+  const deletions = deleteInternalTopics(image);
+  const requests = topics.map(({ name, leaderEpochs }) => ({
+    ...internalTopicSpec(name, config, image.brokers.size),
+    numPartitions: leaderEpochs.length,
+  }));
+  const options = { config, random, validateOnly: false };
+  const { changes, response } = createTopics(applyChanges(image, deletions), requests, options);
+  const failed = response.find(({ errorCode }) => errorCode !== ErrorCode.NONE);
+  if (failed !== undefined)
+    throw new MirrorError(
+      failed.errorCode,
+      `The standby cannot create ${failed.name}. ${failed.errorMessage}`,
+    );
+  const creations = changes.map((change) => {
+    assert(change.kind === 'topic-created');
+    const { leaderEpochs } = topics.find(({ name }) => name === change.name)!;
+    // A partition rejects the marker of a transaction coordinator with a lower epoch than the previous one.
+    const partitions = change.partitions.map((state, at) => ({
+      ...state,
+      leaderEpoch: leaderEpochs[at]! + 1,
+    }));
+    return { ...change, partitions };
+  });
+  return [...deletions, ...creations];
+}
+
+/**
+ * Replaces the internal topics, and resolves when their records are durable.
+ * @throws MirrorError, MetadataError or LogError
+ */
+export async function restoreCoordinators(
+  context: ProcessContext,
+  topics: readonly CoordinatorTopic[],
+): Promise<void> {
+  const { metadata, partitions, clock } = context;
+  await metadata.propose((image) => {
+    assert(isFrozen(image), 'the internal topics are replaced while their coordinators run');
+    return { changes: planInternalTopics(image, topics, context), response: undefined };
+  });
+  await partitions.whenIdle();
+  const timestamp = Math.floor(clock.now());
+  const write = async (name: string, index: number, records: CoordinatorTopic['records']): Promise<void> => {
+    const topic = metadata.image.topics.get(name)!;
+    const { leaderEpoch } = topic.partitions[index]!;
+    const partition = partitions.get(topic.id, index);
+    for (const [offset, { key, value, producer }] of records.entries()) {
+      const bytes = buildBatch({
+        records: [{ timestamp, key: Buffer.from(key, 'base64'), value: Buffer.from(value, 'base64') }],
+        ...(producer !== undefined && { ...producer, transactional: true }),
+      });
+      setBatchBaseOffset(bytes, 0, offset);
+      setBatchLeaderEpoch(bytes, 0, leaderEpoch);
+      const batch = { bytes, baseOffset: offset, lastOffset: offset, leaderEpoch, maxTimestamp: timestamp };
+      partition?.appendCopy(batch, leaderEpoch);
+    }
+    await partition?.drain();
+    if (partition?.highWatermark !== records.length)
+      throw new MirrorError(ErrorCode.KAFKA_STORAGE_ERROR, `${name}-${index} cannot be written.`);
+  };
+  await Promise.all(
+    topics.flatMap(({ name, records }) =>
+      Array.from(
+        Map.groupBy(records, ({ partition }) => partition),
+        ([index, ofPartition]) => write(name, index, ofPartition),
+      ),
+    ),
+  );
+}

@@ -1,0 +1,165 @@
+// Keeps clients away from a node that is handing over, or has handed over, its role as the primary.
+//
+//   client                       frozen (see `isFrozen`)    former primary
+//   another broker, the mirror   served                     served
+//   direct                       only reads are served      served, as on any standby
+//   application                  refused                    sent to the primary
+//
+// A refused request is never started, and its connection closes. Every client retries after that, as it does
+// after a restart. The direct clients are the services of this process, and those of `isDirectClient`.
+//
+// Invariants:
+// - While the node is frozen, it acknowledges no write, whatever the principal and the client id.
+// - A permit allows one fence, and only a request with ALTER on the cluster gets one.
+import { sleep } from '@moldau/primitives';
+import { ApiKey, isDirectClient, isExtensionApi, MIRROR_CLIENT_ID } from '@moldau/protocol';
+import type { Clock, Random } from '@moldau/runtime';
+import type { BrokerNode, MetadataImage } from '../metadata-image/image.ts';
+import { isFrozen } from '../metadata-image/mirrored-topic.ts';
+import { BROKER_PRINCIPAL } from './acls/access-control.ts';
+
+/** How long the running writes get to finish. A later response is dropped. */
+const MAX_DRAIN_MS = 1500;
+/** A refused request waits this long for the new primary, so that its client does not use up its retries. */
+const MAX_HOLD_MS = 3000;
+const DRAIN_POLL_MS = 5;
+const HOLD_POLL_MS = 50;
+const PERMIT_BYTES = 16;
+
+const HANDSHAKES: ReadonlySet<number> = new Set([
+  ApiKey.ApiVersions,
+  ApiKey.SaslHandshake,
+  ApiKey.SaslAuthenticate,
+]);
+const LOOKUPS: ReadonlySet<number> = new Set([ApiKey.Metadata, ApiKey.FindCoordinator]);
+const READS: ReadonlySet<number> = new Set([
+  ...LOOKUPS,
+  ApiKey.Fetch,
+  ApiKey.OffsetFetch,
+  ApiKey.OffsetForLeaderEpoch,
+  ...Object.entries(ApiKey).flatMap(([name, key]) => (/^List|^Read|Describe/.test(name) ? key : [])),
+]);
+/** These wait for the requests of other members, which the fence refuses. */
+const REBALANCES: ReadonlySet<number> = new Set([ApiKey.JoinGroup, ApiKey.SyncGroup]);
+
+interface Client {
+  readonly principal: string;
+  readonly clientId: string;
+  readonly connection: { readonly listener: string };
+}
+
+export class Fence {
+  readonly #image: () => MetadataImage;
+  readonly #clock: Clock;
+  readonly #random: Random;
+  /** A later request on such a connection must not overtake the refused one if the fence ends. */
+  readonly #refused = new WeakSet<Client['connection']>();
+  #runningWrites = 0;
+  #drains = 0;
+  #permit: { readonly secret: string; readonly expiresMs: number } | undefined;
+
+  constructor(image: () => MetadataImage, clock: Clock, random: Random) {
+    this.#image = image;
+    this.#clock = clock;
+    this.#random = random;
+  }
+
+  /** Decides on a request that has not started. */
+  admit(apiKey: number, client: Client): 'serve' | 'redirect' | 'refuse' {
+    if (this.#refused.has(client.connection)) return 'refuse';
+    const admission = this.#decide(apiKey, client, this.#isClosed);
+    if (admission === 'refuse') this.#refused.add(client.connection);
+    return admission;
+  }
+
+  /** Returns false if the response to an admitted request must be dropped. */
+  mayRespond(apiKey: number, client: Client): boolean {
+    return this.#decide(apiKey, client, isFrozen(this.#image())) !== 'refuse';
+  }
+
+  /** Counts an admitted request until it has a result. */
+  track(apiKey: number, result: Promise<unknown>): void {
+    if (isRead(apiKey) || REBALANCES.has(apiKey)) return;
+    this.#runningWrites++;
+    result.then(this.#onWriteEnded, this.#onWriteEnded);
+  }
+
+  /** Returns the broker that the client must use instead of this node, if any. */
+  findPrimary(client: Client): BrokerNode | undefined {
+    if (isDirect(client)) return undefined;
+    const endpoint = this.#primary?.find(({ listener }) => listener === client.connection.listener);
+    return endpoint && { id: endpoint.nodeId, host: endpoint.host, port: endpoint.port, rack: null };
+  }
+
+  /** Rejects with a FencedError once the client has somewhere to go, or has waited long enough. */
+  async refuse(): Promise<never> {
+    const deadlineMs = this.#clock.monotonic() + MAX_HOLD_MS;
+    while (this.#isClosed && this.#primary === undefined && this.#clock.monotonic() < deadlineMs)
+      await sleep(this.#clock, HOLD_POLL_MS);
+    throw new FencedError();
+  }
+
+  /**
+   * Refuses new requests, and calls `freeze` once the running writes have their responses. A producer that is
+   * not idempotent would repeat a stored batch whose response it lacks.
+   */
+  async drain<Result>(freeze: () => Promise<Result>): Promise<Result> {
+    this.#drains++;
+    try {
+      const deadlineMs = this.#clock.monotonic() + MAX_DRAIN_MS;
+      while (this.#runningWrites > 0 && this.#clock.monotonic() < deadlineMs)
+        await sleep(this.#clock, DRAIN_POLL_MS);
+      return await freeze();
+    } finally {
+      this.#drains--;
+    }
+  }
+
+  /** Returns a secret with which a standby may fence this node. It replaces the previous one. */
+  issuePermit(validMs: number): string {
+    const secret = Buffer.from(this.#random.bytes(PERMIT_BYTES)).toString('base64url');
+    this.#permit = { secret, expiresMs: this.#clock.monotonic() + validMs };
+    return secret;
+  }
+
+  /** Returns true if the permit is valid. Any attempt ends it, so that it cannot be guessed. */
+  usePermit(secret: string): boolean {
+    const permit = this.#permit;
+    this.#permit = undefined;
+    return permit?.secret === secret && this.#clock.monotonic() < permit.expiresMs;
+  }
+
+  readonly #onWriteEnded = (): void => {
+    this.#runningWrites--;
+  };
+
+  get #isClosed(): boolean {
+    return this.#drains > 0 || isFrozen(this.#image());
+  }
+
+  get #primary() {
+    const { mirrors } = this.#image();
+    if (mirrors.size === 0) return undefined;
+    return mirrors.values().find(({ primary }) => primary !== undefined)?.primary;
+  }
+
+  #decide(apiKey: number, client: Client, isClosed: boolean): 'serve' | 'redirect' | 'refuse' {
+    if ((!isClosed && this.#primary === undefined) || HANDSHAKES.has(apiKey)) return 'serve';
+    if (isDirect(client)) return !isClosed || isRead(apiKey) || isBrokerOrMirror(client) ? 'serve' : 'refuse';
+    return LOOKUPS.has(apiKey) && this.findPrimary(client) !== undefined ? 'redirect' : 'refuse';
+  }
+}
+
+/** The fence has refused a request. The connection must be closed. */
+export class FencedError extends Error {
+  override readonly name = 'FencedError';
+}
+
+/** AlterMirror counts as a read, because it ends the fence. */
+const isRead = (apiKey: number): boolean => READS.has(apiKey) || isExtensionApi(apiKey);
+
+const isDirect = ({ principal, clientId }: Client): boolean =>
+  principal === BROKER_PRINCIPAL || isDirectClient(clientId);
+
+const isBrokerOrMirror = ({ principal, clientId }: Client): boolean =>
+  principal === BROKER_PRINCIPAL && (clientId === MIRROR_CLIENT_ID || clientId.startsWith('broker-'));

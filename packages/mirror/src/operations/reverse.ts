@@ -1,0 +1,210 @@
+// Turns a primary into the standby of its former standby: after a switch (switch.ts), or in a failback.
+//
+//   fenced --the standby has taken over, or the operator has saved the divergent records--> reversing
+//   reversing --truncate, attach the topics, drop the coordinators' state--> following
+//
+// Invariants:
+// - A fence ends only if the standby can no longer take over, or if the operator fails over.
+// - A log is truncated only in the state `reversing`, and only for a source that has taken over.
+import { forEachConcurrent, invariant, sleep } from '@moldau/primitives';
+import { ErrorCode } from '@moldau/protocol';
+import type { AlterMirrorRequest, DivergentTail } from '@moldau/protocol/messages/alter-mirror';
+import type { DescribeMirrorsResponse } from '@moldau/protocol/messages/describe-mirrors';
+import { type Mirror, MirrorError } from '@moldau/protocol/mirror';
+import { describeError, finding, type Finding, invalidRequest, isBlocked, toDiscarded } from '../finding.ts';
+import {
+  type FollowContext,
+  identifySource,
+  listMirroredTopics,
+  type TargetContext,
+} from '../follow/follow-context.ts';
+import { Selection } from '../follow/selection.ts';
+import type { MirrorEnvironment, RunningMirror } from '../running-mirror.ts';
+import { type CutOverResult, requireSingleNode } from './cut-over.ts';
+import { compareClusters, type Comparison, withNewSource } from './define-mirror.ts';
+
+/** Clients wait until the primary has learned the outcome of a switch. */
+const OUTCOME_POLL_MS = 25;
+/** Concurrent truncations share a checkpoint. */
+const CONCURRENT_TRUNCATIONS = 64;
+
+/** Handles the request `fence` of a standby, after checking that the reverse mirror can connect. */
+export async function fence(
+  environment: MirrorEnvironment,
+  request: AlterMirrorRequest,
+  signal: AbortSignal,
+): Promise<CutOverResult> {
+  const { target } = environment;
+  const { name, switchId, dryRun } = request;
+  requireSingleNode(target);
+  await withNewSource(environment, request, undefined, signal, async (context) => {
+    const standby = await describeSource(context);
+    if (switchId === '' || standby.mirrors.find((each) => each.name === name)?.switchId !== switchId)
+      throw invalidRequest(`${context.mirror.brokers.join(',')} is not the standby. Pass --address.`);
+    const missing = target.endpoints.find(({ listener }) =>
+      standby.endpoints.every((each) => each.listener !== listener),
+    );
+    if (missing !== undefined)
+      throw invalidRequest(`The standby lacks the listener ${missing.listener}, so its clients cannot move.`);
+    if (!dryRun) await target.apply(name, { kind: 'fence', mirror: { ...context.mirror, switchId } });
+  });
+  return { isApplied: !dryRun, topics: [], findings: [] };
+}
+
+/** The first step of a failback: fences this node, and lists the records that the operator must save. */
+export async function beginFailback(
+  environment: MirrorEnvironment,
+  request: AlterMirrorRequest,
+  signal: AbortSignal,
+): Promise<CutOverResult> {
+  const { target } = environment;
+  const { name, dryRun } = request;
+  requireSingleNode(target);
+  return await withNewSource(environment, request, undefined, signal, async (connected) => {
+    const { endpoints: primary, mirrors } = await describeSource(connected);
+    // A topic that the former mirror has excluded is not divergent.
+    const { definition } = mirrors.find((each) => each.name === name) ?? connected.mirror;
+    const selection = new Selection(definition, target);
+    const context = { ...connected, selection, mirror: { ...connected.mirror, definition } };
+    let comparison = await compareWithPrimary(context);
+    if (!dryRun) {
+      await target.apply(name, { kind: 'fence', mirror: { ...context.mirror, primary } });
+      comparison = await compareWithPrimary(context);
+    }
+    const findings = comparison.findings.map((found) =>
+      found.kind === 'only-here'
+        ? finding('discarded-records', 'The primary lacks the topic.', { topic: found.topic! })
+        : toDiscarded(found),
+    );
+    const tails = await listTails(context, comparison);
+    return { isApplied: !dryRun, topics: comparison.topics, findings, tails };
+  });
+}
+
+/** Continues a switch or a failback from its stored state. Resolves to what it is waiting for. */
+export async function resume(running: RunningMirror, current: () => TargetContext): Promise<Finding[]> {
+  for (;;) {
+    const { target, mirror, clock, call } = current();
+    const { name, state, switchId } = mirror;
+    call.signal?.throwIfAborted();
+    if (state === 'switching') await target.apply(name, { kind: 'complete-switch' });
+    if (state !== 'fenced' && state !== 'reversing') return [];
+    const context = { ...current(), source: await running.openSource() };
+    if (state === 'reversing') return await reverse(running, context);
+    const advice = `Run "moldau mirror failback ${name}" on this node.`;
+    if (switchId === undefined) return [finding('fenced', `A failback has not finished. ${advice}`)];
+    const standby = await describeSource(context).catch((cause: unknown) => {
+      throw invalidRequest(
+        'This node is fenced until it learns the outcome of a switch. If the other node is lost, run "moldau ' +
+          `mirror failover ${name}" on this one. ${describeError(cause)}`,
+      );
+    });
+    const outcome = findOutcome(mirror, standby);
+    if (outcome === 'unknown') return [finding('fenced', `The standby has left the switch. ${advice}`)];
+    if (outcome === 'taken-over') await target.apply(name, { kind: 'reverse', primary: standby.endpoints });
+    if (outcome === 'abandoned') await target.apply(name, { kind: 'unfence', switchId });
+    if (outcome === 'running') await sleep(clock, OUTCOME_POLL_MS, call.signal);
+    if (!target.image.mirrors.has(name)) return [];
+  }
+}
+
+/** Lets a node that is `fenced` or `reversing` fail over. Resolves to true if it is already writable. */
+export async function abandonReversal(context: TargetContext): Promise<boolean> {
+  const { target, mirror } = context;
+  const { name, state, switchId } = mirror;
+  const isIntact = state === 'fenced' || (switchId !== undefined && listMirroredTopics(context).length === 0);
+  await target.apply(
+    name,
+    isIntact ? { kind: 'unfence', switchId } : { kind: 'complete-reversal', claims: [] },
+  );
+  return isIntact;
+}
+
+/** The outcome is `unknown` if the standby has failed over, or has lost its mirror. */
+function findOutcome(
+  { name, switchId }: Mirror,
+  standby: DescribeMirrorsResponse,
+): 'running' | 'taken-over' | 'abandoned' | 'unknown' {
+  const mirror = standby.mirrors.find((each) => each.name === name);
+  if (mirror === undefined) return 'unknown';
+  if (mirror.switchId === switchId) return mirror.state === 'promoted' ? 'taken-over' : 'running';
+  return mirror.state === 'following' ? 'abandoned' : 'unknown';
+}
+
+async function reverse(running: RunningMirror, context: FollowContext): Promise<Finding[]> {
+  const { target, targetSite, mirror, call } = context;
+  invariant(mirror.state === 'reversing', 'logs are truncated before their records are safe');
+  let comparison = await compareWithPrimary(context);
+  // An unrelated topic of the same name is replaced instead, so that it gets the primary's id.
+  const tails = comparison.tails.filter(({ topic }) => comparison.relatedTopics.has(topic));
+  await forEachConcurrent(tails, CONCURRENT_TRUNCATIONS, (tail) => truncate(context, tail));
+  if (tails.length > 0) comparison = await compareWithPrimary(context);
+  // Only a failback has saved the records of these topics.
+  if (mirror.switchId === undefined)
+    (await targetSite.admin.topics.delete(comparison.targetOnlyTopics, call)).orThrow();
+  const { existing, claims } = comparison;
+  const view = await running.follower.followTopics(context, { readsConfigs: true, existing });
+  const writable = view.findings.filter(({ topic }) => topic !== null && existing.has(topic));
+  if (isBlocked(writable)) return writable;
+  await target.apply(mirror.name, { kind: 'complete-reversal', claims });
+  const { findings } = await running.follower.followState(context, view, { requireStable: false });
+  return [...view.findings, ...findings.filter(({ kind }) => kind !== 'offsets-clamped')];
+}
+
+/** Compaction can have mixed the tail with older records. The whole partition is then copied again. */
+async function truncate(
+  { target }: TargetContext,
+  { topic, partition, from }: Comparison['tails'][number],
+): Promise<void> {
+  try {
+    await target.truncate(topic, partition, from);
+  } catch (error) {
+    if (!(error instanceof MirrorError && error.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE)) throw error;
+    await target.truncate(topic, partition, 0);
+  }
+}
+
+/** @throws MirrorError unless the source has taken over from this node */
+async function compareWithPrimary(context: FollowContext): Promise<Comparison> {
+  const { source, target, mirror, call } = context;
+  const described = await describeSource(context);
+  const metadata = await source.metadata('all', call);
+  const comparison = await compareClusters(context, metadata, described);
+  if (findOutcome(mirror, described) === 'taken-over') return comparison;
+  const address = mirror.brokers.join(',');
+  if (comparison.relatedTopics.size === 0 && target.image.mirroredTopics.size === 0)
+    throw invalidRequest(`${address} has no topic in common with this node, so it has not been its standby.`);
+  // Taking over raises the leader epochs far above those of the former primary.
+  const newer = [...comparison.relatedTopics].find((name) => {
+    const here = target.image.topics.get(name)!;
+    const there = metadata.topics.get(name)!;
+    return here.partitions[0]!.leaderEpoch > there.partitions[0]!.leaderEpoch;
+  });
+  if (newer === undefined) return comparison;
+  throw invalidRequest(
+    `This node has taken over ${newer} from ${address}. Run the failback on the former primary instead.`,
+  );
+}
+
+/** Lists the divergent offsets, and all offsets of the topics that the primary lacks. */
+async function listTails(
+  { source, targetSite, call }: FollowContext,
+  { tails, targetOnlyTopics }: Comparison,
+): Promise<DivergentTail[]> {
+  const listed: DivergentTail[] = [];
+  for (const { topic, partition, from, sourceLeader } of tails) {
+    const aborted = sourceLeader === undefined ? [] : await source.abortedAt(sourceLeader, from, call);
+    listed.push({ topic, partition, from, abortedTransactions: aborted });
+  }
+  const { topics } = await targetSite.metadata(targetOnlyTopics, call);
+  for (const { topic, partition } of [...topics.values()].flatMap(({ partitions }) => partitions))
+    listed.push({ topic, partition, from: 0, abortedTransactions: [] });
+  return listed;
+}
+
+async function describeSource(context: FollowContext): Promise<DescribeMirrorsResponse> {
+  const described = await identifySource(context);
+  if (described?.errorCode === ErrorCode.NONE) return described;
+  const reason = described?.errorMessage ?? "The mirror's user needs DESCRIBE on the cluster.";
+  throw invalidRequest(`${context.mirror.brokers.join(',')} does not describe its mirrors. ${reason}`);
+}

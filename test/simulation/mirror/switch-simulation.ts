@@ -1,0 +1,249 @@
+// Simulates a primary and its standby that exchange their roles while an application runs. See
+// docs/internals/simulation.md.
+//
+// Invariants:
+// - Outside a failover, the two nodes are never both writable.
+// - The application sees no error in a switch, and each of its committed records is stored once.
+// - After a failback, each acknowledged record is either on the primary or in the saved file.
+import assert from 'node:assert/strict';
+import type { Swarm } from '@moldau/broker/test-support/swarm';
+import { KafkaError } from '@moldau/client';
+import { MirrorError } from '@moldau/protocol/mirror';
+import { loadAdminModules } from '../admin-modules.ts';
+import { formatError, type Journal, runWithJournal } from '../applications/journal.ts';
+import { pick } from '../applications/plan.ts';
+import { MINUTE, SECOND, type World } from '../world.ts';
+import { checkPrefix, findLag, toText } from './logs.ts';
+import { listBlocking, localCluster } from './pair.ts';
+import { Side } from './side.ts';
+
+const ROUNDS = 3;
+const MAX_ATTEMPTS = 10;
+const TOPICS = ['orders', 'payments', 'reminders'];
+const ABORT = new Error('the application aborts');
+
+/** Runs one seed, and throws the first violated guarantee. */
+export async function runSwitchSimulation(swarm: Swarm): Promise<void> {
+  await loadAdminModules();
+  const config = ['moldau.cluster.id=c3dpdGNoLXNpbXVsYXRpbw'];
+  const options = { seed: swarm.seed, config, brokers: swarm.limit('a-brokers', 1, 1, 2) };
+  await runWithJournal(swarm, options, async (world, journal) => {
+    const second = await world.addCluster('b', { config, brokers: swarm.limit('b-brokers', 1, 1, 2) });
+    await new SwitchSystem(
+      world,
+      swarm,
+      journal,
+      new Side(world, 'a', world.brokers),
+      new Side(world, 'b', second),
+    )
+      .run()
+      .finally(() => journal.lines.push(...second.cluster.logged.slice(-5).map((line) => `b: ${line}`)));
+  });
+}
+
+class SwitchSystem {
+  readonly #world: World;
+  readonly #swarm: Swarm;
+  readonly #journal: Journal;
+  readonly #hasFaults: boolean;
+  readonly #acknowledged = new Set<string>();
+  readonly #consumed = new Set<string>();
+  readonly #saved = new Set<string>();
+  #primary: Side;
+  #standby: Side;
+  #count = 0;
+
+  constructor(world: World, swarm: Swarm, journal: Journal, primary: Side, standby: Side) {
+    this.#world = world;
+    this.#swarm = swarm;
+    this.#journal = journal;
+    this.#hasFaults = swarm.enables('faults', 0.75);
+    this.#primary = primary;
+    this.#standby = standby;
+  }
+
+  async run(): Promise<void> {
+    const { admin } = this.#primary.kafka;
+    (await admin.topics.create(TOPICS.map((topic) => ({ topic, partitions: 2 })))).orThrow();
+    await this.#standby.follow(this.#primary, { standby: true });
+    const stop = this.#startApplication({ hasSchedules: true });
+    for (let round = 0; round < ROUNDS; round++) {
+      await this.#wait(SECOND, 6 * SECOND);
+      await this.#switch();
+    }
+    await this.#world.sleep(SECOND);
+    await stop();
+    await this.#check();
+    if (!this.#swarm.enables('failback', 0.7)) return;
+    await this.#failOverAndBack();
+    await this.#check();
+    await this.#switch();
+    await this.#check();
+  }
+
+  /** The clients know only the address of the current primary. Returns a function that stops them. */
+  #startApplication({ hasSchedules }: { hasSchedules: boolean }): () => Promise<void> {
+    const { random } = this.#world;
+    const process = this.#world.spawn('application', this.#primary.brokers);
+    const kafka = process.connect();
+    const fail = (error: unknown) =>
+      this.#journal.fail(`the application failed: ${formatError(error)}`, error);
+    const stopping = new AbortController();
+    const repeat = async (write: (id: number) => Promise<string[]>): Promise<void> => {
+      while (!stopping.signal.aborted) {
+        for (const value of await write(++this.#count)) this.#acknowledged.add(value);
+        await process.sleep(random.integer(pick(random, [10, 400])));
+      }
+    };
+    const producer = kafka.producer({ idempotent: this.#hasFaults });
+    const transactional = kafka.producer({ transactionalId: 'payments' });
+    const send = async (topic: string, id: number, options = {}): Promise<string[]> => {
+      await producer.send(topic, { value: `${topic} ${id}`, ...options });
+      return [`${topic} ${id}`];
+    };
+    const transfer = (id: number): Promise<string[]> =>
+      transactional
+        .transaction(async (transaction) => {
+          const isAborted = random.chance(0.2);
+          await transaction.send('payments', { partition: 0, value: `debit ${id}` });
+          await process.sleep(random.integer(pick(random, [5, 800])));
+          await transaction.send('payments', { partition: 1, value: `credit ${id}` });
+          if (isAborted) throw ABORT;
+          return [`debit ${id}`, `credit ${id}`];
+        })
+        .catch((error: unknown) => (error === ABORT ? [] : Promise.reject(error as Error)));
+    const writing = Promise.all([
+      repeat((id) => send('orders', id)),
+      repeat(transfer),
+      hasSchedules ? repeat((id) => send('reminders', id, { delay: SECOND })) : undefined,
+    ]).catch(fail);
+    const consumer = kafka.consumer({ group: 'reader', topics: TOPICS, from: 'earliest' });
+    const handler = ({ value }: { value: Uint8Array | null }): void => {
+      if (this.#consumed.has(toText(value)!)) this.#journal.fail(`the group repeats ${toText(value)}`);
+      this.#consumed.add(toText(value)!);
+    };
+    consumer.run({ handler }).catch(fail);
+    return async () => {
+      stopping.abort();
+      await this.#world.within(MINUTE, writing);
+      await this.#world.until(2 * MINUTE, () => this.#acknowledged.isSubsetOf(this.#consumed));
+      assert.deepEqual(this.#acknowledged.difference(this.#consumed), new Set(), 'the group skips records');
+      await kafka.close();
+    };
+  }
+
+  async #switch(): Promise<void> {
+    const primary = this.#primary;
+    const standby = this.#standby;
+    this.#journal.note(`switch to ${standby.name}`);
+    const done = new AbortController();
+    const watch = async (): Promise<void> => {
+      for (; !done.signal.aborted; await this.#world.sleep(5))
+        if (isWritable(primary) && isWritable(standby)) this.#journal.fail('both nodes are writable');
+    };
+    void watch();
+    await this.#operate((signal) => standby.switch(signal));
+    done.abort();
+    assert.deepEqual([primary.mirrorState, standby.mirrorState], ['following', 'promoted']);
+    this.#primary = standby;
+    this.#standby = primary;
+  }
+
+  /** A schedule that has reached the standby would be delivered on both nodes, so there are none. */
+  async #failOverAndBack(): Promise<void> {
+    const former = this.#primary;
+    const primary = this.#standby;
+    const stop = this.#startApplication({ hasSchedules: false });
+    await this.#wait(3 * SECOND);
+    primary.setLink(former, 'partition');
+    await this.#wait(3 * SECOND);
+    await stop();
+    this.#journal.note(`fail over to ${primary.name}`);
+    await primary.alter('failover');
+    primary.setLink(former, 'heal');
+    await using producer = primary.kafka.producer();
+    await producer.send('orders', { value: 'after the failover' });
+    this.#acknowledged.add('after the failover');
+    await this.#operate(() =>
+      former.failBack(primary, (records) => {
+        this.#saved.clear();
+        for (const { value } of records) this.#saved.add(toText(value)!);
+      }),
+    );
+    this.#primary = primary;
+    this.#standby = former;
+  }
+
+  /** Repeats a command until it succeeds. A fault hits it at one of its stored states. */
+  async #operate(command: (signal: AbortSignal) => ReturnType<Side['alter']>): Promise<void> {
+    let running = new AbortController();
+    const faulting = this.#hasFaults && this.#injectFault(() => running.abort());
+    for (let attempt = 1; ; attempt++) {
+      running = new AbortController();
+      try {
+        const response = await command(running.signal);
+        if (response.isApplied && listBlocking(response).length === 0) break;
+        this.#journal.note(`  ${response.findings[0]?.message}`);
+      } catch (error) {
+        if (!(error instanceof KafkaError || error instanceof MirrorError || running.signal.aborted))
+          throw error;
+        this.#journal.note(`  ${formatError(error)}`);
+      }
+      assert(this.#hasFaults && attempt < MAX_ATTEMPTS, 'the command fails');
+      await this.#wait(100, 5 * SECOND);
+    }
+    await faulting;
+  }
+
+  async #injectFault(killCommand: () => void): Promise<void> {
+    const { random } = this.#world;
+    const sides = [this.#primary, this.#standby] as const;
+    const state = pick(random, ['fenced', 'fenced', 'switching', 'reversing']);
+    for (let waitedMs = 0; waitedMs < 3000 && sides.every((side) => side.mirrorState !== state); waitedMs++)
+      await this.#world.sleep(1);
+    await this.#wait(1, 5, 30, 300);
+    const fault = pick(random, ['command', 'link', 'power', 'kill', 'stop', 'both'] as const);
+    const victims = fault === 'both' ? sides : [pick(random, sides)];
+    this.#journal.note(
+      `  fault: ${fault} ${victims[0].name} at ${sides.map((side) => side.mirrorState).join()}`,
+    );
+    if (fault === 'command') return killCommand();
+    if (fault === 'link') {
+      sides[0].setLink(sides[1], 'partition');
+      await this.#wait(SECOND, 8 * SECOND);
+      return sides[0].setLink(sides[1], 'heal');
+    }
+    for (const side of victims) {
+      if (fault === 'kill') localCluster(side).processCrash();
+      else await side.brokers[fault === 'stop' ? 'stop' : 'crash'](0);
+    }
+    for (const side of victims) {
+      await this.#wait(100, 3 * SECOND);
+      await side.brokers.start(0);
+    }
+  }
+
+  async #check(): Promise<void> {
+    await this.#world.sleep(20 * SECOND);
+    const copies = await this.#standby.readLogs();
+    const logs = await this.#primary.readLogs();
+    assert.equal(findLag(copies, logs), undefined);
+    for (const [key, log] of logs) checkPrefix(copies.get(key)!, log);
+    const stored = [...logs.values()]
+      .filter(({ topic }) => TOPICS.includes(topic))
+      .flatMap(({ visible }) => visible.map(({ value }) => value!));
+    assert.deepEqual([...stored, ...this.#saved].sort(), [...this.#acknowledged].sort());
+    assert.deepEqual(await this.#standby.readOffsets(), await this.#primary.readOffsets());
+    const readIds = async ({ kafka }: Side) =>
+      (await kafka.admin.topics.describe(TOPICS)).orThrow().map(({ id }) => id);
+    assert.deepEqual(await readIds(this.#standby), await readIds(this.#primary));
+  }
+
+  #wait(...bounds: number[]): Promise<void> {
+    const { random } = this.#world;
+    return this.#world.sleep(random.integer(pick(random, bounds)));
+  }
+}
+
+const isWritable = (side: Side): boolean =>
+  localCluster(side).alive && [undefined, 'promoted', 'failed-over'].includes(side.mirrorState);
