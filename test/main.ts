@@ -28,6 +28,9 @@ const CLIENT_ON_CLUSTER =
 const CLIENT_ON_OLDEST_KAFKA =
   '--only connection/requests --only producer/producer --only consumer/group-consumer ' +
   '--only transactions/transactions --only admin/topics --only group/membership --only share/';
+const APPLICATION_ON_ALL_SINKS =
+  '--sinks table,files,bucket,search,hdfs --events 100 --operations ' +
+  'kill-worker,kill-services,kill-primary,failover,failback,switch,recreate-topic,idle,restore,migrate';
 
 const SUITES: Readonly<Record<string, SuiteEntry>> = {
   unit: {
@@ -266,15 +269,16 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     short: '--random 3',
     runs: [['nightly', 600, '']],
   },
-  pipeline: {
-    program: 'features/connect/pipeline/main.ts',
-    description: 'Connectors write to real services while each component is killed in turn',
-    needs: `Python 3, ${SERVICES}, OpenSearch, HDFS`,
-    short: '--clicks 6000 --targets table,bucket',
+  application: {
+    program: 'robustness/application/main.ts',
+    description:
+      'A whole application stays exact through kills, switches, failovers, restores and migrations',
+    needs: 'micromamba, S3; for --sinks search,hdfs: OpenSearch, HDFS',
+    short: '--operations kill-primary,kill-worker',
     runs: [
-      ['ci', 45, '--clicks 6000 --targets table,bucket'],
-      ['nightly', 180, '--rewinds'],
-      ['nightly', 600, ''],
+      ['ci', 100, '--seed 1 --sinks table,bucket --operations kill-primary,kill-services,kill-worker'],
+      ['nightly', 3000, '--sequences 20'],
+      ['nightly', 900, `${APPLICATION_ON_ALL_SINKS} --rewinds`],
     ],
   },
   cdc: {

@@ -49,7 +49,7 @@ export async function deliverAcrossRewinds(config: RawConfig): Promise<void> {
     const isDone = (): boolean =>
       running.status.connectors[0]!.records >= numbers.length ||
       running.status.connectors[0]!.state === 'failed';
-    await waitUntil(isDone);
+    await Promise.race([waitUntil(isDone), running.stopped]);
     await running.close();
     const { reason, warning } = running.status.connectors[0]!;
     assert.equal(reason, undefined);

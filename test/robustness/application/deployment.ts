@@ -1,0 +1,330 @@
+// The processes of one sequence, their load and their log. README.md has a diagram.
+//
+// Invariants:
+// - A process that exits by itself, or a connector that fails, ends the sequence unless an operation expects
+//   that.
+// - All processes have the same shifted clock.
+import assert from 'node:assert/strict';
+import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { connect, type Kafka } from '@moldau/client';
+import type { SeededRandom } from '@moldau/runtime/simulated';
+import { freePorts, ProgramProcess, READY_LINE, TcpProxy, waitUntil } from '@moldau/runtime/test-support';
+import type pg from 'pg';
+import { cacheDirectory, root } from '../../harness/install-cache.ts';
+import { runCommand } from '../../harness/run-command.ts';
+import { KINDS, Ledger } from './ledger.ts';
+import type { Notice, Request } from './shop-program.ts';
+import { S3_CREDENTIALS, SINKS, type Storage } from './sinks.ts';
+import { TopicReader } from './topic-reader.ts';
+
+export interface DeploymentOptions extends Storage {
+  readonly sinks: readonly string[];
+  readonly random: SeededRandom;
+  readonly eventsPerTick: number;
+  readonly clockShiftMs: number;
+  readonly timeoutMs: number;
+}
+
+/** The machine of one broker. */
+export interface Host {
+  readonly name: string;
+  /** The HTTP listener has the next port. */
+  readonly port: number;
+  readonly address: string;
+  /** Holds the directories `data` and `backup`. */
+  disk: string;
+}
+
+export const PARTITIONS = 3;
+const LOOPBACK = '127.0.0.1';
+const TICK_MS = 400;
+const MOLDAU = join(root, 'packages/cli/src/main.ts');
+const PRELOAD = ['--import', import.meta.resolve('./shifted-clock.ts')];
+
+export class Deployment implements AsyncDisposable {
+  readonly options: DeploymentOptions;
+  readonly ledger = new Ledger();
+  readonly topics: TopicReader;
+  readonly doneJobs: number[] = [];
+  primary: Host;
+  standby: Host;
+  schemaVersion = 0;
+  /** Whether the current operation handles an exit of the shop. */
+  mayShopStop = false;
+  /** The clients' addresses of the broker and of its HTTP listener. They stand in for a DNS name. */
+  readonly #proxies: readonly [TcpProxy, TcpProxy];
+  /** Undefined if the connectors run with `moldau connect run`. */
+  readonly #workerAddress: string | undefined;
+  readonly #processes = new Map<string, ProgramProcess>();
+  #reports: string[] = [];
+  #failure: Error | undefined;
+  #load: NodeJS.Timeout | undefined;
+  #clockShiftMs = 0;
+  #disks = 0;
+
+  private constructor(options: DeploymentOptions, firstPort: number, proxies: readonly [TcpProxy, TcpProxy]) {
+    this.options = options;
+    this.#proxies = proxies;
+    const createHost = (name: string, port: number): Host => ({
+      name,
+      port,
+      address: `${LOOPBACK}:${port}`,
+      disk: this.newDisk(),
+    });
+    this.primary = createHost('host-1', firstPort);
+    this.standby = createHost('host-2', firstPort + 2);
+    this.#workerAddress = options.random.chance(0.5) ? `${LOOPBACK}:${firstPort + 4}` : undefined;
+    this.topics = new TopicReader(this.#env.MOLDAU_BROKERS);
+    this.shiftClock(options.clockShiftMs);
+  }
+
+  static async create(options: DeploymentOptions): Promise<Deployment> {
+    const port = await freePorts(5);
+    return new Deployment(options, port, [
+      await TcpProxy.start({ host: LOOPBACK, port }),
+      await TcpProxy.start({ host: LOOPBACK, port: port + 1 }),
+    ]);
+  }
+
+  /** Installs and starts everything except the standby. */
+  async start(): Promise<void> {
+    const { name, directory } = this.options;
+    await this.sql(`
+      create table orders (id int primary key, total int not null);
+      create table payments (id int primary key, lsn pg_lsn not null);
+      insert into orders select -n, n from generate_series(1, 20) n`);
+    await this.startBroker(this.primary);
+    await using kafka = this.connect();
+    for (const topic of [...KINDS, 'totals', `${name}.public.orders`])
+      await kafka.admin.topics.create({ topic, partitions: PARTITIONS });
+    const set = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' };
+    await kafka.admin.configs.alter({ type: 'group', name: 'workers', set });
+    mkdirSync(join(directory, 'archive'));
+    writeFileSync(join(directory, 'shop.json'), JSON.stringify({ connectors: this.#connectors }));
+    await Promise.all([this.startWorker(), this.startShop()]);
+    if (this.#workerAddress !== undefined) await this.moldau('connect apply shop.json');
+    // The outbox guide says to start the source before the application writes.
+    await this.eventually('the first snapshot', () => this.sql('select from orders_copy'));
+  }
+
+  get #env() {
+    const { postgres, name, directory } = this.options;
+    return {
+      MOLDAU_BROKERS: `${LOOPBACK}:${this.#proxies[0].port}`,
+      MOLDAU_CONNECT_WORKER: this.#workerAddress && `http://${this.#workerAddress}`,
+      REGISTRY_URL: `http://${LOOPBACK}:${this.#proxies[1].port}/schema-registry`,
+      DATABASE_URL: postgres.url(name),
+      AWS_ACCESS_KEY_ID: S3_CREDENTIALS.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: S3_CREDENTIALS.secretAccessKey,
+      AWS_REGION: 'us-east-1',
+      CLOCK_SHIFT_FILE: join(directory, 'clock-shift'),
+      NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? join(cacheDirectory, 'compiled'),
+    };
+  }
+
+  get #connectors(): object {
+    const { name, sinks } = this.options;
+    const events = {
+      topics: 'events',
+      'value.converter': 'io.confluent.connect.avro.AvroConverter',
+      'value.converter.schema.registry.url': this.#env.REGISTRY_URL,
+    };
+    return {
+      ...Object.fromEntries(sinks.map((sink) => [sink, { ...events, ...SINKS[sink]!.config(this.options) }])),
+      cdc: {
+        'connector.class': 'postgres-source',
+        'connection.url': this.#env.DATABASE_URL,
+        'topic.prefix': name,
+        'table.include.list': 'public.orders',
+        'outbox.topics': 'payments',
+      },
+      copy: {
+        'connector.class': 'debezium-postgres',
+        'connection.url': this.#env.DATABASE_URL,
+        topics: `${name}.public.orders`,
+        'collection.name.format': 'orders_copy',
+        'insert.mode': 'upsert',
+        'primary.key.mode': 'record_key',
+        'schema.evolution': 'basic',
+        'delete.enabled': 'true',
+        'key.converter': 'org.apache.kafka.connect.json.JsonConverter',
+        'key.converter.schemas.enable': 'false',
+      },
+    };
+  }
+
+  /** Returns the relative path of an empty directory. */
+  newDisk(): string {
+    const disk = `disk-${++this.#disks}`;
+    mkdirSync(join(this.options.directory, disk));
+    return disk;
+  }
+
+  startBroker({ name, address, port, disk }: Host, flags = `--backup ${disk}/backup`): Promise<void> {
+    const line = `serve --listen ${address} --http ${LOOPBACK}:${port + 1} --data ${disk}/data ${flags}`;
+    return this.#spawn(name, [MOLDAU, ...line.split(' ')]);
+  }
+
+  startWorker(): Promise<void> {
+    const address = this.#workerAddress;
+    const args =
+      address === undefined
+        ? ['run', 'shop.json']
+        : ['serve', '--listen', address, '--allow-path', 'archive'];
+    return this.#spawn('worker', [MOLDAU, 'connect', ...args], { readyPattern: /^(?:READY|Running) / });
+  }
+
+  async startShop(): Promise<void> {
+    this.ledger.failPending();
+    await this.#spawn('shop', [join(import.meta.dirname, 'shop-program.ts')], {
+      onLine: (line) => {
+        const notice = JSON.parse(line) as Notice;
+        if (notice.type === 'job-done') this.doneJobs.push(notice.id);
+        else if (notice.type === 'failed') this.ledger.fail(notice.kind, notice.id);
+        else this.ledger.acknowledge(notice.kind, notice.id, notice.atMs);
+      },
+    });
+  }
+
+  async #spawn(
+    name: string,
+    args: readonly string[],
+    options: { readyPattern?: RegExp; onLine?: (line: string) => void } = {},
+  ): Promise<void> {
+    this.log(`starting ${name}: ${args.slice(1).join(' ')}`);
+    const program = new ProgramProcess({
+      name,
+      command: [process.execPath, ...PRELOAD, ...args],
+      cwd: this.options.directory,
+      env: { ...process.env, ...this.#env },
+      signalAtExit: 'SIGKILL',
+      readyPattern: READY_LINE,
+      onErrorLine: (line) => {
+        this.log(`${name}: ${line}`);
+        this.#reports.push(`${name}: ${line}`);
+        if (/^\w+: connector failed/.test(line)) this.#failure ??= new Error(line);
+      },
+      onFailure: (error) => {
+        if (name !== 'shop' || !this.mayShopStop) this.#failure ??= error;
+      },
+      ...options,
+    });
+    this.#processes.set(name, program);
+    await program.ready();
+  }
+
+  /** Returns the latest process of `shop`, `worker` or a host. */
+  process(name: string): ProgramProcess {
+    return this.#processes.get(name)!;
+  }
+
+  /** Runs a command line, whose arguments have no spaces, and returns its stdout. */
+  async moldau(line: string): Promise<string> {
+    this.log(`$ moldau ${line}`);
+    const options = { cwd: this.options.directory, env: this.#env };
+    const output = await runCommand(process.execPath, [...PRELOAD, MOLDAU, ...line.split(' ')], options);
+    this.log(output);
+    return output;
+  }
+
+  connect(host = this.primary): Kafka {
+    return connect({ brokers: [host.address] });
+  }
+
+  sql(text: string): Promise<pg.QueryResultRow[]> {
+    return this.options.postgres.sql(text, this.options.name);
+  }
+
+  /** Exchanges the roles of the hosts, and moves the clients' name. As with DNS, open connections remain. */
+  exchangeHosts(): void {
+    const { standby } = this;
+    this.standby = this.primary;
+    this.primary = standby;
+    for (const [index, proxy] of this.#proxies.entries())
+      proxy.target = { host: LOOPBACK, port: standby.port + index };
+  }
+
+  now(): number {
+    return Date.now() + this.#clockShiftMs;
+  }
+
+  shiftClock(byMs: number): void {
+    this.#clockShiftMs += byMs;
+    writeFileSync(this.#env.CLOCK_SHIFT_FILE, String(this.#clockShiftMs));
+    for (const program of this.#processes.values()) program.signal('SIGUSR2');
+  }
+
+  /** Starts the load if it is stopped, and waits until some more inputs of each kind are acknowledged. */
+  async runLoad(): Promise<void> {
+    this.#load ??= setInterval(() => this.#sendInputs(), TICK_MS);
+    const count = 1 + this.options.random.integer(4);
+    const goals = KINDS.map((kind) => ({ kind, goal: this.ledger.nextId(kind) + count }));
+    await this.eventually('the load', () => {
+      for (const { kind, goal } of goals)
+        assert(
+          this.ledger.list(kind, 'acknowledged').some((id) => id >= goal),
+          `no new ${kind} are acknowledged`,
+        );
+    });
+  }
+
+  async stopLoad(): Promise<void> {
+    clearInterval(this.#load);
+    this.#load = undefined;
+    await this.eventually('the last sends', () => {
+      for (const kind of KINDS) assert(this.ledger.list(kind, 'pending').length === 0, `${kind} are pending`);
+    });
+  }
+
+  #sendInputs(): void {
+    const shop = this.process('shop');
+    if (shop.exit !== undefined) return;
+    for (const kind of KINDS)
+      for (let left = kind === 'events' ? this.options.eventsPerTick : 1; left > 0; left--) {
+        const request: Request = { kind, id: this.ledger.add(kind), version: this.schemaVersion };
+        shop.writeLine(JSON.stringify(request));
+      }
+  }
+
+  /** Repeats `attempt` until it does not throw. Rejects at once if a process or a connector has failed. */
+  async eventually(subject: string, attempt: () => unknown): Promise<void> {
+    let lastError: unknown;
+    const passes = async (): Promise<boolean> => {
+      if (this.#failure !== undefined) throw this.#failure;
+      try {
+        await attempt();
+        return true;
+      } catch (error) {
+        lastError = error;
+        return false;
+      }
+    };
+    this.log(`waiting for ${subject}`);
+    const message = (): string => `timed out waiting for ${subject}: ${String(lastError)}`;
+    await waitUntil(passes, { timeoutMs: this.options.timeoutMs, intervalMs: 500, message });
+  }
+
+  /** Forgets the reports, so that those of one operation excuse nothing in the next. */
+  beginOperation(name: string): void {
+    this.#reports = [];
+    this.log(
+      `## ${name}, from event ${this.ledger.nextId('events')} and other input ${this.ledger.nextId('jobs')}`,
+    );
+  }
+
+  /** Searches the lines that the processes have logged in this operation. Each starts with `PROCESS: `. */
+  findReports(pattern: RegExp): RegExpExecArray[] {
+    return this.#reports.map((line) => pattern.exec(line)).filter((match) => match !== null);
+  }
+
+  log(text: string): void {
+    appendFileSync(join(this.options.directory, 'log'), `${new Date(this.now()).toISOString()} ${text}\n`);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    clearInterval(this.#load);
+    await Promise.all([...this.#processes.values()].map((program) => program.kill()));
+    await Promise.all(this.#proxies.map((proxy) => proxy.close()));
+  }
+}

@@ -1,0 +1,277 @@
+// The table of operations, and the generator of sequences. An operation does what the guide or the error
+// message tells an operator to do, and nothing else. It begins under load.
+import assert from 'node:assert/strict';
+import { describeMirrors } from '@moldau/mirror/admin';
+import type { SeededRandom } from '@moldau/runtime/simulated';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support';
+import type { ServiceName } from '../../harness/killable-service.ts';
+import { type Deployment, type Host, PARTITIONS } from './deployment.ts';
+import { checkDestinations } from './destinations.ts';
+import { KINDS } from './ledger.ts';
+import { serviceUrl, SINKS } from './sinks.ts';
+
+interface Operation {
+  readonly run: (deployment: Deployment) => Promise<void>;
+  /** How often the generator picks it, relative to the others. */
+  readonly weight: number;
+  /** Whether it can follow these operations. Default: always. */
+  readonly canFollow?: (earlier: readonly string[]) => boolean;
+  readonly service?: ServiceName;
+}
+
+/** A day more than the default retention of records, offsets and transactional ids. */
+export const IDLE_MS = 8 * 86_400_000;
+
+const hasStandby = (earlier: readonly string[]): boolean =>
+  earlier.findLast((name) => ['failover', 'failback', 'restore'].includes(name)) !== 'failover';
+
+export const OPERATIONS: Readonly<Record<string, Operation>> = {
+  'kill-primary': { weight: 2, run: (deployment) => killBroker(deployment, deployment.primary) },
+  'kill-standby': {
+    weight: 1,
+    run: (deployment) => killBroker(deployment, deployment.standby),
+    canFollow: hasStandby,
+  },
+  'kill-worker': { weight: 1, run: killWorker },
+  'kill-shop': { weight: 1, run: killShop },
+  'kill-services': { weight: 1, run: killServices },
+  switch: { weight: 4, run: switchHosts, canFollow: hasStandby },
+  failover: { weight: 4, run: failOver, canFollow: hasStandby },
+  failback: { weight: 16, run: failBack, canFollow: (earlier) => !hasStandby(earlier) },
+  restore: { weight: 3, run: restore },
+  migrate: { weight: 2, run: migrate, service: 's3' },
+  'recreate-topic': { weight: 2, run: recreateTopic },
+  // A cluster uses the clock of PostgreSQL, which is not shifted. The idle week ends at the real time.
+  idle: {
+    weight: 3,
+    run: idle,
+    canFollow: (earlier) => !earlier.includes('idle') && !earlier.includes('migrate'),
+  },
+};
+
+export function generateSequence(random: SeededRandom, length: number): string[] {
+  const sequence: string[] = [];
+  while (sequence.length < length) {
+    const candidates = Object.entries(OPERATIONS)
+      .filter(([, { canFollow }]) => canFollow?.(sequence) ?? true)
+      .flatMap(([name, { weight }]) => Array.from({ length: weight }, () => name));
+    sequence.push(candidates[random.integer(candidates.length)]!);
+  }
+  return sequence;
+}
+
+/** See "Creating the standby" in docs/operations/standby.md. */
+export async function createStandby(deployment: Deployment): Promise<void> {
+  const { primary, standby } = deployment;
+  await using kafka = deployment.connect();
+  const { clusterId } = await kafka.admin.cluster.describe();
+  await deployment.startBroker(
+    standby,
+    `--backup ${standby.disk}/backup --set moldau.cluster.id=${clusterId}`,
+  );
+  await deployment.moldau(`mirror create standby --standby --from ${primary.address} -b ${standby.address}`);
+}
+
+/** Waits until a running standby reports that it has everything up to now. */
+export async function awaitStandby(deployment: Deployment): Promise<void> {
+  if (!isStandbyRunning(deployment)) return;
+  const sinceMs = deployment.now();
+  await using kafka = deployment.connect(deployment.standby);
+  await using primary = deployment.connect();
+  await deployment.eventually('the standby', async () => {
+    const elapsedMs = deployment.now() - sinceMs;
+    const { topics } = (await describeMirrors(kafka.cluster))[0]!;
+    for (const { name } of await primary.admin.topics.list()) {
+      const topic = topics.find((each) => each.name === name);
+      const isCurrent = topic?.partitions.every(
+        ({ state, lagMs, contactAgeMs }) => state === 'running' && Math.max(lagMs, contactAgeMs) < elapsedMs,
+      );
+      assert(isCurrent, `${name} is not copied: ${JSON.stringify(topic)}`);
+    }
+  });
+}
+
+function isStandbyRunning(deployment: Deployment): boolean {
+  return deployment.process(deployment.standby.name).exit === undefined;
+}
+
+async function killBroker(deployment: Deployment, host: Host): Promise<void> {
+  await deployment.process(host.name).kill();
+  await deployment.startBroker(host);
+}
+
+async function killWorker(deployment: Deployment): Promise<void> {
+  await deployment.process('worker').kill();
+  await deployment.startWorker();
+}
+
+async function killShop(deployment: Deployment): Promise<void> {
+  await deployment.process('shop').kill();
+  await deployment.startShop();
+}
+
+async function killServices({ options: { postgres, services } }: Deployment): Promise<void> {
+  await Promise.all([
+    postgres.kill().then(() => postgres.restart()),
+    ...[...services.values()].map((service) => service.kill().then(() => service.start())),
+  ]);
+}
+
+async function switchHosts(deployment: Deployment): Promise<void> {
+  await deployment.moldau(`mirror switch standby -b ${deployment.standby.address}`);
+  deployment.exchangeHosts();
+}
+
+async function failOver(deployment: Deployment): Promise<void> {
+  const { standby } = deployment;
+  deployment.process(standby.name).signal('SIGSTOP');
+  await losePrimary(deployment, async () => {
+    deployment.process(standby.name).signal('SIGCONT');
+    const output = await deployment.moldau(`mirror failover standby --yes -b ${standby.address}`);
+    deployment.exchangeHosts();
+    return parseTime(output, /received after (\S+Z)/);
+  });
+}
+
+async function failBack(deployment: Deployment): Promise<void> {
+  const { primary, standby } = deployment;
+  await deployment.startBroker(standby);
+  await deployment.moldau(
+    `mirror failback standby --from ${primary.address} --save ${deployment.newDisk()}/divergent.jsonl -b ${standby.address}`,
+  );
+}
+
+/** Both hosts lose their data. See "Restoring" in docs/operations/continuous-backup.md. */
+async function restore(deployment: Deployment): Promise<void> {
+  const { primary, standby } = deployment;
+  const sinceMs = deployment.now();
+  await deployment.eventually('the backup', async () => {
+    const elapsedMs = deployment.now() - sinceMs;
+    const metrics = await (await fetch(`http://127.0.0.1:${primary.port + 1}/metrics`)).text();
+    const ageSeconds = Number(/^moldau_backup_age_seconds\S* (\S+)/m.exec(metrics)?.[1]);
+    assert(ageSeconds * 1000 < elapsedMs, `it is ${ageSeconds} s old`);
+  });
+  const atMs = deployment.now();
+  await losePrimary(deployment, async () => {
+    await deployment.process(standby.name).kill();
+    const backup = `${primary.disk}/backup`;
+    primary.disk = deployment.newDisk();
+    standby.disk = deployment.newDisk();
+    const output = await deployment.moldau(`restore ${backup} --data ${primary.disk}/data --at ${atMs}`);
+    await deployment.startBroker(primary);
+    return parseTime(output, /as of (\S+Z)/);
+  });
+  await createStandby(deployment);
+}
+
+/**
+ * Lets a new schema and new inputs reach the sinks, and kills the primary.
+ * @param recover returns the time after which the product has reported records as lost
+ */
+async function losePrimary(deployment: Deployment, recover: () => Promise<number>): Promise<void> {
+  const { ledger, options } = deployment;
+  const version = ++deployment.schemaVersion;
+  await deployment.runLoad();
+  for (const sink of options.sinks)
+    await deployment.eventually(`new events in "${sink}"`, async () => {
+      const rows = await SINKS[sink]!.read(options, 'events');
+      assert(rows.some((row) => row['version'] === version));
+    });
+  await deployment.process(deployment.primary.name).kill();
+  // The guides say to restart producers that know a lost schema. Connectors can run or restart.
+  await deployment.process('shop').kill();
+  const restartsWorker = options.random.chance(0.5);
+  if (restartsWorker) await deployment.process('worker').kill();
+  const lostAfterMs = await recover();
+  // The database has acknowledged the payments, so the broker's report does not cover them.
+  for (const kind of KINDS)
+    if (kind !== 'payments') ledger.reportLoss(kind, (_, atMs) => atMs >= lostAfterMs);
+  // This schema must not get the id of the lost one.
+  deployment.schemaVersion++;
+  await Promise.all([deployment.startShop(), restartsWorker && deployment.startWorker()]);
+}
+
+function parseTime(output: string, pattern: RegExp): number {
+  const time = pattern.exec(output)?.[1];
+  assert(time !== undefined, `the command has not reported what is lost: ${output}`);
+  return Date.parse(time);
+}
+
+/** Moves to a cluster and back, while the clients run. See docs/operations/cluster.md. */
+async function migrate(deployment: Deployment): Promise<void> {
+  const { primary, options } = deployment;
+  const database = `${options.name}_${primary.disk.replace('-', '_')}`;
+  await options.postgres.sql(`create database ${database}`);
+  const cluster = `${options.postgres.url(database)} --bucket s3://test/${database} --s3-endpoint ${serviceUrl(options, 's3')}`;
+
+  assert.equal(await deployment.process(primary.name).terminate(), CLEAN_EXIT);
+  await deployment.moldau(`migrate --from ${primary.disk}/data --to ${cluster}`);
+  primary.disk = deployment.newDisk();
+  await deployment.startBroker(primary, `--cluster ${cluster}`);
+  await deployment.runLoad();
+  await deployment.stopLoad();
+  await checkDestinations(deployment);
+  await deployment.runLoad();
+
+  assert.equal(await deployment.process(primary.name).terminate(), CLEAN_EXIT);
+  primary.disk = deployment.newDisk();
+  await deployment.moldau(`migrate --from ${cluster} --to ${primary.disk}/data`);
+  await deployment.startBroker(primary);
+}
+
+/** Deletes `events` while its consumers run, and creates it again. */
+async function recreateTopic(deployment: Deployment): Promise<void> {
+  // A producer would create the topic by itself, with one partition.
+  await deployment.stopLoad();
+  deployment.mayShopStop = true;
+  deployment.topics.keep('events');
+  await using kafka = deployment.connect();
+  await kafka.admin.topics.delete('events');
+  await kafka.admin.topics.create({ topic: 'events', partitions: PARTITIONS });
+  // The operator has asked for this loss. The ledger still requires what the last check has seen.
+  deployment.ledger.reportLoss('events', () => true);
+
+  const awaitShopExit = () =>
+    deployment.eventually('the shop to stop', () => assert(deployment.process('shop').exit));
+  await awaitShopExit();
+  // The stream application has seen the moment without the topic, and asks for what has been done since.
+  if (deployment.findReports(/^shop: STOPPED INVALID_TOPICS/).length > 0) {
+    await deployment.startShop();
+    await awaitShopExit();
+  }
+  const remedy = deployment.findReports(/^shop: STOPPED DATA_LOST.*?"moldau (.+?)"/)[0]?.[1];
+  assert(remedy !== undefined, `the shop names no remedy: ${deployment.process('shop').log}`);
+  await deployment.moldau(`${remedy} --yes`);
+  deployment.mayShopStop = false;
+  await deployment.startShop();
+  // See "Stopped partitions" in docs/operations/standby.md.
+  if (isStandbyRunning(deployment))
+    await deployment.moldau(`topics delete events --yes -b ${deployment.standby.address}`);
+}
+
+/** Lets the time pass in two steps, so that the processes can renew what they still need in between. */
+async function idle(deployment: Deployment): Promise<void> {
+  await deployment.stopLoad();
+  await checkDestinations(deployment);
+  await awaitStandby(deployment);
+  for (const topic of [...KINDS, 'totals']) deployment.topics.keep(topic);
+  await using kafka = deployment.connect();
+  const listStableGroups = async (): Promise<string[]> =>
+    (await kafka.admin.groups.list())
+      .flatMap(({ group, state }) => (/^stable$/i.test(state!) ? group : []))
+      .sort();
+  const groups = await listStableGroups();
+  for (let step = 0; step < 2; step++) {
+    deployment.shiftClock(IDLE_MS / 2);
+    await awaitStandby(deployment);
+    await checkDestinations(deployment);
+    await deployment.eventually('the members to rejoin', async () =>
+      assert.partialDeepStrictEqual(await listStableGroups(), groups),
+    );
+  }
+  await deployment.eventually('retention to empty a partition', async () => {
+    const list = async (at: 'earliest' | 'latest') =>
+      (await kafka.admin.offsets.list([{ topic: 'events', partition: 0, at }])).orThrow()[0]!.offset;
+    assert.equal(await list('earliest'), await list('latest'));
+  });
+}

@@ -1,0 +1,45 @@
+// Shifts the time of a process that preloads this file with `node --import`. The file that CLOCK_SHIFT_FILE
+// names holds the shift in ms, and SIGUSR2 makes the process read it again.
+//
+// Invariant: the wall clock, the monotonic clock and the timers move together. A broker therefore sees time
+// that has passed, and not a clock that is wrong.
+import { readFileSync } from 'node:fs';
+import { NodeClock } from '@moldau/runtime/node';
+
+const readShiftMs = (): number => Number(readFileSync(process.env['CLOCK_SHIFT_FILE']!, 'utf8'));
+const initialShiftMs = readShiftMs();
+let shiftMs = initialShiftMs;
+
+const realNow = Date.now;
+const realMonotonic = performance.now.bind(performance);
+Date.now = () => realNow() + shiftMs;
+performance.now = () => realMonotonic() + shiftMs - initialShiftMs;
+
+/** Each function sets one pending timer again. */
+const pending = new Set<() => void>();
+// oxlint-disable-next-line typescript/unbound-method -- it is called with the clock below
+const { setTimer } = NodeClock.prototype;
+NodeClock.prototype.setTimer = function (delayMs, callback) {
+  const dueMs = performance.now() + delayMs;
+  const fire = (): void => {
+    pending.delete(reset);
+    callback();
+  };
+  let timer = setTimer.call(this, delayMs, fire);
+  const reset = (): void => {
+    timer.cancel();
+    timer = setTimer.call(this, dueMs - performance.now(), fire);
+  };
+  pending.add(reset);
+  return {
+    cancel() {
+      pending.delete(reset);
+      timer.cancel();
+    },
+  };
+};
+
+process.on('SIGUSR2', () => {
+  shiftMs = readShiftMs();
+  for (const reset of pending) reset();
+});
