@@ -6,7 +6,7 @@
 //   StaleStateError.
 // - `retry()` repeats a transient failure, after a metadata refresh, until its deadline has passed.
 
-import { backoff, InternalLimit, sleep } from '@moldau/primitives';
+import { InternalLimit } from '@moldau/primitives';
 import { ErrorCode, isTopicRecreated, isZeroUuid } from '@moldau/protocol';
 import { newFetchPartition, newFetchRequest, type PartitionData } from '@moldau/protocol/messages/fetch';
 import {
@@ -19,7 +19,7 @@ import type { Cluster, PartitionInfo, RequestOptions } from '../cluster/cluster.
 import { acquireConnectionKey } from '../cluster/connection-keys.ts';
 import { FETCH, FETCH_BY_NAME_VERSION } from '../cluster/fetch-partition.ts';
 import { openLogReader } from '../consumer/position/log-reader.ts';
-import { brokerError, type KafkaError } from '../errors/kafka-error.ts';
+import { brokerError, KafkaError } from '../errors/kafka-error.ts';
 import { withAbort } from '../producer/send-many.ts';
 import {
   type CursorFetch,
@@ -27,6 +27,7 @@ import {
   StaleStateError,
   type StateBatch,
 } from './partition-cursor.ts';
+import { SupervisedLoop } from './supervised-loop.ts';
 
 const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
 const READ_UNCOMMITTED = 0;
@@ -96,18 +97,20 @@ export class StateTopic {
   /**
    * Calls `attempt` until it succeeds, it fails with an error that is not transient, or the deadline passes.
    */
-  async retry<T>(deadline: number, attempt: () => Promise<T>): Promise<T> {
+  retry<T>(deadline: number, attempt: () => Promise<T>): Promise<T> {
     const { clock, random } = this.#cluster;
-    for (let failures = 1; ; failures++) {
-      try {
-        return await attempt();
-      } catch (error) {
-        if (!isTransient(error)) throw error;
+    const loop = new SupervisedLoop({
+      clock,
+      random,
+      signal: this.#options.signal,
+      backoff: RETRY_BACKOFF,
+      retryIf: isTransient,
+      beforeRetry: (failure) => {
         this.#cluster.refreshMetadata().catch(() => {});
-        if (clock.monotonic() >= deadline) throw error;
-      }
-      await sleep(clock, backoff(RETRY_BACKOFF, failures, random), this.#options.signal);
-    }
+        if (clock.monotonic() >= deadline) throw failure;
+      },
+    });
+    return loop.retry(attempt);
   }
 
   /** Calls `send` with the leader of one partition, and retries as `retry()` does. */
@@ -299,10 +302,6 @@ export class StateTopic {
   }
 }
 
-/**
- * `instanceof` does not work, because the application's client and a service can each bundle their own class.
- */
 function isTransient(error: unknown): boolean {
-  const { retriable, code } = (error ?? {}) as Partial<KafkaError>;
-  return retriable === true || code === 'CONNECTION_FAILED';
+  return error instanceof KafkaError && (error.retriable || error.code === 'CONNECTION_FAILED');
 }

@@ -49,3 +49,20 @@ test('ends with the first error that must not be retried', async () => {
   const retryIf = (error: unknown): boolean => (error as Error).message !== 'fatal';
   await assert.rejects(runSteps(['a', 'fatal', 'ok'], { retryIf }), /fatal/);
 });
+
+test('gives up when beforeRetry throws', async () => {
+  const beforeRetry = (_error: unknown, delayMs: number, failures: number): void => {
+    if (failures === 2) throw new Error(`gave up before ${delayMs} ms`);
+  };
+  await assert.rejects(runSteps(['a', 'ok', 'a', 'a'], { beforeRetry }), /gave up before 200 ms/);
+});
+
+test('returns the result of an attempt that succeeds after the abort', async () => {
+  const { clock, random } = SimulatedScheduler.fromSeed(1);
+  const stop = new AbortController();
+  const open = async (): Promise<string> => {
+    stop.abort();
+    return 'writer';
+  };
+  assert.equal(await new SupervisedLoop({ clock, random, signal: stop.signal }).retry(open), 'writer');
+});

@@ -23,6 +23,8 @@ export interface LoopOptions {
   readonly backoff?: BackoffPolicy;
   /** Any other error ends the loop. Default: every error is retried. */
   readonly retryIf?: (error: unknown) => boolean;
+  /** Called before each backoff, with the number of consecutive failures. It can throw to give up. */
+  readonly beforeRetry?: (error: unknown, delayMs: number, failures: number) => void;
   /** Returns the reason for the status. Default: the error's message. */
   readonly describeError?: (error: unknown) => string;
   /** The number of consecutive failures at which `onStalled` is first called. Default: 1. */
@@ -50,6 +52,11 @@ export class SupervisedLoop {
     return this.#status;
   }
 
+  /** The number of failures since the last success. */
+  get failures(): number {
+    return this.#failures;
+  }
+
   /**
    * Calls `step` again and again, and resolves when the signal is aborted.
    *
@@ -72,7 +79,8 @@ export class SupervisedLoop {
   }
 
   /**
-   * Calls `attempt` until it succeeds, and returns its result.
+   * Calls `attempt` until it succeeds, and returns its result. It does so even after an abort, because the
+   * caller can have to release the result.
    *
    * @throws the first error that `retryIf` rejects, or the reason of the signal
    */
@@ -82,7 +90,6 @@ export class SupervisedLoop {
       signal.throwIfAborted();
       try {
         const result = await attempt();
-        signal.throwIfAborted();
         this.reportProgress();
         return result;
       } catch (error) {
@@ -100,19 +107,30 @@ export class SupervisedLoop {
     this.#options.onAttempt?.();
   }
 
-  /** @throws `error` if it must not be retried */
-  async #backOff(error: unknown): Promise<void> {
-    const { clock, random, signal, retryIf, onStalled, onAttempt } = this.#options;
+  /**
+   * Starts or continues a stall, and returns the backoff in ms. Work that is not one function call reports
+   * its failures with this, and waits by itself.
+   *
+   * @throws `error` if it must not be retried, or the error of `beforeRetry`
+   */
+  reportFailure(error: unknown): number {
+    const { random, retryIf, beforeRetry, onStalled, onAttempt } = this.#options;
     const { backoff: policy = DEFAULT_BACKOFF, describeError = messageOf, reportAfter = 1 } = this.#options;
     if (retryIf?.(error) === false) throw error;
+    this.#failures += 1;
+    const delayMs = backoff(policy, this.#failures, random);
+    beforeRetry?.(error, delayMs, this.#failures);
     const reason = describeError(error);
     this.#status = { state: 'stalled', reason, error };
-    this.#failures += 1;
     if (this.#failures >= reportAfter && reason !== this.#reportedReason) {
       this.#reportedReason = reason;
       onStalled?.(reason, error);
     }
     onAttempt?.();
-    await sleep(clock, backoff(policy, this.#failures, random), signal);
+    return delayMs;
+  }
+
+  #backOff(error: unknown): Promise<void> {
+    return sleep(this.#options.clock, this.reportFailure(error), this.#options.signal);
   }
 }

@@ -4,7 +4,7 @@
 // the task while its status looks healthy.
 
 import { KafkaError } from '@moldau/client';
-import { backoff, sleep } from '@moldau/primitives';
+import { SupervisedLoop } from '@moldau/client/service';
 import type { Clock, Random } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError, type RetryPolicy, type SinkContext } from '../connector.ts';
 
@@ -29,60 +29,43 @@ const INITIAL_BACKOFF_MS = 100;
  * @throws ConnectorFailure when errors.retry.timeout has expired, or after `maxRetries` retries
  * @throws the signal's reason when the signal is aborted
  */
-export async function retry<T>(
-  options: RetryOptions,
-  signal: AbortSignal,
-  attempt: () => Promise<T>,
-): Promise<T> {
-  const retries = new Backoff(options);
-  for (let retried = false; ; retried = true) {
-    signal.throwIfAborted();
-    try {
-      const result = await attempt();
-      if (retried) options.onRecovery();
-      return result;
-    } catch (error) {
-      if (!(error instanceof RetriableError)) throw error;
-      signal.throwIfAborted();
-      await retries.wait(error, signal);
-    }
-  }
+export function retry<T>(options: RetryOptions, signal: AbortSignal, attempt: () => Promise<T>): Promise<T> {
+  return createRetryLoop(options, signal, (error) => error instanceof RetriableError).retry(attempt);
 }
 
-/** The retry state of one operation. The retry timeout starts when the Backoff is created. */
-export class Backoff {
-  readonly #options: RetryOptions;
-  readonly #start: number;
-  #failures = 0;
+/**
+ * Returns the loop of one operation. It gives up with a ConnectorFailure after `maxRetries` retries, or when
+ * errors.retry.timeout has passed since this call.
+ */
+export function createRetryLoop(
+  options: RetryOptions,
+  signal: AbortSignal,
+  retryIf: (error: unknown) => boolean,
+): SupervisedLoop {
+  const { clock, random, timeoutMs, maxBackoffMs, initialBackoff, maxRetries = Infinity } = options;
+  const deadlineMs = timeoutMs < 0 ? Infinity : clock.monotonic() + timeoutMs;
+  return new SupervisedLoop({
+    clock,
+    random,
+    signal,
+    retryIf,
+    backoff: {
+      initial: initialBackoff ?? INITIAL_BACKOFF_MS,
+      max: Math.max(initialBackoff ?? 0, maxBackoffMs),
+    },
+    beforeRetry: (error, delayMs, failures) => {
+      if (failures > maxRetries)
+        throw toFailure(error, `The configured limit of ${maxRetries} retries was reached.`);
+      if (clock.monotonic() + delayMs > deadlineMs)
+        throw toFailure(error, `Retrying timed out after ${timeoutMs} ms (errors.retry.timeout).`);
+      options.onFailure(error, delayMs);
+    },
+    onRecovered: options.onRecovery,
+  });
+}
 
-  constructor(options: RetryOptions) {
-    this.#options = options;
-    this.#start = options.clock.monotonic();
-  }
-
-  /**
-   * Reports a failure and waits until the next attempt is due, or until the signal is aborted.
-   *
-   * @throws ConnectorFailure when errors.retry.timeout has expired, or after `maxRetries` retries
-   */
-  async wait(error: unknown, signal: AbortSignal): Promise<void> {
-    const { clock, random, timeoutMs, maxBackoffMs, onFailure } = this.#options;
-    const { maxRetries = Infinity, initialBackoff = INITIAL_BACKOFF_MS } = this.#options;
-    if (this.#failures >= maxRetries)
-      throw new ConnectorFailure(
-        `${asSentence(errorMessage(error))} The configured limit of ${maxRetries} retries was reached.`,
-        { cause: error },
-      );
-    const max = Math.max(this.#options.initialBackoff ?? 0, maxBackoffMs);
-    const ms = backoff({ initial: initialBackoff, max }, ++this.#failures, random);
-    if (timeoutMs >= 0 && clock.monotonic() - this.#start + ms > timeoutMs)
-      throw new ConnectorFailure(
-        `${asSentence(errorMessage(error))} Retrying timed out after ${timeoutMs} ms (errors.retry.timeout).`,
-        { cause: error },
-      );
-    onFailure(error, ms);
-    await sleep(clock, ms, signal);
-  }
+function toFailure(cause: unknown, reason: string): ConnectorFailure {
+  return new ConnectorFailure(`${asSentence(errorMessage(cause))} ${reason}`, { cause });
 }
 
 const UNAVAILABLE: ReadonlySet<string> = new Set(['TIMED_OUT', 'CONNECTION_FAILED', 'BUFFER_FULL']);

@@ -16,8 +16,13 @@
 
 import type { Consumer, FetchedRecords, Kafka, Logger, OwnedPartition, TopicPartition } from '@moldau/client';
 import type { OffsetResetMessage as OffsetReset } from '@moldau/client/diagnostics';
-import { EXTERNAL_OFFSETS_METADATA, hasMoved, toCommitMetadata } from '@moldau/client/service';
-import { partitionKey } from '@moldau/primitives';
+import {
+  EXTERNAL_OFFSETS_METADATA,
+  hasMoved,
+  toCommitMetadata,
+  type SupervisedLoop,
+} from '@moldau/client/service';
+import { partitionKey, sleep } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import {
   ConnectorFailure,
@@ -30,7 +35,7 @@ import {
 import type { Conversion } from '../conversion.ts';
 import { DeadLetters, type DeadLettersOptions, type RejectedRecord } from './dead-letters.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
-import { Backoff, errorMessage, retry, type RetryOptions } from './retry.ts';
+import { createRetryLoop, errorMessage, retry, type RetryOptions } from './retry.ts';
 import { RewoundLogs } from './rewound-logs.ts';
 import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
 import { type SinkConfig, sinkGroupId } from './sink-config.ts';
@@ -75,7 +80,7 @@ export interface TaskOffsetBackup {
 /** The retry state of a partition that is being read again from `offset` after a RewindError. */
 interface Rewind {
   readonly offset: number;
-  readonly backoff: Backoff;
+  readonly loop: SupervisedLoop;
   error: string | undefined;
 }
 
@@ -307,16 +312,18 @@ export class SinkTask {
       this.#warnRetry(cause);
       rewind.error = errorMessage(cause);
     };
+    const options = { ...this.#retryOptions(name), onFailure };
+    const { signal } = this.#abortController;
     const rewind: Rewind = previous ?? {
       offset: pipeline.durable,
-      backoff: new Backoff({ ...this.#retryOptions(name), onFailure }),
+      loop: createRetryLoop(options, signal, (cause) => cause instanceof RewindError),
       error: undefined,
     };
     if (partition.signal.aborted) return;
     this.#rewinds.set(name, rewind);
     if (previous !== undefined || error.cause instanceof RetriableError)
-      await rewind.backoff.wait(error, AbortSignal.any([partition.signal, this.#abortController.signal]));
-    if (!this.#abortController.signal.aborted) source.rewind(partition, pipeline.durable);
+      await sleep(options.clock, rewind.loop.reportFailure(error), partition.signal, signal);
+    if (!signal.aborted) source.rewind(partition, pipeline.durable);
   }
 
   #clearRewindIfAdvanced({ partition, durable }: PartitionPipeline): void {

@@ -130,6 +130,7 @@ export class OffsetBackup {
     await loop.retry(async () => {
       if ((await this.#committed(sink, signal)).length === 0) await this.#restoreIfExpired(sink, signal);
     });
+    signal.throwIfAborted();
   }
 
   /** Returns the backup as the running tasks of one sink use it. */
