@@ -26,7 +26,7 @@ export interface StreamsOptions {
   readonly stateDirectory?: string;
   /**
    * Where a new stream starts (`auto.offset.reset`). A table and an added partition start at the beginning.
-   * Default: `earliest`.
+   * With `latest`, `start()` resolves once the instance has committed its offsets. Default: `earliest`.
    */
   readonly from?: 'earliest' | 'latest';
   /**

@@ -136,14 +136,12 @@ function storeView(
     delete: (key) => put(key, null),
     *range(bounds = {}) {
       const [first, to] = toKeyRange(bounds);
-      let from = first;
-      for (
-        let rows;
-        (rows = store.scan(from, to, PAGE_ROWS.value)).length > 0;
-        from = `${rows.at(-1)![0]}\u0001`
-      )
+      let rows = store.scan(first, to, PAGE_ROWS.value);
+      while (rows.length > 0) {
         for (const [key, { value, timestamp }] of rows)
           yield { key: decodeKey(key), value: decodeValue(value), timestamp };
+        rows = store.scan(`${rows.at(-1)![0]}\u0001`, to, PAGE_ROWS.value);
+      }
     },
   };
 }

@@ -25,6 +25,7 @@ export interface TaskCommit {
   readonly outputs: ReadonlyMap<string, readonly Output[]>;
   readonly changes: readonly (readonly [Replica, SealedChanges])[];
   readonly offsets: readonly (readonly [InputPartition, CommittedInput])[];
+  readonly onCommitted: () => void;
 }
 
 interface Channel {
@@ -46,6 +47,8 @@ export class AssignedTask implements TaskToRecover {
   readonly replicas: ReadonlyMap<string, Replica>;
   /** Undefined until the stores are restored. */
   task: Task | undefined;
+  /** True until the offsets that `from: 'latest'` has chosen are committed. */
+  hasTentativeStart = false;
   readonly #consumer: InputConsumer;
   #channels: readonly Channel[] = [];
   #isBlocked = false;
@@ -68,6 +71,7 @@ export class AssignedTask implements TaskToRecover {
 
   run(task: Task, offsets: readonly StartOffset[]): void {
     this.task = task;
+    this.hasTentativeStart = offsets.some(({ isTentative }) => isTentative === true);
     this.#channels = this.inputs.map((place, index) => {
       const { offset, marks = [], isInGroup } = offsets[index]!;
       const input = task.inputs.find(({ source }) => source === place.source)!;
@@ -177,7 +181,10 @@ export class AssignedTask implements TaskToRecover {
         { offset, topicId, leaderEpoch, position, ...metadata, ...(settled < offset && { settled }) },
       ] as const;
     });
-    return { outputs, changes, offsets };
+    const onCommitted = (): void => {
+      this.hasTentativeStart = false;
+    };
+    return { outputs, changes, offsets, onCommitted };
   }
 
   #channelOf(topic: string): Channel | undefined {

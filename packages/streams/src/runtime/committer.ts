@@ -107,6 +107,7 @@ export class Committer {
       if (fatal === true) this.#replaceProducer();
       return error;
     }
+    for (const { onCommitted } of parts) onCommitted();
     for (const [index, [replica, sealed]] of changes.entries()) {
       replica.store.commit(sealed);
       // The broker does not always return the offset. The previous position is safe too.

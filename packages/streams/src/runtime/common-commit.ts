@@ -12,8 +12,8 @@
 import { HEADER_KEY } from '../state/changelog.ts';
 import type { Store, UndoLog } from '../state/store.ts';
 import type { Environment } from './environment.ts';
-import { type CommittedInput, parseOffsetMetadata } from './metadata-topic.ts';
-import { positionOf, type Replica, restart, type Restorer } from './restorer.ts';
+import { type CommittedInput, parseCommittedInput } from './metadata-topic.ts';
+import { positionOf, type Replica, eraseStore, type Restorer } from './restorer.ts';
 
 /** A store as a commit describes it. The commits of older versions have no checksum. */
 export interface StoreState {
@@ -86,10 +86,7 @@ export function hasState({ header }: Store, { version, checksum = header.checksu
 }
 
 function commitOfHeader({ header }: Store, task: RestoredTask): Commit {
-  return task.inputs.map(({ topic }) => {
-    const input = parseOffsetMetadata(JSON.stringify(header.inputs?.[topic])) as CommittedInput | undefined;
-    return Number.isSafeInteger(input?.offset) && input!.offset >= 0 ? input : undefined;
-  });
+  return task.inputs.map(({ topic }) => parseCommittedInput(JSON.stringify(header.inputs?.[topic] ?? null)));
 }
 
 function isReachable(commit: Commit, task: RestoredTask): boolean {
@@ -112,7 +109,7 @@ async function prepareRollBack(
 ): Promise<(() => void) | undefined> {
   const earlier = env.state.open(`${name}#earlier`, replica.partition);
   const laterKeys = new Set<string>();
-  restart({ ...replica, store: earlier });
+  eraseStore({ ...replica, store: earlier });
   await restorer.restore({ ...replica, store: earlier }, positionOf(replica), (key) => {
     if (earlier.header.version < state.version) return true;
     if (key !== HEADER_KEY) laterKeys.add(key);

@@ -43,16 +43,15 @@ export async function retry<T>(env: Environment, signal: AbortSignal, work: () =
     onStalled: (reason) => env.problems.set(work, reason),
   });
   try {
-    return await loop.retry(work);
+    const result = await loop.retry(work);
+    signal.throwIfAborted();
+    return result;
   } finally {
     env.problems.delete(work);
   }
 }
 
-/**
- * Returns the code of a KafkaError. `instanceof` does not work, because the application's client and this
- * package each bundle their own class.
- */
+/** Returns the code of a KafkaError, a StreamsError or a system error. */
 export function codeOf(error: unknown): string | undefined {
   const code = (error as { code?: unknown } | undefined)?.code;
   return typeof code === 'string' ? code : undefined;

@@ -13,8 +13,8 @@
 
 import type { CustomAssignor, Status } from '@moldau/client';
 import type { OffsetResetMessage } from '@moldau/client/diagnostics';
-import { messageOf, type RawRecord } from '@moldau/client/service';
-import { backoff, sleep } from '@moldau/primitives';
+import { messageOf, type RawRecord, SupervisedLoop } from '@moldau/client/service';
+import { sleep } from '@moldau/primitives';
 import type { StreamsProgress } from '../api/application.ts';
 import type { Description } from '../topology/description.ts';
 import type { InputConsumer } from './assigned-task.ts';
@@ -37,7 +37,6 @@ import { type Generation, MAX_UNCOMMITTED_BYTES, TaskManager } from './task-mana
 
 /** Also the precision of wall-clock timers. */
 const IDLE_WAIT_MS = 100;
-const COMMIT_BACKOFF = { initial: 100, max: 5000 };
 const HEARTBEAT_MS = 1000;
 const CHECK_INTERVAL_MS = 10_000;
 /** A follow-up rebalance waits this long, and until each standby has at most this lag (KIP-441). */
@@ -60,6 +59,8 @@ export class Instance {
   onTurn = (): void => {};
   readonly #metadata: MetadataTopic;
   readonly #monitor: HealthMonitor;
+  /** Counts the failed commits, and chooses the backoff before the tasks are recovered. */
+  readonly #commits: SupervisedLoop;
   readonly #closing = new AbortController();
   readonly #ended = new AbortController();
   /** The repartition topics of earlier deployments, and the topics of all assignments since the start. */
@@ -73,7 +74,6 @@ export class Instance {
   /** Ends the revocation that is waiting for the last commit. */
   #endRevocation: (() => void) | undefined;
   #commit: { readonly done: Promise<void>; readonly abort: AbortController } | undefined;
-  #commitFailures = { count: 0, message: '' };
   #followUp: { readonly atMs: number; readonly rebalance: () => void } | undefined;
   #mayCommit = false;
   #commitAtMs = 0;
@@ -92,6 +92,8 @@ export class Instance {
     };
     this.#metadata = new MetadataTopic(env.kafka, env.topology.id);
     this.#monitor = new HealthMonitor(this.env, this.#closing.signal);
+    const { random } = env.kafka.cluster;
+    this.#commits = new SupervisedLoop({ clock: env.clock, random, signal: this.#closing.signal });
   }
 
   get status(): Status & Pick<StreamsProgress, 'tasks'> {
@@ -101,12 +103,14 @@ export class Instance {
     const consumers = [this.#feed, manager?.restorer.feed, this.globals?.feed].map(
       (feed) => feed?.consumer.status,
     );
-    const { count, message } = this.#commitFailures;
+    const { failures, status: commits } = this.#commits;
     const reason =
       [...consumers, this.#committer?.status].flatMap((each) =>
         each?.state === 'stalled' ? each.reason : [],
       )[0] ??
-      (count >= STALL_THRESHOLD ? `${count} commits in a row have failed: ${message}` : undefined) ??
+      (failures >= STALL_THRESHOLD
+        ? `${failures} commits in a row have failed: ${commits.reason}`
+        : undefined) ??
       this.env.problems.values().next().value ??
       manager?.problem;
     if (reason !== undefined) return { state: 'stalled', reason, tasks };
@@ -324,7 +328,10 @@ export class Instance {
     // Without tasks, the pull only reports a failure of the consumer.
     if (tasks === undefined) this.#feed!.pull(1);
     else if (this.globals!.isReady && tasks.turn(() => this.#feed!.pull(Infinity))) hasWorked = true;
-    const isDue = nowMs >= this.#commitAtMs || (tasks?.uncommittedBytes ?? 0) >= MAX_UNCOMMITTED_BYTES.value;
+    const isDue =
+      nowMs >= this.#commitAtMs ||
+      tasks?.hasTentativeStart === true ||
+      (tasks?.uncommittedBytes ?? 0) >= MAX_UNCOMMITTED_BYTES.value;
     if (tasks !== undefined && this.#commit === undefined && isDue && this.#startCommit(tasks))
       this.#commitAtMs = nowMs + config.commitInterval;
     this.#doPeriodicWork(nowMs);
@@ -364,14 +371,14 @@ export class Instance {
   }
 
   #onCommitEnded(tasks: TaskManager, error: unknown): void {
-    const { counters, clock, kafka, logger } = this.env;
+    const { counters, clock, logger } = this.env;
     if (error === undefined) {
       counters.commits++;
-      this.#commitFailures.count = 0;
+      this.#commits.reportProgress();
       return;
     }
     counters.failedCommits++;
-    this.#commitFailures = { count: this.#commitFailures.count + 1, message: messageOf(error) };
+    const delayMs = this.#commits.reportFailure(error);
     const reason = COMMIT_FAILURE_REASONS.get(codeOf(error)) ?? messageOf(error);
     logger.warn(
       { event: 'streams.commit_failed', reason, err: error },
@@ -381,8 +388,7 @@ export class Instance {
     tasks.stop();
     if (tasks.generation !== this.#generation) return;
     this.#consumer.pause(this.#consumer.assignment);
-    this.#recoverAtMs =
-      clock.monotonic() + backoff(COMMIT_BACKOFF, this.#commitFailures.count, kafka.cluster.random);
+    this.#recoverAtMs = clock.monotonic() + delayMs;
   }
 
   async #closeTasks(): Promise<void> {

@@ -35,7 +35,8 @@ export interface CommittedInput extends OffsetMetadata {
 }
 
 export const METADATA_PARTITIONS = 2;
-const [DESCRIPTION_PARTITION, OFFSETS_PARTITION] = [0, 1];
+const DESCRIPTION_PARTITION = 0;
+const OFFSETS_PARTITION = 1;
 const DESCRIPTION_KEY = 'topology';
 
 const decoder = new TextDecoder();
@@ -87,8 +88,7 @@ export class MetadataTopic {
     signal: AbortSignal,
   ): Promise<CommittedInput | undefined> {
     const values = await withAbort(this.#readOffsets(), signal, 'reading the offsets');
-    const copy = parseOffsetMetadata(values.get(partitionKey(input)) ?? '') as CommittedInput | undefined;
-    return Number.isSafeInteger(copy?.offset) && copy!.offset >= 0 ? copy : undefined;
+    return parseCommittedInput(values.get(partitionKey(input)) ?? '');
   }
 
   toOffsetRecord(input: { topic: string; partition: number }, committed: CommittedInput) {
@@ -122,6 +122,12 @@ export class MetadataTopic {
     });
     return { reader, values };
   }
+}
+
+/** Parses the copy of an offset and its metadata. Returns undefined if it is invalid. */
+export function parseCommittedInput(text: string): CommittedInput | undefined {
+  const input = parseOffsetMetadata(text) as CommittedInput | undefined;
+  return input !== undefined && Number.isSafeInteger(input.offset) && input.offset >= 0 ? input : undefined;
 }
 
 /** Returns undefined for an offset that another program has committed. */

@@ -30,7 +30,7 @@ import {
   type OffsetMetadata,
   parseOffsetMetadata,
 } from './metadata-topic.ts';
-import { positionOf, type Replica, restart, type Restorer, setPosition } from './restorer.ts';
+import { positionOf, type Replica, eraseStore, type Restorer, setPosition } from './restorer.ts';
 
 export interface InputPartition extends TopicPartition {
   readonly source: Source;
@@ -59,6 +59,8 @@ export interface StartOffset {
   readonly offset: number;
   readonly marks?: LogHistory['marks'];
   readonly isInGroup: boolean;
+  /** True for the current end of an input. Until it is committed, another recovery would start later. */
+  readonly isTentative?: boolean;
 }
 
 export interface RecoveredTask {
@@ -75,36 +77,7 @@ export interface RecoveredTask {
  */
 export async function recoverTask(recovery: Recovery, task: TaskToRecover): Promise<RecoveredTask> {
   const { env, signal } = recovery;
-  const read = () => retry(env, signal, () => readCommitted(recovery, task));
-  let committed = await read();
-  let rollBack = (): void => {};
-  for (let isFromScratch = false; ;) {
-    checkWaitingRecords(env, task, committed);
-    const states = toStoreStates(committed);
-    const isSuspect = task.inputs.some((input, index) => mayHaveFailedOver(input, committed[index]));
-    const restored = await Promise.all(
-      [...task.replicas].map(async ([name, replica]) => {
-        const isIntact = await restoreStore(recovery, replica, states.get(name), isSuspect);
-        return isIntact ? [] : replica;
-      }),
-    );
-    const wrong = restored.flat();
-    if (wrong.length === 0) break;
-    // If another instance has taken the task over meanwhile, the changelog is ahead of the offsets.
-    const previous = JSON.stringify(committed);
-    committed = await read();
-    if (JSON.stringify(committed) !== previous) continue;
-    if (isFromScratch) {
-      const common = await returnToCommonCommit(recovery, task, committed);
-      if (common === undefined) throw dataLost(env.topology.id, describeLoss(wrong[0]!));
-      committed = common.inputs.map((input) => input && { ...input, isInGroup: false });
-      rollBack = common.rollBack;
-      checkWaitingRecords(env, task, committed);
-      break;
-    }
-    isFromScratch = true;
-    for (const replica of wrong) discard(env, replica);
-  }
+  const { committed, rollBack = () => {} } = await restoreToCommit(recovery, task);
   checkVersions(env, task, committed);
   const findOffset = (input: InputPartition, known: Committed): Promise<StartOffset> =>
     known === undefined ? findStart(recovery, input) : checkInput(recovery, input, known);
@@ -115,6 +88,52 @@ export async function recoverTask(recovery: Recovery, task: TaskToRecover): Prom
 }
 
 type Committed = (CommittedInput & { readonly isInGroup: boolean }) | undefined;
+
+/** Brings the stores to the latest commit that they can all reach, and returns that commit. */
+async function restoreToCommit(
+  recovery: Recovery,
+  task: TaskToRecover,
+): Promise<{ readonly committed: readonly Committed[]; readonly rollBack?: () => void }> {
+  const { env, signal } = recovery;
+  const read = () => retry(env, signal, () => readCommitted(recovery, task));
+  let committed = await read();
+  let hasDiscarded = false;
+  for (;;) {
+    checkWaitingRecords(env, task, committed);
+    const mismatched = await restoreStores(recovery, task, committed);
+    if (mismatched.length === 0) return { committed };
+    const latest = await read();
+    if (JSON.stringify(latest) !== JSON.stringify(committed)) {
+      // Another instance has taken the task over meanwhile, so the changelog was ahead of the offsets.
+      committed = latest;
+    } else if (hasDiscarded) {
+      const common = await returnToCommonCommit(recovery, task, committed);
+      if (common === undefined) throw dataLost(env.topology.id, describeLoss(mismatched[0]!));
+      committed = common.inputs.map((input) => input && { ...input, isInGroup: false });
+      checkWaitingRecords(env, task, committed);
+      return { committed, rollBack: common.rollBack };
+    } else {
+      for (const replica of mismatched) discard(env, replica);
+      hasDiscarded = true;
+    }
+  }
+}
+
+/** Returns the stores that do not have the committed state afterwards. */
+async function restoreStores(
+  recovery: Recovery,
+  task: TaskToRecover,
+  committed: readonly Committed[],
+): Promise<Replica[]> {
+  const states = toStoreStates(committed);
+  const isSuspect = task.inputs.some((input, index) => mayHaveFailedOver(input, committed[index]));
+  const areIntact = await Promise.all(
+    Array.from(task.replicas, ([name, replica]) =>
+      restoreStore(recovery, replica, states.get(name), isSuspect),
+    ),
+  );
+  return [...task.replicas.values()].filter((_, index) => !areIntact[index]);
+}
 
 function mayHaveFailedOver(input: InputPartition, committed: OffsetMetadata | undefined): boolean {
   return committed?.leaderEpoch !== input.leaderEpoch;
@@ -192,7 +211,7 @@ async function restoreStore(
 ): Promise<boolean> {
   const { store } = replica;
   const [end = 0] = await retry(env, signal, () => listEnds(env.kafka, [replica], signal));
-  if (store.position.topicId !== replica.topicId) restart(replica);
+  if (store.position.topicId !== replica.topicId) eraseStore(replica);
   else if (positionOf(replica) > end) discard(env, replica);
   const isIntact = (): boolean => store.isConsistent && (state === undefined || hasState(store, state));
   if (state !== undefined && !isSuspect && isIntact()) return true;
@@ -252,7 +271,7 @@ function discard(env: Environment, replica: Replica): void {
     { event: 'streams.state_discarded', store: replica.store.id },
     'local store does not match its changelog, and is restored again',
   );
-  restart(replica);
+  eraseStore(replica);
 }
 
 function describeLoss({ store, topic, partition }: Replica): string {
@@ -292,5 +311,5 @@ async function findStart(
     { topic, partition, at },
     { isolation: 'read_committed', signal },
   );
-  return { offset, isInGroup: false };
+  return { offset, isInGroup: false, isTentative: at === 'latest' };
 }

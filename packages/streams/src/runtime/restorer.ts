@@ -87,7 +87,7 @@ export class Restorer {
   }
 
   #add(replica: Followed): void {
-    if (replica.store.position.topicId !== replica.topicId) restart(replica);
+    if (replica.store.position.topicId !== replica.topicId) eraseStore(replica);
     this.#feed ??= this.#createFeed();
     this.#followed.set(partitionKey(replica), replica);
     this.#assign();
@@ -108,7 +108,7 @@ export class Restorer {
       // A new restoration must wait for the fetch that is in flight.
       fetch: { maxWait: 200 },
       onOffsetReset: (place) => {
-        restart(this.#followed.get(partitionKey(place))!);
+        eraseStore(this.#followed.get(partitionKey(place))!);
         consumer.seek(place, 'earliest');
       },
     });
@@ -142,8 +142,8 @@ export function setPosition(
     store.position = { topicId, offsets: { [partition]: offset }, headerOffset };
 }
 
-/** Empties the store. */
-export function restart(replica: Replica): void {
+/** Empties the store, so that it is restored from the beginning of its changelog. */
+export function eraseStore(replica: Replica): void {
   replica.store.clear();
   setPosition(replica, 0);
 }

@@ -78,8 +78,10 @@ export class TaskManager {
     return this.#stopped.signal.aborted;
   }
 
-  /** Whether all tasks have been restored. */
+  /** Whether all tasks have been restored, and their start offsets are fixed. */
   get isRunning(): boolean {
+    // After a crash, the records that are sent now would be skipped.
+    if (this.hasTentativeStart) return false;
     return this.partitioning !== undefined && this.#tasks.every(({ task }) => task !== undefined);
   }
 
@@ -99,6 +101,10 @@ export class TaskManager {
   get stores(): Store[] {
     const replicas = [...this.#tasks.map((each) => each.replicas), ...this.#standbys.values()];
     return replicas.flatMap((each) => [...each.values()].map(({ store }) => store));
+  }
+
+  get hasTentativeStart(): boolean {
+    return this.#tasks.some(({ hasTentativeStart }) => hasTentativeStart);
   }
 
   get status(): TaskStatus[] {
@@ -150,7 +156,9 @@ export class TaskManager {
     const [now, startedAt] = [Math.floor(clock.now()), clock.monotonic()];
     for (const lag of this.#options.consumer.lag) this.findTask(lag)?.setPosition(lag, startedAt);
     for (const { task } of running) task!.setTime(now, startedAt);
-    let [checks, space, hasWorked] = [0, MAX_UNCOMMITTED_BYTES.value - this.uncommittedBytes, false];
+    let checks = 0;
+    let space = MAX_UNCOMMITTED_BYTES.value - this.uncommittedBytes;
+    let hasWorked = false;
     for (let count = 0; count < running.length && space > 0; count++) {
       const assigned = running[this.#nextTask++ % running.length]!;
       const task = assigned.task!;

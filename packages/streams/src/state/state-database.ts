@@ -32,7 +32,9 @@ const PAGE_CACHE_KIB = 16 * 1024;
 /** A statement with many rows is three times as fast as one statement for each. */
 const ROWS_PER_STATEMENT = new InternalLimit('streams.rows-per-statement', 64, [2, 5]);
 const ROWS_PER_CLEANUP = new InternalLimit('streams.rows-per-cleanup', 5000);
-const [SQLITE_BUSY, SQLITE_CORRUPT, SQLITE_NOTADB] = [5, 11, 26];
+const SQLITE_BUSY = 5;
+const SQLITE_CORRUPT = 11;
+const SQLITE_NOTADB = 26;
 
 const SCHEMA = `
   CREATE TABLE IF NOT EXISTS stores (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT UNIQUE, checkpoint TEXT);
@@ -45,7 +47,8 @@ const upsertRows = (count: number): string =>
   `INSERT OR REPLACE INTO entries VALUES ${Array.from({ length: count }, () => '(?, ?, ?, ?)').join()}`;
 const deleteRows = (count: number): string =>
   `DELETE FROM entries WHERE store = ? AND key IN (${Array.from({ length: count }, () => '?').join()})`;
-const [UPSERT_ONE, DELETE_ONE] = [upsertRows(1), deleteRows(1)];
+const UPSERT_ONE = upsertRows(1);
+const DELETE_ONE = deleteRows(1);
 
 export class StateDatabase {
   readonly #database: DatabaseSync;
@@ -164,7 +167,8 @@ export class StateDatabase {
       const values: SQLInputValue[] = [];
       const deleted: string[] = [];
       const count = ROWS_PER_STATEMENT.value;
-      const [upsertMany, deleteMany] = [upsertRows(count), deleteRows(count)];
+      const upsertMany = upsertRows(count);
+      const deleteMany = deleteRows(count);
       for (const [key, entry] of changes) {
         if (entry === undefined) {
           if (deleted.push(key) === count) this.#run(deleteMany, store, ...deleted.splice(0));
