@@ -10,6 +10,7 @@
 import type { Kafka } from '@moldau/client';
 import { describeActivity, type DescribeActivityResponse, type GroupDescription } from '@moldau/client/admin';
 import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/service';
+import { invariant } from '@moldau/primitives';
 import { type CallOptions, ignoreDenial, readReports } from './schedules.ts';
 
 export interface Queue {
@@ -64,6 +65,7 @@ export async function describeQueues(kafka: Kafka, call: CallOptions): Promise<Q
     const lag = partitions === undefined ? null : sum(partitions.map((each) => each.lag ?? null));
     const running = held === undefined ? null : (held.running.get(group) ?? 0);
     const deadLetterTopic = defaultDeadLetterTopic(group);
+    invariant(running === null || activity.errors.length === 0, 'a count lacks the part of a broker');
     return {
       group,
       topics,

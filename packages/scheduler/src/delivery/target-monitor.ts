@@ -5,6 +5,7 @@
 // Invariant: the result is at most MAX_AGE_MS old, or RECHECK_MS while a partition is unavailable.
 
 import { type Kafka, KafkaError } from '@moldau/client';
+import { invariant } from '@moldau/primitives';
 import { scheduleTopicOf } from '@moldau/protocol/records/schedule';
 
 const MAX_AGE_MS = 1000;
@@ -49,6 +50,8 @@ export class TargetMonitor {
     if (cluster.clock.monotonic() >= this.#nextCheckAtMs) await this.#check(found.partitions, signal);
     const health = this.#health;
     const partitions = found.partitions.length;
+    const maxAgeMs = health.state === 'available' ? MAX_AGE_MS : RECHECK_MS;
+    invariant(this.#nextCheckAtMs <= cluster.clock.monotonic() + maxAgeMs, 'a result is kept for too long');
     if (health.state === 'available') return { partitions, unavailable: new Set(), isLasting: false };
     const isLasting = cluster.clock.monotonic() - health.sinceMs >= LASTING_MS;
     return { partitions, unavailable: health.unavailable, isLasting };

@@ -4,6 +4,7 @@
 // - A wait leaves no timer, listener or condition when it ends.
 // - No timer for a time of the wall clock is longer than MAX_SLEEP_MS, so a jump is noticed in that time.
 
+import { invariant } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 
 export const MAX_SLEEP_MS = 5000;
@@ -26,7 +27,8 @@ export class Watchers {
     return new Promise((resolve) => {
       const end = (): void => {
         timer?.cancel();
-        this.#checks.delete(check);
+        const wasWaiting = this.#checks.delete(check);
+        invariant(wasWaiting, 'a timer or a listener has outlived its wait');
         signal.removeEventListener('abort', end);
         resolve();
       };

@@ -2,8 +2,8 @@
 // with JSON as its metadata. The CLI and the console show its counts. After a restart, its floor lets the
 // scheduler skip the delivered schedules that compaction has not removed yet.
 //
-// Invariant: deleting the checkpoint loses nothing and repeats nothing. A forged floor is detected only by
-// sampling, so only the scheduler may commit to the group. Moldau enforces that.
+// Deleting the checkpoint loses nothing and repeats nothing. A forged floor is detected only by sampling, so
+// only the scheduler may commit to the group. Moldau enforces that.
 
 import type { Kafka } from '@moldau/client';
 import { SCHEDULER_GROUP } from '@moldau/protocol/records/schedule';

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { overrideLimits } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { MemoryCluster, TOPIC } from '../../test-support/memory-cluster.ts';
+import { FetchLimits } from './fetch-limits.ts';
 import { ScheduleLog } from './schedule-log.ts';
 
 const HOUR = 3_600_000;
@@ -134,4 +135,16 @@ test('without a long poll, fetches when the end moves, when it is woken, or afte
     [await measure(() => append('a')), await measure(() => log.wake()), await measure(() => {})],
     [1, 1, 5],
   );
+});
+
+test('without a long poll, fetches at once at its start and while it has a backlog', async (t) => {
+  using _limits = overrideLimits(({ name, usual }) => (name === 'scheduler.long-polls' ? 0 : usual));
+  const { cluster, read, append } = await open();
+  const watch = t.mock.method(FetchLimits.of(cluster.kafka), 'watch');
+  append('ab');
+  assert.equal(await read(5000, () => 1), 'a');
+  assert.equal(await read(5000), 'b');
+  assert.equal(watch.mock.callCount(), 0);
+  await read(5000);
+  assert.equal(watch.mock.callCount(), 1);
 });
