@@ -5,7 +5,7 @@ import { flag } from '../harness/flags.ts';
 import { print, Suite } from '../harness/suite.ts';
 import { checkBranches, coverageEnv } from './runner/branches.ts';
 import { Search } from './runner/search.ts';
-import { type Kind, SIMULATIONS } from './simulations.ts';
+import { type Kind, type Simulation, SIMULATIONS } from './simulations.ts';
 
 const suite = new Suite('simulate', {
   minutes: flag.number('starts no seed after this time (default: runs until it is stopped)', undefined),
@@ -24,15 +24,17 @@ const isFresh = !regressions && seed === undefined;
 if (seed === undefined && without.length > 0) suite.rejectFlags('--without needs --seed.');
 if (regressions && (minutes !== undefined || seed !== undefined))
   suite.rejectFlags('--regressions runs the whole list. Remove --minutes and --seed.');
-const seedsOf = (kind: Kind) => (seed === undefined ? SIMULATIONS[kind].regressions : [seed]);
+const seedsOf = (kind: Kind): Simulation['regressions'] => {
+  if (seed !== undefined) return [{ seed, without }];
+  const { regressions: recorded, sample }: Simulation = SIMULATIONS[kind];
+  return sample === undefined ? recorded : [...recorded, { seed: sample, without: [] }];
+};
 
 await suite.run(async () => {
   const coverage = suite.flags.branches ? suite.scratchDirectory() : undefined;
   const search = new Search({
     kinds,
-    runs: isFresh
-      ? undefined
-      : kinds.flatMap((kind) => seedsOf(kind).map((n) => ({ kind, seed: n, without }))),
+    runs: isFresh ? undefined : kinds.flatMap((kind) => seedsOf(kind).map((run) => ({ kind, ...run }))),
     minutes: minutes ?? Infinity,
     jobs,
     stopsAtFailure: suite.flags['stop-at-failure'],
@@ -44,6 +46,7 @@ await suite.run(async () => {
       const replay = {
         only: run.kind,
         seed: run.seed,
+        without: run.without.length === 0 ? undefined : run.without.join(),
         minutes: undefined,
         regressions: undefined,
         branches: undefined,

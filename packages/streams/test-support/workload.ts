@@ -48,6 +48,8 @@ const DEAD_LETTERS = 'dead-letters';
 /** Sends inputs, reads the outputs with `read_committed`, and compares them. */
 export class Workload {
   static readonly deadLetterTopic = DEAD_LETTERS;
+  /** False if the application skips the poison clicks. */
+  expectsDeadLetters = true;
   readonly #kafka: Kafka;
   readonly #random: Pick<Random, 'integer'>;
   readonly #producer: Producer;
@@ -102,6 +104,15 @@ export class Workload {
       }
     };
     read().catch(onError);
+  }
+
+  /** Sends clicks that must have no result, because the application starts after them. */
+  async sendIgnored(): Promise<void> {
+    const value = { id: -1, page: PAGES[0]!, isPoison: false };
+    await this.#producer.sendMany(
+      clicks,
+      USERS.map((key) => ({ key, value })),
+    );
   }
 
   /** Sends one round of inputs, out of order. */
@@ -180,8 +191,8 @@ export class Workload {
     const lines = new Map<string, number>();
     const valid = this.#clicks.filter(({ isPoison }) => !isPoison);
     for (const { id, isPoison, time } of this.#clicks) {
-      if (isPoison) lines.set(`dead ${id}`, 0);
-      else lines.set(`timer ${id}`, 0).set(`idle ${id}`, time);
+      if (!isPoison) lines.set(`timer ${id}`, 0).set(`idle ${id}`, time);
+      else if (this.expectsDeadLetters) lines.set(`dead ${id}`, 0);
     }
     const windowOf = ({ page, time }: Sent & Click): string => `page${page} ${time - (time % WINDOW_MS)}`;
     for (const [window, members] of Map.groupBy(valid, windowOf))

@@ -236,7 +236,8 @@ class JobSystem {
         if (worker === undefined) return;
         if (random.chance(0.5)) worker.process.kill();
         else await worker.kafka.close().catch(() => {});
-        this.#workers.start(index);
+        // A worker that has stopped by itself is already replaced.
+        if (this.#workers.running[index] === worker) this.#workers.start(index);
       },
       'reset-connections': async () => {
         for (const { process } of this.#workers.running)

@@ -4,12 +4,22 @@
 // - A call times out when it has run for `timeout`, and no sooner.
 // - A retry has the job's topic, the next attempt number and the previous error.
 // - A job becomes a dead letter only after its last attempt, or after a permanent error.
+// - With `onFailure: 'skip'`, there is no dead letter. Only with `stop` does a job end its worker's run.
 //
 // Job n fails its first n % 5 attempts. With 3 it exhausts them, and with 4 its error is permanent.
 import type { Swarm } from '@moldau/broker/test-support/swarm';
-import { type JobContext, json, type Kafka, KafkaError, PermanentError, string, topic } from '@moldau/client';
+import {
+  deadLetter,
+  type JobContext,
+  json,
+  type Kafka,
+  KafkaError,
+  PermanentError,
+  string,
+  topic,
+} from '@moldau/client';
 import type { ApplicationProcess } from '../application-process.ts';
-import type { Journal } from '../applications/journal.ts';
+import { formatError, type Journal } from '../applications/journal.ts';
 import { MINUTE, SECOND, type World } from '../world.ts';
 
 export const GROUP = 'mailers';
@@ -19,12 +29,13 @@ const RETRY_DELAYS_MS = [2 * SECOND, 20 * SECOND];
 const SLOW_JOB_MS = 2 * SECOND;
 
 export class JobWorkers {
-  /** The jobs that have succeeded or become dead letters. */
+  /** The jobs that have succeeded, were skipped or have become dead letters. */
   readonly finished = new Set<number>();
   readonly running: { process: ApplicationProcess; kafka: Kafka }[] = [];
   readonly #world: World;
   readonly #swarm: Swarm;
   readonly #journal: Journal;
+  readonly #onFailure: 'default' | 'dead-letter' | 'skip' | 'stop';
   /** The jobs of which a call has timed out. A skip of the clock can do that to any call. */
   readonly #timedOut = new Set<number>();
 
@@ -32,10 +43,11 @@ export class JobWorkers {
     this.#world = world;
     this.#swarm = swarm;
     this.#journal = journal;
+    this.#onFailure = swarm.limit('on-failure', 'default', 'dead-letter', 'skip', 'stop');
   }
 
   /** Starts a worker, which takes the place of the one with this index. */
-  start(index: number): void {
+  start(index: number, onFailure = this.#onFailure): void {
     const swarm = this.#swarm;
     const process = this.#world.spawn('worker');
     const kafka = process.connect();
@@ -52,7 +64,10 @@ export class JobWorkers {
       acknowledgeLinger: swarm.limit('acknowledge-linger', 20, 0, SECOND),
     });
     const calls = new Set<JobContext>();
-    void consumer.run({
+    const run = consumer.run({
+      ...(onFailure !== 'default' && {
+        onFailure: onFailure === 'dead-letter' ? deadLetter(`dlq.${GROUP}`) : onFailure,
+      }),
       concurrency,
       timeout,
       drainTimeout: swarm.limit('drain-timeout', 30 * SECOND, 0, 100),
@@ -66,9 +81,17 @@ export class JobWorkers {
         await this.#process(process, job, call, timeout).finally(() => calls.delete(call));
       },
     });
+    run.catch(async (error: unknown) => {
+      if (onFailure !== 'stop') return this.#journal.fail(`worker failed: ${formatError(error)}`, error);
+      // The job must not be lost. An operator starts a worker that makes it a dead letter.
+      this.#journal.note(`${process.host} stops: ${formatError(error)}`);
+      await kafka.close().catch(() => {});
+      if (this.running[index]!.process === process) this.start(index, 'default');
+    });
   }
 
   checkDeadLetter(job: number, attempts: number): void {
+    if (this.#onFailure === 'skip') this.#journal.fail(`wrong dead letter: job ${job} must be skipped`);
     const expected = [undefined, undefined, undefined, ATTEMPTS, 1][job % 5];
     if (attempts !== expected && !this.#timedOut.has(job))
       this.#journal.fail(`wrong dead letter: job ${job} has had ${attempts} attempts`);
@@ -93,6 +116,8 @@ export class JobWorkers {
       if (clock.monotonic() - startedMs < timeout - 1) this.#journal.fail(`early timeout: job ${job}`);
     });
     const fails = attempt <= job % 5;
+    const isLast = attempt === ATTEMPTS || job % 5 === 4;
+    if (fails && isLast && this.#onFailure === 'skip') this.finished.add(job);
     if (fails && job % 3 === 0 && timeout < MINUTE) {
       // This attempt fails by hanging. The worker must ignore that it returns in the end.
       await process.sleep(timeout + SECOND);

@@ -32,6 +32,10 @@ const COMPACTED_CONFIGS = {
   'min.cleanable.dirty.ratio': '0.01',
   'delete.retention.ms': `${8 * DAY}`,
 };
+const AUTHORIZER_CONFIG = [
+  'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'super.users=User:ANONYMOUS',
+];
 
 /** Runs one seed, and throws the first violated guarantee. */
 export async function runMirrorSimulation(swarm: Swarm): Promise<void> {
@@ -40,6 +44,7 @@ export async function runMirrorSimulation(swarm: Swarm): Promise<void> {
     const engine = swarm.limit<'local' | 'cluster'>(`${side}-engine`, 'local', 'cluster');
     return {
       engine,
+      config: copiesAcls(swarm) ? AUTHORIZER_CONFIG : [],
       brokers: (engine === 'local' ? 1 : 2) + Number(swarm.enables(`${side}-more-brokers`, 0.3)),
     };
   };
@@ -51,6 +56,8 @@ export async function runMirrorSimulation(swarm: Swarm): Promise<void> {
       .finally(() => journal.lines.push(...second.cluster.logged.slice(-5).map((line) => `b: ${line}`)));
   });
 }
+
+const copiesAcls = (swarm: Swarm): boolean => swarm.limit('acls', false, true);
 
 const storageFaults = ({ brokers: { cluster } }: Side) =>
   cluster instanceof SimulatedCluster ? cluster.disk.faults : cluster.faults;
@@ -88,6 +95,7 @@ class MirrorSystem {
     this.#workload.writeSome();
     await this.#createMirror(false);
     for (let round = 1; round <= ROUNDS; round++) {
+      if (copiesAcls(swarm)) await this.#replaceAcl(round);
       for (let step = 0; step < STEPS_PER_ROUND; step++) {
         const [name, event] =
           swarm.pick(world.random, Object.entries(this.#events()), ([each]) => each) ?? [];
@@ -113,6 +121,26 @@ class MirrorSystem {
     await using producer = kafka.producer({ transactionalId: 'payments' });
     await producer.transaction((transaction) => transaction.send('own', { value: 'unused' }));
     await kafka.admin.topics.delete('own');
+  }
+
+  /** Revokes the ACL of the previous round, which the target also has, and grants another. */
+  async #replaceAcl(round: number): Promise<void> {
+    const { acls } = this.#source.kafka.admin;
+    const acl = {
+      permission: 'allow',
+      operation: 'read',
+      resourceType: 'topic',
+      resourceName: CONSUMED,
+    } as const;
+    await acls.delete({ ...acl, principal: `User:reader-${round - 1}` });
+    await acls.create({ ...acl, principal: `User:reader-${round}` });
+  }
+
+  async #findAclDifference(): Promise<string | undefined> {
+    if (!copiesAcls(this.#swarm)) return undefined;
+    const copied = JSON.stringify(await this.#target.kafka.admin.acls.list({}));
+    const expected = JSON.stringify(await this.#source.kafka.admin.acls.list({}));
+    return copied === expected ? undefined : `the ACLs differ: ${copied}, and ${expected} in the source`;
   }
 
   async #startWorkload(round: number): Promise<void> {
@@ -164,6 +192,7 @@ class MirrorSystem {
         findLag(copies, sources) ??
         this.#workload.findUnconsumed(sources) ??
         (await this.#findOffsetDifference()) ??
+        (await this.#findAclDifference()) ??
         notices.flatMap(({ isBlocking, message }) => (isBlocking ? `a notice remains: ${message}` : []))[0] ??
         topics
           .flatMap(({ partitions }) => partitions)
@@ -387,6 +416,7 @@ class MirrorSystem {
     return {
       maxBytesPerSecond: swarm.limit('bytes-per-second', 0, 0, 2000),
       standby: swarm.limit('standby', false, true),
+      acls: copiesAcls(swarm),
       schemas: swarm.limit('schemas', false, true),
       topics: swarm.limit('topic-patterns', ['.*'], [CONSUMED, COMPACTED, String.raw`topic\d+`]),
       excludedTopics: swarm.limit('excluded-topics', [], ['own', 'topic']),

@@ -41,8 +41,9 @@ export class Search {
       totals.running--;
       totals.ms += performance.now() - startedAt;
       // This is no error, because leaving out one choice can keep the run from reaching another.
-      for (const name of outcome.unused ?? [])
-        this.#options.print(`--without ${name} has no effect: the run has no such choice or step.`);
+      if (this.#options.printsHistory)
+        for (const name of outcome.unused ?? [])
+          this.#options.print(`--without ${name} has no effect: the run has no such choice or step.`);
       if (outcome.violations.length > 0) {
         totals.failed++;
         await this.#report({ run, outcome }, worker);

@@ -1,7 +1,8 @@
 // Simulates the instances of a stream processing application for weeks. See docs/internals/simulation.md.
 //
-// Invariants: no result is emitted twice, and no instance fails. Once the faults have ended, the outputs and
-// the queries equal a batch computation of the inputs. The same seed gives the same history.
+// Invariants: no result is emitted twice, and no instance fails unless `onFailure` says so. Once the faults
+// have ended, the outputs and the queries equal a batch computation of the inputs. The same seed gives
+// the same history.
 import { DatabaseSync } from 'node:sqlite';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { deadLetter, type Kafka } from '@moldau/client';
@@ -48,6 +49,8 @@ class StreamsSystem {
   readonly #journal: Journal;
   readonly #workload: Workload;
   readonly #slots: Slot[] = Array.from({ length: SLOTS }, () => ({ disk: createDisk(), running: undefined }));
+  readonly #from: 'earliest' | 'latest';
+  readonly #onFailure: 'dead-letter' | 'skip' | 'stop';
   #sending: Promise<void> = Promise.resolve();
   #isUpgraded = false;
 
@@ -56,11 +59,15 @@ class StreamsSystem {
     this.#swarm = swarm;
     this.#journal = journal;
     this.#workload = new Workload(world.connect(), world.random.fork());
+    this.#from = swarm.limit('from', 'earliest', 'latest');
+    this.#onFailure = swarm.limit('on-failure', 'dead-letter', 'skip', 'stop');
+    this.#workload.expectsDeadLetters = this.#onFailure !== 'skip';
   }
 
   async run(): Promise<void> {
     const [world, swarm] = [this.#world, this.#swarm];
     await this.#workload.start((error) => this.#journal.fail(`reader: ${formatError(error)}`, error));
+    if (this.#from === 'latest') await this.#startAtLatest(this.#slots[0]!);
     // A backlog makes the partitions advance at different speeds.
     if (swarm.enables('backlog')) for (let round = 0; round < 25; round++) await this.#workload.send(8);
     for (const slot of this.#slots.slice(0, 1 + world.random.integer(SLOTS))) this.#start(slot);
@@ -78,6 +85,14 @@ class StreamsSystem {
     await this.#settle();
   }
 
+  /** Every record that is sent after `start()` has resolved counts, even if the instance dies at once. */
+  async #startAtLatest(slot: Slot): Promise<void> {
+    await this.#workload.sendIgnored();
+    this.#start(slot);
+    await this.#world.within(PROGRESS_BOUND_MS, slot.running!.app.start());
+    this.#kill(slot, false);
+  }
+
   #sendSome(): void {
     const { random } = this.#world;
     const rounds = Array.from({ length: 1 + random.integer(8) }, () =>
@@ -91,7 +106,7 @@ class StreamsSystem {
     });
   }
 
-  #start(slot: Slot): void {
+  #start(slot: Slot, onFailure = this.#onFailure): void {
     const [swarm, journal] = [this.#swarm, this.#journal];
     const process = this.#world.spawn('instance');
     const kafka = process.connect();
@@ -101,7 +116,8 @@ class StreamsSystem {
       {
         id: ID,
         endpoint: process.host,
-        onFailure: deadLetter(Workload.deadLetterTopic),
+        from: this.#from,
+        onFailure: onFailure === 'dead-letter' ? deadLetter(Workload.deadLetterTopic) : onFailure,
         standbys: swarm.limit('standbys', 0, 1),
         cacheBytes: swarm.limit('cache-bytes', 32 * 2 ** 20, 1, 5000),
         commitInterval: swarm.limit('commit-interval', 100, 10, 2 * SECOND),
@@ -134,10 +150,15 @@ class StreamsSystem {
     slot.running = { process, kafka, app, counts };
     journal.note(`${process.host} starts`);
     app.stopped.catch((error: unknown) => {
-      // A supervisor restarts an instance that cannot reach a broker at its start.
-      if ((error as { retriable?: boolean }).retriable !== true)
-        journal.fail(`instance failed: ${formatError(error)}`, error);
-      else if (slot.running?.app === app) this.#kill(slot, true);
+      // A supervisor restarts an instance that cannot reach a broker at its start. An operator gives a
+      // dead-letter topic to one that has stopped at a poison click.
+      const { retriable, code } = error as { retriable?: boolean; code?: string };
+      const isPoisoned = onFailure === 'stop' && code === 'RECORD_FAILED';
+      if (retriable !== true && !isPoisoned) journal.fail(`instance failed: ${formatError(error)}`, error);
+      else if (slot.running?.app === app) {
+        this.#kill(slot, false);
+        this.#start(slot, isPoisoned ? 'dead-letter' : onFailure);
+      }
     });
     app.start().catch(() => {});
   }

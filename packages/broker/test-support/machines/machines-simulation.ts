@@ -1,5 +1,6 @@
 // Runs the cluster and transaction simulations on the cluster engine, with one broker per machine. The
 // workloads and checks are the same, but the faults differ.
+import { DEFAULT_CLUSTER_LOG_CONFIG } from '../../src/storage/cluster/config.ts';
 import {
   runSimulation,
   SIMULATION_CONFIG,
@@ -17,6 +18,17 @@ import { MachineFaults } from './machine-faults.ts';
 import { SimulatedMachines, type MachinesOptions } from './simulated-machines.ts';
 
 const MACHINES = 3;
+/** These vary even without the choice `engine-options`, as they did for the regression seeds. */
+const TINY_LIMITS = {
+  inlineMaxBytes: [200, 2000],
+  materializeBytes: [500, 5000],
+  materializedObjectMinBytes: [1],
+  mergedInlineMaxBytes: [0],
+  compactMinBytes: [1],
+  tailMaxBytes: [1000],
+  reservedObjects: [2],
+  snapshotBytes: [500],
+};
 
 type DisabledSafeguard = MachinesOptions['disabledSafeguard'];
 
@@ -41,11 +53,15 @@ function machinesEngine(
   config: readonly string[],
   disabledSafeguard: DisabledSafeguard,
 ): SimulatedEngine {
+  const limits = Object.entries(TINY_LIMITS).map(([name, values]) => [
+    name,
+    swarm.limit(name, DEFAULT_CLUSTER_LOG_CONFIG[name as keyof typeof TINY_LIMITS], ...values),
+  ]);
   const machines = new SimulatedMachines({
     seed: swarm.seed,
     machines: MACHINES,
     config: [...config, ...chooseBrokerLimits(swarm)],
-    engineConfig: varyConfig(swarm),
+    engineConfig: varyConfig(swarm, Object.fromEntries(limits)),
     disabledSafeguard,
   });
   const all = [...Array(MACHINES).keys()];
