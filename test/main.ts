@@ -289,6 +289,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     runs: [
       ['ci', 60, '--short --only stream,safety,repair'],
       ['nightly', 60, '--short --only ddl,security,outbox,commands'],
+      ['nightly', 90, '--only recovery'],
       ['nightly', 90, '--only snapshots,docs,fidelity'],
       ['nightly', 400, '--only servers,debezium'],
       ['nightly', 700, '--only faults'],

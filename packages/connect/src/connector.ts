@@ -353,13 +353,20 @@ export interface SourceTransactions {
    */
   run<T>(body: (transaction: SourceTransaction) => Promise<T> | T): Promise<T>;
   /**
-   * Checks that the cluster still has the committed offsets, which a failover or a restore can lose. `run`
-   * checks that too. Call it between transactions.
+   * Returns the states to which a failover or a restore would take the cluster. To resume exactly, a
+   * source keeps the input of its later transactions. Call it between transactions.
    *
-   * @throws RetriableError if it does not. Call `transactions()` again, and resume from its offsets.
+   * @throws RetriableError if the cluster is unavailable, or has already lost committed offsets. Call
+   *   `transactions()` again, and resume from its offsets.
    */
-  verify(): Promise<void>;
+  findRecoveryPoints(): Promise<readonly RecoveryPoint[]>;
   readonly topics: SourceTopics;
+}
+
+export interface RecoveryPoint {
+  readonly kind: 'standby' | 'backup';
+  /** The copy has the transactions that had committed before this monotonic time. Undefined if unknown. */
+  readonly timeMs: number | undefined;
 }
 
 /** Lets a source repair its topics. The asynchronous methods throw RetriableError or KafkaError. */

@@ -46,6 +46,7 @@ export {
   type SourceRecord,
   type SourceTransaction,
   type SourceTransactions,
+  type RecoveryPoint,
   type SourceTopics,
   type StoredKey,
   type TopicExtent,

@@ -9,6 +9,7 @@ const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }
   ddl: () => import('./ddl-cases.ts'),
   safety: () => import('./safety-cases.ts'),
   repair: () => import('./repair-cases.ts'),
+  recovery: () => import('./recovery-cases.ts'),
   security: () => import('./security-cases.ts'),
   outbox: () => import('./outbox-cases.ts'),
   commands: () => import('./command-cases.ts'),

@@ -36,6 +36,7 @@ import type { Membership } from '../security/sasl/peer-authentication.ts';
 import type { ShareGroupServices } from '../share/share-group-services.ts';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import type { LogStore } from '../storage/partition-log.ts';
+import type { Standbys } from './admin/standbys.ts';
 import type { DelayedFetches } from './fetch/delayed-fetches.ts';
 import type { FetchSessionCache } from './fetch/fetch-session.ts';
 
@@ -111,7 +112,11 @@ export interface ProcessContext extends StorageContext {
   /** `source` is set once the brokers exist, because it reads their state. */
   readonly activity: { readonly producers: ProducerRates; source?: ActivitySource };
   /** `host` is set once the brokers serve, and only if the process can run mirrors. */
-  readonly mirrors: { host?: MirrorAccess };
+  readonly mirrors: {
+    host?: MirrorAccess;
+    readonly standbys: Standbys;
+    backup?: { readonly pointAgeMs: number | undefined };
+  };
   /**
    * Lets a long-running handler yield to the event loop. Handlers pass `context.connection` as the `owner`
    * argument, so that connections are served fairly.

@@ -101,6 +101,7 @@ export class Backup {
   #nextCheckMs = -Infinity;
   /** When the broker last had a state that the backup can restore. The startup, if that is unknown. */
   #upToDateMs: number;
+  #hasStoredPoint = false;
   #isExpiring = false;
   #error: string | undefined;
   #failures = 0;
@@ -125,6 +126,11 @@ export class Backup {
       fullCopyError:
         failure !== undefined && nowMs - failure.sinceMs > REPORTED_FAILURE_MS ? failure.error : undefined,
     };
+  }
+
+  /** The age of the newest point, in ms. Undefined until this process has stored one. */
+  get pointAgeMs(): number | undefined {
+    return this.#hasStoredPoint ? this.status.ageMs : undefined;
   }
 
   collectMetrics(out: Pick<BrokerCollection, 'set'>): void {
@@ -219,6 +225,7 @@ export class Backup {
     });
     if (outcome !== 'complete') return { outcome, point };
     this.#upToDateMs = takenMs;
+    this.#hasStoredPoint = true;
     if (isFirstPoint)
       logger.info(
         {

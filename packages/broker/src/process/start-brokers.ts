@@ -13,6 +13,7 @@ import type { SchemaValidator } from '@moldau/protocol/records/schema-validator'
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import { availableCores } from '@moldau/runtime/node/files';
 import type { ProcessContext } from '../api/context.ts';
+import { Standbys } from '../api/admin/standbys.ts';
 import type { Backup, BackupSources } from '../backup/backup.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
@@ -332,6 +333,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     }
     backup = options.startBackup?.({ ...shared, disk: options.runtime.disk, dir: options.dir });
     if (backup !== undefined) {
+      shared.mirrors.backup = backup;
       health.watchBackup(() => backup.status);
       metrics.register((out) => backup.collectMetrics(out));
     }
@@ -407,7 +409,7 @@ function createProcessContext(
     metrics,
     requestMetrics: new RequestMetrics(),
     activity: { producers: new ProducerRates() },
-    mirrors: {},
+    mirrors: { standbys: new Standbys(clock) },
     staticConfig: config,
     scheduler,
     decompression,

@@ -33,6 +33,7 @@ import type { Conversion } from '../conversion.ts';
 import { errorMessage, isRejection } from '../sink/retry.ts';
 import type { TaskScope } from '../task-scope.ts';
 import { CommittedOffsets } from './committed-offsets.ts';
+import { findRecoveryPoints } from './recovery-points.ts';
 import type { SourceConfig } from './source-config.ts';
 import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
 import { classifyRecordError, type SerializedRecord, serializeRecord } from './source-record.ts';
@@ -102,7 +103,13 @@ export class SourceProducer {
       this.#commitStartedAtMs = -Infinity;
       return {
         get: (partition) => committed.get(partition),
-        verify: () => this.#read(() => committed.verify()),
+        findRecoveryPoints: () =>
+          this.#read(async () => {
+            const points = await findRecoveryPoints(kafka, scope.signal);
+            // The points of a cluster that has taken over say nothing about what it has lost.
+            await committed.verify();
+            return points;
+          }),
         topics: this.#openTopics(),
         createTopic: (topic) =>
           writes.run(async () => {

@@ -14,6 +14,7 @@ import { within } from '../protocol-error.ts';
 export interface DescribeMirrorsRequest extends Flexible {
   includePartitions: boolean;
   includeUsers: boolean;
+  onlyRecoveryPoints: boolean;
 }
 
 /** Omitted fields get their schema defaults. */
@@ -23,6 +24,7 @@ export function newDescribeMirrorsRequest(
   const m: DescribeMirrorsRequest = {
     includePartitions: init.includePartitions ?? false,
     includeUsers: init.includeUsers ?? false,
+    onlyRecoveryPoints: init.onlyRecoveryPoints ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -42,6 +44,7 @@ function readDescribeMirrorsRequest(r: Reader, _v: number): DescribeMirrorsReque
   const m: DescribeMirrorsRequest = {
     includePartitions: r.bool('includePartitions'),
     includeUsers: r.bool('includeUsers'),
+    onlyRecoveryPoints: r.bool('onlyRecoveryPoints'),
   };
   readUnknownTags(r, m);
   return m;
@@ -50,6 +53,7 @@ function readDescribeMirrorsRequest(r: Reader, _v: number): DescribeMirrorsReque
 function writeDescribeMirrorsRequest(w: Writer, m: DescribeMirrorsRequest, _v: number): void {
   w.bool(m.includePartitions, 'includePartitions');
   w.bool(m.includeUsers, 'includeUsers');
+  w.bool(m.onlyRecoveryPoints, 'onlyRecoveryPoints');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -65,6 +69,7 @@ export interface DescribeMirrorsResponse extends Flexible {
   mirrors: DescribedMirror[];
   users: ExportedCredential[];
   overriddenUsers: OverriddenUser[];
+  recoveryPoints: DescribedRecoveryPoint[];
 }
 
 export interface ListenerEndpoint extends Flexible {
@@ -142,6 +147,11 @@ export interface OverriddenUser extends Flexible {
   isRemoved: boolean;
 }
 
+export interface DescribedRecoveryPoint extends Flexible {
+  isBackup: boolean;
+  ageMs: number;
+}
+
 /** Omitted fields get their schema defaults. */
 export function newDescribeMirrorsResponse(
   init: Partial<DescribeMirrorsResponse> = {},
@@ -157,6 +167,7 @@ export function newDescribeMirrorsResponse(
     mirrors: init.mirrors ?? [],
     users: init.users ?? [],
     overriddenUsers: init.overriddenUsers ?? [],
+    recoveryPoints: init.recoveryPoints ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -282,6 +293,18 @@ export function newOverriddenUser(init: Partial<OverriddenUser> = {}): Overridde
   return m;
 }
 
+/** Omitted fields get their schema defaults. */
+export function newDescribedRecoveryPoint(
+  init: Partial<DescribedRecoveryPoint> = {},
+): DescribedRecoveryPoint {
+  const m: DescribedRecoveryPoint = {
+    isBackup: init.isBackup ?? false,
+    ageMs: init.ageMs ?? -1,
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
 export const describeMirrorsResponse: Codec<DescribeMirrorsResponse> = defineCodec(
   'DescribeMirrorsResponse',
   21002,
@@ -310,6 +333,13 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
       r.compactArrayLength('overriddenUsers', 3),
       'overriddenUsers',
     ),
+    recoveryPoints: readArray(
+      r,
+      v,
+      readDescribedRecoveryPoint,
+      r.compactArrayLength('recoveryPoints', 10),
+      'recoveryPoints',
+    ),
   };
   readUnknownTags(r, m);
   return m;
@@ -330,6 +360,8 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
   writeArray(w, v, writeExportedCredential, m.users, 'users');
   w.compactArrayLength(m.overriddenUsers, 'overriddenUsers');
   writeArray(w, v, writeOverriddenUser, m.overriddenUsers, 'overriddenUsers');
+  w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
+  writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -558,6 +590,21 @@ function writeOverriddenUser(w: Writer, m: OverriddenUser, _v: number): void {
   w.unknownTags(m.unknownTaggedFields);
 }
 
+function readDescribedRecoveryPoint(r: Reader, _v: number): DescribedRecoveryPoint {
+  const m: DescribedRecoveryPoint = {
+    isBackup: r.bool('isBackup'),
+    ageMs: r.int64('ageMs'),
+  };
+  readUnknownTags(r, m);
+  return m;
+}
+
+function writeDescribedRecoveryPoint(w: Writer, m: DescribedRecoveryPoint, _v: number): void {
+  w.bool(m.isBackup, 'isBackup');
+  w.int64(m.ageMs, 'ageMs');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
 // For the incremental codec.
 export {
   writeListenerEndpoint,
@@ -565,4 +612,5 @@ export {
   writeDescribedTransaction,
   writeExportedCredential,
   writeOverriddenUser,
+  writeDescribedRecoveryPoint,
 };

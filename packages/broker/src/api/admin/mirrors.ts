@@ -5,6 +5,7 @@
 //   ... the operation `fence`     CLUSTER_ACTION on the cluster, and a permit from the operation `permit`
 //   DescribeMirrors               DESCRIBE on the cluster, and on each topic and group that it reports
 //   ... with `includeUsers`       CLUSTER_ACTION on the cluster, and an authorizer that enforces it
+//   ... with `onlyRecoveryPoints` nothing, because every source connector needs them. They are only ages.
 //
 // Invariant: no response contains the credentials for a source.
 import { ErrorCode } from '@moldau/protocol';
@@ -27,6 +28,7 @@ import { enumName } from '../../instrumentation/audit-log.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
 import { PRODUCER_ID_RANGE } from '../../metadata/controller/producer-ids.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
+import type { ProcessContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
 
 const UNAVAILABLE = {
@@ -84,7 +86,10 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
 export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrorsResponse>({
   request: describeMirrorsRequest,
   response: describeMirrorsResponse,
-  async handle({ access, audit, brokerId, metadata, mirrors: { host } }, context, request) {
+  async handle({ access, audit, brokerId, metadata, mirrors }, context, request) {
+    if (request.onlyRecoveryPoints)
+      return newDescribeMirrorsResponse({ recoveryPoints: listRecoveryPoints(mirrors) });
+    const { host } = mirrors;
     // Even a denied client gets these. A mirror needs them to detect itself and to avoid producer ids.
     const response = newDescribeMirrorsResponse({
       processId: host?.processId ?? '',
@@ -127,3 +132,13 @@ export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrors
     return response;
   },
 });
+
+/** What was acknowledged more than `ageMs` ago survives a failover or a restore. An unknown age is -1. */
+function listRecoveryPoints({
+  standbys,
+  backup,
+}: ProcessContext['mirrors']): DescribeMirrorsResponse['recoveryPoints'] {
+  const describe = (isBackup: boolean, ageMs = -1) => ({ isBackup, ageMs: Math.ceil(ageMs) });
+  const points = standbys.listAges().map((ageMs) => describe(false, ageMs));
+  return backup === undefined ? points : [...points, describe(true, backup.pointAgeMs)];
+}

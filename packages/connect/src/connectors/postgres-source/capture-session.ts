@@ -40,6 +40,7 @@ import { initialSnapshot } from './snapshot/initial-snapshot.ts';
 import type { SnapshotContext } from './snapshot/snapshot-context.ts';
 import { SnapshotPlan } from './snapshot/snapshot-plan.ts';
 import { parseOffset } from './stream-position.ts';
+import { type SlotUsage, WalRetention } from './wal-retention.ts';
 
 /** A larger or slower database transaction is split. Kafka aborts a transaction after 60 s. */
 const MAX_ATOMIC_CHANGES = 100_000;
@@ -78,6 +79,7 @@ export class CaptureSession {
   #catalog!: Connection;
   #transactions!: SourceTransactions;
   #work!: SnapshotContext;
+  #retention!: WalRetention;
   #monitor: SlotMonitor | undefined;
   #stream: ReplicationStream | undefined;
   /** The rows of each table that earlier sessions have copied. */
@@ -120,12 +122,8 @@ export class CaptureSession {
     this.#catalog = await server.connect();
     const { replication, start } = await this.#start();
     const monitor = (this.#monitor = cleanup.use(
-      new SlotMonitor(
-        await server.connect(),
-        clock,
-        this.#config.slot,
-        this.#status,
-        () => this.#committedLsn,
+      new SlotMonitor(await server.connect(), clock, this.#config.slot, this.#status, (usage) =>
+        this.#findConfirmable(usage),
       ),
     ));
     const { plan } = this.#work;
@@ -191,10 +189,28 @@ export class CaptureSession {
       repairs.onMissingOffsets(extents, start.position.lsn);
     else if (stored === undefined) repairs.onFirstStart(extents);
     repairs.checkTopics(extents);
-    status.findWarnings = () => repairs.warnings;
+    const confirmedLsn = (await readSlot(this.#catalog, config.slot))?.confirmedLsn ?? start.position.lsn;
+    this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
+    await this.#updateRetention();
+    status.findWarnings = () => repairs.warnings.concat(this.#retention.warning ?? []);
     await this.#commit();
     status.isFirstSession = false;
     return { replication, start };
+  }
+
+  async #updateRetention(): Promise<void> {
+    const points = await this.#transactions.findRecoveryPoints();
+    this.#retention.update(points, this.#context.clock.monotonic());
+  }
+
+  #findConfirmable(usage: SlotUsage): number {
+    const { clock, logger } = this.#context;
+    const earlier = this.#retention.warning;
+    const lsn = this.#retention.advance(this.#committedLsn, clock.monotonic(), usage);
+    const reason = this.#retention.warning;
+    if (reason !== undefined && reason !== earlier)
+      logger.warn({ event: 'postgres.wal_released', reason }, 'a standby or the backup is too far behind');
+    return lsn;
   }
 
   /** An offset of Debezium has no plan. */
@@ -378,7 +394,8 @@ export class CaptureSession {
     this.#committedLsn = await this.#transactions.run(async (tx) => {
       await tx.send(events.drain());
       await sendMore?.(tx);
-      tx.setOffset(this.#positionKey, position.toOffset());
+      const standby = this.#retention.hasStandby && { moldau_standby: true };
+      tx.setOffset(this.#positionKey, { ...position.toOffset(), ...standby });
       for (const [state, offset] of Object.entries({ ...plan.toOffsets(), ...repairs.toOffsets() }))
         tx.setOffset({ ...this.#positionKey, state }, offset);
       return position.lsn;
@@ -390,7 +407,7 @@ export class CaptureSession {
   /** Checks the offsets and the topics, and adds the tables that can be captured since the last check. */
   async #maintain(): Promise<void> {
     const { repairs, topics } = this.#work;
-    await this.#transactions.verify();
+    await this.#updateRetention();
     this.#onProgress();
     try {
       const publication = await inspectPublication(this.#catalog, this.#config);

@@ -1,4 +1,4 @@
-// Checks the server once per second, and then confirms the committed position to the replication slot.
+// Checks the server once per second, and then confirms a committed position to the replication slot.
 //
 // It runs beside the stream, also while Kafka is unavailable. A server that shuts down ends this connection
 // first, and then waits for its replication clients. The monitor ends the stream, so that wait is short.
@@ -11,6 +11,7 @@ import { ConnectorFailure } from '../../connector.ts';
 import type { Connection } from './server/connection.ts';
 import type { ReplicationStream } from './server/replication-stream.ts';
 import { findStandbyProblem, readServerState, readSlot } from './server/server-state.ts';
+import type { SlotUsage } from './wal-retention.ts';
 
 const INTERVAL_MS = 1000;
 
@@ -18,9 +19,10 @@ export class SlotMonitor implements Disposable {
   readonly #connection: Connection;
   readonly #slot: string;
   readonly #status: { retainedBytes: number | undefined };
-  readonly #committedLsn: () => number;
+  readonly #findConfirmable: (usage: SlotUsage) => number;
   readonly #stopping = new AbortController();
   #stream: ReplicationStream | undefined;
+  #maxRetainedBytes: number | null = null;
   #failure: Error | undefined;
 
   constructor(
@@ -28,12 +30,12 @@ export class SlotMonitor implements Disposable {
     clock: Clock,
     slot: string,
     status: { retainedBytes: number | undefined },
-    committedLsn: () => number,
+    findConfirmable: (usage: SlotUsage) => number,
   ) {
     this.#connection = connection;
     this.#slot = slot;
     this.#status = status;
-    this.#committedLsn = committedLsn;
+    this.#findConfirmable = findConfirmable;
     const run = async (): Promise<void> => {
       const { signal } = this.#stopping;
       while (!signal.aborted) {
@@ -54,8 +56,11 @@ export class SlotMonitor implements Disposable {
   }
 
   async check(): Promise<void> {
-    const lsn = this.#committedLsn();
-    const problem = findStandbyProblem(await readServerState(this.#connection));
+    const retainedBytes = this.#status.retainedBytes ?? 0;
+    const lsn = this.#findConfirmable({ retainedBytes, maxRetainedBytes: this.#maxRetainedBytes });
+    const server = await readServerState(this.#connection);
+    this.#maxRetainedBytes = server.maxRetainedBytes;
+    const problem = findStandbyProblem(server);
     if (problem !== undefined) throw new ConnectorFailure(problem);
     this.#stream?.confirm(lsn);
     this.#status.retainedBytes = (await readSlot(this.#connection, this.#slot))?.retainedBytes;

@@ -15,6 +15,7 @@ import {
   writeDescribedTransaction,
   writeExportedCredential,
   writeOverriddenUser,
+  writeDescribedRecoveryPoint,
 } from '../describe-mirrors.ts';
 import type { Writer } from '../../writer.ts';
 import { within } from '../../protocol-error.ts';
@@ -45,6 +46,8 @@ function* writeDescribeMirrorsResponse(
   yield* writeArray(w, v, writeExportedCredential, m.users, 'users');
   w.compactArrayLength(m.overriddenUsers, 'overriddenUsers');
   yield* writeArray(w, v, writeOverriddenUser, m.overriddenUsers, 'overriddenUsers');
+  w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
+  yield* writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
   w.unknownTags(m.unknownTaggedFields);
 }
 

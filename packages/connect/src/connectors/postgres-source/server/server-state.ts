@@ -25,7 +25,8 @@ export interface ServerState {
   readonly canCreate: boolean;
   readonly applicationName: string;
   readonly synchronousStandbys: string;
-  readonly limitsRetainedWal: boolean;
+  /** `max_slot_wal_keep_size`, or null if it is unlimited. */
+  readonly maxRetainedBytes: number | null;
   /** True if the server has a physical standby that the stream can get ahead of. */
   readonly outrunsStandby: boolean;
   /** The number of fraction digits of the type `money`. */
@@ -56,7 +57,7 @@ select current_setting('server_version_num')::int / 10000 as version, current_da
   has_database_privilege(current_database(), 'create') as "canCreate",
   current_setting('application_name') as "applicationName",
   current_setting('synchronous_standby_names') as "synchronousStandbys",
-  coalesce(current_setting('max_slot_wal_keep_size', true) <> '-1', false) as "limitsRetainedWal",
+  pg_size_bytes(nullif(current_setting('max_slot_wal_keep_size', true), '-1'))::float8 as "maxRetainedBytes",
   coalesce(current_setting('synchronized_standby_slots', true) = '', false)
     and exists (select from pg_replication_slots where slot_type = 'physical') as "outrunsStandby",
   scale(1::money::numeric) as "moneyScale"`;
@@ -144,7 +145,7 @@ export function findServerProblems(
 
 export function findServerWarnings(server: ServerState, config: CaptureConfig): string[] {
   const warnings = [
-    !server.limitsRetainedWal &&
+    server.maxRetainedBytes === null &&
       'The slot retains WAL without a limit while the source is stopped. To protect the disk, set max_slot_wal_keep_size.',
     server.encoding === 'SQL_ASCII' &&
       'The database has the encoding SQL_ASCII. A value that is not valid UTF-8 stops the source until its slot is dropped.',

@@ -1,0 +1,36 @@
+// Remembers how recent a point each standby of this process holds. A source that could read its input again
+// keeps that input until then. The state is in memory only.
+
+import type { Clock } from '@moldau/runtime';
+
+const MAX_STANDBYS = 16;
+/** A standby does not announce that it was removed. */
+const MAX_SILENCE_MS = 24 * 60 * 60 * 1000;
+
+export class Standbys {
+  readonly #clock: Pick<Clock, 'monotonic'>;
+  /** In the order of the last contact. The times are monotonic. */
+  readonly #byId = new Map<string, { readonly contactMs: number; readonly heldMs: number | undefined }>();
+
+  constructor(clock: Pick<Clock, 'monotonic'>) {
+    this.#clock = clock;
+  }
+
+  /**
+   * @param id stays the same when the standby restarts
+   * @param heldMs when its newest durable point was taken, or undefined if this process did not take it
+   */
+  record(id: string, heldMs: number | undefined): void {
+    this.#byId.delete(id);
+    this.#byId.set(id, { contactMs: this.#clock.monotonic(), heldMs });
+    if (this.#byId.size > MAX_STANDBYS) this.#byId.delete(this.#byId.keys().next().value!);
+  }
+
+  /** Returns the age of each standby's point in ms, or undefined if it is unknown. */
+  listAges(): (number | undefined)[] {
+    const nowMs = this.#clock.monotonic();
+    return [...this.#byId.values()]
+      .filter(({ contactMs }) => nowMs - contactMs < MAX_SILENCE_MS)
+      .map(({ heldMs }) => (heldMs === undefined ? undefined : nowMs - heldMs));
+  }
+}

@@ -1,0 +1,157 @@
+// The source keeps the WAL that a standby or the backup lacks, so it resumes exactly after a recovery.
+import assert from 'node:assert/strict';
+import { rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { sendToOutbox } from '@moldau/client';
+import type { BrokerProcess } from '../../harness/broker-process.ts';
+import { root } from '../../harness/install-cache.ts';
+import { runCommand } from '../../harness/run-command.ts';
+import { type CaseTable, type Fixture, toEvent, WITH_SCHEMAS } from './fixture.ts';
+import { waitUntilTopicIsEqual } from './repair-cases.ts';
+
+const TABLE = 'create table t (id int primary key, v int not null)';
+
+export const CASES: CaseTable = {
+  async 'a running source resumes exactly after a restore from a backup that was behind'(f) {
+    const directory = f.options.scratch();
+    const backup = join(directory, 'backup');
+    const broker = await f.startBroker(join(directory, 'a'), ['--backup', backup]);
+    await f.useBroker(broker);
+    await checkExact(f, {
+      interrupt: () => breakBackup(backup),
+      async recover() {
+        await broker.kill();
+        await moldau('restore', `${backup}.kept`, '--data', join(directory, 'b'));
+        await f.startBroker(join(directory, 'b'), [], broker.port);
+      },
+    });
+  },
+
+  async 'each change and each event appears once across a switch and back, beside a writer'(f) {
+    const { primary, standby } = await startPair(f);
+    await f.kafka.admin.topics.create({ topic: 'events', partitions: 1 });
+    await f.sql(TABLE);
+    await f.start({ 'outbox.topics': 'events' });
+    const client = await f.connect();
+    const done = new AbortController();
+    const sent: number[] = [];
+    const write = async (): Promise<void> => {
+      for (let id = 0; !done.signal.aborted; id++) {
+        await client.query(`insert into t values (${id}, 0); select pg_sleep(0.05)`);
+        await sendToOutbox(client, 'events', { value: String(id) });
+        sent.push(id);
+      }
+    };
+    const writing = write();
+    writing.catch(() => {});
+    for (const target of [standby, primary]) {
+      await moldau('mirror', 'switch', 'standby', '-b', target.bootstrap);
+      const { records } = f.status;
+      await f.until(() => f.status.records > records + 20);
+    }
+    done.abort();
+    await writing;
+    assert.deepEqual(new Set((await waitUntilTopicIsEqual(f)).values()), new Set(['c']));
+    const events = f.follow('events');
+    await f.until(() => events.length >= sent.length);
+    assert.deepEqual(
+      events.map((record) => toEvent(record).value),
+      sent,
+    );
+    assert.equal(f.status.warning, undefined);
+  },
+
+  async 'the source warns, and releases the WAL, before a failing backup can invalidate the slot'(f) {
+    const server = await f.useOwnServer(18, ['max_slot_wal_keep_size = 96MB']);
+    const directory = f.options.scratch();
+    await f.useBroker(await f.startBroker(join(directory, 'a'), ['--backup', join(directory, 'backup')]));
+    await f.sql(TABLE);
+    await f.start();
+    await insertAndConfirm(f, 1);
+    await breakBackup(join(directory, 'backup'));
+    for (let count = 0; count < 3; count++)
+      await server.sql("select pg_logical_emit_message(false, '', ''), pg_switch_wal()");
+    await insertAndConfirm(f, 2);
+    await f.waitForLog('postgres.wal_released');
+    assert.match(f.status.warning!, /the backup lacks.* 24 MiB/);
+  },
+};
+
+interface Recovery {
+  /** Keeps further records from reaching the standby or the backup. */
+  interrupt(): Promise<unknown>;
+  recover(): Promise<unknown>;
+}
+
+async function checkExact(f: Fixture, recovery: Recovery): Promise<void> {
+  await f.kafka.admin.topics.create({ topic: 'events', partitions: 1 });
+  await f.sql(`${TABLE}; insert into t select generate_series(1, 10), 0`);
+  const client = await f.connect();
+  await f.start({ ...WITH_SCHEMAS, 'outbox.topics': 'events' });
+  const replica = await f.replicate(TABLE, ['t']);
+  await sendToOutbox(client, 'events', { value: '1' });
+  await insertAndConfirm(f, 11);
+
+  await recovery.interrupt();
+  await sendToOutbox(client, 'events', { value: '2' });
+  await f.sql('delete from t where id = 1; update t set v = 1 where id = 2; insert into t values (12, 0)');
+  await replica.waitUntilEqual();
+  // The source finds a new table right after it has asked for the recovery points.
+  await f.sql('create table other (id int primary key)');
+  await f.waitForLog('postgres.table_copied', 2);
+  await recovery.recover();
+
+  await f.sql('delete from t where id = 12');
+  await sendToOutbox(client, 'events', { value: '3' });
+  await replica.waitUntilEqual();
+  const events = f.follow('events');
+  await f.until(() => events.some((record) => toEvent(record).value === 3));
+  assert.deepEqual(
+    events.map((record) => toEvent(record).value),
+    [1, 2, 3],
+  );
+  await f.sql('update t set v = 9');
+  const operations = await waitUntilTopicIsEqual(f);
+  assert.deepEqual(
+    [1, 2, 3, 11].map((id) => operations.get(id)),
+    ['rd', 'ruu', 'ru', 'cu'],
+  );
+  assert.equal(f.status.warning, undefined);
+}
+
+async function startPair(
+  f: Fixture,
+): Promise<{ primary: BrokerProcess; standby: BrokerProcess; data: string }> {
+  const directory = f.options.scratch();
+  const data = join(directory, 'b');
+  const primary = await f.startBroker(join(directory, 'a'));
+  await f.useBroker(primary);
+  const { clusterId } = await f.kafka.admin.cluster.describe();
+  const standby = await f.startBroker(data, ['--set', `moldau.cluster.id=${clusterId}`]);
+  await moldau(
+    'mirror',
+    'create',
+    'standby',
+    '--standby',
+    '--from',
+    primary.bootstrap,
+    '-b',
+    standby.bootstrap,
+  );
+  return { primary, standby, data };
+}
+
+async function insertAndConfirm(f: Fixture, id: number): Promise<void> {
+  const [row] = await f.sql(`insert into t values (${id}, 0) returning pg_current_wal_insert_lsn() as lsn`);
+  await f.until(async () => (await f.readSlot(`confirmed_flush_lsn > '${row!.lsn}'`)) === true);
+}
+
+/** Replaces the directory with a file. */
+async function breakBackup(directory: string): Promise<void> {
+  await rename(directory, `${directory}.kept`);
+  await writeFile(directory, '');
+}
+
+function moldau(...args: readonly string[]): Promise<unknown> {
+  return runCommand(process.execPath, [join(root, 'packages/cli/src/main.ts'), ...args]);
+}
