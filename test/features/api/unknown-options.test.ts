@@ -391,6 +391,7 @@ void it('@moldau/registry rejects an unknown option', async () => {
     getSchema: second,
     resolveId: second,
     register: withSchema,
+    restoreId: third,
     lookup: withSchema,
     checkCompatibility: withSchema,
     deleteSubject: second,

@@ -92,6 +92,17 @@ export const subjectRoutes: readonly Route[] = [
     },
   },
   {
+    action: 'RestoreSchemaId',
+    method: 'POST',
+    path: '/subjects/{subject}/lost-ids',
+    operation: 'WRITE',
+    resource: 'subject',
+    async handle(call) {
+      const { result, changed } = await call.registry.restoreId(readRequest(call));
+      return { json: { id: result.id }, change: changed && { id: result.id, version: result.version } };
+    },
+  },
+  {
     action: 'GetVersion',
     method: 'GET',
     path: '/subjects/{subject}/versions/{version}',

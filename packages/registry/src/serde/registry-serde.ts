@@ -9,7 +9,7 @@
 //
 // Invariants:
 // - A record is rejected only after the registry has responded for its schema id.
-// - A refresh never makes a schema unusable that has worked.
+// - A schema that has worked stays usable, unless the registry responds that a writer's id is gone.
 
 import { requireBytes, type Serde, SerdeNotReadyError } from '@moldau/client/serde';
 import { MoldauError } from '@moldau/primitives';
@@ -21,6 +21,7 @@ import {
   type SchemaReference,
 } from '@moldau/schemas/client/registry-client';
 import { registerIfMissing, SchemaCache } from '@moldau/schemas/client/schema-cache';
+import { SchemaIdGuard, type SchemaIdGuardOptions } from '@moldau/schemas/client/schema-id-guard';
 import {
   readFrame,
   type RecordPart,
@@ -65,8 +66,7 @@ export interface SerdeContext {
   readonly type: SchemaType;
   readonly name: string;
   readonly loadFormat: () => Promise<NativeFormat>;
-  /** Returns monotonic time in ms. */
-  readonly now: () => number;
+  readonly clock: SchemaIdGuardOptions['clock'];
   readonly maxCachedSchemas: number;
 }
 
@@ -74,6 +74,7 @@ interface Writer {
   readonly id: number;
   readonly prefix: Uint8Array;
   readonly codec: NativeCodec;
+  readonly guard: SchemaIdGuard;
 }
 
 type Decoder = (body: Uint8Array) => unknown;
@@ -96,7 +97,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     this.name = context.name;
     this.#context = context;
     this.#options = options;
-    const cache = { capacity: context.maxCachedSchemas, now: context.now };
+    const cache = { capacity: context.maxCachedSchemas, now: () => context.clock.monotonic() };
     const writers = { ...cache, refreshMs: options.latestRefresh };
     this.#writers = { key: new SchemaCache(writers), value: new SchemaCache(writers) };
     this.#decoders = new SchemaCache(cache);
@@ -111,7 +112,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     const writer = this.#writers[part].get(topic);
     if (writer === undefined)
       throw new SerdeNotReadyError(`the ${this.name} schema of the ${part}`, () => this.#writer(topic, part));
-    return Buffer.concat([writer.prefix, writer.codec.encode(value)]);
+    return write(writer, value);
   }
 
   deserialize(...[bytes, , part = 'value', headers]: Parameters<Serde<T>['deserialize']>): T {
@@ -124,7 +125,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
 
   async encode(value: T, topic: string, part: RecordPart = 'value'): Promise<Buffer> {
     const writer = this.#writers[part].get(topic) ?? (await this.#writer(topic, part));
-    return Buffer.concat([writer.prefix, writer.codec.encode(value)]);
+    return write(writer, value);
   }
 
   async decode(bytes: Uint8Array, header?: Uint8Array | null): Promise<T> {
@@ -153,17 +154,29 @@ export class CachingSerde<T> implements RegistrySerde<T> {
   }
 
   async #loadWriter(topic: string, part: RecordPart, isRefresh: boolean): Promise<Writer> {
-    const { client } = this.#context;
+    const { client, clock } = this.#context;
     const { schema, references, schemaId, useLatest } = this.#options;
     const own = await this.#loadOwn();
-    const toWriter = (id: number, codec: NativeCodec): Writer => ({
+    const onLost = (): void => this.#writers[part].delete(topic);
+    const toWriter = (
+      id: number,
+      codec: NativeCodec,
+      getOrigin: SchemaIdGuardOptions['getOrigin'],
+    ): Writer => ({
       id,
       prefix: writePrefix(id),
       codec,
+      guard: new SchemaIdGuard({ client, clock, id, getOrigin, onLost }),
     });
     const message = own?.recordName ?? this.#options.message;
-    if (schemaId !== undefined)
-      return toWriter(schemaId, await this.#parse(await client.resolveId(schemaId), message));
+    if (schemaId !== undefined) {
+      const definition = await client.getSchema(schemaId);
+      const codec = await this.#parse(await client.resolve(definition), message);
+      return toWriter(schemaId, codec, () => ({
+        subject: this.#subject(topic, part, codec.recordName),
+        definition,
+      }));
+    }
     if (own === undefined && useLatest !== true)
       throw new MoldauError(
         'INVALID_ARGUMENT',
@@ -172,10 +185,16 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     const subject = this.#subject(topic, part, own?.recordName);
     if (useLatest === true) {
       const latest = await client.getVersion(subject).catch(explainUnregistered);
-      return toWriter(latest.id, await this.#parse(await client.resolve(latest), message));
+      const codec = await this.#parse(await client.resolve(latest), message);
+      return toWriter(latest.id, codec, () => ({ subject, definition: latest }));
     }
     const definition = await this.#definition(schema!, references, isRefresh);
-    return toWriter(await this.#findId(subject, definition, isRefresh), own!);
+    // The references can be lost too, and then get other versions.
+    const getOrigin = async () => ({
+      subject,
+      definition: await this.#definition(schema!, references, true),
+    });
+    return toWriter(await this.#findId(subject, definition, isRefresh), own!, getOrigin);
   }
 
   #subject(topic: string, part: RecordPart, recordName: string | undefined): string {
@@ -286,12 +305,12 @@ export class CachingSerde<T> implements RegistrySerde<T> {
   }
 
   #rejectingDecoder(id: SchemaId, cause: Error): Decoder {
-    const { now } = this.#context;
+    const { clock } = this.#context;
     // The time starts at the first use. Otherwise a slow consumer could repeat the request indefinitely.
     let expiresAt: number | undefined;
     return () => {
-      expiresAt ??= cause instanceof RegistryError ? now() + UNKNOWN_ID_TTL_MS : Infinity;
-      if (now() >= expiresAt) throw this.#expire(id);
+      expiresAt ??= cause instanceof RegistryError ? clock.monotonic() + UNKNOWN_ID_TTL_MS : Infinity;
+      if (clock.monotonic() >= expiresAt) throw this.#expire(id);
       throw new DataError(`Cannot use schema ${id}. ${cause.message}`, { cause });
     };
   }
@@ -300,6 +319,11 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     this.#decoders.delete(id);
     return new SerdeNotReadyError(`schema ${id}`, () => this.#decoder(id));
   }
+}
+
+function write({ prefix, codec, guard }: Writer, value: unknown): Buffer {
+  guard.onUse();
+  return Buffer.concat([prefix, codec.encode(value)]);
 }
 
 function explainUnregistered(error: unknown): never {

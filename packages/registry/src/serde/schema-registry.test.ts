@@ -131,16 +131,72 @@ test('writes with a registered schema, a fixed id or the latest version, and reg
   assert.deepEqual(await written(), [0, 0, 0, 0, 2, 2, 0]);
 });
 
+/** Returns a client whose server can be replaced. Without a server, the registry is unavailable. */
+function openReplaceable() {
+  const first = new MemoryRegistry();
+  const { clock } = first;
+  const current: { server: MemoryRegistry | undefined } = { server: first };
+  const request: MemoryRegistry['request'] = (...args) =>
+    current.server?.request(...args) ?? Promise.reject(new Error('down'));
+  const advanceUntil = (condition: () => boolean | Promise<boolean>) =>
+    waitUntil(() => {
+      clock.advance(1000);
+      return condition();
+    });
+  return { ...open('', { clock, request } as MemoryRegistry), current, clock, advanceUntil };
+}
+
+for (const options of [V1, { ...V1, autoRegister: false }, { useLatest: true }, { schemaId: 2 }])
+  test(`an idle producer restores the lost id of its records (${Object.keys(options).join()})`, async () => {
+    const { registry, current, requests, advanceUntil } = openReplaceable();
+    await registry.register('other', V2);
+    await registry.register('t-value', V1);
+    const writer = registry.avro(options);
+    await writer.prepare('t');
+    current.server = undefined;
+    requests.length = 0;
+    const bytes = await writer.encode({ id: 1 }, 't');
+    await advanceUntil(() => requests.length >= 2);
+    current.server = new MemoryRegistry();
+    await advanceUntil(async () => (await registry.listSubjects()).length === 1);
+    assert.deepEqual(await registry.avro().decode(bytes), { id: 1 });
+    assert.equal(await writer.prepare('t'), 2);
+  });
+
+test('a producer stops using an id that cannot be restored', async () => {
+  const { registry, advanceUntil } = openReplaceable();
+  await registry.register('t-value', V1);
+  const writer = registry.avro({ ...V1, autoRegister: false });
+  await writer.prepare('t');
+  await registry.deleteSubject('t-value');
+  await registry.deleteSubject('t-value', { permanent: true });
+  await advanceUntil(() =>
+    writer.encode({ id: 1 }, 't').then(
+      () => false,
+      () => true,
+    ),
+  );
+  assert.deepEqual(await registry.listSubjects({ deleted: true }), []);
+});
+
+test('restoring an id changes no other id, and adds no duplicate or incompatible version', async () => {
+  const { registry } = open();
+  await registry.register('s', V1);
+  for (const id of [1, 1000]) await assert.rejects(registry.restoreId('s', id, V2), { code: 'REJECTED' });
+  await registry.restoreId('s', 7, V1);
+  await registry.restoreId('s', 5, avroRecord('other'));
+  assert.deepEqual(await registry.listVersions('s'), [1]);
+  assert.equal((await registry.getSchema(7)).schema, V1.schema);
+  assert.equal((await registry.register('s', V2)).id, 8);
+});
+
 test('follows a registry that has lost a schema, and has given its id to another', async () => {
-  const [lost, restored] = [new MemoryRegistry(), new MemoryRegistry()];
-  const current = { server: lost };
-  const request: MemoryRegistry['request'] = (...args) => current.server.request(...args);
-  const { registry } = open('', { clock: lost.clock, request } as MemoryRegistry);
+  const { registry, current, clock } = openReplaceable();
   const [writer, reader] = [registry.avro(V1), registry.avro()];
   assert.deepEqual(await reader.decode(await writer.encode({ id: 1 }, 't')), { id: 1 });
-  current.server = restored;
+  current.server = new MemoryRegistry();
   const other = await registry.avro(avroRecord('other')).encode({ other: 1 }, 'u');
-  lost.clock.advance(60_000);
+  clock.advance(60_000);
   await waitUntil(async () => (await writer.prepare('t')) === 2);
   await waitUntil(async () => Object.hasOwn((await reader.decode(other)) as object, 'other'));
 });

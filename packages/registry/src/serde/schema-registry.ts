@@ -4,6 +4,7 @@
 
 import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
+import { NodeClock } from '@moldau/runtime/node';
 import { TLS_OPTION_RULES } from '@moldau/runtime/node/tls-options';
 import { type KafkaCredentials, withKafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
 import { RegistryClient, type RegistryClientOptions } from '@moldau/schemas/client/registry-client';
@@ -55,20 +56,20 @@ const RULES: OptionRules<SchemaRegistryOptions> = {
  *     const orders = topic('orders', { key: string(), value: registry.avro<Order>({ schema }) });
  */
 export class SchemaRegistry extends RegistryClient {
-  readonly #shared: Pick<SerdeContext, 'client' | 'now' | 'maxCachedSchemas'>;
+  readonly #shared: Pick<SerdeContext, 'client' | 'clock' | 'maxCachedSchemas'>;
 
   /** @throws MoldauError INVALID_ARGUMENT if an option is invalid */
   constructor(options: SchemaRegistryOptions) {
     checkRegistryOptions(options);
     const { kafka } = options;
     super(kafka === undefined ? options : withKafkaCredentials(options, kafka.cluster.credentials()));
-    const { maxCachedSchemas = 1000, clock } = options;
+    const { maxCachedSchemas = 1000, clock = new NodeClock() } = options;
     if (!(maxCachedSchemas >= 1))
       throw new MoldauError(
         'INVALID_ARGUMENT',
         `"maxCachedSchemas" must be at least 1, but is ${maxCachedSchemas}.`,
       );
-    this.#shared = { client: this, maxCachedSchemas, now: () => clock?.monotonic() ?? performance.now() };
+    this.#shared = { client: this, maxCachedSchemas, clock };
   }
 
   /**

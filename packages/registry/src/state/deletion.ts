@@ -97,7 +97,10 @@ export function deleteContext(state: RegistryState, context: string): Update<voi
  */
 export function reserveIds(state: RegistryState, maxIds: ReadonlyMap<string, number>): Update<void> {
   const lost = [...maxIds].filter(([context, maxId]) => maxId > state.maxId(context));
-  return { records: lost.map(([context, maxId]) => maxIdRecord(context, maxId)), result: undefined };
+  return {
+    records: lost.map(([context, maxId]) => maxIdRecord(context, maxId, state.deletedUpTo(context))),
+    result: undefined,
+  };
 }
 
 function removeVersions(

@@ -48,7 +48,7 @@ export type Value =
   | { readonly type: 'CONFIG'; readonly config: Config }
   | { readonly type: 'MODE'; readonly mode: Mode }
   | { readonly type: 'DELETE_SUBJECT'; readonly upToVersion: number }
-  | { readonly type: 'NOOP'; readonly maxId: number }
+  | { readonly type: 'NOOP'; readonly maxId: number; readonly deletedUpTo: number }
   | { readonly type: 'CONTEXT' | 'CLEAR_SUBJECT' };
 
 const keyShape = z.object({
@@ -77,7 +77,7 @@ const schemaShape = idShape.extend({
 });
 const modeShape = z.object({ mode: z.enum(MODES) });
 const deleteSubjectShape = z.object({ version: z.int32().nullish() });
-const maxIdShape = z.object({ maxId: z.int32() });
+const maxIdShape = z.object({ maxId: z.int32(), deletedUpTo: z.int32().optional() });
 
 /**
  * Returns the key, and the offset at which Redpanda intended to write the record.
@@ -106,8 +106,10 @@ export function decodeValue(key: Key, text: string, isRedpanda: boolean): Value 
       return { type: key.type, upToVersion: isRedpanda ? Infinity : (version ?? Infinity) };
     }
     case 'NOOP': {
-      const isMaxId = splitSubject(key.subject).name === MAX_ID_SUBJECT;
-      return { type: key.type, maxId: isMaxId ? maxIdShape.parse(JSON.parse(text)).maxId : 0 };
+      if (splitSubject(key.subject).name !== MAX_ID_SUBJECT)
+        return { type: key.type, maxId: 0, deletedUpTo: 0 };
+      const { maxId, deletedUpTo = maxId } = maxIdShape.parse(JSON.parse(text));
+      return { type: key.type, maxId, deletedUpTo };
     }
     default:
       return { type: key.type };
@@ -202,5 +204,6 @@ export const contextRecord = (context: string): LogRecord =>
 export const deleteSubjectRecord = (subject: string, version: number): LogRecord =>
   encode({ type: 'DELETE_SUBJECT', subject }, { subject, version });
 
-export const maxIdRecord = (context: string, maxId: number): LogRecord =>
-  encode({ type: 'NOOP', subject: qualify(MAX_ID_SUBJECT, context) }, { maxId });
+/** @param deletedUpTo see `RegistryState.deletedUpTo`. Default: `maxId`. */
+export const maxIdRecord = (context: string, maxId: number, deletedUpTo?: number): LogRecord =>
+  encode({ type: 'NOOP', subject: qualify(MAX_ID_SUBJECT, context) }, { maxId, deletedUpTo });

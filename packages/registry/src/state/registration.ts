@@ -3,6 +3,7 @@
 //
 // Invariants:
 // - A new id is higher than every id that its context has ever had.
+// - Only an import can bring back an id that was deleted permanently.
 // - A GUID that the registry assigns belongs to no other schema.
 // - While an id or a version exists, its content does not change.
 
@@ -40,6 +41,8 @@ import { checkWritable } from './scope-changes.ts';
 import { checkSubject, contextOf, DEFAULT_CONTEXT, GLOBAL_CONTEXT, qualify } from './subject-name.ts';
 
 const MAX_VERSIONS_PER_SUBJECT = 10_000;
+/** How far a lost id can be above the known ones. The limit keeps a request from using up the ids. */
+const MAX_LOST_IDS = 100;
 
 export interface SchemaRequest extends Contract {
   readonly subject: string;
@@ -128,6 +131,27 @@ export class Registration {
     const same = await this.#matcher.findInContext(probe, schema);
     const content = same ?? { id: this.#nextId(probe.context), schema };
     return this.#add({ ...content, subject, version: nextVersion, deleted: false, ts: now });
+  }
+
+  /**
+   * Adds a schema under the id that it had before the registry lost it. If a registration would add no
+   * version, this one is soft-deleted. Its records are then readable, and the subject's rules still hold.
+   */
+  async restoreId(request: SchemaRequest, now: number): Promise<Update<SubjectVersion>> {
+    const { subject, id } = request;
+    checkSubject(subject);
+    checkWritable(this.#state, subject);
+    if (id === undefined) throw new RegistryError('BAD_REQUEST', 'Send the lost id in the "id" property.');
+    const probe = this.#toProbe(request);
+    const { context } = probe;
+    if (this.#state.versionsWithId(context, id).length > 0) throw notPermitted(`The id ${id} is not lost.`);
+    if (id <= this.#state.deletedUpTo(context) || id >= this.#nextId(context) + MAX_LOST_IDS)
+      throw notPermitted(`The id ${id} can have been deleted, or is too high. Import the schema instead.`);
+    const schema = await this.#toNewSchema(request, probe);
+    const deleted =
+      (await this.#findVersion(request, probe, this.#state.liveVersions(subject))) !== undefined ||
+      (await this.#findViolations(request, probe, undefined)).length > 0;
+    return this.#add({ subject, version: this.#nextVersion(subject), id, schema, deleted, ts: now });
   }
 
   /** An import keeps the text as it is, and applies neither the compatibility level nor the config. */

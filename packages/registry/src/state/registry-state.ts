@@ -44,6 +44,7 @@ interface Entry extends SubjectVersion {
 interface Context {
   readonly byId: ListMap<number, Entry>;
   maxId: number;
+  deletedUpTo: number;
   hasRecord: boolean;
 }
 
@@ -180,6 +181,11 @@ export class RegistryState {
     return this.#contexts.get(context)?.maxId ?? 0;
   }
 
+  /** No higher id of the context has been deleted permanently. */
+  deletedUpTo(context: string): number {
+    return this.#contexts.get(context)?.deletedUpTo ?? 0;
+  }
+
   /** The `maxId` of each context, including deleted contexts. */
   maxIds(): Map<string, number> {
     return new Map(this.#contexts.entries().map(([name, { maxId }]) => [name, maxId]));
@@ -267,6 +273,7 @@ export class RegistryState {
       case 'CLEAR_SUBJECT':
         return this.#clear(subject);
       case 'NOOP':
+        if (value.deletedUpTo > 0) this.#context(contextOf(subject)).deletedUpTo = value.deletedUpTo;
         return this.#raiseMaxId(contextOf(subject), value.maxId);
     }
   }
@@ -346,7 +353,10 @@ export class RegistryState {
   #context(name: string): Context {
     let context = this.#contexts.get(name);
     if (context === undefined)
-      this.#contexts.set(name, (context = { byId: new ListMap(), maxId: 0, hasRecord: false }));
+      this.#contexts.set(
+        name,
+        (context = { byId: new ListMap(), maxId: 0, deletedUpTo: 0, hasRecord: false }),
+      );
     return context;
   }
 }

@@ -151,9 +151,21 @@ export class Registry {
   }
 
   /** Call sync() first, because an existing version is returned from the local state. */
-  async register(request: SchemaRequest): Promise<Written<SubjectVersion>> {
+  register(request: SchemaRequest): Promise<Written<SubjectVersion>> {
+    return this.#addVersion(request, (now) => this.#registration.register(request, now));
+  }
+
+  /** Call sync() first, as for register(). */
+  restoreId(request: SchemaRequest): Promise<Written<SubjectVersion>> {
+    return this.#addVersion(request, (now) => this.#registration.restoreId(request, now));
+  }
+
+  async #addVersion(
+    request: SchemaRequest,
+    plan: (now: number) => Promise<Update<SubjectVersion>>,
+  ): Promise<Written<SubjectVersion>> {
     const decide = async (): Promise<Update<SubjectVersion>> => {
-      const update = await this.#registration.register(request, this.#options.clock.now());
+      const update = await plan(this.#options.clock.now());
       if (update.records.length > 0) this.#checkSubjectSize(request.subject);
       return this.#checkSize(update, request.owner);
     };

@@ -257,6 +257,15 @@ export class RegistryClient {
     });
   }
 
+  /**
+   * Gives a schema back the id that was lost in a failover or a restore. Only Moldau supports this.
+   */
+  async restoreId(subject: string, id: number, schema: SchemaDefinition): Promise<void> {
+    checkOptions<SchemaDefinition>('the schema of restoreId()', schema, DEFINITION_RULES);
+    const path = `/subjects/${segment(subject)}/lost-ids`;
+    await this.#send({ method: 'POST', path, body: { ...toBody(schema), id }, isValid: isPlainObject });
+  }
+
   /** Returns the version of a subject that has this schema. Rejects with NOT_FOUND if there is none. */
   async lookup(
     subject: string,

@@ -10,12 +10,15 @@
 // - A failed request is not cached.
 // - A record is never rejected because the registry is unavailable or misconfigured.
 
+import { NodeClock } from '@moldau/runtime/node';
 import {
   type RegistryClient,
   RegistryError,
   type ResolvedSchema,
+  type SchemaDefinition,
 } from '@moldau/schemas/client/registry-client';
 import { registerIfMissing, SchemaCache } from '@moldau/schemas/client/schema-cache';
+import { SchemaIdGuard } from '@moldau/schemas/client/schema-id-guard';
 import {
   prefixLength,
   readFrame,
@@ -51,9 +54,13 @@ export interface RegistryOptions {
 interface WriterSchema {
   readonly id: number;
   readonly codec: Codec;
+  readonly guard: SchemaIdGuard;
   /** With `use.latest.version`, the version that was the latest. */
   readonly version?: number;
 }
+
+/** The timers of the Kafka client's clock would keep a stopped process alive. */
+const GUARD_CLOCK = new NodeClock();
 
 const schemaText = memoizeBySchema((schema) => JSON.stringify(schema));
 
@@ -101,15 +108,12 @@ export class RegistryConverter implements Converter {
   #writerFor(schema: DataSchema | undefined, topic: string): WriterSchema | Promise<WriterSchema> {
     const { register, latest, schemaId, part, type, normalize } = this.#options;
     const registry = this.#registry;
-    const toWriterSchema = async (id: number, found: ResolvedSchema): Promise<WriterSchema> => ({
-      id,
-      codec: await this.#createCodec(id, found),
-    });
     if (schema === undefined || !register) {
       if (schemaId !== undefined)
-        return this.#writers.getOrLoad(schemaId, async () =>
-          toWriterSchema(schemaId, await this.#ask(registry.resolveId(schemaId))),
-        );
+        return this.#writers.getOrLoad(schemaId, async () => {
+          const definition = await this.#ask(registry.getSchema(schemaId));
+          return this.#createWriter(schemaId, schemaId, definition, () => this.#subjectName(topic, schema));
+        });
       if (latest) {
         const subject = this.#subjectName(topic, schema);
         return this.#writers.getOrLoad(subject, async (cached) => {
@@ -122,7 +126,7 @@ export class RegistryConverter implements Converter {
               ? registry.getVersion(subject)
               : registry.getVersion(subject, kept, { deleted: true }),
           );
-          const writer = await toWriterSchema(found.id, await this.#ask(registry.resolve(found)));
+          const writer = await this.#createWriter(subject, found.id, found, () => subject);
           return { ...writer, version: found.version };
         });
       }
@@ -132,14 +136,35 @@ export class RegistryConverter implements Converter {
       throw new DataError(
         `The record has no schema. Register one under subject "${subject}" and set ${part}.converter.use.latest.version=true.`,
       );
-    return this.#writers.getOrLoad(`${subject} ${schemaText(schema)}`, async (cached) => {
-      const text = (await this.#loadFormat()).schemaFor(schema);
-      const request = [subject, { schema: text, schemaType: type }, { normalize }] as const;
+    const cacheKey = `${subject} ${schemaText(schema)}`;
+    return this.#writers.getOrLoad(cacheKey, async (cached) => {
+      const definition = { schema: (await this.#loadFormat()).schemaFor(schema), schemaType: type };
+      const request = [subject, definition, { normalize }] as const;
       const registerSchema = (): Promise<{ readonly id: number }> =>
         cached === undefined ? registry.register(...request) : registerIfMissing(registry, ...request);
       const { id } = await this.#ask(register ? registerSchema() : registry.lookup(...request));
-      return toWriterSchema(id, { type, text, references: [] });
+      return this.#createWriter(cacheKey, id, definition, () => subject);
     });
+  }
+
+  async #createWriter(
+    cacheKey: string | number,
+    id: number,
+    definition: SchemaDefinition,
+    getSubject: () => string,
+  ): Promise<WriterSchema> {
+    const guard = new SchemaIdGuard({
+      client: this.#registry,
+      clock: GUARD_CLOCK,
+      id,
+      getOrigin: () => ({ subject: getSubject(), definition }),
+      onLost: () => this.#writers.delete(cacheKey),
+    });
+    return {
+      id,
+      guard,
+      codec: await this.#createCodec(id, await this.#ask(this.#registry.resolve(definition))),
+    };
   }
 
   /**
@@ -185,6 +210,7 @@ export class RegistryConverter implements Converter {
   }
 }
 
-function encodeWithHeader({ id, codec }: WriterSchema, data: Data): Uint8Array {
+function encodeWithHeader({ id, codec, guard }: WriterSchema, data: Data): Uint8Array {
+  guard.onUse();
   return writeFrame(id, codec.write(data));
 }
