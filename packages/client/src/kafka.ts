@@ -218,6 +218,7 @@ export class Kafka {
     options: ExactlyOnceRunOptions<R>,
   ): Run {
     const host = {
+      cluster: this.#cluster,
       signal: options?.signal,
       status: () => consumer.status,
       isInHandler: () => isInHandler(consumer.source),

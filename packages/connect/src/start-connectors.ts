@@ -14,7 +14,7 @@ import {
   type Status,
 } from '@moldau/client';
 import { createWarningLogger, withFields } from '@moldau/client/logger';
-import { BaseService, checkLogger, mostSevereStatus } from '@moldau/client/service';
+import { BaseService, checkLogger, mostSevereStatus, waitAtMost } from '@moldau/client/service';
 import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { type ConnectorDefinition, ConnectorFailure } from './connector.ts';
@@ -106,6 +106,7 @@ export class RunningConnectors extends BaseService {
   readonly #failed = Promise.withResolvers<never>();
   readonly #stopped = Promise.race([super.stopped, this.#failed.promise]);
   readonly #running: RunningConnector[] = [];
+  readonly #scopes: TaskScope[] = [];
   readonly #sinks: SinkGroup[] = [];
   readonly #offsetBackup: OffsetBackup;
   #producer: Producer | undefined;
@@ -167,8 +168,15 @@ export class RunningConnectors extends BaseService {
   }
 
   /** Flushes buffered records, within a time limit, then commits offsets and stops the connectors. */
-  protected async release(): Promise<void> {
-    await Promise.all(this.#running.map((item) => item.close()));
+  protected release(): Promise<void> {
+    return this.#kafka.cluster.trackClose(this.#shutDown());
+  }
+
+  async #shutDown(): Promise<void> {
+    const { clock, closeTimeout } = this.#kafka.cluster;
+    const closed = Promise.all(this.#running.map((item) => item.close()));
+    await waitAtMost(clock, closeTimeout, closed, () => this.#scopes.forEach((scope) => scope.abandon()));
+    await closed;
     await this.#offsetBackup.close();
     // The topic is still being opened if Kafka is unavailable, which must not delay the shutdown.
     this.#offsetsTopic?.then((topic) => topic.close()).catch(() => {});
@@ -202,6 +210,8 @@ export class RunningConnectors extends BaseService {
     const connector = planned.name;
     if (planned.kind === 'sink')
       this.#sinks.push({ connector, group: sinkGroupId(connector, planned.common['group.id']) });
+    const scope = new TaskScope(this.#kafka.cluster.clock, withFields(this.#logger, { connector }));
+    this.#scopes.push(scope);
     this.#running.push(
       await openConnector(planned, {
         kafka: this.#kafka,
@@ -210,7 +220,7 @@ export class RunningConnectors extends BaseService {
         transactionalIdPrefix: 'connect',
         internalTopics: ['connect-configs', 'connect-offsets', 'connect-status'],
         offsetBackup: this.#offsetBackup,
-        scope: new TaskScope(this.#kafka.cluster.clock, withFields(this.#logger, { connector })),
+        scope,
       }),
     );
   }

@@ -134,7 +134,7 @@ export class TaskScope {
   /** Asks the task to stop. Calls that are still running after STOP_TIMEOUT_MS are abandoned. */
   stop(): void {
     if (this.signal.aborted) return;
-    if (!this.#isOver) this.#stopTimer = this.#clock.setTimer(STOP_TIMEOUT_MS, () => this.#abandonCalls());
+    if (!this.#isOver) this.#stopTimer = this.#clock.setTimer(STOP_TIMEOUT_MS, () => this.abandon());
     // The connector's abort listeners can throw too.
     currentScope.run(this, () => this.#stopping.abort(new Error('the connector is closed')));
   }
@@ -169,10 +169,11 @@ export class TaskScope {
     this.logger.warn({ event: 'connector.stop_failed', reason }, 'connector did not stop cleanly');
   }
 
-  #abandonCalls(): void {
+  /** Stops waiting for the calls that are running. */
+  abandon(): void {
     this.end();
     for (const { name, abandon } of this.#calls) {
-      const reason = `${name} had not finished ${STOP_TIMEOUT_MS / 1000} s after the task was stopped.`;
+      const reason = `${name} had not finished when the time for stopping the task ran out.`;
       this.logStopError(reason);
       abandon(new Abandoned(reason));
     }

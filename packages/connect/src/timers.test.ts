@@ -132,6 +132,17 @@ test('a worker closes although a write hangs, and does not commit its record', (
     assert.deepEqual(await simulation.kafka.admin.groups.committed('connect-shop'), []);
   }));
 
+test('a worker and its client close within ten seconds while the broker is silent', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const worker = await startSink(simulation, async () => {});
+    await simulation.sleep(10 * SECOND);
+    await simulation.produce('clicks', 2);
+    await simulation.sleep(100);
+    simulation.isolate('worker');
+    const closed = worker.close().finally(() => worker.options.kafka.close());
+    assert.ok(await Promise.race([Promise.allSettled([closed]), simulation.sleep(9.5 * SECOND)]));
+  }));
+
 test('a renewal of offsets that fails is logged and retried', () =>
   SimulatedConnect.run(async (simulation) => {
     const { cluster } = simulation;

@@ -53,6 +53,7 @@ export async function deliverAcrossRewinds(config: RawConfig): Promise<void> {
     await running.close();
     const { reason, warning } = running.status.connectors[0]!;
     assert.equal(reason, undefined);
+    assert.equal(warning !== undefined, index > 0);
     const reported = warning
       ?.match(/reached offset (\d+), and continued at (\d+)/)
       ?.slice(1)

@@ -132,8 +132,10 @@ export interface Cluster {
   /** The default for `RequestOptions.timeout`, in ms. */
   readonly requestTimeout: number;
   readonly retryBackoff: { readonly initial: number; readonly max: number };
-  /** Maximum duration of a close, in ms. See close-options.ts. */
+  /** Maximum duration of a close that starts now, in ms. See close-options.ts. */
   readonly closeTimeout: number;
+  /** Makes the closes that follow this one share its wait for the brokers. Returns `closed`. */
+  trackClose<T>(closed: Promise<T>): Promise<T>;
   /** Aborted when the client closes. */
   readonly closed: AbortSignal;
   readonly image: ClusterImage;

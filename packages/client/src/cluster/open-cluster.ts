@@ -19,6 +19,7 @@ import { Authenticator } from '../connection/sasl/authenticator.ts';
 import { createWarningLogger, type Logger } from '../diagnostics/logger.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import { BrokerPool } from './broker-pool.ts';
+import { SharedCloseTimeout } from './close-options.ts';
 import { EMPTY_IMAGE } from './cluster-image.ts';
 import { type ClusterConfig, type ClusterOptions, resolveClusterConfig } from './cluster-options.ts';
 import {
@@ -80,7 +81,7 @@ class ConnectedCluster implements OpenCluster {
   readonly processKey: object;
   readonly requestTimeout: number;
   readonly retryBackoff: { readonly initial: number; readonly max: number };
-  readonly closeTimeout: number;
+  readonly #closeTimeout: SharedCloseTimeout;
   readonly #config: ClusterConfig;
   readonly #network: Dialer;
   readonly #tls: ClusterOptions['tls'];
@@ -106,8 +107,8 @@ class ConnectedCluster implements OpenCluster {
     this.clientId = config.clientId;
     this.requestTimeout = config.requestTimeout;
     this.retryBackoff = config.retryBackoff;
-    this.closeTimeout = config.closeTimeout;
     this.clock = options.runtime?.clock ?? new NodeClock({ keepAlive: true });
+    this.#closeTimeout = new SharedCloseTimeout(this.clock, config.closeTimeout);
     this.processKey = options.runtime?.clock ?? globalThis;
     this.random = options.runtime?.random ?? new NodeClientRandom();
     this.logger = options.logger ?? createWarningLogger(this.clock);
@@ -170,6 +171,10 @@ class ConnectedCluster implements OpenCluster {
 
   get image(): ClusterImage {
     return this.#metadata.image;
+  }
+
+  get closeTimeout(): number {
+    return this.#closeTimeout.remainingMs;
   }
 
   get unreachable(): KafkaError | undefined {
@@ -261,6 +266,10 @@ class ConnectedCluster implements OpenCluster {
     return checkHealth(this, options);
   }
 
+  trackClose<T>(closed: Promise<T>): Promise<T> {
+    return this.#closeTimeout.track(closed);
+  }
+
   close(): Promise<void> {
     if (this.#closing.signal.aborted) return Promise.resolve();
     const error = closedError();
@@ -291,10 +300,15 @@ class ConnectedCluster implements OpenCluster {
         this.clock.monotonic() + timeout,
         timeout,
         options,
-        resolve,
+        (response) => {
+          // A lookup of a version has no message, and an open connection resolves it without the broker.
+          if (message !== undefined) this.#closeTimeout.onResponse(this.#deadlines.size > 0);
+          resolve(response);
+        },
         reject,
       );
       if (request.settled) return;
+      if (message !== undefined) this.#closeTimeout.onRequest();
       this.#deadlines.add(request);
       this.#router.send(request, target, options?.connectionKey ?? 'main');
     });

@@ -100,6 +100,7 @@ export class ConsumerCore {
       commit: (signal) => this.committer.commitProcessed(undefined, signal),
       suspendCommits: () => this.committer.suspend(),
       onPositionChanged: () => this.#wake(),
+      stopLoggingStalls: () => this.#stopWatchingStalls(),
       shouldSkip: (error) => options.onDeserializationError?.(error) === 'skip',
     });
     this.#fetcher = new Fetcher(cluster, { ...config, group: group?.groupId }, partitions, budget, {
@@ -180,8 +181,7 @@ export class ConsumerCore {
     if (this.membership !== undefined) this.membershipState = this.membership.state;
     this.committer.start();
     this.#sampleLoops();
-    if (!this.source.ownerLogsStalls)
-      this.#stopWatchingStalls = watchStalls(this.cluster, this.config.group?.groupId, () => this.status);
+    this.#stopWatchingStalls = watchStalls(this.cluster, this.config.group?.groupId, () => this.status);
     this.#wake();
   }
 
@@ -267,7 +267,7 @@ export class ConsumerCore {
       options.timeout ?? this.cluster.closeTimeout,
       running,
     );
-    return this.#closing;
+    return this.cluster.trackClose(this.#closing);
   }
 
   async #close(leave: boolean, timeout: number, running: Promise<unknown> | undefined): Promise<void> {

@@ -175,6 +175,8 @@ class ClusterConsumer implements Consumer {
 
   run(options: RunOptions<ConsumerRecord>): Run {
     const host = {
+      cluster: this.#core.cluster,
+      drainTimeout: options?.drainTimeout,
       signal: options?.signal,
       status: () => this.status,
       isInHandler: () => isInHandler(this.#core.source),

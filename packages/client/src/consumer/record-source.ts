@@ -105,8 +105,8 @@ export interface RecordSource<R = ConsumerRecord> {
    * the consumer continues where the log diverges, and reports an offset reset.
    */
   seekToStored(partition: TopicPartition, position: LogPosition): void;
-  /** A service that logs stalls itself sets this before it polls, which turns `consumer.stalled` off. */
-  ownerLogsStalls?: boolean;
+  /** Turns the event `consumer.stalled` off, for a service that logs its stalls itself. */
+  stopLoggingStalls(): void;
   /**
    * Adds a listener that runs before partitions are revoked. The listener must resolve once their records are
    * no longer being processed. `deadline` is aborted when the revocation times out. Returns a function that

@@ -5,6 +5,7 @@
 // of the groups below. See docs/decisions/service-layer.md.
 
 // Running: the lifecycle, the status, supervised loops, and the options that every service has.
+export { waitAtMost } from '../cluster/close-options.ts';
 export { checkLogger } from '../cluster/cluster-options.ts';
 export { checkOnFailure } from '../consumer/run/on-failure.ts';
 export { isScheduledRetry, RETRY_RULES, RetryPolicy } from '../consumer/run/retry-policy.ts';

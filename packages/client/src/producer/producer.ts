@@ -275,7 +275,8 @@ export class BatchingProducer implements Producer, RecordSink {
     // Only the first caller gets the error.
     if (this.#closing !== undefined) return this.#closing.catch(() => {});
     const { closeTimeout = timeout ?? this.#cluster.closeTimeout } = this.#config;
-    return (this.#closing = this.#close(Math.min(closeTimeout, timeout ?? Infinity)));
+    this.#closing = this.#close(Math.min(closeTimeout, timeout ?? Infinity));
+    return this.#cluster.trackClose(this.#closing);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -297,7 +297,13 @@ class ShareGroupConsumer {
   }
 
   run(options: ShareRunOptions): Run {
-    const host = { signal: options?.signal, status: () => this.status, isInHandler: () => isInHandler(this) };
+    const host = {
+      cluster: this.#cluster,
+      drainTimeout: options?.drainTimeout,
+      signal: options?.signal,
+      status: () => this.status,
+      isInHandler: () => isInHandler(this),
+    };
     return startRun(host, (signal) => this.#run(options, signal));
   }
 
@@ -391,7 +397,7 @@ class ShareGroupConsumer {
   }
 
   #beginClose(timeout: number): Promise<void> {
-    return (this.#closing ??= this.#close(timeout));
+    return (this.#closing ??= this.#cluster.trackClose(this.#close(timeout)));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -21,19 +21,27 @@ export class RewoundLogs {
   readonly #options: RewoundLogsOptions;
   /** The last rewind of each partition. */
   readonly #rewinds = new Map<string, TopicPartition & LogRewind>();
+  /** The partitions whose destination has stored a rewind, possibly before this task started. */
+  readonly #withStoredRewind = new Set<string>();
 
   constructor(options: RewoundLogsOptions) {
     this.#options = options;
   }
 
   get descriptions(): readonly string[] {
-    return Array.from(
+    const earlier = Array.from(
+      this.#withStoredRewind.difference(this.#rewinds),
+      (name) =>
+        `The log of ${name} was rewound or recreated earlier. The destination keeps the lost records.`,
+    );
+    const recent = Array.from(
       this.#rewinds.values(),
       ({ topic, partition, offset, previousOffset }) =>
         `The log of ${topic}-${partition} was rewound or recreated. The sink had reached offset ` +
         `${previousOffset}, and continued at ${offset}. Of the records that the log has lost, the destination ` +
         'keeps those that it had already stored.',
     );
+    return [...recent, ...earlier];
   }
 
   /** @throws RetriableError, ConnectorFailure, or the error of the sink */
@@ -49,6 +57,7 @@ export class RewoundLogs {
             'but the log was rewound or recreated, and the sink cannot continue. Configure another destination.',
         );
       if (rewind !== undefined) this.report(partition, rewind);
+      if (generation > 0) this.#withStoredRewind.add(partitionKey(partition));
       const position = Math.min(writer.position, history.checkedOffset);
       writer.start?.({ position, generation, history: () => history.text });
       return { writer, history };

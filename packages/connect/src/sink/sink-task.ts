@@ -155,7 +155,6 @@ export class SinkTask {
       onRebalance: { assigned: () => this.#onAssigned() },
       onOffsetReset: (reset) => this.#onOffsetReset(reset),
     });
-    this.#consumer.source.ownerLogsStalls = true;
     this.#deadLetters = new DeadLetters({
       name,
       task,
@@ -210,6 +209,7 @@ export class SinkTask {
    */
   async run(): Promise<void> {
     const { source } = this.#consumer;
+    source.stopLoggingStalls();
     const unsubscribe = source.onRevoke((partitions, deadline) =>
       this.#flushAndRelease(partitions, deadline),
     );

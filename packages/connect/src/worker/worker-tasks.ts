@@ -84,6 +84,11 @@ export class WorkerTasks {
     return this.stop(() => true);
   }
 
+  /** Stops waiting for the connectors of the tasks that are stopping. */
+  abandon(): void {
+    for (const task of this.#stopping) task.abandon();
+  }
+
   #startTask(name: string, spec: TaskSpec): void {
     const previous = [...this.#stopping].filter((task) => taskId(task.spec) === name);
     const previousStopped = Promise.all(previous.map((task) => task.close()));
@@ -147,6 +152,10 @@ export class WorkerTask {
   close(): Promise<void> {
     this.#scope.stop();
     return this.#ended;
+  }
+
+  abandon(): void {
+    this.#scope.abandon();
   }
 
   async #run({ open, onStateChange }: WorkerTasksOptions): Promise<void> {

@@ -12,8 +12,8 @@
 // topics with the running tasks, and acts only on the difference.
 
 import type { Kafka, Logger, Producer, Status } from '@moldau/client';
+import { waitAtMost } from '@moldau/client/service';
 import { withFields } from '@moldau/client/logger';
-import { sleep } from '@moldau/primitives';
 import { resolvePlaceholders } from '@moldau/primitives/config';
 import type { Timer } from '@moldau/runtime';
 import { type RawConfig, SECRET_MASK, toConfigString } from '../config/parse-config.ts';
@@ -190,7 +190,7 @@ export class ConnectWorker {
    * REBALANCE_WAIT_MS for it to complete.
    */
   async isLeader(): Promise<boolean> {
-    if (!this.#group.running) await this.#waitAtMost(REBALANCE_WAIT_MS, this.#group.waitUntilStable());
+    if (!this.#group.running) await waitAtMost(this.clock, REBALANCE_WAIT_MS, this.#group.waitUntilStable());
     return this.#group.isLeader;
   }
 
@@ -247,26 +247,24 @@ export class ConnectWorker {
   }
 
   /** Stops the tasks, reports them as UNASSIGNED, and leaves the group. Does not close the Kafka client. */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    return this.options.kafka.cluster.trackClose(this.#shutDown());
+  }
+
+  async #shutDown(): Promise<void> {
+    const { cluster } = this.options.kafka;
     this.#closing = true;
     this.#timer?.cancel();
     const unassignedRecords = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED'));
-    await this.#tasks.close();
+    const stopped = this.#tasks.close();
+    await waitAtMost(this.clock, cluster.closeTimeout, stopped, () => this.#tasks.abandon());
+    await stopped;
     const reported = this.writeStates(...unassignedRecords).catch(() => {});
-    await Promise.all([
-      this.#waitAtMost(this.options.kafka.cluster.closeTimeout, reported),
-      this.#offsetBackup.close(),
-    ]);
-    await this.#group.leave();
+    await Promise.all([waitAtMost(this.clock, cluster.closeTimeout, reported), this.#offsetBackup.close()]);
+    await waitAtMost(this.clock, cluster.closeTimeout, this.#group.leave());
     const { configs, offsets, states } = this.#topics;
     await Promise.all([configs, offsets, states].map((topic) => topic.close()));
     await this.#producer.close();
-  }
-
-  async #waitAtMost(ms: number, work: Promise<unknown>): Promise<void> {
-    const done = new AbortController();
-    await Promise.race([work, sleep(this.clock, ms, done.signal)]);
-    done.abort();
   }
 
   async #openTopics(): Promise<void> {

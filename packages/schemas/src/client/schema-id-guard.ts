@@ -76,8 +76,8 @@ export class SchemaIdGuard {
     try {
       const { subject, definition } = await getOrigin();
       // A registry's response can have further fields, which restoreId() would reject.
- const { schema, schemaType, references, metadata, ruleSet } = definition;
- await client.restoreId(subject, id, { schema, schemaType, references, metadata, ruleSet });
+      const { schema, schemaType, references, metadata, ruleSet } = definition;
+      await client.restoreId(subject, id, { schema, schemaType, references, metadata, ruleSet });
       return 'done';
     } catch (error) {
       return hasCode(error, 'UNAVAILABLE') ? 'unavailable' : 'done';

@@ -14,7 +14,7 @@ export class Feed<R extends ConsumerRecord> {
   readonly #deliver: (batch: FetchedRecords<R>) => void;
 
   constructor(consumer: Consumer<R>, deliver: (batch: FetchedRecords<R>) => void) {
-    consumer.source.ownerLogsStalls = true;
+    consumer.source.stopLoggingStalls();
     this.consumer = consumer;
     this.#deliver = deliver;
   }

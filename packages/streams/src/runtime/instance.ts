@@ -65,7 +65,8 @@ export class Instance {
   readonly #ended = new AbortController();
   /** The repartition topics of earlier deployments, and the topics of all assignments since the start. */
   readonly #knownTopics = new Set<string>();
-  #closeOptions: { readonly leave?: boolean; readonly timeout?: number } = {};
+  /** Set by `close()`. The deadline is in monotonic time. */
+  #closeRequest: { readonly leave: boolean; readonly deadlineMs: number } | undefined;
   #failure: { readonly error: unknown } | undefined;
   #committer: Committer | undefined;
   #feed: Feed<RawRecord> | undefined;
@@ -144,15 +145,16 @@ export class Instance {
   /** Makes `run()` end. */
   close(options: { readonly leave?: boolean; readonly timeout?: number } = {}): void {
     if (this.#closing.signal.aborted) return;
-    this.#closeOptions = options;
+    const { clock, kafka } = this.env;
+    const { leave = true, timeout = kafka.cluster.closeTimeout } = options;
+    this.#closeRequest = { leave, deadlineMs: clock.monotonic() + timeout };
     this.#closing.abort();
     this.tasks?.stop();
     this.#wake();
     // This also ends a commit that waits for an unreachable broker.
-    const { clock, kafka } = this.env;
-    void sleep(clock, options.timeout ?? kafka.cluster.closeTimeout, this.#ended.signal).then(() =>
-      this.#committer?.close(0),
-    );
+    void kafka.cluster
+      .trackClose(sleep(clock, timeout, this.#ended.signal))
+      .then(() => this.#committer?.close(0));
   }
 
   get #consumer(): InputConsumer {
@@ -437,12 +439,13 @@ export class Instance {
   }
 
   async #shutDown(): Promise<void> {
-    const { state } = this.env;
-    const { leave = true, timeout } = this.#closeOptions;
+    const { state, clock } = this.env;
+    const { leave, deadlineMs } = this.#closeRequest!;
     await this.#closeTasks();
+    const timeout = Math.max(0, deadlineMs - clock.monotonic());
     this.globals?.close();
     await Promise.all([
-      this.#feed?.consumer.close({ leave, ...(timeout !== undefined && { timeout }) }).catch(() => {}),
+      this.#feed?.consumer.close({ leave, timeout }).catch(() => {}),
       this.#committer?.close(0),
     ]);
     this.#ended.abort();

@@ -38,6 +38,7 @@ export interface SourceHooks {
   suspendCommits(): Promise<() => void>;
   /** Called after a position change, to trigger a fetch. */
   onPositionChanged(): void;
+  stopLoggingStalls(): void;
   /** Returns whether to skip a record that failed deserialization. */
   shouldSkip(error: DeserializationError): boolean;
 }
@@ -56,7 +57,6 @@ export interface PolledSlice extends FetchedRecords {
 }
 
 export class BufferedSource implements RecordSource {
-  ownerLogsStalls = false;
   stallReason: (() => string | undefined) | undefined;
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #hooks: SourceHooks;
@@ -187,6 +187,10 @@ export class BufferedSource implements RecordSource {
   seekToStored(partition: TopicPartition, position: LogPosition): void {
     this.#partitions.get(partitionKey(partition))?.startAtStored(position, false);
     this.#hooks.onPositionChanged();
+  }
+
+  stopLoggingStalls(): void {
+    this.#hooks.stopLoggingStalls();
   }
 
   onRevoke(listener: RevokeListener): () => void {

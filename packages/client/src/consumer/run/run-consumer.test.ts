@@ -105,6 +105,7 @@ class FakeSource implements RecordSource<Rec> {
   rewind(): void {
     assert.fail('run() must not rewind');
   }
+  stopLoggingStalls(): void {}
   seekToStored(): void {
     assert.fail('run() must not seek');
   }

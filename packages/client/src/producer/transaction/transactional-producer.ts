@@ -163,7 +163,7 @@ export function createTransactionalProducer(
   };
   const close = async (options: CloseOptions = {}): Promise<void> => {
     checkOptions('close()', options, CLOSE_RULES);
-    await (closing ??= shutDown(options));
+    await (closing ??= cluster.trackClose(shutDown(options)));
   };
   const transactional: TransactionalProducer = {
     transactionalId,
