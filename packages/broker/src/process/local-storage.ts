@@ -1,10 +1,12 @@
 // Opens the local storage engine: the metadata log and the partitions in a data directory that this process
 // owns.
+import { DiskError, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
 import { openDataDirectory } from './data-directory.ts';
 import { openLocalLogStore } from '../storage/local/local-log-store.ts';
 import { DEFAULT_LOCAL_LOG_CONFIG } from '../storage/local/config.ts';
 import { SpaceReserve } from '../storage/local/space-reserve.ts';
 import { planMembershipChange } from '../metadata/controller/membership.ts';
+import { NewHistory } from '../metadata/controller/new-history.ts';
 import { openLocalMetadataStore } from '../metadata/local/local-metadata-store.ts';
 import { planClusterCreation } from '../metadata/ids.ts';
 import { MetadataError, type MetadataStore } from '../metadata/metadata-store.ts';
@@ -80,7 +82,10 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
       membership: undefined,
       brokerIds: Array.from({ length: options.brokers }, (_, i) => config.nodeId + i),
       logDir: directory.logs,
-      join: (brokers) => registerBrokers(options, metadata, brokers),
+      async join(brokers) {
+        await registerBrokers(options, metadata, brokers);
+        await startNewHistoryIfCopied(options, metadata).catch(ignoreFullDisk);
+      },
       onClusterUnreachable: () => {},
       holdsLease: () => true,
       confirmation: { isConfirmed: true, waitForConfirmation: async () => {} },
@@ -113,4 +118,38 @@ async function registerBrokers(
     // the failed write would only have recorded this startup. In that case, start anyway and serve reads.
     if (!(isUnchanged && error instanceof MetadataError && error.code === 'UNAVAILABLE')) throw error;
   }
+}
+
+/**
+ * A copy of a data directory can be a restored backup, whose original has accepted more records. New leader
+ * epochs show every reader where the two diverge. A snapshot of a volume looks like the original.
+ */
+async function startNewHistoryIfCopied(
+  { disk, dir, clock, logger }: StorageOptions,
+  metadata: MetadataStore,
+): Promise<void> {
+  const id = await disk.fileId?.(`${dir}/moldau.json`);
+  if (id === undefined) return;
+  const path = `${dir}/file-id`;
+  const stored = await readFileIfExists(disk, path);
+  if (stored !== undefined) {
+    if (Buffer.from(stored).toString() === id) return;
+    const history = new NewHistory(clock.now(), clock.now());
+    await metadata.propose((image) => ({
+      // The history of a mirrored topic is that of its source.
+      changes: history
+        .planMetadataChanges(image)
+        .filter((change) => change.kind !== 'partition-changed' || !image.mirroredTopics.has(change.topic)),
+      response: undefined,
+    }));
+    logger.info({ event: 'storage.directory_copied' }, 'data directory is a copy, starting new leader epochs');
+  }
+  await replaceFileAtomically(disk, path, Buffer.from(id));
+  await disk.syncDirectory(dir);
+}
+
+/** A broker with a full disk must start, so that records can be read and deleted. */
+function ignoreFullDisk(error: unknown): void {
+  if (error instanceof DiskError && error.code === 'NO_SPACE') return;
+  if (!(error instanceof MetadataError && error.code === 'UNAVAILABLE')) throw error;
 }
