@@ -44,7 +44,8 @@ const calls = new Map<number, PromiseWithResolvers<unknown>>();
 let nextCallId = 0;
 
 function callSupervisor<Result>(call: SessionCall): Promise<Result> {
-  const [id, pending] = [nextCallId++, Promise.withResolvers<unknown>()];
+  const id = nextCallId++;
+  const pending = Promise.withResolvers<unknown>();
   calls.set(id, pending);
   send({ type: 'call', id, call });
   return pending.promise.finally(() => calls.delete(id)) as Promise<Result>;

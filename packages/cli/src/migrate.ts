@@ -47,10 +47,8 @@ export function addMigrate(program: Command): void {
     .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store')
     .action(
       commandAction<MigrateCommandOptions>(async ({ output, terminal }, options) => {
-        const [from, to] = [
-          await createEndpointOpener(options.from, options),
-          await createEndpointOpener(options.to, options),
-        ];
+        const from = await createEndpointOpener(options.from, options);
+        const to = await createEndpointOpener(options.to, options);
         const report = await run(from, to, terminal);
         const location = (text: string) => (POSTGRES.test(text) ? { url: text } : { data: text });
         const notice = await copyIdentity(location(options.from), location(options.to));

@@ -121,7 +121,8 @@ export class Application extends Builder implements StreamsApplication {
   }
 
   #createInstance(): Instance {
-    const [kafka, config] = [this.#kafka, this.#config];
+    const kafka = this.#kafka;
+    const config = this.#config;
     const topology = this.#graph.build();
     const database = this.#openDatabase(join(config.stateDirectory, config.id));
     try {

@@ -105,13 +105,15 @@ export function parseJaasOptions(config: string): ReadonlyMap<string, string> {
     const location = token === undefined ? 'at the end' : `at character ${token.position + 1}`;
     throw new JaasError(`expected ${expected} ${location}`);
   };
-  const [module, flag] = [tokens.next().value, tokens.next().value];
+  const module = tokens.next().value;
+  const flag = tokens.next().value;
   if (module?.text === undefined) fail('the class name of a login module', module);
   if (!CONTROL_FLAG.test(flag?.text ?? '')) fail('a control flag such as "required"', flag);
   const options = new Map<string, string>();
   for (let key = tokens.next().value; key?.source !== ';'; key = tokens.next().value) {
     const name = key?.text ?? fail('an option name or ";"', key);
-    const [equals, value] = [tokens.next().value, tokens.next().value];
+    const equals = tokens.next().value;
+    const value = tokens.next().value;
     if (equals?.source !== '=') fail('"=" (quote option names that contain special characters)', equals);
     options.set(
       name,

@@ -267,9 +267,11 @@ export async function checkReads(context: CommandContext, topics: readonly Topic
   ];
   const [starts, ends] = await Promise.all([listOffsets('earliest'), listOffsets('latest')]);
   const failures: string[] = [];
-  let [readableCount, deniedCount] = [0, 0];
+  let readableCount = 0;
+  let deniedCount = 0;
   for (const [i, target] of targets.entries()) {
-    const [start, end] = [starts[i]!, ends[i]!];
+    const start = starts[i]!;
+    const end = ends[i]!;
     const error =
       start.value === undefined || end.value === undefined
         ? toErrorName(start.error ?? end.error)

@@ -240,7 +240,8 @@ function toView(findings: readonly Finding[], terminal: Terminal): View {
       : `${line}\n  ${' '.repeat(width)}  ${terminal.style('bold', '→')} ${advice}`;
   });
   const count = (verdict: CheckStatus): number => findings.filter((each) => each.verdict === verdict).length;
-  const [failures, warnings] = [count('failure'), count('warning')];
+  const failures = count('failure');
+  const warnings = count('warning');
   const successSummary =
     count('skipped') === 0 ? 'All checks passed.' : 'No problem found, but some checks were skipped.';
   const summary =

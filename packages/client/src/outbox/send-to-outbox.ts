@@ -108,7 +108,8 @@ export async function toOutboxMessage<T extends AnyTopic | string>(
     return bytes;
   };
   const sendable = record as Sendable<string>;
-  const [key, value] = [serializeKey(topic, sendable), serializeValue(topic, sendable)];
+  const key = serializeKey(topic, sendable);
+  const value = serializeValue(topic, sendable);
   const headers =
     serializeHeaders(topic, sendable.headers)?.map((header) => [header.key, header.value] as const) ?? [];
   const message = formatOutboxMessage({

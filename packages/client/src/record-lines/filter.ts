@@ -167,15 +167,19 @@ const DECIMAL = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i;
 
 /** Returns -1, 0 or 1 as `a` is less than, equal to or greater than `b`. Returns NaN for other text. */
 function compareNumbers(a: string, b: string): number {
-  const [x, y] = [a.trim(), b.trim()];
-  const [nearestX, nearestY] = [Number(x || Number.NaN), Number(y || Number.NaN)];
+  const x = a.trim();
+  const y = b.trim();
+  const nearestX = Number(x || Number.NaN);
+  const nearestY = Number(y || Number.NaN);
   // Rounding keeps the order, so only numbers that round to the same double need their digits compared.
   if (nearestX !== nearestY) return Math.sign(nearestX - nearestY);
-  const [left, right] = [toScientific(x), toScientific(y)];
+  const left = toScientific(x);
+  const right = toScientific(y);
   if (left === undefined || right === undefined) return 0;
   if (left.sign !== right.sign || left.sign === 0) return Math.sign(left.sign - right.sign);
   const length = Math.max(left.digits.length, right.digits.length);
-  const [first, second] = [left.digits.padEnd(length, '0'), right.digits.padEnd(length, '0')];
+  const first = left.digits.padEnd(length, '0');
+  const second = right.digits.padEnd(length, '0');
   const order = Math.sign(left.exponent - right.exponent) || Number(first > second) - Number(first < second);
   return left.sign * order;
 }

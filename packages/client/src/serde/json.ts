@@ -162,7 +162,9 @@ export function checkJsonLimits(text: string): void {
   // limits. The full scan is skipped for such a text, and for a medium-sized text with few opening brackets.
   if (text.length <= 2 * MAX_DEPTH) return;
   if (text.length <= 2 * MAX_VALUES && count(text, '[') + count(text, '{') <= MAX_DEPTH) return;
-  let [depth, values, inString] = [0, 0, false];
+  let depth = 0;
+  let values = 0;
+  let inString = false;
   for (let index = 0; index < text.length; index++) {
     const character = text[index];
     if (character === '"') inString = !inString;

@@ -308,7 +308,8 @@ class ShareGroupConsumer {
   }
 
   async #run(options: ShareRunOptions, signal: AbortSignal): Promise<void> {
-    const [cluster, deadLetters] = [this.#cluster, this.#deadLetters];
+    const cluster = this.#cluster;
+    const deadLetters = this.#deadLetters;
     const { group } = this.#config;
     const limits = resolveShareRunLimits(options, this.#config);
     if (this.#state.state === 'closed') throw clientError('CLOSED', 'the share consumer is closed');

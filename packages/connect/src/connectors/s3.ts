@@ -130,7 +130,8 @@ export const s3 = defineSink({
   supportsDryRun: true,
   async open({ config, clock, random, logger, dryRun, allowedPaths }) {
     const { openBucket } = await import('@moldau/runtime/node/s3');
-    const [accessKeyId, secretAccessKey] = [config['aws.access.key.id'], config['aws.secret.access.key']];
+    const accessKeyId = config['aws.access.key.id'];
+    const secretAccessKey = config['aws.secret.access.key'];
     const prefix = config['topics.dir'].replaceAll(/^\/+|\/+$/g, '');
     const mustExist = config['file.conventions'] === 'confluent-s3';
     const connectToBucket = (): Promise<ObjectStore> =>

@@ -98,7 +98,8 @@ export class SampledActivity implements ActivitySource {
     for (const { name, partitions } of listed) {
       const keys = partitions.map(partitionName);
       const countRecords = (key: string): number | null => {
-        const [start, end] = [starts.get(key), ends.get(key)];
+        const start = starts.get(key);
+        const end = ends.get(key);
         return start === undefined || end === undefined ? null : end.offset - start.offset;
       };
       topics.set(name, {
@@ -235,7 +236,8 @@ export class SampledActivity implements ActivitySource {
 
   /** Returns a function that says for how many seconds a group has been stalled in a partition, or 0. */
   #trackStalls(backlogs: readonly Backlog[]): (backlog: Backlog) => number {
-    const [previous, nowMs] = [this.#waiting, this.#clock.monotonic()];
+    const previous = this.#waiting;
+    const nowMs = this.#clock.monotonic();
     const idOf = (backlog: Backlog): string => `${partitionName(backlog)}/${backlog.group}`;
     const waiting = (this.#waiting = new Map() as typeof previous);
     for (const backlog of backlogs.filter(({ isCommitted, unread }) => isCommitted && (unread ?? 0) > 0)) {
@@ -297,7 +299,8 @@ class Rates {
 
   /** Returns a function that maps a counter's current value to its rate per second. */
   nextSample(nowMs: number): (key: string, value: number | null) => number | null {
-    const [previous, seconds] = [this.#previous, (nowMs - this.#previousMs) / 1000];
+    const previous = this.#previous;
+    const seconds = (nowMs - this.#previousMs) / 1000;
     const current = new Map<string, number>();
     [this.#previous, this.#previousMs] = [current, nowMs];
     return (key, value) => {

@@ -66,7 +66,8 @@ export async function loadKeystore(
     return { key: entry.key, cert: entry.cert };
   }
   const text = file === undefined ? undefined : Buffer.from(file).toString('latin1');
-  const [key, cert] = [normalizePem(text ?? store.key ?? ''), normalizePem(text ?? store.chain ?? '')];
+  const key = normalizePem(text ?? store.key ?? '');
+  const cert = normalizePem(text ?? store.chain ?? '');
   if (!key.includes('PRIVATE KEY-----') || !cert.includes(PEM_CERTIFICATE))
     throw new CertificateError(
       `${storeLabel(store)} must contain a private key (-----BEGIN PRIVATE KEY-----) and its certificates (${PEM_CERTIFICATE}).`,

@@ -206,7 +206,8 @@ export function toBase64(bytes: Uint8Array): string {
  */
 function logicalPayload(schema: DataSchema, value: unknown, style: PayloadStyle): unknown {
   if (style.plainDecimals === true && isDecimal(schema)) {
-    const [decimal, scale] = [decimalValue(schema, value), getScale(schema)];
+    const decimal = decimalValue(schema, value);
+    const scale = getScale(schema);
     if (style.javaScale !== true || scale >= 0) return decimal;
     return new ExactNumber(`${toUnscaled(decimal, scale)}E+${-scale}`);
   }

@@ -88,7 +88,8 @@ export function windowQueries(
           for (let next = from + id; ;) {
             const [row] = store.scan(prefix + next, prefix + to, 1, 'committed');
             if (row === undefined) break;
-            const [found, start] = [row[0].slice(1), decodeTime(row[0], 1)];
+            const found = row[0].slice(1);
+            const start = decodeTime(row[0], 1);
             const wanted = encodeTime(start) + id;
             if (found === wanted) rows.push(toRow(found, row[1].value));
             next = found < wanted ? wanted : encodeTime(start + 1) + id;

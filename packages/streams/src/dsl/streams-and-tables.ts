@@ -312,7 +312,8 @@ export class DslStream {
   #joinGlobal(kind: 'inner' | 'left', table: DslGlobalTable, select: Callback, joiner: Callback): DslStream {
     if (!table?.isGlobal || table.graph !== this.#graph)
       throw invalidArgument('joinGlobal() needs a global table of the same application.');
-    const [keyOf, join] = [checked('joinGlobal()', select), checked('joinGlobal()', joiner)];
+    const keyOf = checked('joinGlobal()', select);
+    const join = checked('joinGlobal()', joiner);
     return new DslStream(
       this.#graph,
       lookupJoinNode(kind, this.#node, table.node, keyOf, join),

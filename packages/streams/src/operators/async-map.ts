@@ -94,7 +94,8 @@ class AsyncMap implements Operator, Backlog {
   }
 
   resume(): void {
-    const [context, store] = [this.#context, this.#store];
+    const context = this.#context;
+    const store = this.#store;
     // An outcome is kept until its step has ended, because that step could be undone.
     for (let done = store.progress.head - 1; this.#outcomes.delete(done);) done--;
     for (let budget = RESULTS_PER_STEP.value; this.#outcomes.has(store.progress.head); budget--) {
@@ -118,7 +119,8 @@ class AsyncMap implements Operator, Backlog {
   }
 
   #enqueue(key: unknown, value: unknown, timestamp: number): void {
-    const [context, store] = [this.#context, this.#store];
+    const context = this.#context;
+    const store = this.#store;
     const { sequence } = store.progress;
     // Rejects an invalid key now, while the failure can be attributed to this record.
     encodeKey(key);

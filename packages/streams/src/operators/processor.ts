@@ -72,7 +72,8 @@ export function processorNode(
         setTimer(key, at, kind = 'event') {
           if (processor.onTimer === undefined)
             throw new MoldauError('INVALID_ARGUMENT', 'the processor has no `onTimer`');
-          const [id, time] = [encodeKey(key), toTimestamp(at)];
+          const id = encodeKey(key);
+          const time = toTimestamp(at);
           cancel(id, kind);
           queues[kind].add(time, id);
           context.put(store, timeKey(id, kind), 0, time);
@@ -94,7 +95,8 @@ export function processorNode(
           call(time, () => processor.onTimer?.({ key, time, clock: kind }, api)),
         );
       };
-      const [onEventTime, onWallTime] = [fire('event'), fire('wall')];
+      const onEventTime = fire('event');
+      const onWallTime = fire('wall');
       const resume = (): void => {
         queues.event.drain(clock.time, onEventTime);
         queues.wall.drain(context.now, onWallTime);

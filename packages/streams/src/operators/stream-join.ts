@@ -99,7 +99,8 @@ export function streamJoinNode(
           const encoded = encodeValue(value);
           context.put(store, recordKey, encoded, timestamp);
           expiries.add(timestamp, recordKey);
-          const [from, to] = [encodeTime(timestamp - back), encodeTime(timestamp + ahead + 1)];
+          const from = encodeTime(timestamp - back);
+          const to = encodeTime(timestamp + ahead + 1);
           const scan = (start: string) => store.scan(start, other + id + to, MATCHES_PER_SCAN.value);
           let matches = scan(other + id + from);
           if (matches.length === 0 && isKept) unmatched.add(timestamp + ahead, recordKey);

@@ -153,7 +153,8 @@ export class TaskManager {
     const running = this.#tasks.filter(({ task }) => task !== undefined);
     for (const assigned of running) assigned.holdFullInputs();
     pull();
-    const [now, startedAt] = [Math.floor(clock.now()), clock.monotonic()];
+    const now = Math.floor(clock.now());
+    const startedAt = clock.monotonic();
     for (const lag of this.#options.consumer.lag) this.findTask(lag)?.setPosition(lag, startedAt);
     for (const { task } of running) task!.setTime(now, startedAt);
     let checks = 0;

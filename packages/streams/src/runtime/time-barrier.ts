@@ -20,7 +20,8 @@ import { type Environment, listEnds, retry } from './environment.ts';
 import { parseOffsetMetadata } from './metadata-topic.ts';
 
 const MIN_INTERVAL_MS = 250;
-const [FIRST_POLL_MS, MAX_POLL_MS] = [25, 1000];
+const FIRST_POLL_MS = 25;
+const MAX_POLL_MS = 1000;
 const WARN_AFTER_MS = 60_000;
 
 export class TimeBarrier {
@@ -77,7 +78,8 @@ export class TimeBarrier {
   }
 
   async #awaitGroup(partitions: readonly TopicPartition[]): Promise<void> {
-    const [env, signal] = [this.#env, this.#signal];
+    const env = this.#env;
+    const signal = this.#signal;
     const ends = await this.#listEnds(partitions);
     await this.#poll(`the tasks that read ${partitions[0]!.topic}`, async () => {
       const found = await retry(env, signal, () =>

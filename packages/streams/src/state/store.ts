@@ -224,7 +224,8 @@ export class Store implements Undoable {
   seal(): SealedChanges | undefined {
     const slots: Slot[] = [];
     const entries: (Entry | undefined)[] = [];
-    let [count, checksum] = [this.#entries, this.#checksum];
+    let count = this.#entries;
+    let checksum = this.#checksum;
     for (const slot of this.#changed) {
       slot.isChanged = false;
       if (slot.current === slot.committed) continue;

@@ -17,7 +17,8 @@ export interface RecordLimits {
 /** The heap that a buffered record takes, without its key and value. A header takes about as much. */
 export const RECORD_BYTES = 150;
 /** The framing of a batch with one record, and of one header. */
-const [BATCH_BYTES, HEADER_BYTES] = [128, 8];
+const BATCH_BYTES = 128;
+const HEADER_BYTES = 8;
 /** Covers the time until the commit, and the skew of the broker's clock. */
 const MAX_TIME_MARGIN_MS = 60_000;
 

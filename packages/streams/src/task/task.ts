@@ -250,11 +250,9 @@ export class Task implements TaskContext {
   }
 
   isolate(store: Store, key: unknown, value: unknown, timestamp: number, work: Forward): void {
-    const [undoLength, outputs, { headers, uncommittedBytes }] = [
-      this.#undoLength,
-      this.#outputs.length,
-      this,
-    ];
+    const undoLength = this.#undoLength;
+    const outputs = this.#outputs.length;
+    const { headers, uncommittedBytes } = this;
     this.headers = undefined;
     try {
       work(key, value, timestamp);

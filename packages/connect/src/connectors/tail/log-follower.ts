@@ -317,7 +317,8 @@ export class FollowedLog {
     const { files } = this.#reader;
     const path = await files.realPath(this.path);
     const slash = path.lastIndexOf('/');
-    const [directory, name] = [path.slice(0, slash) || '/', path.slice(slash + 1)];
+    const directory = path.slice(0, slash) || '/';
+    const name = path.slice(slash + 1);
     for (const entry of (await files.exists(directory)) ? await files.list(directory) : []) {
       if (entry.kind !== 'file' || entry.name === name || !entry.name.startsWith(name)) continue;
       const file = await this.#openIfSame(`${directory}/${entry.name}`, logPosition);
@@ -351,7 +352,8 @@ export class FollowedLog {
     const file = tracked.file!;
     const bytes = buffer.subarray(0, await file.read(buffer, tracked.position));
     const isBufferFull = bytes.length === buffer.length;
-    let [linesEnd, lines] = [0, 0];
+    let linesEnd = 0;
+    let lines = 0;
     for (let at; lines < this.#maxLines && (at = bytes.indexOf(NEWLINE, linesEnd)) >= 0; lines++)
       linesEnd = at + 1;
     const midLine = linesEnd === 0 && (isBufferFull || tracked.midLine === true);

@@ -206,7 +206,8 @@ export class ClientPool {
   }
 
   #accept(entry: Entry, salt: string | undefined): void {
-    const [{ password }, acceptedMs] = [entry, this.#clock.now()];
+    const { password } = entry;
+    const acceptedMs = this.#clock.now();
     const isContinuous = password !== undefined && acceptedMs - password.acceptedMs <= MAX_UNVERIFIED_MS;
     entry.password = { id: salt ?? (isContinuous ? password.id : randomUUID()), acceptedMs };
     // The sessions with the previous id have ended.
@@ -226,7 +227,8 @@ export class ClientPool {
       );
     if (this.#entries.size >= MAX_CLIENTS && !this.#removeOldestUnused(all)) throw unavailable();
     const kafka = connect(sasl === undefined ? this.#connection : { ...this.#connection, sasl });
-    const [closed, nowMs] = [new AbortController(), this.#clock.monotonic()];
+    const closed = new AbortController();
+    const nowMs = this.#clock.monotonic();
     setMaxListeners(0, closed.signal);
     const entry = { key, user, kafka, sasl, closed, leases: 0, usedMs: nowMs, verifiedMs: nowMs };
     this.#entries.set(key, entry);

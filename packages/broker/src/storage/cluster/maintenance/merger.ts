@@ -265,7 +265,8 @@ export class Merger {
     if (sources === undefined) return;
     const inline: Uint8Array[] = [];
     const body: PartitionBatches[] = [];
-    const [inlineEnd, bodyEnd] = [{ bytes: 0 }, { bytes: 0 }];
+    const inlineEnd = { bytes: 0 };
+    const bodyEnd = { bytes: 0 };
     const needsObject = ({ length }: MergeRun): boolean => length > config.mergedInlineMaxBytes;
     const id = runs.some(needsObject) ? await ids.allocate() : undefined;
     const object = id?.id;

@@ -203,7 +203,8 @@ export function planMaterialization(
 ): Materialization {
   const largeRuns = new Set(uploaded?.largeRuns);
   const inline: Uint8Array[] = [];
-  let [inlineEnd, objectEnd] = [0, 0];
+  let inlineEnd = 0;
+  let objectEnd = 0;
   const rows = runs.map((run): MaterializedRow => {
     const { first, nextOffset, length, parts } = run;
     const row = { ...first, nextOffset, length, maxTimestamp: parts.maxTimestamp, parts: parts.encode() };
