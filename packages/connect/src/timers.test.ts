@@ -139,7 +139,7 @@ test('a worker and its client close within ten seconds while the broker is silen
     await simulation.produce('clicks', 2);
     await simulation.sleep(100);
     simulation.isolate('worker');
-    const closed = worker.close().finally(() => worker.options.kafka.close());
+    const closed = Promise.allSettled([worker.close()]).then(() => worker.options.kafka.close());
     assert.ok(await Promise.race([Promise.allSettled([closed]), simulation.sleep(9.5 * SECOND)]));
   }));
 

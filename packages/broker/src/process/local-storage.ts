@@ -142,7 +142,10 @@ async function startNewHistoryIfCopied(
         .filter((change) => change.kind !== 'partition-changed' || !image.mirroredTopics.has(change.topic)),
       response: undefined,
     }));
-    logger.info({ event: 'storage.directory_copied' }, 'data directory is a copy, starting new leader epochs');
+    logger.info(
+      { event: 'storage.directory_copied' },
+      'data directory is a copy, starting new leader epochs',
+    );
   }
   await replaceFileAtomically(disk, path, Buffer.from(id));
   await disk.syncDirectory(dir);

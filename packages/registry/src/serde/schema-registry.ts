@@ -4,7 +4,7 @@
 
 import { checkOptions, MoldauError, type OptionRules } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import { NodeClock } from '@moldau/runtime/node';
+import { NodeClock } from '@moldau/runtime/node/clock';
 import { TLS_OPTION_RULES } from '@moldau/runtime/node/tls-options';
 import { type KafkaCredentials, withKafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
 import { RegistryClient, type RegistryClientOptions } from '@moldau/schemas/client/registry-client';
