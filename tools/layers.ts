@@ -116,6 +116,7 @@ const modules: Record<string, readonly string[]> = {
     'operations',
     'running-mirror.ts',
     'follow',
+    'point',
     'copy',
     'compare',
     'site',

@@ -240,9 +240,18 @@ export const SIMULATIONS = {
     description:
       'A primary and its standby that switch and fail back under faults, while an application runs',
     weight: 1,
-    regressions: [1, 2],
+    regressions: recordedWithout([], [1, 2]),
     run: async (swarm) => {
       await (await import('./mirror/switch-simulation.ts')).runSwitchSimulation(swarm);
+      return [];
+    },
+  },
+  failover: {
+    description: 'Transfers, schedules and an exactly-once consumer, whose standbys fail over after faults',
+    weight: 1,
+    regressions: recordedWithout([], [1]),
+    run: async (swarm) => {
+      await (await import('./mirror/failover-simulation.ts')).runFailoverSimulation(swarm);
       return [];
     },
   },

@@ -1,6 +1,7 @@
 // Scaffolding for the tests of other packages and for the suites in test/.
 
 export { runBackupSimulation } from './backup/backup-simulation.ts';
+export { Bank } from './backup/bank.ts';
 export { runMachinesSimulation, runMachinesTransactions } from './machines/machines-simulation.ts';
 export { SimulatedMachines } from './machines/simulated-machines.ts';
 export {

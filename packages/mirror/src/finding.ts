@@ -23,12 +23,16 @@ const IS_BLOCKING = {
   'open-transaction': true,
   'not-copied': true,
   fenced: true,
+  'point-stalled': true,
   'config-skipped': false,
   'entry-skipped': false,
   'offsets-kept': false,
   'offsets-clamped': false,
   'discarded-records': false,
   'discarded-entry': false,
+  'consistent-point': false,
+  'no-consistent-point': false,
+  'outside-point': false,
   'missing-records': false,
   'aborted-transaction': false,
   'only-here': false,
@@ -91,6 +95,8 @@ export const invalidRequest = (message: string): MirrorError =>
 /** Joins the first few names, and counts the others. */
 export const listSome = (names: readonly string[]): string =>
   names.slice(0, 3).join(', ') + (names.length > 3 ? ` and ${names.length - 3} more` : '');
+
+export const formatTime = (ms: number): string => new Date(ms).toISOString();
 
 const shorten = (text: string): string =>
   text.length <= MAX_MESSAGE_LENGTH ? text : `${text.slice(0, MAX_MESSAGE_LENGTH)}…`;

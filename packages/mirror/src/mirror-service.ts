@@ -26,7 +26,7 @@ import {
   limitFindings,
   toDiscarded,
 } from './finding.ts';
-import { listMirroredTopics, type TargetContext } from './follow/follow-context.ts';
+import { listMirroredTopics, type RunningContext } from './follow/follow-context.ts';
 import { compilePatterns } from './follow/selection.ts';
 import { mirrorMetrics } from './mirror-metrics.ts';
 import type { CutOverResult } from './operations/cut-over.ts';
@@ -114,7 +114,9 @@ export class MirrorService extends BaseService implements HostedMirrors {
     const { target } = this.#environment;
     return Array.from(target.image.mirrors.values(), (mirror) => {
       const { name, state, brokers, security, sourceClusterId, definition } = mirror;
-      const notices = target.isCoordinator ? limitFindings(this.#running.get(name)?.findings ?? []) : [];
+      const running = target.isCoordinator ? this.#running.get(name) : undefined;
+      const guarantee = brokerId !== undefined && state === 'following' ? running?.describeGuarantee() : [];
+      const notices = limitFindings([...(running?.findings ?? []), ...(guarantee ?? [])]);
       const topics = this.#describeTopics(mirror, brokerId === undefined ? [] : [brokerId]);
       const switchId = mirror.switchId ?? this.#running.get(name)?.switchId ?? '';
       return {
@@ -202,6 +204,8 @@ export class MirrorService extends BaseService implements HostedMirrors {
     const { name, operation, dryRun, timeoutMs } = request;
     if (timeoutMs <= 0 || timeoutMs > MAX_TIMEOUT_MS)
       throw invalidRequest(`The timeout must be between 1 and ${MAX_TIMEOUT_MS} ms.`);
+    if (request.keepNewer && operation !== 'failover')
+      throw invalidRequest('Only a failover can keep newer records.');
     const mirror = target.image.mirrors.get(name);
     if (operation === 'create') {
       if (mirror !== undefined && !hasEnded(mirror)) throw duplicateError(mirror);
@@ -238,7 +242,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
       throw invalidRequest(`No read-only topic of the mirror ${name} matches.`);
     const running = this.#require(name);
     const run = CUT_OVERS[operation as keyof typeof CUT_OVERS];
-    const cutOver = (context: () => TargetContext): Promise<CutOverResult> =>
+    const cutOver = (context: () => RunningContext): Promise<CutOverResult> =>
       run({ request, running, context, logger, isSelected });
     if (operation === 'failover' && dryRun) return await cutOver(() => running.context(signal));
     return await running.exclusively(timeoutMs, cutOver, signal);
@@ -311,7 +315,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
   /** Runs the first round of a stored definition. The periodic work retries what fails here. */
   async #followNow({ mirror, existing }: MirrorPlan, timeoutMs: number): Promise<readonly Finding[]> {
     const running = this.#require(mirror.name);
-    const follow = async (targetContext: () => TargetContext): Promise<Finding[]> => {
+    const follow = async (targetContext: () => RunningContext): Promise<Finding[]> => {
       const context = { ...targetContext(), source: await running.openSource() };
       const view = await running.follower.followTopics(context, { readsConfigs: true, existing });
       const state = await running.follower.followState(context, view, { requireStable: false });

@@ -15,11 +15,13 @@ import type { Clock, Random } from '@moldau/runtime';
 import { describeMirroredTopics, hasContact, STOPPED_STATES } from './admin.ts';
 import { Copier } from './copy/copier.ts';
 import { describeError, finding, type Finding, isBlocked } from './finding.ts';
-import { type TargetContext, listMirroredTopics } from './follow/follow-context.ts';
+import { type RunningContext, listMirroredTopics } from './follow/follow-context.ts';
 import { Follower } from './follow/follower.ts';
 import { renewGroupOffsets } from './follow/group-offsets.ts';
 import { releaseClosingTopics } from './follow/release.ts';
 import { Selection } from './follow/selection.ts';
+import { describeNoPoint, describePoint } from './point/held-point.ts';
+import { PointFollower } from './point/point-follower.ts';
 import { Site } from './site/site.ts';
 import { SourceConnection } from './site/source-connection.ts';
 import { type SourceConfig, sourceOptions } from './site/source-options.ts';
@@ -42,7 +44,7 @@ export interface MirrorEnvironment {
 }
 
 /** Continues a switch or a failback. */
-type Resume = (running: RunningMirror, context: () => TargetContext) => Promise<Finding[]>;
+type Resume = (running: RunningMirror, context: () => RunningContext) => Promise<Finding[]>;
 
 export class RunningMirror {
   readonly name: string;
@@ -55,10 +57,13 @@ export class RunningMirror {
   readonly #environment: MirrorEnvironment;
   readonly #source: SourceConnection;
   readonly #resume: Resume | undefined;
+  readonly #points: PointFollower;
   readonly #mutex = new Mutex();
   readonly #closed = new AbortController();
   readonly #loop: SupervisedLoop;
-  readonly #running: Promise<void>;
+  readonly #running: Promise<unknown>;
+  /** Aborted to start the next round early. */
+  #pause = new AbortController();
   #round = new AbortController();
   #selection: { readonly definition: Mirror['definition']; readonly value: Selection } | undefined;
   #isOperationRunning = false;
@@ -71,7 +76,18 @@ export class RunningMirror {
     this.#environment = environment;
     const connect = (config: SourceConfig): Site => connectSource(name, config, environment);
     this.#source = new SourceConnection({ ...environment, name, connect });
-    this.copier = new Copier({ ...environment, name, openSource: () => this.openSource() });
+    const shared = { ...environment, name, openSource: () => this.openSource() };
+    this.#points = new PointFollower({
+      ...shared,
+      signal: this.#closed.signal,
+      isSelected: (topic) => {
+        const { mirror, selection } = this.context(this.#closed.signal);
+        return selection.hasTopic(topic) && !mirror.releasedTopics.includes(topic);
+      },
+      findProgress: (topic, partition) => this.copier.findProgress(topic, partition),
+      onNewPartitions: () => this.#pause.abort(),
+    });
+    this.copier = new Copier({ ...shared, points: this.#points });
     const { target, clock, random, logger } = environment;
     this.#loop = new SupervisedLoop({
       clock,
@@ -91,12 +107,20 @@ export class RunningMirror {
           logger.info({ event: 'mirror.recovered', mirror: name }, 'mirror copies everything again');
       },
     });
-    this.#running = this.#run();
+    this.#running = Promise.all([this.#run(), this.#points.run()]);
   }
 
   /** The status of the periodic work. Each partition has its own. */
   get status(): Status {
     return this.#loop.status;
+  }
+
+  /** Returns the findings that say what a failover would guarantee now. */
+  describeGuarantee(): Finding[] {
+    const { target } = this.#environment;
+    const { guarantee } = this.#points;
+    if (guarantee.state === 'none') return [describeNoPoint(guarantee.reason)];
+    return describePoint(guarantee.point, target, listMirroredTopics({ target, mirror: this.#mirror }));
   }
 
   /** @throws MirrorError if the mirror no longer exists, or its connection config cannot be decrypted */
@@ -110,7 +134,7 @@ export class RunningMirror {
   /** Runs an operation instead of the periodic work. Its requests are aborted after `timeoutMs`. */
   async exclusively<Result>(
     timeoutMs: number,
-    work: (context: () => TargetContext) => Promise<Result>,
+    work: (context: () => RunningContext) => Promise<Result>,
     canceled: AbortSignal = this.#closed.signal,
   ): Promise<Result> {
     const deadline = new AbortController();
@@ -150,13 +174,21 @@ export class RunningMirror {
     }
   }
 
-  context(signal: AbortSignal): TargetContext {
+  context(signal: AbortSignal): RunningContext {
     const { target, targetSite, clock } = this.#environment;
     const mirror = this.#mirror;
     const { definition } = mirror;
     if (this.#selection?.definition !== definition)
       this.#selection = { definition, value: new Selection(definition, target) };
-    return { mirror, selection: this.#selection.value, target, targetSite, clock, call: { signal } };
+    return {
+      mirror,
+      selection: this.#selection.value,
+      target,
+      targetSite,
+      points: this.#points,
+      clock,
+      call: { signal },
+    };
   }
 
   async close(): Promise<void> {
@@ -187,13 +219,17 @@ export class RunningMirror {
     // `create` follows the source first, because only it may take over existing topics.
     await sleep(this.#environment.clock, 1, this.#closed.signal);
     await this.#loop.repeat(async () => {
+      if (this.status.state === 'running')
+        await sleep(this.#environment.clock, FOLLOW_INTERVAL_MS, this.#closed.signal, this.#pause.signal);
+      if (this.#closed.signal.aborted) return;
+      this.#pause = new AbortController();
       // An operation that arrives from now on interrupts the round, even before it has begun.
       this.#round = new AbortController();
       const { signal } = this.#round;
       await this.#mutex.run(() => this.#updateFindings(signal));
       const blocking = this.findings.find(({ isBlocking }) => isBlocking);
       if (blocking !== undefined) throw new Error(blocking.message);
-    }, FOLLOW_INTERVAL_MS);
+    });
   }
 
   /** Runs one round. If an operation interrupts it, the previous findings stay. */
@@ -223,11 +259,16 @@ export class RunningMirror {
     const clamped = findings.filter(({ kind }) => kind === 'offsets-clamped');
     if (!view.isReplaced) this.lastCopy = { atMs, clamped };
     const unverified = await this.#source.verify(context.mirror.encryptedSource, { signal });
-    return [...view.findings, ...unverified, ...findings.filter(({ kind }) => kind !== 'offsets-clamped')];
+    return [
+      ...view.findings,
+      ...unverified,
+      ...this.#points.checkProgress(),
+      ...findings.filter(({ kind }) => kind !== 'offsets-clamped'),
+    ];
   }
 
   /** Stores the progress, and renews the copied offsets. */
-  async #maintain(context: TargetContext): Promise<void> {
+  async #maintain(context: RunningContext): Promise<void> {
     const { target, targetSite, clock, mirror, call } = context;
     const nowMs = clock.now();
     const topics = listMirroredTopics(context);

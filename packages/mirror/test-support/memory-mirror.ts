@@ -10,7 +10,7 @@ import type {
 } from '@moldau/protocol/mirror';
 import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import type { Finding } from '../src/finding.ts';
-import type { FollowContext } from '../src/follow/follow-context.ts';
+import type { FollowContext, RunningContext } from '../src/follow/follow-context.ts';
 import { Selection } from '../src/follow/selection.ts';
 import type { MirrorEnvironment } from '../src/running-mirror.ts';
 import { MemorySite } from './memory-site.ts';
@@ -34,6 +34,7 @@ export class MemoryMirror {
   notices: TopicNotice[] = [];
   /** Returns how a partition's status differs from that of a copy that is up to date. */
   status: (topic: string, partition: number) => Partial<DescribedPartition> = () => ({});
+  storedPoint: string | undefined;
   readonly image = {
     clusterId: 'target',
     mirrors: new Map<string, Mirror>(),
@@ -46,6 +47,7 @@ export class MemoryMirror {
   };
   readonly broker = {
     image: this.image,
+    standbyId: 'target',
     brokerIds: [0],
     isCoordinator: true as boolean,
     hasBackpressure: false as boolean,
@@ -57,6 +59,11 @@ export class MemoryMirror {
     },
     canTruncate: false as boolean,
     truncate: async () => {},
+    points: {
+      read: async () => this.storedPoint,
+      write: async (_: string, text: string) => void (this.storedPoint = text),
+      remove: async () => void (this.storedPoint = undefined),
+    },
     apply: async (_: string, command: MirrorCommand) => this.#apply(command),
     openLog: (topic: string, partition: number) => {
       const log = this.target.log(topic, partition);
@@ -93,10 +100,11 @@ export class MemoryMirror {
     return { target: this.broker, targetSite: this.target.site, clock, random, logger };
   }
 
-  get context(): FollowContext {
+  get context(): FollowContext & RunningContext {
     const mirror = this.image.mirrors.get(MIRROR)!;
     const selection = new Selection(mirror.definition, this.broker);
-    return { ...this.environment, mirror, selection, source: this.source.site, call: {} };
+    const points: RunningContext['points'] = { use: (work) => work({ state: 'none', reason: 'No point.' }) };
+    return { ...this.environment, mirror, selection, points, source: this.source.site, call: {} };
   }
 
   /** Creates a topic on both clusters, and marks it as mirrored. Each partition gets the same records. */

@@ -266,12 +266,16 @@ export class MemoryLog implements MirroredLog {
   leader = 0;
   leaderEpoch = 0;
   isOpen = true;
+  isOffline = false;
   startOffset = 0;
   endOffset = 0;
   /** The first offset of an open transaction. */
   stableOffset: number | undefined;
   tombstoneRetentionMs: number | undefined;
   batches: Uint8Array[] = [];
+  compactedBelow = 0;
+
+  allowCompactionBefore(): void {}
 
   get durableEndOffset(): number {
     return this.endOffset;

@@ -30,7 +30,7 @@ test('an unknown API key uses non-flexible headers', () => {
 });
 
 test('lists the 95 APIs of Kafka and the extensions by key', () => {
-  assert.deepEqual([...APIS.keys()], [...Array(95).keys(), 21_000, 21_001, 21_002]);
+  assert.deepEqual([...APIS.keys()], [...Array(95).keys(), 21_000, 21_001, 21_002, 21_003]);
   for (const [key, api] of APIS.entries()) {
     assert.equal(api.key, key);
     assert.equal(ApiKey[api.name], key);

@@ -102,7 +102,18 @@ export interface MirroredTopic {
   readonly stopped: Readonly<Record<number, PartitionStop>>;
   /** True from the end of the copying until the topic is writable. */
   readonly isClosing: boolean;
+  /** Set if a failover has closed the topic. */
+  readonly failover?: FailoverStep;
 }
+
+/** Only a failover to a consistent point begins with `rewinding`. */
+export type FailoverStep =
+  | { readonly step: 'rewinding' }
+  | {
+      readonly step: 'sealing';
+      /** The open transactions of these producers in these partitions are committed instead of aborted. */
+      readonly commits?: { readonly producerIds: readonly number[]; readonly partitions: readonly number[] };
+    };
 
 /** The part of the cluster's metadata that describes mirrors. */
 export interface MirrorImage {
@@ -186,6 +197,13 @@ export type MirrorCommand =
       readonly scope:
         | { readonly topics: readonly string[] }
         | { readonly state: 'promoting' | 'failing-over' };
+      readonly failover?: FailoverStep | undefined;
+    }
+  /** Ends the step `rewinding`. `partitions` lists those that are at the point. */
+  | {
+      readonly kind: 'rewound';
+      readonly topics: readonly { readonly name: string; readonly partitions: readonly number[] }[];
+      readonly committingProducerIds: readonly number[];
     }
   /** Makes closing topics writable. */
   | { readonly kind: 'release'; readonly topics: readonly string[] };
@@ -214,6 +232,8 @@ export interface MirrorTarget {
     /** Producer ids below this one were allocated before the first mirror, and can equal a source's. */
     readonly sharedProducerIdsBelow: number;
   };
+  /** Tells the standbys of one source apart, although they share its cluster id. It survives a restart. */
+  readonly standbyId: string;
   readonly brokerIds: readonly number[];
   /** True in the one process that follows the source's metadata and runs the operations. */
   readonly isCoordinator: boolean;
@@ -239,11 +259,21 @@ export interface MirrorTarget {
    *   log is corrupt. After any other error, the call can be repeated.
    */
   truncate(topic: string, partition: number, offset: number): Promise<void>;
+  /** Requires `canTruncate`. */
+  readonly points: PointStore;
   /** Compiles a regular expression that matches whole names. Returns undefined if it is invalid or large. */
   compilePattern(expression: string): { matches(name: string): boolean } | undefined;
   encrypt(mirror: string, text: string): Promise<string>;
   /** @throws MirrorError if the cluster's key is not the one that has encrypted the text */
   decrypt(mirror: string, encrypted: string): Promise<string>;
+}
+
+/** Durably stores the consistent point of each mirror. Every method can throw a MirrorError. */
+export interface PointStore {
+  /** Resolves to undefined if the point is missing or damaged. */
+  read(mirror: string): Promise<string | undefined>;
+  write(mirror: string, text: string): Promise<void>;
+  remove(mirror: string): Promise<void>;
 }
 
 export interface OpenTransaction {
@@ -256,12 +286,18 @@ export interface MirroredLog {
   readonly leaderEpoch: number;
   /** False once the leader epoch has changed, or the topic is no longer mirrored. */
   readonly isOpen: boolean;
+  /** True if the log's files are corrupt or inaccessible. */
+  readonly isOffline: boolean;
   readonly startOffset: number;
   /** Includes batches that are not durable yet. It decreases if their write fails. */
   readonly endOffset: number;
   readonly durableEndOffset: number;
   /** The topic's `delete.retention.ms`, or undefined if the topic is not compacted. */
   readonly tombstoneRetentionMs: number | undefined;
+  /** Compaction has not used the records from this offset on. */
+  readonly compactedBelow: number;
+  /** Lets the copy of a standby be compacted up to `offset`. Before the first call, it is not compacted. */
+  allowCompactionBefore(offset: number): void;
   /** Resolves to the batch that contains the last durable offset, or to undefined if it has been removed. */
   readLastBatch(): Promise<Uint8Array | undefined>;
   /** Appends a copy of a valid batch that starts at or after `endOffset`. */
@@ -273,7 +309,7 @@ export interface MirroredLog {
   /** Resolves when all appended batches are durable or have failed. */
   flush(): Promise<void>;
   deleteBefore(offset: number): Promise<void>;
-  /** Aborts the open transactions of a closing topic, and resolves to them once that is durable. */
+  /** Durably ends the open transactions of a closing topic, and resolves to the aborted ones. */
   seal(): Promise<readonly OpenTransaction[]>;
 }
 

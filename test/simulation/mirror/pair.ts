@@ -68,6 +68,12 @@ export const listBlocking = ({ findings }: { readonly findings: readonly MirrorF
   ...new Set(findings.flatMap(({ kind, isBlocking }) => (isBlocking ? kind : []))),
 ];
 
+/** Returns the time of the consistent point that the findings name. */
+export function findPointTime(findings: readonly MirrorFinding[]): number | undefined {
+  const found = findings.find(({ kind }) => kind === 'consistent-point');
+  return found && Date.parse(/\S+Z/.exec(found.message)![0]);
+}
+
 /** Returns the simulation of a cluster that uses the local engine. */
 export function localCluster({ brokers: { cluster } }: Side): SimulatedCluster {
   assert(cluster instanceof SimulatedCluster);

@@ -114,8 +114,11 @@ export class Side {
       for (const otherHost of other.brokers.hosts) this.#world.network[change](host, otherHost);
   }
 
+  /** Omits the schemas topic, which the failover of a standby creates. */
   async listPartitions(): Promise<TopicPartition[]> {
-    const names = (await this.kafka.admin.topics.list()).map(({ name }) => name).sort();
+    const names = (await this.kafka.admin.topics.list())
+      .flatMap(({ name }) => (name === '_schemas' ? [] : name))
+      .sort();
     const topics = (await this.kafka.admin.topics.describe(names)).orThrow();
     return topics.flatMap(({ name, partitions }) =>
       partitions.map((_, partition) => ({ topic: name, partition })),

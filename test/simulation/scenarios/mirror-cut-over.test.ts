@@ -51,7 +51,10 @@ test('promotes the selected topics, and keeps copying the others', () =>
     await expectSoon(() => readValues(target, 'other'), ['x', 'y']);
     await assert.rejects(send(target, ['z'], 'other'), { code: 'POLICY_VIOLATION' });
     assert.deepEqual(await readValues(target), ['a', 'b']);
-    assert.deepEqual((await target.status()).notices, []);
+    assert.deepEqual(
+      (await target.status()).notices.map(({ kind }) => kind),
+      ['no-consistent-point'],
+    );
   }));
 
 test('cancels a promotion whose client has disconnected', () =>
@@ -124,7 +127,9 @@ test('keeps the offsets of a group that is or was active on the target', () =>
     await expectSoon(() => readOffset(target, 'reader'), 4);
     assert.deepEqual(received, [2, 3]);
     const listNotices = async (): Promise<string[]> =>
-      (await target.status()).notices.map(({ message }) => message.split(',')[0]!);
+      (await target.status()).notices
+        .filter(({ group }) => group !== null)
+        .map(({ message }) => message.split(',')[0]!);
     await commit(source, 'reader', 3);
     await expectSoon(listNotices, ['The group has members on this cluster']);
     await consumer.close();

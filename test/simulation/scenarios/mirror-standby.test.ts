@@ -4,6 +4,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Acl } from '@moldau/client/admin';
 import {
+  fetchPointRequest,
+  fetchPointResponse,
+  newFetchPointRequest,
+} from '@moldau/protocol/messages/fetch-point';
+import {
   localCluster,
   type Pair,
   readState,
@@ -170,6 +175,23 @@ test('requires permissions on the cluster, and audits the operations', () =>
         'guest mirror.check',
         'guest mirror.failover',
       ],
+    );
+  }));
+
+test('gives a consistent point only with CLUSTER_ACTION, and omits what the user may not describe', () =>
+  simulateSecureStandby(async ({ source, world }) => {
+    const { acls, groups, topics } = source.kafka.admin;
+    await topics.create('secret');
+    await groups.alterOffsets('secret', [{ topic: 'orders', partition: 0, offset: 0 }]);
+    const { cluster } = new Side(world, 'guest', source.brokers, logIn('guest'));
+    const api = { request: fetchPointRequest, response: fetchPointResponse };
+    const fetchState = async () => (await cluster.request('any', api, newFetchPointRequest())).message.state;
+    await acls.create(allow('guest', 'read', 'topic'));
+    assert.equal(await fetchState(), null);
+    await acls.create(allow('guest', 'cluster-action', 'cluster'));
+    assert.deepEqual(
+      (await fetchState())!.topics.map(({ name, offsets }) => [name, offsets]),
+      [['orders', []]],
     );
   }));
 

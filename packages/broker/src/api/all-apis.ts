@@ -19,6 +19,7 @@ import { describeActivity } from './admin/describe-activity.ts';
 import { describeProducers } from './admin/describe-producers.ts';
 import { describeTopicPartitions } from './admin/describe-topic-partitions.ts';
 import { alterReplicaLogDirs, describeLogDirs } from './admin/log-dirs.ts';
+import { fetchPoint } from './admin/fetch-point.ts';
 import { alterMirror, describeMirrors } from './admin/mirrors.ts';
 import {
   alterPartitionReassignments,
@@ -119,6 +120,7 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     describeGroups,
     describeLogDirs,
     describeMirrors,
+    fetchPoint,
     describeProducers,
     describeQuorum,
     describeShareGroupOffsets,

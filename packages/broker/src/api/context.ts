@@ -94,6 +94,8 @@ export interface ActivitySource {
 export interface MirrorAccess {
   /** A random id, by which a mirror recognizes that the address of its source leads to its own cluster. */
   readonly processId: string;
+  /** All brokers of the process. A consistent point includes the state of their coordinators. */
+  readonly brokers: readonly BrokerContext[];
   /** Loads @moldau/mirror on first use. Resolves to undefined if that fails. */
   load(): Promise<HostedMirrors | undefined>;
 }

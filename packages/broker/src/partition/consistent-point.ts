@@ -53,19 +53,24 @@ export function takeConsistentPoint(
   const partitions: PartitionPoint[] = [];
   for (const topic of image.topics.values()) {
     for (const index of topic.partitions.keys()) {
-      const partition = manager.get(topic.id, index);
-      if (partition === undefined || partition.log.isInaccessible === true)
-        return { state: 'unavailable', partition: `${topic.name}-${index}` };
-      const { log } = partition;
-      partitions.push({
-        partition,
-        startOffset: log.startOffset,
-        endOffset: log.durableEndOffset,
-        compactableOffset: Math.max(partition.lastStableOffset, compactedBelow(log)),
-      });
+      const point = takePartitionPoint(manager.get(topic.id, index));
+      if (point === undefined) return { state: 'unavailable', partition: `${topic.name}-${index}` };
+      partitions.push(point);
     }
   }
   return { state: 'taken', point: { timeMs, image, partitions } };
+}
+
+/** Returns undefined if the end offset is unknown. */
+export function takePartitionPoint(partition: Partition | undefined): PartitionPoint | undefined {
+  if (partition === undefined || partition.log.isInaccessible === true) return undefined;
+  const { log } = partition;
+  return {
+    partition,
+    startOffset: log.startOffset,
+    endOffset: log.durableEndOffset,
+    compactableOffset: Math.max(partition.lastStableOffset, compactedBelow(log)),
+  };
 }
 
 /**

@@ -11,6 +11,7 @@
 // - No batch has a leader epoch above the partition's.
 import assert from 'node:assert';
 import { ErrorCode } from '@moldau/protocol';
+import { CompressionError } from '@moldau/protocol/compression';
 import { type MirroredLog, MirrorError, type OpenTransaction } from '@moldau/protocol/mirror';
 import {
   batchBaseOffset,
@@ -19,11 +20,13 @@ import {
   batchLeaderEpoch,
   batchMaxTimestamp,
   buildEndTransactionBatch,
+  RecordError,
   setBatchBaseOffset,
   setBatchLeaderEpoch,
 } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import type { MetadataImage } from '../metadata-image/image.ts';
+import { NewHistory } from '../metadata/controller/new-history.ts';
 import { emptyBatches } from '../storage/batches.ts';
 import { type BufferPool, MIN_POOLED_BYTES } from '../storage/buffer-pool.ts';
 import { LogError } from '../storage/partition-log.ts';
@@ -40,6 +43,7 @@ export class MirroredPartition implements MirroredLog {
   readonly #image: () => MetadataImage;
   readonly #clock: Clock;
   readonly #bufferPool: BufferPool;
+  readonly #hasSchemas: boolean;
 
   constructor(
     partition: Partition,
@@ -47,7 +51,9 @@ export class MirroredPartition implements MirroredLog {
     image: () => MetadataImage,
     clock: Clock,
     bufferPool: BufferPool,
+    hasSchemas = false,
   ) {
+    this.#hasSchemas = hasSchemas;
     this.#partition = partition;
     this.leaderEpoch = leaderEpoch;
     this.#image = image;
@@ -67,6 +73,10 @@ export class MirroredPartition implements MirroredLog {
     );
   }
 
+  get isOffline(): boolean {
+    return this.#partition.log.offlineError !== undefined;
+  }
+
   get startOffset(): number {
     return this.#partition.logStartOffset;
   }
@@ -84,12 +94,23 @@ export class MirroredPartition implements MirroredLog {
     return compacts ? deleteRetentionMs : undefined;
   }
 
+  get compactedBelow(): number {
+    return this.#partition.log.compactedBelow ?? 0;
+  }
+
+  allowCompactionBefore(offset: number): void {
+    this.#partition.pointOffset = offset;
+  }
+
   async readLastBatch(): Promise<Uint8Array | undefined> {
-    const upToOffset = this.durableEndOffset;
-    if (upToOffset <= this.startOffset) return undefined;
+    const { startOffset, durableEndOffset } = this;
+    return durableEndOffset > startOffset ? await this.#readBatch(durableEndOffset - 1) : undefined;
+  }
+
+  async #readBatch(offset: number): Promise<Uint8Array | undefined> {
     try {
-      const limits = { maxBytes: 1, atLeastOneBatch: true, upToOffset };
-      const { buffers, memory = [] } = await this.#partition.read(upToOffset - 1, limits);
+      const limits = { maxBytes: 1, atLeastOneBatch: true, upToOffset: this.durableEndOffset };
+      const { buffers, memory = [] } = await this.#partition.read(offset, limits);
       const bytes = Buffer.concat(buffers);
       for (const buffer of memory) buffer.release();
       return bytes.length === 0 ? undefined : bytes.subarray(0, batchEnd(bytes, 0));
@@ -161,19 +182,51 @@ export class MirroredPartition implements MirroredLog {
   async seal(): Promise<readonly OpenTransaction[]> {
     await this.flush();
     this.#checkOpen();
+    const { topic, partition } = this.#partition.id;
+    const { failover } = this.#image().mirroredTopics.get(topic)!;
+    assert(failover?.step !== 'rewinding', 'a log is sealed before it is rewound');
+    const commits = failover?.commits;
+    const committing = new Set(commits?.partitions.includes(partition) === true ? commits.producerIds : []);
+    if (failover !== undefined && this.#hasSchemas) await this.#skipLostSchemaIds();
     const open = this.#listOpenTransactions();
     const outcomes = open.map(({ producerId, producerEpoch: epoch, coordinatorEpoch }) => {
       // The new epoch fences a producer that continues its transaction on this cluster.
       const producerEpoch = Math.min(epoch + 1, MAX_PRODUCER_EPOCH);
-      const marker = { producerId, producerEpoch, coordinatorEpoch, committed: false, transactionVersion: 0 };
+      const committed = committing.has(producerId);
+      const marker = { producerId, producerEpoch, coordinatorEpoch, committed, transactionVersion: 0 };
       return new Promise<AppendResult>((done) =>
         this.#partition.appendMarker(marker, this.leaderEpoch, done),
       );
     });
     const failed = (await Promise.all(outcomes)).find(({ error }) => error !== ErrorCode.NONE);
     if (failed !== undefined)
-      throw new MirrorError(failed.error, `An open transaction cannot be aborted. ${failed.message}`);
-    return open.map(({ producerId, firstOffset }) => ({ producerId, firstOffset }));
+      throw new MirrorError(failed.error, `An open transaction cannot be ended. ${failed.message}`);
+    return open.flatMap(({ producerId, firstOffset }) =>
+      committing.has(producerId) ? [] : { producerId, firstOffset },
+    );
+  }
+
+  async #skipLostSchemaIds(): Promise<void> {
+    // A corrupt log must not prevent the failover. It cannot store new schemas either.
+    if (this.isOffline) return;
+    const history = NewHistory.afterFailover(this.#image(), this.#partition.id.topic, this.#clock.now());
+    for (let offset = this.startOffset; offset < this.durableEndOffset;) {
+      const batch = await this.#readBatch(offset);
+      if (batch === undefined) break;
+      offset = batchLastOffset(batch, 0) + 1;
+      try {
+        history.addSchemasBatch(batch);
+      } catch (error) {
+        // The mirror has checked only the CRC. The registry cannot read such a batch either.
+        if (!(error instanceof RecordError || error instanceof CompressionError)) throw error;
+      }
+    }
+    this.#checkOpen();
+    const { error, message } = await new Promise<AppendResult>((done) =>
+      this.#partition.appendFromCoordinator(history.buildSchemaIdFloor(), this.leaderEpoch, done),
+    );
+    if (error !== ErrorCode.NONE)
+      throw new MirrorError(error, `The lost schema ids cannot be skipped. ${message}`);
   }
 
   get #latestEpoch(): number {

@@ -285,8 +285,15 @@ export class PartitionManager {
   #createPartition({ id: topicId, name, traffic }: Topic, index: number, config: TopicConfig): Partition {
     const { clock, createPreparer, producerMemory } = this.#options;
     const id: PartitionId = { topic: name, topicId, partition: index };
-    return new Partition(id, config, clock, createPreparer(id, traffic), producerMemory, traffic);
+    const preparer = createPreparer(id, traffic);
+    return new Partition(id, config, clock, preparer, producerMemory, traffic, this.#isStandbyCopy);
   }
+
+  readonly #isStandbyCopy = (topic: string): boolean => {
+    const { mirrors, mirroredTopics } = this.#options.metadata.image;
+    const mirror = mirroredTopics.get(topic)?.mirror;
+    return mirror !== undefined && mirrors.get(mirror)?.definition.standby === true;
+  };
 
   #onRecovered(id: PartitionId): void {
     const opened = this.#byId.get(id.topicId)?.opened;

@@ -5,6 +5,7 @@
 //   <data>/file-id      the file id of moldau.json, which changes if the directory is copied
 //   <data>/clock.json   the wall clock at the last checkpoint (time/local-clock.ts)
 //   <data>/mirror.key   encrypts the credentials of mirrors (mirror-target.ts)
+//   <data>/*.point      the consistent point of a standby (point-files.ts)
 //   <data>/backup.json  proves that this directory wrote the backup (backup/ownership.ts)
 //   <data>/metadata/    the metadata log
 //   <data>/logs/        the partitions and the write-ahead log

@@ -326,6 +326,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
         disk: options.runtime.disk,
         dir: options.dir,
         certificates: peerCertificates,
+        brokers: running.brokers.map(({ context }) => context),
         load: (target) => loadMirrors(running, target),
       });
       shared.mirrors.host = host;

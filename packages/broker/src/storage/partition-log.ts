@@ -344,6 +344,8 @@ export interface LogStore {
    * rejects. The local engine does not implement this method.
    */
   probeService?(service: StorageService): Promise<string | undefined>;
+  /** The number of group commits since startup. Only the local engine has this property. */
+  readonly commits?: number;
   /** True while appends are rejected because the disk is full. Only the local engine has this property. */
   readonly isDiskFull?: boolean;
   /**

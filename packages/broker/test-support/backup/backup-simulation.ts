@@ -1,52 +1,17 @@
-// Moves money between accounts in different partitions while the broker backs itself up, and then restores
-// the points of the backup.
-//
-// Each teller owns two accounts, which together hold TOTAL. Its transaction number N writes both balances to
-// a compacted topic, and commits N as a group offset. An empty account is a tombstone. Meanwhile the broker
-// crashes, the object store fails, and records and topics are deleted.
-//
-// Every restored point must have:
-// - the right total, with both balances and the group offset from the same transaction;
-// - every transaction that was acknowledged before the point, and none that began after it;
-// - all records of the topic `queue` that had not been deleted by then.
+// Runs the Bank while the broker backs itself up, and then restores and checks the points of the backup.
+// Meanwhile the broker crashes, the object store fails, and topics are deleted.
 import assert from 'node:assert/strict';
-import { ErrorCode } from '@moldau/protocol';
-import { txnOffsetCommitRequest, txnOffsetCommitResponse } from '@moldau/protocol/messages/txn-offset-commit';
 import { buildBatch } from '@moldau/protocol/records';
-import { LogError } from '../../src/storage/partition-log.ts';
-import { committedOffset, findCoordinator } from '../requests/groups.ts';
-import { sendRequest } from '../requests/send-request.ts';
 import { createTopic, deleteTopic, produce } from '../requests/topics.ts';
-import {
-  addOffsets,
-  addPartitions,
-  connectToTxnCoordinator,
-  endTransaction,
-  initProducerWithRetry,
-  type TestProducer,
-} from '../requests/transactions.ts';
-import { DisconnectedError, type SimulatedClient } from '../simulation/simulated-client.ts';
 import type { SimulatedCluster } from '../simulation/simulated-cluster.ts';
 import type { Swarm } from '../simulation/swarm.ts';
-import { BackupFixture, findPartition, HOUR_MS, readCommitted, toRecord } from './backup-fixture.ts';
+import { BackupFixture, HOUR_MS, toRecord } from './backup-fixture.ts';
+import { Bank } from './bank.ts';
 
-const TOTAL = 100;
-const TELLERS = 3;
-const PARTITIONS = 3;
+const TOMBSTONE_RETENTION_MS = 50;
 const STEPS = 20;
 /** Of more points, a random sample is restored. */
 const MAX_RESTORES = 60;
-/** The last versions with which a transaction does not bump the producer epoch. */
-const PRODUCE_VERSION = 11;
-const TXN_VERSION = 4;
-const SMALL_SEGMENTS = { 'segment.ms': '150', 'file.delete.delay.ms': '0' };
-
-/** A change, and when it began and was acknowledged. */
-interface Change {
-  readonly value: number;
-  readonly beganMs: number;
-  acknowledgedMs: number;
-}
 
 /**
  * Resolves to the number of restored points.
@@ -60,11 +25,7 @@ class BackupSimulation {
   readonly #swarm: Swarm;
   readonly #fixture: BackupFixture;
   readonly #primary: SimulatedCluster;
-  /** Each teller's transactions. The value is the transaction's number, which is its index. */
-  readonly #transfers: Change[][] = Array.from({ length: TELLERS }, () => []);
-  /** The value is the new start offset of `queue`. */
-  readonly #deletions: Change[] = [];
-  #isStopping = false;
+  readonly #bank: Bank;
 
   constructor(swarm: Swarm) {
     this.#swarm = swarm;
@@ -80,6 +41,7 @@ class BackupSimulation {
       },
     });
     this.#primary = this.#fixture.primary;
+    this.#bank = new Bank(this.#primary);
     // The objects are tiny, so the store has to be fast to keep up at times.
     const latency = { minMs: 1, maxMs: 8 };
     this.#fixture.store.faults.setLatencies({ put: latency, get: latency, list: latency, remove: latency });
@@ -92,27 +54,14 @@ class BackupSimulation {
   async #runWorkload(): Promise<void> {
     const primary = this.#primary;
     await primary.start();
-    const client = await primary.connect();
-    const compacted = {
-      'cleanup.policy': 'compact',
-      'delete.retention.ms': '50',
-      'min.cleanable.dirty.ratio': '0.1',
-    };
-    await createTopic(client, 'accounts', PARTITIONS, { ...SMALL_SEGMENTS, ...compacted });
-    await createTopic(client, 'queue', 1, SMALL_SEGMENTS);
-    await findCoordinator(client, 'tellers');
-    const workers = [
-      ...this.#transfers.map((_, teller) => this.#repeat((next) => this.#runTeller(next, teller))),
-      this.#repeat((next) => this.#runQueue(next)),
-    ];
+    await this.#bank.start(TOMBSTONE_RETENTION_MS);
     for (let step = 0; step < STEPS; step++) {
       if (this.#swarm.runs(`step ${step}`)) await this.#injectFault();
       await primary.sleep(primary.random.integer(1500));
       this.#fixture.store.faults.clear();
       await primary.sleep(primary.random.integer(1000));
     }
-    this.#isStopping = true;
-    await Promise.all(workers);
+    await this.#bank.stop();
     await primary.sleep(120_000);
     const { problems } = await primary.running.health.report();
     assert.deepEqual(problems, [], 'the backup has not caught up');
@@ -154,80 +103,6 @@ class BackupSimulation {
     await faults[name]!();
   }
 
-  /** Runs `work` on a new connection, again and again until the workload ends. */
-  async #repeat(work: (client: SimulatedClient) => Promise<void>): Promise<void> {
-    while (!this.#isStopping) {
-      const client = await this.#primary.connect().catch(() => undefined);
-      try {
-        if (client !== undefined && this.#primary.alive) await work(client);
-      } catch (error) {
-        if (!(error instanceof DisconnectedError || error instanceof LogError) && this.#primary.alive)
-          throw error;
-      }
-      client?.disconnect();
-      await this.#primary.sleep(50);
-    }
-  }
-
-  async #runTeller(client: SimulatedClient, teller: number): Promise<void> {
-    const primary = this.#primary;
-    const coordinator = await connectToTxnCoordinator(primary, client, `teller-${teller}`);
-    const producer = await initProducerWithRetry(primary, coordinator, `teller-${teller}`);
-    const transfers = this.#transfers[teller]!;
-    for (let sequence = 0; !this.#isStopping; sequence++) {
-      const transfer = { value: transfers.length, beganMs: primary.now(), acknowledgedMs: Infinity };
-      transfers.push(transfer);
-      if (!(await this.#writeTransfer(client, producer, teller, transfer.value, sequence))) return;
-      const commits = primary.random.chance(0.8);
-      if ((await endTransaction(client, producer, commits, TXN_VERSION)).error !== 'NONE') return;
-      if (commits) transfer.acknowledgedMs = primary.now();
-      await primary.sleep(20 + primary.random.integer(200));
-    }
-  }
-
-  /** Returns false if a request has failed. */
-  async #writeTransfer(
-    client: SimulatedClient,
-    producer: TestProducer,
-    teller: number,
-    number: number,
-    baseSequence: number,
-  ): Promise<boolean> {
-    const primary = this.#primary;
-    const first = [0, TOTAL, 30, 55][primary.random.integer(4)]!;
-    for (const [side, balance] of [first, TOTAL - first].entries()) {
-      const partition = (teller + side) % PARTITIONS;
-      if ((await addPartitions(client, producer, 'accounts', [partition])) !== 'NONE') return false;
-      const record = toRecord(primary, `${teller}/${side}`, balance === 0 ? null : `${balance} ${number}`);
-      const batch = buildBatch({ ...producer, baseSequence, transactional: true, records: [record] });
-      const options = { partition, version: PRODUCE_VERSION, transactionalId: producer.transactionalId };
-      if ((await produce(client, 'accounts', batch, options)).errorCode !== ErrorCode.NONE) return false;
-      await primary.sleep(primary.random.integer(100));
-    }
-    if ((await addOffsets(client, producer, 'tellers')) !== 'NONE') return false;
-    const topics = [{ name: 'accounts', partitions: [{ partitionIndex: teller, committedOffset: number }] }];
-    const response = await sendRequest(
-      client,
-      txnOffsetCommitRequest,
-      txnOffsetCommitResponse,
-      { ...producer, groupId: 'tellers', topics },
-      TXN_VERSION,
-    );
-    return response.topics[0]!.partitions[0]!.errorCode === ErrorCode.NONE;
-  }
-
-  /** Appends records, and deletes them shortly afterwards, as a stream application does. */
-  async #runQueue(client: SimulatedClient): Promise<void> {
-    const primary = this.#primary;
-    const batch = buildBatch({ records: [toRecord(primary, null, 'job')] });
-    const { baseOffset, errorCode } = await produce(client, 'queue', batch);
-    if (errorCode !== ErrorCode.NONE || !primary.random.chance(0.1)) return;
-    const deletion = { value: baseOffset, beganMs: primary.now(), acknowledgedMs: Infinity };
-    this.#deletions.push(deletion);
-    // A crash leaves the promise pending.
-    await Promise.race([findPartition(primary, 'queue').log.deleteBefore(baseOffset), primary.sleep(100)]);
-  }
-
   async #checkPoints(): Promise<number> {
     const generations = [...Map.groupBy(this.#fixture.manifests, ({ generation }) => generation).values()];
     // An interrupted expiry leaves a part of a generation.
@@ -240,48 +115,9 @@ class BackupSimulation {
     for (const atMs of sample) {
       const { node, report } = await this.#fixture.restore({ atMs });
       assert.equal(report.timeMs, atMs);
-      const { topics } = node.running.brokers[0]!.context.metadata.image;
-      if (topics.has('accounts')) await this.#checkAccounts(node, atMs);
-      if (topics.has('queue')) await this.#checkQueue(node, atMs);
+      await this.#bank.check(node, atMs);
       this.#fixture.crash('processCrash', node);
     }
     return sample.length;
   }
-
-  async #checkAccounts(node: SimulatedCluster, atMs: number): Promise<void> {
-    const accounts = new Map<string, string>();
-    for (let partition = 0; partition < PARTITIONS; partition++)
-      for (const { key, value } of await readCommitted(node, 'accounts', partition)) accounts.set(key, value);
-    for (const [teller, transfers] of this.#transfers.entries()) {
-      const sides = [0, 1].flatMap((side) => accounts.get(`${teller}/${side}`) || []);
-      const where = `teller ${teller} at ${atMs} has [${sides.join(', ')}]`;
-      const number = await readGroupOffset(node, teller);
-      const acknowledged = transfers.findLast(({ acknowledgedMs }) => acknowledgedMs < atMs)?.value ?? -1;
-      assert(number >= acknowledged, `${where}, but transfer ${acknowledged} was acknowledged`);
-      assert(number < 0 || transfers[number]!.beganMs < atMs + 1, `${where}, which is from the future`);
-      const total = sides.reduce((sum, side) => sum + Number(side.split(' ')[0]), 0);
-      assert.equal(total, number < 0 ? 0 : TOTAL, `${where}, which is the wrong total`);
-      for (const side of sides)
-        assert.equal(Number(side.split(' ')[1]), number, `${where}, but the group offset is ${number}`);
-    }
-  }
-
-  async #checkQueue(node: SimulatedCluster, atMs: number): Promise<void> {
-    const { logStartOffset, highWatermark } = findPartition(node, 'queue');
-    const deleted = this.#deletions.findLast(({ beganMs }) => beganMs < atMs + 1)?.value ?? 0;
-    assert(logStartOffset <= deleted, `the queue at ${atMs} starts at ${logStartOffset}, not ${deleted}`);
-    const { length } = await readCommitted(node, 'queue', 0);
-    assert.equal(length, highWatermark - logStartOffset, `the queue at ${atMs} lacks records`);
-  }
-}
-
-async function readGroupOffset(node: SimulatedCluster, teller: number): Promise<number> {
-  const client = await node.connect();
-  for (let attempt = 0; attempt < 100; attempt++) {
-    await findCoordinator(client, 'tellers');
-    const { offset, error } = await committedOffset(client, 'tellers', 'accounts', teller);
-    if (error === ErrorCode.NONE) return offset;
-    await node.sleep(10);
-  }
-  return assert.fail(`the offset of teller ${teller} cannot be read`);
 }

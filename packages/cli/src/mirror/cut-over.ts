@@ -14,6 +14,7 @@ const TOPICS_HELP =
 interface CutOverOptions {
   readonly topics?: string[];
   readonly dryRun?: boolean;
+  readonly keepNewer?: boolean;
   readonly quietPeriod?: number;
 }
 
@@ -67,14 +68,19 @@ export function addMirrorFailover(parent: Command): void {
   addYesOption(clientCommand(parent, 'failover <name>'))
     .description(
       'Make the topics of a mirror writable without the source. Records that were not copied are lost, and ' +
-        'open transactions are aborted.',
+        'open transactions are aborted. The standby of a single node returns to its last consistent point.',
     )
     .option('--topics <regex>', TOPICS_HELP, collect)
+    .option('--keep-newer', 'keep what was copied after the consistent point, and give up that consistency')
     .option('--dry-run', 'list what may be missing')
     .action(
       commandAction<CutOverOptions>(
-        async (context, { topics: selectedTopics = null, dryRun = false }, name: string) => {
-          const request = { name, operation: 'failover', selectedTopics } as const;
+        async (
+          context,
+          { topics: selectedTopics = null, dryRun = false, keepNewer = false },
+          name: string,
+        ) => {
+          const request = { name, operation: 'failover', selectedTopics, keepNewer } as const;
           if (!dryRun)
             await context.confirm(async () => {
               const preview = await sendOperation(context, { ...request, dryRun: true });

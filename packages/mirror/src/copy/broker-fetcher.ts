@@ -147,7 +147,7 @@ export class BrokerFetcher {
       const data = results.get(task.key);
       // A throttled response omits a partition even if it has changed.
       if (data === undefined && isThrottled) return;
-      this.#apply(task, data, timing);
+      this.#apply(task, data, timing, sentMonotonicMs);
       if (countBytes(data) === 0) return;
       written.push(task);
       if (this.tasks.delete(task)) this.tasks.add(task);
@@ -193,11 +193,16 @@ export class BrokerFetcher {
     return message;
   }
 
-  #apply(task: PartitionTask, data: PartitionData | undefined, timing: FetchTiming): void {
+  #apply(
+    task: PartitionTask,
+    data: PartitionData | undefined,
+    timing: FetchTiming,
+    sentMonotonicMs: number,
+  ): void {
     const { onAttention } = this.#context;
     try {
       task.copy.onFetched(data, timing);
-      task.onFetched();
+      task.onFetched(sentMonotonicMs);
       if (task.copy.nextFetch() === undefined) onAttention();
     } catch (error) {
       task.fail(describeError(error));

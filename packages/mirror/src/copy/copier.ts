@@ -25,7 +25,7 @@ import { describeError } from '../finding.ts';
 import type { PartitionLeader, ReadLog, Site, SiteMetadata } from '../site/site.ts';
 import { BrokerFetcher } from './broker-fetcher.ts';
 import { PartitionCopy } from './partition-copy.ts';
-import { PartitionTask } from './partition-task.ts';
+import { type CopyProgress, type KeptOffsets, PartitionTask } from './partition-task.ts';
 import { RateLimiter } from './rate-limiter.ts';
 import { findRoute } from './route.ts';
 
@@ -45,6 +45,12 @@ export interface CopierContext {
   readonly logger: Logger;
   /** @throws MirrorError if the connection config cannot be decrypted */
   readonly openSource: () => Promise<Site>;
+  /** The consistent points of a standby. */
+  readonly points?: {
+    findKept(topic: string, partition: number): KeptOffsets;
+    onCopied(): void;
+    onGap(key: string, offset: number): void;
+  };
 }
 
 export class Copier {
@@ -74,7 +80,7 @@ export class Copier {
 
   /** Matches the tasks to the metadata of the target, and starts the work that needs no source. */
   reconcile(): void {
-    const { name, target, clock } = this.#context;
+    const { name, target, clock, points } = this.#context;
     const mirror = target.image.mirrors.get(name);
     if (this.#closed.signal.aborted || mirror === undefined) return;
     this.#timer?.cancel();
@@ -82,7 +88,7 @@ export class Copier {
     for (const [key, task] of this.#tasks) if (!task.copy.log.isOpen) this.#tasks.delete(key);
     const unloaded: PartitionTask[] = [];
     let partitionCount = 0;
-    for (const [topic, { mirror: owner, stopped, isClosing }] of target.image.mirroredTopics) {
+    for (const [topic, { mirror: owner, stopped, isClosing, failover }] of target.image.mirroredTopics) {
       if (owner !== name) continue;
       for (const partition of target.image.topics.get(topic)!.partitions.keys()) {
         partitionCount += 1;
@@ -90,8 +96,9 @@ export class Copier {
         if (task === undefined) continue;
         const { copy } = task;
         copy.stop ??= stopped[partition];
+        if (points !== undefined) task.keep(points.findKept(topic, partition));
         if (isClosing) {
-          void task.seal();
+          if (failover?.step !== 'rewinding') void task.seal();
         } else if (copy.stop !== undefined) {
           if (stopped[partition] === undefined) void this.#storeStop(task, copy.stop);
         } else if (task.needsLoad) {
@@ -116,6 +123,12 @@ export class Copier {
     return task?.copy.log.isOpen === true ? task.describe() : undefined;
   }
 
+  /** Returns undefined if this process has not opened the partition. */
+  findProgress(topic: string, partition: number): CopyProgress | undefined {
+    const task = this.#tasks.get(partitionKey({ topic, partition }));
+    return task?.copy.log.isOpen === true ? task.progress : undefined;
+  }
+
   close(): void {
     this.#closed.abort();
     this.#timer?.cancel();
@@ -136,6 +149,7 @@ export class Copier {
       initialEnd: initialEnds[partition] ?? 0,
       completeAsOfMs,
       attachedTimestamp: attachedTimestamps?.[partition],
+      onGap: (offset) => this.#context.points?.onGap(partitionKey({ topic, partition }), offset),
     });
     const task = new PartitionTask(copy, topics.get(topic)!.id, clock, random);
     this.#tasks.set(partitionKey({ topic, partition }), task);
@@ -301,7 +315,10 @@ export class Copier {
           limiter: this.#limiter,
           hasBackpressure: () => this.#context.target.hasBackpressure,
           onAttention: () => this.#requestRouting(),
-          onBytes: (bytes) => (this.fetchedBytes += bytes),
+          onBytes: (bytes) => {
+            this.fetchedBytes += bytes;
+            if (bytes > 0) this.#context.points?.onCopied();
+          },
         });
       for (const task of tasks) fetcher.tasks.add(task);
       this.#fetchers.set(broker, fetcher);

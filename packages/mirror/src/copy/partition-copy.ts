@@ -61,6 +61,8 @@ export interface PartitionCopyOptions {
   readonly completeAsOfMs: number;
   /** The timestamp of the last batch that the log had when the mirror began, if it had any. */
   readonly attachedTimestamp?: number | undefined;
+  /** Called when the source has compacted or deleted a record at or after `offset` that was not copied. */
+  readonly onGap?: (offset: number) => void;
 }
 
 export class PartitionCopy {
@@ -79,6 +81,7 @@ export class PartitionCopy {
   hasResponse = false;
   readonly #initialEnd: number;
   readonly #attachedTimestamp: number | undefined;
+  readonly #onGap: PartitionCopyOptions['onGap'];
   #step: Step = 'unloaded';
   /** The end offset that the log has, unless a write has failed. */
   #end = 0;
@@ -102,7 +105,9 @@ export class PartitionCopy {
     initialEnd,
     completeAsOfMs,
     attachedTimestamp,
+    onGap,
   }: PartitionCopyOptions) {
+    this.#onGap = onGap;
     this.topic = topic;
     this.partition = partition;
     this.log = log;
@@ -293,6 +298,7 @@ export class PartitionCopy {
       return false;
     }
     this.#assertWritable();
+    if (hasGap) this.#onGap?.(this.#end);
     if (overlaps) this.log.extendTo(nextOffset);
     else this.log.append(batch);
     this.#end = nextOffset;
@@ -318,6 +324,7 @@ export class PartitionCopy {
     if (this.#skipTo !== undefined) this.#skip(this.#skipTo);
     if (end > this.#end && this.mayLackTombstones(nowMs)) return this.#stopForLostTombstones();
     this.#assertWritable();
+    this.#onGap?.(this.#end);
     this.log.extendTo(end);
     this.#end = this.log.endOffset;
     this.#lastBatch = undefined;
@@ -325,6 +332,7 @@ export class PartitionCopy {
 
   #skip(offset: number): void {
     this.#assertWritable();
+    this.#onGap?.(this.#end);
     this.log.skipTo(offset);
     this.#end = this.log.endOffset;
     this.#skipTo = undefined;

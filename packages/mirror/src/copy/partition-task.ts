@@ -27,6 +27,20 @@ type Reading =
   | { readonly state: 'idle' | 'loading' }
   | { readonly state: 'comparing'; readonly outdated: AbortController };
 
+/** The copy deletes no record from `startOffset` on, and compacts none from `stableOffset` on. */
+export interface KeptOffsets {
+  readonly startOffset: number;
+  readonly stableOffset: number;
+}
+
+export interface CopyProgress {
+  readonly state: PartitionState;
+  readonly durableEndOffset: number;
+  readonly compactedBelow: number;
+  /** The monotonic time of the latest fetch that has found the copy to be a prefix of the source. */
+  readonly verifiedAtMs: number;
+}
+
 export class PartitionTask {
   readonly copy: PartitionCopy;
   /** The `partitionKey`, which every fetch needs. */
@@ -42,6 +56,8 @@ export class PartitionTask {
   #route: Route | undefined;
   #failures = 0;
   #retryAtMs = -Infinity;
+  #verifiedAtMs = -Infinity;
+  #keptStart = Infinity;
   #isDeleting = false;
   #reading: Reading = { state: 'idle' };
   #seal: Seal = { state: 'open' };
@@ -69,6 +85,17 @@ export class PartitionTask {
 
   get needsComparison(): boolean {
     return this.copy.step === 'comparing' && this.#reading.state === 'idle' && this.source !== undefined;
+  }
+
+  get progress(): CopyProgress {
+    const { durableEndOffset, compactedBelow } = this.copy.log;
+    const { state } = this.#describeState();
+    return { state, durableEndOffset, compactedBelow, verifiedAtMs: this.#verifiedAtMs };
+  }
+
+  keep({ startOffset, stableOffset }: KeptOffsets): void {
+    this.#keptStart = startOffset;
+    this.copy.log.allowCompactionBefore(stableOffset);
   }
 
   /** Returns false during the backoff after an error. */
@@ -101,12 +128,14 @@ export class PartitionTask {
   }
 
   /** Called after each response that has caused no error. */
-  onFetched(): void {
+  onFetched(sentMonotonicMs: number): void {
     const { step, hasResponse, log, sourceStart, stop } = this.copy;
     if (step !== 'copying' || !hasResponse || stop !== undefined) return;
     this.problem = undefined;
     this.#failures = 0;
-    if (sourceStart > log.startOffset && !this.#isDeleting) void this.#followStart();
+    this.#verifiedAtMs = sentMonotonicMs;
+    const start = Math.min(sourceStart, this.#keptStart);
+    if (start > log.startOffset && !this.#isDeleting) void this.#followStart(start);
   }
 
   /** Reserves the task for `load`, which can have to wait for the loads of other partitions. */
@@ -195,12 +224,12 @@ export class PartitionTask {
   }
 
   /** Deletes the records that the source has deleted. */
-  async #followStart(): Promise<void> {
-    const { log, sourceStart } = this.copy;
+  async #followStart(start: number): Promise<void> {
+    const { log } = this.copy;
     this.#isDeleting = true;
     try {
       await log.flush();
-      await log.deleteBefore(Math.min(sourceStart, log.durableEndOffset));
+      await log.deleteBefore(Math.min(start, log.durableEndOffset));
     } catch (error) {
       this.fail(describeError(error));
     } finally {

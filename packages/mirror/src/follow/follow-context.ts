@@ -5,6 +5,7 @@ import type { DescribeMirrorsResponse } from '@moldau/protocol/messages/describe
 import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
 import type { Clock } from '@moldau/runtime';
 import { describeOnBrokers } from '../admin.ts';
+import type { PointFollower } from '../point/point-follower.ts';
 import type { Site } from '../site/site.ts';
 import type { Selection } from './selection.ts';
 
@@ -20,6 +21,11 @@ export interface TargetContext {
   readonly targetSite: Site;
   readonly clock: Clock;
   readonly call: CallOptions;
+}
+
+/** The context of a mirror that is stored and running. */
+export interface RunningContext extends TargetContext {
+  readonly points: Pick<PointFollower, 'use'>;
 }
 
 export interface FollowContext extends TargetContext {

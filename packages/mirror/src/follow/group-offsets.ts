@@ -49,6 +49,9 @@ type GroupResult =
 /** The result for each group, by name. */
 export type GroupOffsets = ReadonlyMap<string, GroupResult>;
 
+/** Selects partitions of groups. */
+export type GroupScope = (at: { group: string; topic: string; partition: number }) => boolean;
+
 interface ReadOptions {
   /** If true, offsets in an open transaction cause a finding. */
   readonly requireStable?: boolean;
@@ -103,6 +106,33 @@ export async function renewGroupOffsets(
     const clamped = clamp(group, stored.offsets.values(), ends);
     findings.push(...clamped.findings);
     findings.push(...(await commit(context, group, clamped.offsets, ends)));
+  });
+  return findings;
+}
+
+/** Replaces the offsets in a scope within `topics` with `wanted`. */
+export async function setGroupOffsets(
+  context: TargetContext,
+  topics: ReadonlySet<string>,
+  isReplaced: GroupScope,
+  wanted: readonly (GroupOffset & { readonly group: string })[],
+): Promise<Finding[]> {
+  const byGroup = Map.groupBy(wanted, ({ group }) => group);
+  const inTarget = await readGroupOffsets(context, context.targetSite, topics, { includeStopped: true });
+  const ends = await readTargetEnds(context, topics);
+  const groups = new Set([...byGroup.keys(), ...inTarget.keys()]);
+  const findings: Finding[] = [];
+  await forEachConcurrent(groups, CONCURRENT_COMMITS.value, async (group) => {
+    const stored = inTarget.get(group) ?? NO_OFFSETS;
+    if (!stored.ok) {
+      findings.push(stored.finding);
+      return;
+    }
+    const offsets = new Map(byGroup.get(group)?.map((each) => [partitionKey(each), each]));
+    const plan = planCommit(group, offsets, stored.offsets, ends);
+    const changed = plan.offsets.filter(({ topic, partition }) => isReplaced({ group, topic, partition }));
+    findings.push(...plan.findings);
+    findings.push(...(await commit(context, group, changed, ends, 'offsets-kept')));
   });
   return findings;
 }
@@ -201,11 +231,13 @@ function clamp(
   return { offsets, findings };
 }
 
+/** @param rejectedKind the finding for a permanent error, which must not block a failover */
 async function commit(
   { targetSite, call }: TargetContext,
   group: string,
   offsets: readonly GroupOffset[],
   ends: Offsets,
+  rejectedKind: 'offsets-failed' | 'offsets-kept' = 'offsets-failed',
 ): Promise<Finding[]> {
   if (offsets.length === 0) return [];
   for (const each of offsets) {
@@ -244,7 +276,7 @@ async function commit(
     const keptReason = KEPT_REASONS.get(code);
     if (keptReason === undefined) {
       const message = `The commit of the group's offsets failed with ${errorName(code)}.`;
-      findings.push(finding('offsets-failed', message, { group }));
+      findings.push(finding(rejectedKind, message, { group }));
     } else if (!isRemovalOnly) {
       const message = `${keptReason}, so the source's different offsets are not copied.`;
       findings.push(finding('offsets-kept', message, { group }));

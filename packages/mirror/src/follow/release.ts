@@ -1,6 +1,7 @@
 // The second half of a promotion or a failover. It needs no source, and any coordinator can repeat it.
 //
-//   close (stored) -> each leader aborts open transactions -> clamp group offsets -> release (stored)
+//   close (stored) -> rewind to the point, if any -> each leader ends open transactions
+//     -> clamp group offsets -> release (stored)
 //
 // Invariant: a topic becomes writable only after the current leader of each partition has sealed its log.
 import type { Logger } from '@moldau/client';
@@ -9,8 +10,9 @@ import { ErrorCode } from '@moldau/protocol';
 import { MirrorError } from '@moldau/protocol/mirror';
 import { describeMirroredTopics, type TopicStatus } from '../admin.ts';
 import { describeError, finding, type Finding } from '../finding.ts';
-import { listMirroredTopics, TARGET_STATUS_TIMEOUT_MS, type TargetContext } from './follow-context.ts';
+import { listMirroredTopics, TARGET_STATUS_TIMEOUT_MS, type RunningContext } from './follow-context.ts';
 import { renewGroupOffsets } from './group-offsets.ts';
+import { rewind } from './rewind.ts';
 
 const POLL_MS = 50;
 /** After this time, the caller reports what the release is waiting for. */
@@ -25,7 +27,7 @@ const MAX_LOGGED_FINDINGS = 100;
  * @throws MirrorError if the topics are still closing
  */
 export async function releaseClosingTopics(
-  context: TargetContext,
+  context: RunningContext,
   logger: Logger,
   renewed: ReadonlySet<string> = new Set(),
 ): Promise<Finding[]> {
@@ -38,13 +40,16 @@ export async function releaseClosingTopics(
   const deadlineMs = clock.monotonic() + MAX_WAIT_MS;
   let obstacle = 'The brokers have not responded.';
   const isAborted = (): boolean => call.signal?.aborted === true;
+  let notRewound: Finding[] | undefined;
   while (!isAborted() && clock.monotonic() < deadlineMs) {
     try {
+      notRewound ??= await rewind(context);
       const topics = await readSealedTopics(context, closing);
       const offsets = closing.isSubsetOf(renewed) ? [] : await renewGroupOffsets(context, closing);
       const failure = offsets.find(({ isBlocking }) => isBlocking);
       if (failure !== undefined) throw new MirrorError(ErrorCode.COORDINATOR_NOT_AVAILABLE, failure.message);
       const findings = [
+        ...notRewound,
         ...topics.flatMap(listAborted),
         ...offsets.filter(({ kind }) => kind === 'offsets-clamped'),
       ];
@@ -73,7 +78,7 @@ export async function releaseClosingTopics(
 
 /** @throws MirrorError if a partition is not sealed */
 async function readSealedTopics(
-  { target, targetSite, mirror, call }: TargetContext,
+  { target, targetSite, mirror, call }: RunningContext,
   closing: ReadonlySet<string>,
 ): Promise<TopicStatus[]> {
   const topics = await describeMirroredTopics(targetSite.cluster, mirror.name, {

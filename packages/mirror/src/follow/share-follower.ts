@@ -3,7 +3,7 @@
 //
 // Invariants:
 // - A group that has members on the target is not changed, because AlterShareGroupOffsets rejects that.
-// - A start offset never moves back, unless this object has written it.
+// - A start offset never moves back, unless this object has written it, or a failover rewinds it.
 // - The copied state never describes an offset beyond the end of the copy.
 import { isDeepStrictEqual } from 'node:util';
 import { KafkaError } from '@moldau/client';
@@ -21,8 +21,8 @@ import {
 } from '@moldau/protocol/messages/write-share-group-state';
 import { describeError, finding, type Finding } from '../finding.ts';
 import type { Offsets, Site } from '../site/site.ts';
-import type { FollowContext } from './follow-context.ts';
-import { readTargetEnds } from './group-offsets.ts';
+import type { FollowContext, TargetContext } from './follow-context.ts';
+import { type GroupScope, readTargetEnds } from './group-offsets.ts';
 
 const READ_STATE = { request: readShareGroupStateRequest, response: readShareGroupStateResponse };
 const WRITE_STATE = { request: writeShareGroupStateRequest, response: writeShareGroupStateResponse };
@@ -112,6 +112,52 @@ export class ShareFollower {
   }
 }
 
+/**
+ * Replaces the state of the share partitions in a scope with `wanted`.
+ * @throws KafkaError if the call must be repeated
+ */
+export async function setShareStates(
+  context: TargetContext,
+  isReplaced: GroupScope,
+  wanted: readonly ShareState[],
+): Promise<Finding[]> {
+  const { targetSite, selection, call } = context;
+  const byGroup = Map.groupBy(wanted, ({ group }) => group);
+  for (const { type, group } of await targetSite.admin.groups.list(call))
+    if (type === 'share' && selection.hasGroup(group) && !byGroup.has(group)) byGroup.set(group, []);
+  const findings: Finding[] = [];
+  for (const [group, states] of byGroup) {
+    try {
+      await setGroup(context, group, isReplaced, states);
+    } catch (error) {
+      if (!(error instanceof KafkaError) || error.retriable || call.signal?.aborted === true) throw error;
+      findings.push(finding('offsets-kept', `The share group is not rewound: ${error.message}`, { group }));
+    }
+  }
+  return findings;
+}
+
+async function setGroup(
+  context: TargetContext,
+  group: string,
+  isReplaced: GroupScope,
+  states: readonly ShareState[],
+): Promise<void> {
+  const { targetSite, call } = context;
+  const { shareGroups } = targetSite.admin;
+  const wanted = new Set(states.map(partitionKey));
+  const others = (await readTargetStarts(context, group))
+    .map((each) => ({ ...each, group }))
+    .filter((each) => each.startOffset >= 0 && !wanted.has(partitionKey(each)));
+  // The state can be deleted only for a whole topic, so its other partitions get their start offsets back.
+  const deleted = new Set(others.filter(isReplaced).map(({ topic }) => topic));
+  const kept = others.filter((each) => deleted.has(each.topic) && !isReplaced(each));
+  if (deleted.size > 0) (await shareGroups.deleteOffsets(group, [...deleted], call)).orThrow();
+  const offsets = [...states, ...kept].map((state) => ({ ...state, offset: state.startOffset }));
+  if (offsets.length > 0) (await shareGroups.alterOffsets(group, offsets, call)).orThrow();
+  for (const state of states) if (state.batches.length > 0) await writeBatches(context, state);
+}
+
 /** Reads a group's state in the copied partitions, clamped to the ends of the copies. */
 async function readSourceStates(context: FollowContext, group: string, ends: Offsets): Promise<ShareState[]> {
   const { source, target, mirror, call } = context;
@@ -134,7 +180,7 @@ async function readSourceStates(context: FollowContext, group: string, ends: Off
   return states;
 }
 
-async function readTargetStarts({ targetSite, call }: FollowContext, group: string) {
+async function readTargetStarts({ targetSite, call }: TargetContext, group: string) {
   try {
     return await targetSite.admin.shareGroups.offsets(group, call);
   } catch (error) {
@@ -150,7 +196,7 @@ const firstError = ({ results }: { readonly results: { partitions: { errorCode: 
   results[0]?.partitions[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
 
 async function readState(
-  { call }: FollowContext,
+  { call }: TargetContext,
   site: Site,
   id: SharePartition,
   topicId: string,
@@ -168,7 +214,7 @@ async function readState(
   return results[0]!.partitions[0]!;
 }
 
-async function writeBatches(context: FollowContext, state: ShareState): Promise<void> {
+async function writeBatches(context: TargetContext, state: ShareState): Promise<void> {
   const { targetSite, target, call } = context;
   const { group, topic, partition, startOffset, batches } = state;
   const topicId = target.image.topics.get(topic)!.id;

@@ -9,6 +9,7 @@ import { finding } from '../finding.ts';
 import { Follower } from '../follow/follower.ts';
 import type { RunningMirror } from '../running-mirror.ts';
 import { listClientNotes } from './cut-over.ts';
+import { describeNoPoint } from '../point/held-point.ts';
 import { failover } from './failover.ts';
 import { promote } from './promote.ts';
 
@@ -197,14 +198,15 @@ test('a failover reports what each partition lacks, and sends nothing to the sou
   const { isApplied, topics, messages } = await run(failover, { dryRun: true, selectedTopics: ['a', 'b'] });
   assert.deepEqual([isApplied, topics, mirror.commands], [false, ['a'], []]);
   assert.deepEqual(messages, [
+    describeNoPoint('No point.').message,
     `Records that the source received after ${new Date(sinceMs).toISOString()} may be missing.`,
     'The offsets 2 to 4 were not copied.',
     'The copy stopped at offset 2. Why.',
     "The partition's leader has not reported how much it has copied.",
     'Topics and partitions that the source created after 1970-01-01T00:00:00.000Z may be missing.',
-    'The topic was not followed. Why.',
     'Group offsets are as of 1970-01-01T00:00:00.000Z. Groups receive later records again.',
     '',
+    'The topic was not followed. Why.',
   ]);
   assert.deepEqual(source.requests('Metadata'), []);
 });
@@ -214,7 +216,7 @@ test('a failover goes ahead although the source still responds, and says so', as
   const { isApplied, messages } = await run(failover);
   assert.deepEqual(
     [isApplied, mirror.takeCommands('close')],
-    [true, [{ kind: 'close', scope: { state: 'failing-over' } }]],
+    [true, [{ kind: 'close', scope: { state: 'failing-over' }, failover: { step: 'sealing' } }]],
   );
   assert.match(messages.join(), /^The source is still responding.*have not been copied since/);
 });

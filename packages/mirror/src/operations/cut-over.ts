@@ -2,16 +2,16 @@
 // clients.
 import type { Logger } from '@moldau/client';
 import type { AlterMirrorRequest, DivergentTail } from '@moldau/protocol/messages/alter-mirror';
-import type { MirrorTarget } from '@moldau/protocol/mirror';
+import type { FailoverStep, MirrorTarget } from '@moldau/protocol/mirror';
 import { finding, type Finding, invalidRequest, listSome } from '../finding.ts';
-import type { TargetContext } from '../follow/follow-context.ts';
+import type { RunningContext, TargetContext } from '../follow/follow-context.ts';
 import type { RunningMirror } from '../running-mirror.ts';
 
 export interface CutOver {
   readonly request: AlterMirrorRequest;
   readonly running: RunningMirror;
   /** Returns the context with the current state of the mirror. */
-  readonly context: () => TargetContext;
+  readonly context: () => RunningContext;
   readonly logger: Logger;
   /** Whether the operation applies to a topic. */
   readonly isSelected: (topic: string) => boolean;
@@ -29,12 +29,14 @@ export interface CutOverResult {
 export async function closeTopics(
   { request, context }: CutOver,
   topics: readonly string[],
-  state: 'promoting' | 'failing-over',
+  failover?: FailoverStep,
 ): Promise<void> {
+  const state = failover === undefined ? 'promoting' : 'failing-over';
   const { target, mirror } = context();
   await target.apply(mirror.name, {
     kind: 'close',
     scope: request.selectedTopics === null ? { state } : { topics },
+    ...(failover && { failover }),
   });
 }
 

@@ -71,7 +71,7 @@ export async function promote(cutOver: CutOver): Promise<CutOverResult> {
   if (request.dryRun || isBlocked(findings)) return { isApplied: false, topics, findings };
 
   invariant(readsAgain, 'topics are promoted without a last read of the source');
-  await closeTopics(cutOver, topics, 'promoting');
+  await closeTopics(cutOver, topics);
   const missed = await findLateWrites(context, baseline);
   const released = await releaseClosingTopics(cutOver.context(), cutOver.logger, new Set(topics));
   return { isApplied: true, topics, findings: [...missed, ...released, ...findings] };

@@ -18,6 +18,12 @@ import {
   newDescribeMirrorsRequest,
 } from '@moldau/protocol/messages/describe-mirrors';
 import {
+  type FetchPointRequest,
+  fetchPointRequest,
+  type FetchPointResponse,
+  fetchPointResponse,
+} from '@moldau/protocol/messages/fetch-point';
+import {
   listOffsetsRequest,
   listOffsetsResponse,
   newListOffsetsPartition,
@@ -34,6 +40,7 @@ import { batchEnd, batchPositions, checkBatch } from '@moldau/protocol/records';
 import { DESCRIBE_MIRRORS } from '../admin.ts';
 import { describeError } from '../finding.ts';
 
+const FETCH_POINT = { request: fetchPointRequest, response: fetchPointResponse };
 const METADATA = { request: metadataRequest, response: metadataResponse };
 /** The first version of Metadata that reports leader epochs (Kafka 2.1). */
 const LEADER_EPOCH_VERSION = 7;
@@ -303,6 +310,12 @@ export class Site {
       return undefined;
     const request = newDescribeMirrorsRequest({ includeUsers });
     return await this.request('any', DESCRIBE_MIRRORS, request, () => ErrorCode.NONE, call);
+  }
+
+  /** Sends FetchPoint once. Resolves to undefined if the cluster lacks that API. */
+  async fetchPoint(request: FetchPointRequest, call: CallOptions): Promise<FetchPointResponse | undefined> {
+    if ((await this.cluster.version('any', FETCH_POINT, toAttempt(call))) === undefined) return undefined;
+    return (await this.cluster.request('any', FETCH_POINT, request, toAttempt(call))).message;
   }
 
   close(): Promise<void> {

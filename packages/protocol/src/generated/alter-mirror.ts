@@ -15,6 +15,7 @@ export interface AlterMirrorRequest extends Flexible {
   name: string;
   operation: string;
   dryRun: boolean;
+  keepNewer: boolean;
   timeoutMs: number;
   definition: MirrorDefinition | null;
   source: MirrorSource | null;
@@ -63,6 +64,7 @@ export function newAlterMirrorRequest(init: Partial<AlterMirrorRequest> = {}): A
     name: init.name ?? '',
     operation: init.operation ?? '',
     dryRun: init.dryRun ?? false,
+    keepNewer: init.keepNewer ?? false,
     timeoutMs: init.timeoutMs ?? 0,
     definition: init.definition ?? null,
     source: init.source ?? null,
@@ -143,6 +145,7 @@ function readAlterMirrorRequest(r: Reader, v: number): AlterMirrorRequest {
     name: r.compactString('name'),
     operation: r.compactString('operation'),
     dryRun: r.bool('dryRun'),
+    keepNewer: r.bool('keepNewer'),
     timeoutMs: r.int32('timeoutMs'),
     definition: r.present('definition') ? readMirrorDefinitionField(r, v, 'definition') : null,
     source: r.present('source') ? readMirrorSourceField(r, v, 'source') : null,
@@ -164,6 +167,7 @@ function writeAlterMirrorRequest(w: Writer, m: AlterMirrorRequest, v: number): v
   w.compactString(m.name, 'name');
   w.compactString(m.operation, 'operation');
   w.bool(m.dryRun, 'dryRun');
+  w.bool(m.keepNewer, 'keepNewer');
   w.int32(m.timeoutMs, 'timeoutMs');
   if (m.definition === null) {
     w.int8(-1, 'definition');

@@ -104,6 +104,7 @@ export const ApiKey = {
   DescribeActivity: 21000,
   AlterMirror: 21001,
   DescribeMirrors: 21002,
+  FetchPoint: 21003,
 } as const;
 
 export type ApiName = keyof typeof ApiKey;
@@ -1000,6 +1001,15 @@ const API_LIST: readonly Api[] = [
   {
     key: 21002,
     name: 'DescribeMirrors',
+    lowestVersion: 0,
+    highestVersion: 0,
+    flexibleFrom: 0,
+    listeners: ['broker'],
+    latestVersionUnstable: false,
+  },
+  {
+    key: 21003,
+    name: 'FetchPoint',
     lowestVersion: 0,
     highestVersion: 0,
     flexibleFrom: 0,

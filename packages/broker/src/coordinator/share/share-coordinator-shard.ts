@@ -129,6 +129,10 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
     return this.#entries.get(shareKey(id));
   }
 
+  entries(): Iterable<ShareEntry> {
+    return this.#entries.values();
+  }
+
   hasPartition({ topicId, partition }: SharePartitionId): boolean {
     return this.#hasPartition(topicId, partition);
   }

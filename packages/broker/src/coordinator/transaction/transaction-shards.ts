@@ -193,7 +193,11 @@ export class TransactionShards {
 
   /** Lists the latest state of each loaded transactional ID. That state might not be durable yet. */
   *all(): Generator<TransactionMetadata> {
-    for (const shard of this.#shards) if (shard.status === 'active') yield* shard.state.transactions();
+    for (const state of this.loadedStates()) yield* state.transactions();
+  }
+
+  *loadedStates(): Generator<TransactionStateManager> {
+    for (const shard of this.#shards) if (shard.status === 'active') yield shard.state;
   }
 
   close(): void {

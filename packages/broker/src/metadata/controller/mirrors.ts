@@ -5,7 +5,7 @@
 // - Closing a topic raises its leader epochs in the same change. That fences the appends of the mirror.
 // - All topics of a `release` command become writable in one change.
 import assert from 'node:assert';
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, uuidToString, ZERO_UUID } from '@moldau/protocol';
 import {
   type Mirror,
   type MirrorCommand,
@@ -19,6 +19,7 @@ import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { importCredentials, importOverrides } from '../../security/scram-credentials.ts';
 import { EPOCH_MARGIN, followTopics, type MirrorContext, raiseEpochs } from './mirrored-topics.ts';
+import { NewHistory } from './new-history.ts';
 import { separateProducerIds } from './producer-ids.ts';
 
 const MAX_MIRRORS = 100;
@@ -45,8 +46,9 @@ function planChanges(
   image: MetadataImage,
   name: string,
   command: Exclude<MirrorCommand, Command<'follow'>>,
-  { random }: MirrorContext,
+  context: MirrorContext,
 ): MetadataChange[] {
+  const { random } = context;
   switch (command.kind) {
     case 'create':
       if (isActive(image.mirrors.get(name)))
@@ -87,7 +89,7 @@ function planChanges(
       return [setMirror({ ...mirror, state: 'switching', switchId, coordinators, primary: undefined })];
     }
     case 'complete-switch':
-      return completeSwitch(image, requireState(image, name, 'switching'));
+      return completeSwitch(image, requireState(image, name, 'switching'), context);
     case 'separate-producer-ids':
       return separateProducerIds(image, command.sourceNextId, random);
     case 'stop':
@@ -110,8 +112,13 @@ function planChanges(
       if (typeof result === 'string') throw new MirrorError(ErrorCode.UNACCEPTABLE_CREDENTIAL, result);
       return result;
     }
-    case 'close':
-      return closeTopics(image, requireFollowing(image, name), command);
+    case 'close': {
+      const mirror = requireFollowing(image, name);
+      const added = addSchemasTopic(image, mirror, command, context);
+      return [...added, ...closeTopics(applyChanges(image, added), mirror, command, context)];
+    }
+    case 'rewound':
+      return finishRewind(image, name, command);
     case 'release':
       return [releaseTopics(image, requireMirror(image, name), new Set(command.topics))];
     default:
@@ -170,9 +177,14 @@ function fence(image: MetadataImage, mirror: Mirror): MetadataChange {
   );
 }
 
-function completeSwitch(image: MetadataImage, mirror: Mirror): MetadataChange[] {
+function completeSwitch(image: MetadataImage, mirror: Mirror, context: MirrorContext): MetadataChange[] {
   const scope = { state: 'promoting' } as const;
-  const closing = closeTopics(image, { ...mirror, coordinators: undefined }, { kind: 'close', scope });
+  const closing = closeTopics(
+    image,
+    { ...mirror, coordinators: undefined },
+    { kind: 'close', scope },
+    context,
+  );
   const closed = applyChanges(image, closing);
   const topics = new Set(closed.mirroredTopics.keys());
   return [...closing, releaseTopics(closed, requireMirror(closed, mirror.name), topics)];
@@ -204,23 +216,62 @@ function stopPartition(
   return [{ kind: 'mirrors-changed', topics: [[topic, { ...current, stopped }]] }];
 }
 
-function closeTopics(image: MetadataImage, mirror: Mirror, { scope }: Command<'close'>): MetadataChange[] {
+/** The lost history can have registered the first schemas, so their ids must be skipped in any case. */
+function addSchemasTopic(
+  image: MetadataImage,
+  mirror: Mirror,
+  { scope, failover }: Command<'close'>,
+  context: MirrorContext,
+): readonly MetadataChange[] {
+  const { enabled, topic: name } = context.config.schemaRegistry;
+  const copiesSchemas = enabled && (mirror.definition.schemas || mirror.definition.standby);
+  if (failover === undefined || 'topics' in scope || !copiesSchemas || image.topics.has(name)) return [];
+  const topic = { name, id: uuidToString(ZERO_UUID), leaderEpochs: [0], endOffsets: [0], configs: [] };
+  return followTopics(image, mirror, [topic], context).changes;
+}
+
+function closeTopics(
+  image: MetadataImage,
+  mirror: Mirror,
+  { scope, failover }: Command<'close'>,
+  { nowMs }: MirrorContext,
+): MetadataChange[] {
   const selected = 'topics' in scope ? new Set(scope.topics) : undefined;
   const closed = listTopics(image, mirror.name).filter(
     ([name, { isClosing }]) => !isClosing && selected?.has(name) !== false,
   );
   // A lost source can have had more leader changes than the mirror has seen. Its epochs must stay below ours.
   const raised = closed.flatMap(([name]) =>
-    raiseEpochs(image.topics.get(name)!, (epoch) => epoch + EPOCH_MARGIN),
+    failover === undefined
+      ? raiseEpochs(image.topics.get(name)!, (epoch) => epoch + EPOCH_MARGIN)
+      : NewHistory.afterFailover(image, name, nowMs).planEpochChanges(image.topics.get(name)!),
   );
   return [
     ...raised,
     {
       kind: 'mirrors-changed',
       mirrors: 'state' in scope ? [[mirror.name, { ...mirror, state: scope.state }]] : [],
-      topics: closed.map(([name, topic]) => [name, { ...topic, isClosing: true }]),
+      topics: closed.map(([name, topic]) => [
+        name,
+        { ...topic, isClosing: true, ...(failover && { failover }) },
+      ]),
     },
   ];
+}
+
+function finishRewind(
+  image: MetadataImage,
+  mirror: string,
+  { topics, committingProducerIds: producerIds }: Command<'rewound'>,
+): MetadataChange[] {
+  const sealing = topics.flatMap(({ name, partitions }): [string, MirroredTopic][] => {
+    const topic = image.mirroredTopics.get(name);
+    if (topic?.mirror !== mirror || topic.failover?.step !== 'rewinding') return [];
+    return [[name, { ...topic, failover: { step: 'sealing', commits: { producerIds, partitions } } }]];
+  });
+  // The copy's readers, such as the schema registry, look for a truncation when the leader epoch changes.
+  const raised = sealing.flatMap(([name]) => raiseEpochs(image.topics.get(name)!, (epoch) => epoch + 1));
+  return [...raised, { kind: 'mirrors-changed', topics: sealing }];
 }
 
 function releaseTopics(image: MetadataImage, mirror: Mirror, selected: ReadonlySet<string>): MetadataChange {

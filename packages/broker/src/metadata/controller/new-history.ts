@@ -9,7 +9,7 @@
 import { MAX_INT32, SCHEMA_ID_FLOOR_KEY } from '@moldau/protocol';
 import { buildBatch, openBatch } from '@moldau/protocol/records';
 import type { MetadataChange } from '../../metadata-image/change.ts';
-import type { MetadataImage } from '../../metadata-image/image.ts';
+import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
 import { raiseEpochs } from './mirrored-topics.ts';
 
 const ORIGIN_MS = Date.UTC(2020, 0, 1);
@@ -34,6 +34,12 @@ export class NewHistory {
     this.#skippedSeconds = MARGIN_SECONDS + lostSeconds;
   }
 
+  /** Continues the copy of a mirrored topic. A mirror's producer ids already differ from its source's. */
+  static afterFailover({ mirrors, mirroredTopics }: MetadataImage, topic: string, nowMs: number): NewHistory {
+    const { mirror, sinceMs } = mirroredTopics.get(topic)!;
+    return new NewHistory(Math.max(sinceMs, mirrors.get(mirror)!.completeAsOfMs), nowMs);
+  }
+
   /** Returns the changes that move the leader epochs and the next producer id. */
   planMetadataChanges(image: MetadataImage): MetadataChange[] {
     const next = Math.max(
@@ -41,9 +47,13 @@ export class NewHistory {
       image.nextProducerId + this.#skippedSeconds * PRODUCER_IDS_PER_SECOND,
     );
     return [
-      ...image.topics.values().flatMap((topic) => raiseEpochs(topic, (epoch) => this.#skip(epoch))),
+      ...image.topics.values().flatMap((topic) => this.planEpochChanges(topic)),
       { kind: 'producer-ids-allocated', next },
     ];
+  }
+
+  planEpochChanges(topic: TopicImage): MetadataChange[] {
+    return raiseEpochs(topic, (epoch) => this.#skip(epoch));
   }
 
   /**

@@ -14,6 +14,7 @@ const LOAD_RETRY_MS = 10_000;
 export type LoadedMirrors = HostedMirrors & { collectMetrics(): readonly MetricFamily[] };
 
 export interface MirrorHostOptions extends MirrorTargetOptions {
+  readonly brokers: MirrorAccess['brokers'];
   readonly load: (target: MirrorTarget) => Promise<LoadedMirrors>;
 }
 
@@ -33,6 +34,10 @@ export class MirrorHost implements MirrorAccess {
 
   get processId(): string {
     return (this.#processId ??= newUuid(this.#options.context.random));
+  }
+
+  get brokers(): MirrorAccess['brokers'] {
+    return this.#options.brokers;
   }
 
   async load(): Promise<LoadedMirrors | undefined> {

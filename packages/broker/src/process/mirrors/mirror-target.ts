@@ -21,6 +21,7 @@ import { aesGcmCipher, type ValueCipher } from '../../metadata/value-cipher.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
 import { applyMirrorCommand } from '../../metadata/controller/mirrors.ts';
+import { PRODUCER_ID_RANGE } from '../../metadata/controller/producer-ids.ts';
 import { MetadataError } from '../../metadata/metadata-store.ts';
 import { MirroredPartition } from '../../partition/mirrored-partition.ts';
 import { type BoundedPattern, compileBoundedPattern } from '../../resources/bounded-pattern.ts';
@@ -28,6 +29,7 @@ import type { Certificates } from '../../security/tls/certificate-store.ts';
 import type { BufferPool } from '../../storage/buffer-pool.ts';
 import { LogError } from '../../storage/partition-log.ts';
 import { CoordinatorCopy, planInternalTopics, restoreCoordinators } from './coordinator-copy.ts';
+import { PointFiles } from './point-files.ts';
 
 const KEY_FILE = 'mirror.key';
 const KEY_BYTES = 32;
@@ -46,17 +48,24 @@ export interface MirrorTargetOptions {
 export class BrokerMirrorTarget implements MirrorTarget {
   readonly brokerIds: readonly number[];
   readonly schemasTopic: string;
+  readonly points: PointFiles;
   readonly #options: MirrorTargetOptions;
   #cipher: Promise<ValueCipher> | undefined;
 
   constructor(options: MirrorTargetOptions) {
     this.#options = options;
+    this.points = new PointFiles(options.disk, options.dir);
     this.brokerIds = options.brokerIds;
     this.schemasTopic = options.context.staticConfig.schemaRegistry.topic;
   }
 
   get image(): MetadataImage {
     return this.#options.context.metadata.image;
+  }
+
+  /** Each cluster with a mirror has a random range of producer ids. */
+  get standbyId(): string {
+    return `${Math.floor(this.image.nextProducerId / PRODUCER_ID_RANGE)}`;
   }
 
   get isCoordinator(): boolean {
@@ -114,7 +123,14 @@ export class BrokerMirrorTarget implements MirrorTarget {
     const partition = partitions.get(topic.id, index);
     const log =
       partition &&
-      new MirroredPartition(partition, state.leaderEpoch, () => this.image, clock, this.#options.bufferPool);
+      new MirroredPartition(
+        partition,
+        state.leaderEpoch,
+        () => this.image,
+        clock,
+        this.#options.bufferPool,
+        name === this.schemasTopic,
+      );
     return log?.isOpen === true ? log : undefined;
   }
 

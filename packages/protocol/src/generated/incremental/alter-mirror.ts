@@ -32,6 +32,7 @@ function* readAlterMirrorRequest(r: Reader, v: number): Generator<undefined, Alt
     name: r.compactString('name'),
     operation: r.compactString('operation'),
     dryRun: r.bool('dryRun'),
+    keepNewer: r.bool('keepNewer'),
     timeoutMs: r.int32('timeoutMs'),
     definition: r.present('definition') ? yield* readMirrorDefinitionField(r, v, 'definition') : null,
     source: r.present('source') ? yield* readMirrorSourceField(r, v, 'source') : null,

@@ -60,6 +60,7 @@ export class LogTruncator {
     return this.#running.run(log, async () => {
       if (offset >= log.endOffset) return;
       const { state, startOffset, durableEndOffset } = log;
+      if (state.offlineError !== undefined) throw state.offlineError;
       // This repairs the transaction index, if it is corrupt or a crash has torn it.
       await state.aborted.ensureReconciled();
       await state.aborted.find(offset, durableEndOffset);
