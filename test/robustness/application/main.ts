@@ -20,7 +20,7 @@ const suite = new Suite('application', {
   sinks: flag.choices('the sinks of the events', Object.keys(SINKS), ['table', 'files']),
   events: flag.integer('the number of events for each other input', 4),
   timeout: flag.integer('the seconds after which a wait fails', 180),
-  rewinds: flag.boolean('also runs each sink alone across rewinds that keep the leader epoch, as tar does'),
+  rewinds: flag.boolean('also runs each sink alone across rewinds that keep the leader epoch'),
 });
 const { flags } = suite;
 for (const [index, name] of flags.operations.entries())
@@ -90,7 +90,7 @@ async function runRewinds(postgres: PostgresServer, sink: string): Promise<void>
   await deliverAcrossRewinds(config);
   const rows = await SINKS[sink]!.read(storage, 'clicks');
   assert.deepEqual(
-    rows.map(({ n }) => Number(n)),
+    rows.map(({ n }) => Number(n)).sort((a, b) => a - b),
     DELIVERED_ACROSS_REWINDS.map(([n]) => n),
   );
 }

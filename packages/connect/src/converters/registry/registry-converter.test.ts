@@ -1,3 +1,4 @@
+// Tier: ci, because a converter checks its schema id after five seconds of real time.
 // Tests the converters against the schema registry of a test broker.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -196,4 +197,17 @@ void test('registers its schema again after the registry has lost it', async () 
   await waitUntil(async () => (await registry.client.listSubjects()).length === 1);
   const { id } = await registry.client.getVersion('clicks-value');
   await waitUntil(async () => Buffer.from(await write()).readInt32BE(1) === id);
+});
+
+void test('restores the id of a record that it has written for a registry that has lost it', async () => {
+  await using restored = await startTestRegistry();
+  const lost = await startTestRegistry();
+  const writing = openConverter('avro', { 'schema.registry.url': `${lost.url},${restored.url}` });
+  const write = async () => (await writing.write({ schema: CLICK, value: VALUE }, 'clicks'))!;
+  await lost.client.register('other', { schema: '"int"' });
+  await write();
+  await lost[Symbol.asyncDispose]();
+  assert.equal(Buffer.from(await write()).readInt32BE(1), 2);
+  await waitUntil(async () => (await restored.client.listSubjects()).length === 1);
+  assert.equal((await restored.client.getVersion('clicks-value')).id, 2);
 });
