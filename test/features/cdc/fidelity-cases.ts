@@ -1,5 +1,6 @@
 // Every type travels through a snapshot and the stream, through each converter, and through our sink into a
 // second database. PostgreSQL then compares the text of the two tables.
+import assert from 'node:assert/strict';
 import { COLUMN_TYPES, PREREQUISITES, quote } from './column-types.ts';
 import { type CaseTable, type Fixture, WITH_SCHEMAS } from './fixture.ts';
 
@@ -10,14 +11,18 @@ const FURTHER_VALUES: Readonly<Record<string, readonly string[]>> = {
   interval: ['1 year 2 mons 3 days 04:05:06.78', '-1 mon +2 days -00:00:00.5', '1 day', 'infinity'],
 };
 
-export const CASES: CaseTable = Object.fromEntries(
-  (['json', 'avro', 'protobuf'] as const).flatMap((format) =>
+export const CASES: CaseTable = Object.fromEntries([
+  ...(['json', 'avro', 'protobuf'] as const).flatMap((format) =>
     [false, true].map((isDebezium) => [
       `every type is copied exactly through ${format}, with ${isDebezium ? "Debezium's" : 'our'} defaults`,
       (f: Fixture) => copyAllTypes(f, format, isDebezium),
     ]),
   ),
-);
+  ...[undefined, 'json', 'avro', 'protobuf'].map((converter) => [
+    `a repair recognizes keys of every type, with the converter ${converter ?? 'unset'}`,
+    (f: Fixture) => repairAllKeyTypes(f, converter),
+  ]),
+]);
 
 async function copyAllTypes(
   f: Fixture,
@@ -78,4 +83,30 @@ async function copyAllTypes(
     columns.flatMap(({ hasArray }, at) => (hasArray ? [`c${at}`, `a${at}`] : [`c${at}`])),
   );
   return `${columns.length} types`;
+}
+
+async function repairAllKeyTypes(f: Fixture, converter: string | undefined): Promise<void> {
+  const columns = COLUMN_TYPES.map(({ type, values, exotic }) =>
+    [...values, ...exotic, ...(FURTHER_VALUES[type] ?? [])].map((value) => `${quote(value)}::${type}`),
+  );
+  const count = Math.max(...columns.map(({ length }) => length));
+  const rows = Array.from({ length: 2 * count }, (_, id) => `(${id}, ${columns.map((values) => values[id % values.length]).join()})`);
+  const definitions = COLUMN_TYPES.map(({ type }, at) => `c${at} ${type}`);
+  await f.sql(`${PREREQUISITES} create table t (id int primary key, ${definitions.join()});
+    alter table t replica identity full; insert into t values ${rows.join()}`);
+  const hasRegistry = converter === 'avro' || converter === 'protobuf';
+  const config = {
+    'message.key.columns': 'public.t:.*',
+    ...(converter !== undefined && { 'key.converter': converter }),
+    ...(hasRegistry && { 'key.converter.schema.registry.url': f.broker.schemaRegistryUrl }),
+  };
+  await f.start(config);
+  await f.loseChanges(`delete from t where id < ${count}`);
+  await f.start(config);
+  await f.waitForLog('postgres.table_copied');
+  assert.equal(f.status.warning, undefined);
+  const records = f.follow(`${f.name}.public.t`);
+  await f.until(() => records.length >= 5 * count);
+  const keys = (list: typeof records) => list.map(({ key }) => Buffer.from(key!).toString('latin1')).sort();
+  assert.deepEqual(keys(records.filter(({ value }) => value === null)), keys(records.slice(0, count)));
 }

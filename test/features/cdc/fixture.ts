@@ -147,6 +147,13 @@ export class Fixture implements AsyncDisposable {
     await this.until(async () => (await this.readSlot('active')) === false);
   }
 
+  /** Stops the source, and moves its slot past these statements. */
+  async loseChanges(statements: string): Promise<void> {
+    await this.stopAndRelease();
+    await this.sql(statements);
+    await this.sql(`select pg_replication_slot_advance('${this.slot}', pg_current_wal_lsn())`);
+  }
+
   get status(): ConnectorStatus {
     return this.#source!.status.connectors[0]!;
   }

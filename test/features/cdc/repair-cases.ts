@@ -64,7 +64,7 @@ export const CASES: CaseTable = {
     await f.kafka.admin.topics.create({ topic, partitions: 3 });
     await f.sql(`${TABLE}; insert into t select generate_series(1, 6000), 0`);
     await f.start();
-    await loseChanges(f, 'delete from t where id % 2 = 0; update t set v = 1 where id % 3 = 0');
+    await f.loseChanges('delete from t where id % 2 = 0; update t set v = 1 where id % 3 = 0');
     const client = await f.connect();
     const done = new AbortController();
     const write = async (): Promise<void> => {
@@ -139,7 +139,7 @@ export const CASES: CaseTable = {
     };
     await f.start(config);
     await f.kafka.admin.topics.empty(`${f.name}.public.t`);
-    await loseChanges(f, 'delete from t where id = 1');
+    await f.loseChanges('delete from t where id = 1');
     await f.start(config);
     assert.deepEqual((await f.events('t', 1)).map(brief), ['r2']);
     await f.until(() => !f.status.warning!.includes('in progress'));
@@ -153,12 +153,6 @@ export const CASES: CaseTable = {
     );
   },
 };
-
-async function loseChanges(f: Fixture, sql: string): Promise<void> {
-  await f.stopAndRelease();
-  await f.sql(sql);
-  await f.sql(`select pg_replication_slot_advance('${f.slot}', pg_current_wal_lsn())`);
-}
 
 /** Compares the three partitions of the topic with the table `t`. Returns the operations of each id. */
 export async function waitUntilTopicIsEqual(f: Fixture): Promise<Map<number, string>> {

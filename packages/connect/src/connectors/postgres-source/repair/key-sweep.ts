@@ -12,9 +12,10 @@
 
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import { InternalLimit, invariant } from '@moldau/primitives';
-import { fromPayload } from '@moldau/schemas/data/conform';
+import { fromPayload, mapFields } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { parseJson } from '@moldau/schemas/data/json';
+import { getTemporalType, INFINITIES } from '@moldau/schemas/data/logical-type';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import type { DataSchema } from '@moldau/schemas/data/schema';
 import type { StoredKey } from '../../../connector.ts';
@@ -97,10 +98,19 @@ export class KeySweep implements Disposable {
 
   #toText(key: unknown): string | undefined {
     try {
-      return stringifyJson(fromPayload(this.#schema, key, false), this.#schema, PHYSICAL);
+      const fields = mapFields(this.#schema, key, restoreInfinity);
+      return stringifyJson(fromPayload(this.#schema, fields, false), this.#schema, PHYSICAL);
     } catch (error) {
       if (error instanceof DataError) return undefined;
       throw error;
     }
   }
+}
+
+/** Without a key converter, the topic has an infinite date or timestamp as a word. */
+function restoreInfinity(schema: DataSchema, value: unknown): unknown {
+  if ((value !== 'infinity' && value !== '-infinity') || schema.type === 'string') return value;
+  const type = getTemporalType(schema);
+  if (type?.kind === 'date') return INFINITIES.days[value];
+  return type?.kind === 'timestamp' && type.unit !== 'nanos' ? INFINITIES[type.unit][value] : value;
 }
