@@ -90,7 +90,10 @@ async function repairAllKeyTypes(f: Fixture, converter: string | undefined): Pro
     [...values, ...exotic, ...(FURTHER_VALUES[type] ?? [])].map((value) => `${quote(value)}::${type}`),
   );
   const count = Math.max(...columns.map(({ length }) => length));
-  const rows = Array.from({ length: 2 * count }, (_, id) => `(${id}, ${columns.map((values) => values[id % values.length]).join()})`);
+  const rows = Array.from(
+    { length: 2 * count },
+    (_, id) => `(${id}, ${columns.map((values) => values[id % values.length]).join()})`,
+  );
   const definitions = COLUMN_TYPES.map(({ type }, at) => `c${at} ${type}`);
   await f.sql(`${PREREQUISITES} create table t (id int primary key, ${definitions.join()});
     alter table t replica identity full; insert into t values ${rows.join()}`);

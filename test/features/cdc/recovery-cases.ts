@@ -12,6 +12,21 @@ import { waitUntilTopicIsEqual } from './repair-cases.ts';
 const TABLE = 'create table t (id int primary key, v int not null)';
 
 export const CASES: CaseTable = {
+  async 'a running source resumes exactly after a failover to a standby that was behind'(f) {
+    const { primary, standby, data } = await startPair(f);
+    await checkExact(f, {
+      interrupt: () => standby.kill(),
+      async recover() {
+        await primary.kill();
+        await standby.start();
+        await moldau('mirror', 'failover', 'standby', '--yes', '-b', standby.bootstrap);
+        // The clients reach the standby at the primary's address.
+        await standby.stop();
+        await f.startBroker(data, [], primary.port);
+      },
+    });
+  },
+
   async 'a running source resumes exactly after a restore from a backup that was behind'(f) {
     const directory = f.options.scratch();
     const backup = join(directory, 'backup');
