@@ -1,4 +1,4 @@
-// `npm run bench -- mirror`: measures a mirror's throughput, lag and promotion. See README.md.
+// `npm run bench -- mirror`: measures a mirror's throughput, lag, promotion and switch. See README.md.
 //
 // Invariants:
 // - The target runs on one core. The source, the proxy and the clients share the other.
@@ -13,15 +13,17 @@ import { log, noiseWarning, page, today, writeReport } from '../report.ts';
 import { LOAD_CORE } from '../systems/system.ts';
 import { measureLag } from './lag.ts';
 import { measurePromotion } from './promotion.ts';
+import { measureSwitch } from './switch.ts';
 import { measureThroughput } from './throughput.ts';
 
 const PARTS = {
   throughput: { title: 'Throughput', measure: measureThroughput },
   lag: { title: 'Lag', measure: measureLag },
   promote: { title: 'Promotion', measure: measurePromotion },
+  switch: { title: 'Switch', measure: measureSwitch },
 };
 const FLAGS = {
-  only: flag.choices('the parts', ['throughput', 'lag', 'promote']),
+  only: flag.choices('the parts', ['throughput', 'lag', 'promote', 'switch']),
   scale: flag.number('multiplies the backlogs and the durations', 1),
   out: OUT_FLAG,
 };

@@ -133,6 +133,38 @@ export async function addressMove(
   return { summary: `the address was down for ${outageSeconds} s`, violations };
 }
 
+/** Switches to a standby and back. No address moves, and no client may fail or repeat a record. */
+export async function switchUnderClients(
+  fixture: Fixture,
+): Promise<{ summary: string; violations: string[] }> {
+  const start = async (name: string, configs: readonly string[]): Promise<Site> =>
+    fixture.connect(`127.0.0.1:${(await fixture.startBroker(configs, [], name)).port}`);
+  const first = await start('first', []);
+  const { clusterId } = await first.admin.cluster.describe();
+  const second = await start('second', [`moldau.cluster.id=${clusterId}`]);
+  const topics = [INPUT, 'counts', ...PRODUCERS, ...TRANSACTIONAL];
+  (await first.admin.topics.create(topics.map((topic) => ({ topic, partitions: 1 })))).orThrow();
+  await second.mirror(['create', 'standby', '--standby', '--from', first.bootstrap]);
+  const clients = fixture.cleanup.use(new RunningClients(first.bootstrap, INPUT));
+  await clients.startOthers(fixture.directory);
+  await clients.startJava(fixture.directory, [...ALL.filter((name) => name.startsWith('java-')), STREAMS]);
+  const awaitProgress = () => Promise.all([clients.awaitProgress(ALL, RECORDS_PER_PHASE), writeInput(first)]);
+  await awaitProgress();
+  for (const standby of [second, first]) {
+    await standby.mirror(['switch', 'standby']);
+    await awaitProgress();
+  }
+  const violations: string[] = [];
+  for (const name of ALL) {
+    await checkRecords(first, clients, name, 'continues', Infinity).catch((error: unknown) =>
+      violations.push(`${name}: ${(error as Error).message}`),
+    );
+    for (const text of new Set(clients.events(name, 'error')))
+      print(`    ${name} reports ${text.slice(0, 150)}`);
+  }
+  return { summary: `${ALL.length} clients continued twice`, violations };
+}
+
 const writeInput = (site: Site): Promise<void> =>
   site.write(
     INPUT,

@@ -100,10 +100,14 @@ export class Fixture implements AsyncDisposable {
   }
 
   /** Starts one broker with the local engine, for a case that needs its own ports or flags. */
-  async startBroker(configs: readonly string[], flags: readonly string[] = []): Promise<BrokerProcess> {
+  async startBroker(
+    configs: readonly string[],
+    flags: readonly string[] = [],
+    name = 'broker',
+  ): Promise<BrokerProcess> {
     const all = ['--http', 'off', ...flags, ...configFlags([...TARGET_CONFIGS, ...configs])];
-    const logFile = join(this.directory, 'broker.log');
-    const broker = new BrokerProcess(join(this.directory, 'broker'), await freePort(), all, { logFile });
+    const logFile = join(this.directory, `${name}.log`);
+    const broker = new BrokerProcess(join(this.directory, name), await freePort(), all, { logFile });
     this.cleanup.defer(() => broker.kill());
     await broker.start();
     return broker;

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { flag } from '../../harness/flags.ts';
 import { Suite } from '../../harness/suite.ts';
-import { addressMove, LAYOUTS } from './address-move.ts';
+import { addressMove, LAYOUTS, switchUnderClients } from './address-move.ts';
 import { compaction } from './compaction.ts';
 import { cutOver } from './cut-over.ts';
 import { Fixture } from './fixture.ts';
@@ -22,6 +22,7 @@ const CASES: Readonly<Record<string, Case>> = {
       (fixture) => addressMove(fixture, layout),
     ]),
   ),
+  switch: switchUnderClients,
   'old-kafka': oldKafka,
   secured,
   schedules,

@@ -57,12 +57,12 @@ async function simulateSecureStandby(body: (pair: Pair) => Promise<void>): Promi
   });
 }
 
-test('copies and revokes users, ACLs, quotas and group configs, but not the fence of the source', () =>
+test('copies and revokes users, ACLs, quotas and group configs', () =>
   simulateSecureStandby(async ({ source, target, world, expectSoon }) => {
     const { admin } = source.kafka;
     const readEntries = async ({ kafka: { admin: each } }: Side) => ({
       users: await each.users.list(),
-      acls: (await each.acls.list({})).filter(({ permission }) => permission === 'allow'),
+      acls: await each.acls.list({}),
       quotas: await each.quotas.describe({}),
       config: (await each.configs.describe({ type: 'group', name: 'workers' })).get(
         'share.auto.offset.reset',
@@ -82,7 +82,7 @@ test('copies and revokes users, ACLs, quotas and group configs, but not the fenc
     await admin.acls.delete(allow('eve', 'read', 'topic'));
     await admin.quotas.alter({ entity: { user: 'ada' }, remove: ['producer_byte_rate'] });
     await admin.configs.alter({ type: 'group', name: 'workers', remove: ['share.auto.offset.reset'] });
-    await admin.acls.create({ ...allow('*', 'write', 'topic'), permission: 'deny' });
+    await admin.acls.create({ ...allow('*', 'write', 'topic'), resourceName: 'frozen', permission: 'deny' });
     assert.equal((await target.alter('promote')).isApplied, true);
     assert.deepEqual(await readEntries(target), await readEntries(source));
     const connect = (password: string): Side =>
@@ -193,6 +193,18 @@ test('gives a consistent point only with CLUSTER_ACTION, and omits what the user
       (await fetchState())!.topics.map(({ name, offsets }) => [name, offsets]),
       [['orders', []]],
     );
+  }));
+
+test('fences the primary only with the permit of one of its administrators', () =>
+  simulateSecureStandby(async ({ source, target, world }) => {
+    await source.kafka.admin.acls.create(allow('guest', 'describe', 'cluster'));
+    await target.kafka.admin.acls.create(allow('guest', 'alter', 'cluster'));
+    const guest = new Side(world, 'guest', target.brokers, logIn('guest'));
+    await assert.rejects(guest.switch(), { code: 'CLUSTER_AUTHORIZATION_FAILED' });
+    const forged = { source: { brokers: ['target:9092'], tls: null, sasl: null }, permit: '' };
+    await assert.rejects(guest.alter('switch', forged), /No administrator/);
+    await target.switch();
+    assert.deepEqual([source.mirrorState, target.mirrorState], ['following', 'promoted']);
   }));
 
 test('audits the addresses of a source, even if the operation fails', () =>

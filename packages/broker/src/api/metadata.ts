@@ -18,12 +18,8 @@ import {
   newMetadataResponseTopic,
 } from '@moldau/protocol/messages/metadata';
 import { AclOperation } from '@moldau/protocol/acls';
-import {
-  type BrokerNode,
-  listBrokerNodes,
-  type MetadataImage,
-  type TopicImage,
-} from '../metadata-image/image.ts';
+import { listBrokerNodes, type MetadataImage, type TopicImage } from '../metadata-image/image.ts';
+import type { Primary } from '../security/fence.ts';
 import { autoCreateTopics } from './auto-create-topic.ts';
 import { defineApi } from './define-api.ts';
 import {
@@ -135,13 +131,13 @@ async function redirect(
   broker: BrokerContext,
   context: RequestContext,
   request: MetadataRequest,
-  { id, host, port }: BrokerNode,
+  { id, host, port, clusterId }: Primary,
 ): Promise<MetadataResponse> {
   const topics = await describeRequestedTopics(broker, context, {
     ...request,
     allowAutoTopicCreation: false,
   });
-  const { mirroredTopics, clusterId } = broker.metadata.image;
+  const { mirroredTopics } = broker.metadata.image;
   for (const topic of topics) {
     // Only the primary knows whether the topic exists.
     if (topic.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)

@@ -19,6 +19,7 @@ import {
 } from '../instrumentation/health/health-report.ts';
 import type { BrokerCollection } from '../instrumentation/metrics/catalog.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
+import { isFrozen } from '../metadata-image/mirrored-topic.ts';
 import type { StorageService } from '../storage/partition-log.ts';
 
 /** How long the result of a probe is reused. Each probe of object storage costs a PUT and a GET. */
@@ -137,6 +138,7 @@ export class ProcessHealth {
       certificates: this.#expiries,
       identity: this.#identityProblems(),
       backup: this.#backup(),
+      isFenced: isFrozen(metadata.image),
       registryError: this.#services().registryError,
     });
   }

@@ -14,16 +14,17 @@
 import { sleep } from '@moldau/primitives';
 import { ApiKey, isDirectClient, isExtensionApi, MIRROR_CLIENT_ID } from '@moldau/protocol';
 import type { Clock, Random } from '@moldau/runtime';
-import type { BrokerNode, MetadataImage } from '../metadata-image/image.ts';
+import type { Endpoint, MetadataImage } from '../metadata-image/image.ts';
 import { isFrozen } from '../metadata-image/mirrored-topic.ts';
 import { BROKER_PRINCIPAL } from './acls/access-control.ts';
 
+/** How long share groups get to acknowledge the records that they hold. Producers continue meanwhile. */
+const MAX_ACKNOWLEDGE_MS = 5000;
 /** How long the running writes get to finish. A later response is dropped. */
 const MAX_DRAIN_MS = 1500;
 /** A refused request waits this long for the new primary, so that its client does not use up its retries. */
 const MAX_HOLD_MS = 3000;
-const DRAIN_POLL_MS = 5;
-const HOLD_POLL_MS = 50;
+const POLL_MS = 25;
 const PERMIT_BYTES = 16;
 
 const HANDSHAKES: ReadonlySet<number> = new Set([
@@ -48,6 +49,12 @@ interface Client {
   readonly connection: { readonly listener: string };
 }
 
+/** The broker to which a former primary sends its clients. */
+export interface Primary extends Endpoint {
+  readonly id: number;
+  readonly clusterId: string;
+}
+
 export class Fence {
   readonly #image: () => MetadataImage;
   readonly #clock: Clock;
@@ -56,6 +63,7 @@ export class Fence {
   readonly #refused = new WeakSet<Client['connection']>();
   #runningWrites = 0;
   #drains = 0;
+  #acquisitionPauses = 0;
   #permit: { readonly secret: string; readonly expiresMs: number } | undefined;
 
   constructor(image: () => MetadataImage, clock: Clock, random: Random) {
@@ -85,34 +93,41 @@ export class Fence {
   }
 
   /** Returns the broker that the client must use instead of this node, if any. */
-  findPrimary(client: Client): BrokerNode | undefined {
-    if (isDirect(client)) return undefined;
-    const endpoint = this.#primary?.find(({ listener }) => listener === client.connection.listener);
-    return endpoint && { id: endpoint.nodeId, host: endpoint.host, port: endpoint.port, rack: null };
+  findPrimary(client: Client): Primary | undefined {
+    const mirror = this.#reverseMirror;
+    if (mirror === undefined || isDirect(client)) return undefined;
+    const endpoint = mirror.primary!.find(({ listener }) => listener === client.connection.listener);
+    return endpoint && { ...endpoint, id: endpoint.nodeId, clusterId: mirror.sourceClusterId };
+  }
+
+  /** True while share groups get no new records. */
+  get pausesAcquisition(): boolean {
+    return this.#acquisitionPauses > 0;
   }
 
   /** Rejects with a FencedError once the client has somewhere to go, or has waited long enough. */
   async refuse(): Promise<never> {
-    const deadlineMs = this.#clock.monotonic() + MAX_HOLD_MS;
-    while (this.#isClosed && this.#primary === undefined && this.#clock.monotonic() < deadlineMs)
-      await sleep(this.#clock, HOLD_POLL_MS);
+    await this.#waitWhile(() => this.#isClosed && this.#reverseMirror === undefined, MAX_HOLD_MS);
     throw new FencedError();
   }
 
   /**
-   * Refuses new requests, and calls `freeze` once the running writes have their responses. A producer that is
-   * not idempotent would repeat a stored batch whose response it lacks.
+   * Calls `freeze` once no client would have to repeat work. Record locks are not stored, so share groups
+   * first finish their records. The running writes then get their responses, without which a producer that is
+   * not idempotent would send a stored batch again.
    */
-  async drain<Result>(freeze: () => Promise<Result>): Promise<Result> {
+  async drain<Result>(
+    hasAcquiredRecords: () => Promise<boolean>,
+    freeze: () => Promise<Result>,
+  ): Promise<Result> {
+    using cleanup = new DisposableStack();
+    this.#acquisitionPauses++;
+    cleanup.defer(() => this.#acquisitionPauses--);
+    await this.#waitWhile(hasAcquiredRecords, MAX_ACKNOWLEDGE_MS);
     this.#drains++;
-    try {
-      const deadlineMs = this.#clock.monotonic() + MAX_DRAIN_MS;
-      while (this.#runningWrites > 0 && this.#clock.monotonic() < deadlineMs)
-        await sleep(this.#clock, DRAIN_POLL_MS);
-      return await freeze();
-    } finally {
-      this.#drains--;
-    }
+    cleanup.defer(() => this.#drains--);
+    await this.#waitWhile(() => this.#runningWrites > 0, MAX_DRAIN_MS);
+    return await freeze();
   }
 
   /** Returns a secret with which a standby may fence this node. It replaces the previous one. */
@@ -133,18 +148,24 @@ export class Fence {
     this.#runningWrites--;
   };
 
+  async #waitWhile(condition: () => boolean | Promise<boolean>, maxMs: number): Promise<void> {
+    const deadlineMs = this.#clock.monotonic() + maxMs;
+    while ((await condition()) && this.#clock.monotonic() < deadlineMs) await sleep(this.#clock, POLL_MS);
+  }
+
   get #isClosed(): boolean {
     return this.#drains > 0 || isFrozen(this.#image());
   }
 
-  get #primary() {
+  /** The mirror that names the new primary. */
+  get #reverseMirror() {
     const { mirrors } = this.#image();
     if (mirrors.size === 0) return undefined;
-    return mirrors.values().find(({ primary }) => primary !== undefined)?.primary;
+    return mirrors.values().find(({ primary }) => primary !== undefined);
   }
 
   #decide(apiKey: number, client: Client, isClosed: boolean): 'serve' | 'redirect' | 'refuse' {
-    if ((!isClosed && this.#primary === undefined) || HANDSHAKES.has(apiKey)) return 'serve';
+    if ((!isClosed && this.#reverseMirror === undefined) || HANDSHAKES.has(apiKey)) return 'serve';
     if (isDirect(client)) return !isClosed || isRead(apiKey) || isBrokerOrMirror(client) ? 'serve' : 'refuse';
     return LOOKUPS.has(apiKey) && this.findPrimary(client) !== undefined ? 'redirect' : 'refuse';
   }

@@ -151,7 +151,7 @@ test("follows each mechanism of a user, and the revocations of the source's stat
   assert.deepEqual(await copy(), ['entry-failed']);
 });
 
-test('an entry of the target is divergent unless it is equal, claimed, a fence or a startup user', async () => {
+test('an entry of the target is divergent unless it is equal, claimed or a startup user', async () => {
   const { mirror, source, target, claims } = setUp();
   for (const name of ['equal', 'changed', 'removed', 'claimed']) target.groupConfigs.set(name, { x: '1' });
   source.groupConfigs.set('equal', { x: '1' }).set('changed', { x: '2' });
@@ -163,6 +163,10 @@ test('an entry of the target is divergent unless it is equal, claimed, a fence o
   assert.deepEqual(
     Array.from(divergent, ([key, { message }]) => [key, message.includes('differs')]),
     [
+      [
+        `ACL ${JSON.stringify(['deny', 'User:*', '*', 'write', 'topic', 'literal', FENCE.resourceName])}`,
+        false,
+      ],
       ['user a', false],
       ['group config changed', true],
       ['group config removed', false],

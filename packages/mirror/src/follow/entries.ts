@@ -102,15 +102,20 @@ const ACLS: EntryKind<Required<Acl>> = {
   describe: ({ principal, permission, operation, resourceType, resourceName, pattern, host }) =>
     `"${principal} ${permission} ${operation} ${resourceType} ${resourceName}${pattern === 'prefixed' ? '*' : ''} from ${host}"`,
   read: async (site, call) => ({ entries: await site.admin.acls.list({}, call) }),
-  exclude: ({ permission, principal, operation, resourceType }) =>
-    permission === 'deny' && principal === 'User:*' && operation === 'write' && resourceType === 'topic'
-      ? 'Such an ACL fences the source for a promotion, and would deny all writes here.'
-      : undefined,
   async write({ targetSite, call }, changes) {
     // A new ACL can be a denial, which must exist before an old one is removed.
     const created = await targetSite.admin.acls.create(listAdded(changes), call);
     return [...created.errors, ...(await targetSite.admin.acls.delete(listRemoved(changes), call)).errors];
   },
+};
+
+/** The ACLs of a migration. A standby copies all ACLs, because a switch needs none to fence the primary. */
+const ACLS_WITHOUT_FENCE: EntryKind<Required<Acl>> = {
+  ...ACLS,
+  exclude: ({ permission, principal, operation, resourceType }) =>
+    permission === 'deny' && principal === 'User:*' && operation === 'write' && resourceType === 'topic'
+      ? 'Such an ACL fences the source for a promotion, and would deny all writes here.'
+      : undefined,
 };
 
 /** A user's credentials are one entry, so that the source cannot add a password to a user of the target. */
@@ -239,7 +244,7 @@ export async function findDivergentEntries(
 
 function listKinds({ definition }: Mirror): readonly EntryKind<unknown>[] {
   if (definition.standby) return [ACLS, USERS, QUOTAS, GROUP_CONFIGS];
-  return definition.acls ? [ACLS] : [];
+  return definition.acls ? [ACLS_WITHOUT_FENCE] : [];
 }
 
 /** `read` sorts the fields of an entry, so equal entries have equal JSON. */

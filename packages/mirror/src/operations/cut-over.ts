@@ -57,7 +57,8 @@ export function listClientNotes(
     notes.push(
       `These topics have another id than in the source: ${listSome(withOtherId)}. Restart their clients when you move them.`,
     );
-  if (image.sharedProducerIdsBelow > 0)
+  // The low producer ids in the topics of a former primary are its own.
+  if (image.sharedProducerIdsBelow > 0 && mirror.primary === undefined)
     notes.push(
       'A producer that has been connected to this cluster since before its first mirror can have the producer ' +
         'id of one in the source. Restart it before it writes to these topics.',

@@ -9,8 +9,6 @@ import { defineProcedure, type Procedure } from '../procedure.ts';
 const PAGE = 'standby.md';
 const PASSWORD = 'a-long-password';
 const CONFIRM = { append: '--yes' };
-/** Exchanges the two machines in a command. */
-const EXCHANGED = { replace: { 'host-1': 'OTHER', 'host-2': 'host-1', OTHER: 'host-2' } };
 
 const SETUP = {
   user: `${PAGE}#creating-the-standby users set`,
@@ -81,50 +79,34 @@ const plannedSwitch = defineProcedure({
   blocks: {
     ...SETUP,
     status: `${PAGE}#monitoring`,
-    inspect: `${PAGE}#rehearsing --dry-run`,
-    drill: `${PAGE}#rehearsing drill-1`,
-    fence: `${PAGE}#switching-without-loss acls add`,
-    promote: `${PAGE}#switching-without-loss mirror promote`,
-    reverse: `${PAGE}#reversing-the-mirror`,
+    switch: `${PAGE}#switching-without-loss`,
   },
   async run(site, blocks) {
     const { primary, standby, application } = await createStandby(site, blocks);
-    await primary.sh(`moldau topics create drill-1
-      echo reminder | moldau produce orders --delay 1h --schedule-id cart-42
+    await primary.sh(`echo reminder | moldau produce orders --delay 1h --schedule-id cart-42
       echo '"string"' >order.avsc; moldau schemas register orders-value order.avsc`);
-    await assertPrints(standby, 'moldau mirror status from-host-1', /^_schedules[^]*^_schemas[^]*^drill-1 /m);
-    assert.match(
-      await standby.run(blocks.status),
-      /^from-host-1 +following .* 0$[^]*^orders +0 +running +3 +3 /m,
-    );
-    assert.match(await standby.run(blocks.inspect), /^one\ntwo\nthree\n[^]*still responding/);
-    await standby.run(blocks.drill.commands[0]!, CONFIRM);
-    await standby.run(blocks.drill.commands[1]!);
-    for (const host of [primary, standby]) await host.sh('moldau topics delete drill-1 --yes');
+    assert.match(await standby.run(blocks.status), /^orders +0 +running +3 +3 /m);
 
     await application.produce('four');
-    await primary.run(blocks.fence);
-    await site.assertFails(`${application.kcat} -P -t orders`, /authorization failed/);
-    const promoted = await standby.run(blocks.promote);
-    assert.match(promoted, /The ACL "User:\* deny write topic \* from \*" is not copied/);
-    assert.doesNotMatch(promoted, /Restart the/);
-    await primary.run(blocks.reverse);
-    await application.moveTo(standby);
+    assert.doesNotMatch(await standby.run(blocks.switch), /Restart the/);
+    // The name still leads to the former primary.
     await application.produce('five');
     assert.deepEqual(await application.resume(), ['two', 'three', 'four', 'five']);
+    await application.moveTo(standby);
     assert.match(await standby.sh('moldau schemas get orders-value'), /string/);
     await standby.sh('moldau schedules deliver orders cart-42');
     const records = ['one', 'two', 'three', 'four', 'five', 'reminder'];
     await eventually(async () => assert.deepEqual(await application.readAll(), records), POLLING);
 
-    await standby.run(blocks.fence);
-    await primary.run(blocks.promote, EXCHANGED);
-    await standby.run(blocks.reverse, EXCHANGED);
+    // The deletion of a copy must not reach the primary.
+    await primary.sh('moldau topics delete orders --yes');
+    await primary.run(blocks.switch);
     await application.moveTo(primary);
     await application.produce('six');
     assert.deepEqual(await application.resume(), ['reminder', 'six']);
     assert.deepEqual(await application.readAll(), [...records, 'six']);
-    await assertPrints(standby, 'moldau consume orders --exit', /reminder\nsix\n$/);
+    await primary.sh('moldau schemas register refunds-value order.avsc');
+    await assertPrints(standby, 'moldau mirror status', /^standby +following .* 0$/m);
   },
 });
 
@@ -134,40 +116,40 @@ const failover = defineProcedure({
   blocks: {
     ...SETUP,
     failover: `${PAGE}#failing-over`,
-    compare: `${PAGE}#failing-back --dry-run`,
-    save: `${PAGE}#failing-back divergent.jsonl`,
-    discard: `${PAGE}#failing-back --discard-divergent`,
-    fence: `${PAGE}#switching-without-loss acls add`,
-    promote: `${PAGE}#switching-without-loss mirror promote`,
+    failback: `${PAGE}#failing-back mirror failback`,
+    replay: `${PAGE}#failing-back produce`,
+    switch: `${PAGE}#switching-without-loss`,
   },
   async run(site, blocks) {
     const { primary, standby, application } = await createStandby(site, blocks);
+    const register = (host: Host, type: string): Promise<string> =>
+      host.sh(`echo '"${type}"' >type.avsc; moldau schemas register ${type}-value type.avsc`);
+    await register(primary, 'int');
+    await assertPrints(standby, 'moldau schemas list', /int-value/);
     await assertPrints(standby, 'moldau groups lag billing', /orders +0 +1 +3 /);
     await standby.sh('ip link set eth0 down');
     await application.produce('lost');
+    await register(primary, 'long');
     await primary.sh('systemctl kill --signal=KILL moldau; systemctl stop moldau');
     await standby.sh('ip link set eth0 up');
-    const [failOver, remove] = blocks.failover.commands;
-    assert.match(
-      await standby.run(failOver!, CONFIRM),
-      /\[missing-records\] Records that the source received/,
-    );
-    await standby.run(remove!);
+    assert.match(await standby.run(blocks.failover, CONFIRM), /\[missing-records\] /);
     await application.moveTo(standby);
     await application.produce('new');
+    await register(standby, 'string');
     assert.deepEqual(await application.resume(), ['two', 'three', 'new']);
 
     await site.restartBroker(primary);
-    const divergent = /\[divergent-records\] orders-0: The offsets 3 to 3 of this cluster/;
-    assert.match(await primary.run(blocks.compare, { status: 1 }), divergent);
-    await primary.run(blocks.save, { replace: { '1200': '3' } });
-    await standby.sh('moldau produce -F json', { input: primary.read('/root/divergent.jsonl') });
-    await primary.run(blocks.discard);
-    await standby.run(blocks.fence);
-    assert.match(await primary.run(blocks.promote, EXCHANGED), /another id than in the source: orders/);
+    await assertPrints(primary, 'moldau schemas list', /long-value/);
+    assert.match(await primary.run(blocks.failback), /\[discarded-records\] orders-0: The offsets 3 to 3 /);
+    await primary.run(blocks.replay);
+    assert.doesNotMatch(await primary.run(blocks.switch), /another id/);
     await application.moveTo(primary);
     assert.deepEqual(await application.readAll(), ['one', 'two', 'three', 'new', 'lost']);
     assert.deepEqual(await application.resume(), ['lost']);
+    assert.deepEqual((await primary.sh('moldau schemas list')).match(/\w+-value/g), [
+      'int-value',
+      'string-value',
+    ]);
   },
 });
 
@@ -184,7 +166,7 @@ const problems = defineProcedure({
   },
   async run(site, blocks) {
     const { primary, standby, application } = await createStandby(site, blocks);
-    const named = { replace: { ' old': ' from-host-1' } };
+    const named = { replace: { ' old': ' standby' } };
     const assertShows = (block: Block, expected: RegExp): Promise<void> =>
       eventually(async () => assert.match(await standby.run(block, named), expected), POLLING);
     await standby.run(blocks.raiseLimit, named);
@@ -207,9 +189,7 @@ const problems = defineProcedure({
     await assertShows(blocks.incomplete, /^audit +1 +running /m);
     await primary.sh('moldau topics delete audit --yes');
     await assertShows(blocks.stopped, /^\[deleted\] audit-0: /m);
-    await standby.sh(
-      'moldau mirror failover from-host-1 --topics audit --yes; echo kept | moldau produce audit',
-    );
+    await standby.sh('moldau mirror failover standby --topics audit --yes; echo kept | moldau produce audit');
   },
 });
 

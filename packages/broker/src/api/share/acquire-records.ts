@@ -83,7 +83,8 @@ export async function acquireRecords(
       const maxBytes = await context.reserveResponseBytes(Math.max(1, limits.maxBytes));
       const pass = await readSessionPartitions(broker, context, session, { ...limits, maxBytes });
       sharePartitions = pass.sharePartitions;
-      if (session.ended) return releaseReads(pass, []);
+      const isPaused = broker.fence.pausesAcquisition && pass.byteLength > 0;
+      if (session.ended || isPaused) return releaseReads(pass, []);
       if (isWaitOver || pass.failed.length > 0 || pass.byteLength >= limits.minBytes) {
         const results = [...pass.failed, ...acquireFromPass(pass, session, limits)];
         if (results.length > 0) {
@@ -151,6 +152,7 @@ async function readSessionPartitions(
       continue;
     }
     sharePartitions.add(share);
+    if (broker.fence.pausesAcquisition) continue;
     const fromOffset = share.nextOffset;
     const remainingBytes = maxBytes - byteLength;
     if (fromOffset === undefined || remainingBytes <= 0 || oversizedReads === MAX_OVERSIZED_READS) continue;

@@ -16,6 +16,7 @@ export const HEALTH_CHECKS = [
   'certificate',
   'schema_registry',
   'backup',
+  'fence',
 ] as const;
 
 /** How long a complete report waits for its probes. The slowest one fails after 10 seconds. */
@@ -88,6 +89,8 @@ export interface HealthFacts extends Pick<ServiceFacts, 'registryError'> {
   readonly certificates: readonly CertificateExpiry[];
   /** Empty or absent for the local engine. */
   readonly identity?: readonly IdentityProblem[];
+  /** True during a switch or a failback. */
+  readonly isFenced?: boolean;
   /** Undefined without `--backup`. */
   readonly backup?: BackupFacts | undefined;
 }
@@ -123,6 +126,7 @@ export function assessHealth(facts: HealthFacts): HealthReport {
     ...(facts.identity ?? []).map(toIdentityProblem),
     checkRegistry(facts),
     checkBackup(facts),
+    checkFence(facts),
   ];
   return toHealthReport(problems.filter((problem) => problem !== undefined));
 }
@@ -281,6 +285,16 @@ function checkBackup({ backup }: HealthFacts): HealthProblem | undefined {
     action:
       'Check the location of --backup, its credentials and its bandwidth. The broker retries and catches up ' +
       'by itself, and clients are not affected.',
+  };
+}
+
+function checkFence({ isFenced }: HealthFacts): HealthProblem | undefined {
+  if (isFenced !== true) return undefined;
+  return {
+    id: 'fence',
+    severity: 'critical',
+    message: 'A switch or a failback has not finished, so this node serves no applications.',
+    action: 'If this lasts, "moldau mirror status NAME" shows what the node is waiting for.',
   };
 }
 

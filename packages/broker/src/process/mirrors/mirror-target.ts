@@ -91,7 +91,11 @@ export class BrokerMirrorTarget implements MirrorTarget {
 
   async apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]> {
     const { context } = this.#options;
-    if (command.kind === 'fence') return await context.fence.drain(() => this.#propose(mirror, command));
+    if (command.kind === 'fence') {
+      const hasAcquiredRecords = async () =>
+        (await context.activity.source!.acquired(() => true)).some(({ records }) => records > 0);
+      return await context.fence.drain(hasAcquiredRecords, () => this.#propose(mirror, command));
+    }
     // A limit must reject the switch before it is decided.
     if (command.kind === 'decide-switch') planInternalTopics(this.image, command.coordinators, context);
     if (command.kind === 'complete-switch')

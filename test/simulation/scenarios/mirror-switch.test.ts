@@ -1,0 +1,173 @@
+// Tier: ci, because each test starts two simulated nodes.
+// Tests the cases of a switch and a failback that the `switch` simulation does not generate.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { toText } from '../mirror/logs.ts';
+import {
+  createState,
+  listBlocking,
+  localCluster,
+  ORDERS,
+  type Pair,
+  readKeys,
+  readValues,
+  send,
+  simulatePair,
+  writeKeys,
+} from '../mirror/pair.ts';
+import type { Side } from '../mirror/side.ts';
+import { MINUTE, SECOND } from '../world.ts';
+
+const GROUP = { groupId: 'copier', generationId: -1, memberId: '', groupInstanceId: null };
+
+async function awaitFence({ source, world }: Pair): Promise<void> {
+  while (source.mirrorState !== 'fenced') await world.sleep(1);
+}
+
+async function failBack(former: Side, primary: Side): Promise<(string | null)[]> {
+  const saved: (string | null)[] = [];
+  const response = await former.failBack(primary, (records) =>
+    saved.push(...records.map(({ value }) => toText(value))),
+  );
+  assert.deepEqual(listBlocking(response), []);
+  return saved;
+}
+
+test('commits the records and the offsets of a transaction that spans two switches', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    await target.follow(source, { standby: true });
+    const producer = world.connect().producer({ transactionalId: 'copier' });
+    await producer.transaction((transaction) => transaction.sendOffsets(GROUP, [{ ...ORDERS, offset: 0 }]));
+    await producer.transaction(async (transaction) => {
+      await transaction.send('orders', { value: 'a' });
+      await transaction.sendOffsets(GROUP, [{ ...ORDERS, offset: 1 }]);
+      await target.switch();
+      await transaction.send('orders', { value: 'b' });
+      await source.switch();
+      assert.deepEqual(await source.readOffsets(), new Map([['copier orders-0', 0]]));
+    });
+    await expectSoon(() => readValues(source), ['a', 'b']);
+    assert.deepEqual(await source.readOffsets(), new Map([['copier orders-0', 1]]));
+    assert.deepEqual(await target.kafka.admin.transactions.list(), []);
+  }));
+
+test('moves offsets and acknowledgements to a copy that has another topic id', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    const set = { 'share.auto.offset.reset': 'earliest' };
+    await source.kafka.admin.configs.alter({ type: 'group', name: 'workers', set });
+    await send(source, ['a', 'b', 'c']);
+    await source.kafka.admin.groups.alterOffsets('reader', [{ ...ORDERS, offset: 2 }]);
+    await target.follow(source, { standby: true });
+    await target.kafka.admin.topics.delete('orders');
+    const work = async (): Promise<number[]> => {
+      const received: number[] = [];
+      await using worker = world.connect().shareConsumer({ group: 'workers', topics: ['orders'] });
+      void worker.run({ handler: ({ offset }) => void received.push(offset) });
+      await world.sleep(15 * SECOND);
+      return received;
+    };
+    assert.deepEqual(await work(), [0, 1, 2]);
+    await target.switch();
+    await send(target, ['d']);
+    assert.deepEqual(await work(), [3]);
+    assert.equal((await target.kafka.admin.groups.committed('reader'))[0]?.offset, 2);
+  }));
+
+test('lets a worker finish its jobs, so that none runs twice', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    const set = { 'share.auto.offset.reset': 'earliest' };
+    await source.kafka.admin.configs.alter({ type: 'group', name: 'workers', set });
+    await target.follow(source, { standby: true });
+    const started: number[] = [];
+    const handler = async ({ offset }: { offset: number }): Promise<void> => {
+      started.push(offset);
+      await world.sleep(3 * SECOND);
+    };
+    void world
+      .connect()
+      .shareConsumer({ group: 'workers', topics: ['orders'] })
+      .run({ handler });
+    await world.sleep(10 * SECOND);
+    await send(source, ['a']);
+    await target.switch();
+    await send(target, ['b']);
+    await world.sleep(15 * SECOND);
+    assert.deepEqual(started, [0, 1]);
+  }));
+
+test('does not switch while a topic is outside the mirror', () =>
+  simulatePair({}, async ({ source, target }) => {
+    await target.follow(source, { standby: true, excludedTopics: ['orders'] });
+    assert.deepEqual(listBlocking(await target.switch()), ['not-copied']);
+    await send(source, ['a']);
+  }));
+
+test('stays fenced across a restart while the standby is lost, until a failover', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target, world } = pair;
+    await target.follow(source, { standby: true });
+    const switching = assert.rejects(target.switch());
+    await awaitFence(pair);
+    for (const side of [source, target]) side.brokers.crash(0);
+    await source.brokers.start(0);
+    const sending = send(source, ['a']);
+    await Promise.all([switching, world.sleep(MINUTE)]);
+    assert.deepEqual(await readValues(source), []);
+    assert.match((await source.status()).notices[0]!.message, /moldau mirror failover/);
+    const { problems } = await localCluster(source).running.health.report();
+    assert(problems.some(({ id }) => id === 'fence'));
+    await assert.rejects(source.alter('delete'), /while it is fenced/);
+    await source.alter('failover');
+    await sending;
+  }));
+
+test('ends the fence of a switch that has timed out', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target } = pair;
+    await target.follow(source, { standby: true });
+    const switching = assert.rejects(target.switch());
+    await awaitFence(pair);
+    target.setLink(source, 'partition');
+    await switching;
+    target.setLink(source, 'heal');
+    await send(source, ['a']);
+    assert.deepEqual([source.mirrorState, target.mirrorState], [undefined, 'following']);
+  }));
+
+test('saves a lost transaction and a lost topic, and truncates nothing before that', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    await send(source, ['common']);
+    await target.follow(source, { standby: true });
+    await source.kafka.producer({ transactionalId: 'payments' }).transaction(async (transaction) => {
+      await transaction.send('orders', { value: 'copied' });
+      await world.sleep(5 * SECOND);
+      await target.alter('failover');
+      await transaction.send('orders', { value: 'lost' });
+    });
+    await source.kafka.admin.topics.create('late');
+    await send(source, ['late'], 'late');
+    await source.kafka.admin.groups.alterOffsets('stale', [{ ...ORDERS, offset: 3 }]);
+    await send(target, ['new']);
+    await assert.rejects(failBack(target, source), /on the former primary instead/);
+    await assert.rejects(source.failBack(target, () => assert.fail('the disk is full')));
+    await world.sleep(10 * SECOND);
+    assert.deepEqual(await failBack(source, target), ['copied', 'lost', 'late']);
+    await expectSoon(() => readValues(source), ['common', 'new']);
+    assert.deepEqual(await source.listPartitions(), await target.listPartitions());
+    assert.deepEqual(await source.readOffsets(), new Map());
+  }));
+
+test('keeps the id of a topic whose divergent records are compacted', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    await createState(source);
+    await target.follow(source, { standby: true });
+    await writeKeys(world, source, 'ab');
+    await target.alter('failover');
+    await writeKeys(world, source, 'acd');
+    await expectSoon(() => readKeys(source), 'bacd');
+    assert.deepEqual(await failBack(source, target), ['a', 'c', 'd']);
+    await expectSoon(() => readKeys(source), 'ab');
+    const { id } = await source.kafka.admin.topics.describe('state');
+    assert.equal(id, (await target.kafka.admin.topics.describe('state')).id);
+  }));
