@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { toText } from '../mirror/logs.ts';
 import {
+  backUp,
   createState,
   listBlocking,
   localCluster,
@@ -96,6 +97,18 @@ test('lets a worker finish its jobs, so that none runs twice', () =>
     assert.deepEqual(started, [0, 1]);
   }));
 
+test('does not bring back records that were deleted just before the switch', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await send(source, ['a', 'b']);
+    await target.follow(source, { standby: true });
+    await world.sleep(5 * SECOND);
+    const switching = target.switch();
+    while ((await target.status()).switchId === '');
+    await source.kafka.admin.topics.deleteRecords({ ...ORDERS, before: 1 });
+    await switching;
+    assert.deepEqual(await readValues(target), ['b']);
+  }));
+
 test('does not switch while a topic is outside the mirror', () =>
   simulatePair({}, async ({ source, target }) => {
     await target.follow(source, { standby: true, excludedTopics: ['orders'] });
@@ -149,6 +162,11 @@ test('saves a lost transaction and a lost topic, and truncates nothing before th
     await send(source, ['late'], 'late');
     await source.kafka.admin.groups.alterOffsets('stale', [{ ...ORDERS, offset: 3 }]);
     await send(target, ['new']);
+    // A restore raises the leader epochs above those of the new primary.
+    await world.sleep(MINUTE);
+    await (
+      await backUp(source)
+    )();
     await assert.rejects(failBack(target, source), /on the former primary instead/);
     await assert.rejects(source.failBack(target, () => assert.fail('the disk is full')));
     await world.sleep(10 * SECOND);

@@ -174,15 +174,17 @@ async function compareWithPrimary(context: FollowContext): Promise<Comparison> {
   const address = mirror.brokers.join(',');
   if (comparison.relatedTopics.size === 0 && target.image.mirroredTopics.size === 0)
     throw invalidRequest(`${address} has no topic in common with this node, so it has not been its standby.`);
-  // Taking over raises the leader epochs far above those of the former primary.
-  const newer = [...comparison.relatedTopics].find((name) => {
-    const here = target.image.topics.get(name)!;
-    const there = metadata.topics.get(name)!;
-    return here.partitions[0]!.leaderEpoch > there.partitions[0]!.leaderEpoch;
-  });
-  if (newer === undefined) return comparison;
+  const hasTakenOver = ({ name, state }: { name: string; state: string }): boolean =>
+    name === mirror.name && (state === 'promoted' || state === 'failed-over');
+  const isSourceNewer = described.mirrors.some(hasTakenOver);
+  const isAmbiguous = isSourceNewer === target.image.mirrors.values().some(hasTakenOver);
+  // Taking over raises the leader epochs. That is weaker evidence, because a restore does too.
+  const hasNewerEpoch = (name: string): boolean =>
+    metadata.topics.get(name)!.partitions[0]!.leaderEpoch >=
+    target.image.topics.get(name)!.partitions[0]!.leaderEpoch;
+  if (isAmbiguous ? comparison.relatedTopics.values().every(hasNewerEpoch) : isSourceNewer) return comparison;
   throw invalidRequest(
-    `This node has taken over ${newer} from ${address}. Run the failback on the former primary instead.`,
+    `This node has taken over from ${address}. Run the failback on the former primary instead.`,
   );
 }
 

@@ -61,10 +61,19 @@ export async function switchRoles(cutOver: CutOver): Promise<CutOverResult> {
       if (request.dryRun) return { isApplied: false, topics, findings };
       const last = await catchUp(cutOver, fenced, logs, fencedDeadlineMs);
       last.push(...(await findHiddenTopics(fenced)));
+      const starts = await readStarts(fenced);
       const result = { isApplied: !isBlocked(last), topics: listMirroredTopics(context), findings: last };
       if (!result.isApplied) return result;
       invariant(running.switchId === switchId, 'a standby takes over in a switch that it does not report');
       await target.apply(mirror.name, { kind: 'decide-switch', switchId, coordinators: logs.finish() });
+      // Until the decision, the copy keeps the deleted records of its consistent point.
+      await Promise.all(
+        starts.map(async ({ topic, partition, offset }) => {
+          const log = target.openLog(topic, partition);
+          if (log !== undefined && offset > log.startOffset)
+            await log.deleteBefore(Math.min(offset, log.durableEndOffset));
+        }),
+      );
       await target.apply(mirror.name, { kind: 'complete-switch' });
       return result;
     });
@@ -127,6 +136,17 @@ async function findHiddenTopics({ source, call }: FollowContext): Promise<Findin
   return [
     finding('not-copied', "The mirror's user needs DESCRIBE on the primary, and READ on all its topics."),
   ];
+}
+
+async function readStarts({ source, call }: FollowContext) {
+  const { topics } = await source.metadata('all', call);
+  const partitions = [...topics.values()].flatMap((topic) => (topic.isInternal ? [] : topic.partitions));
+  const starts = await source.offsets(partitions, 'start', call);
+  return partitions.map((at) => {
+    const start = starts.get(partitionKey(at))!;
+    if (start.ok) return { ...at, offset: start.offset };
+    throw invalidRequest(`The start of ${at.topic}-${at.partition} is unknown. ${start.message}`);
+  });
 }
 
 /** The primary gets the mirror's own credentials for the reverse direction. */

@@ -127,6 +127,7 @@ const failover = defineProcedure({
     await register(primary, 'int');
     await assertPrints(standby, 'moldau schemas list', /int-value/);
     await assertPrints(standby, 'moldau groups lag billing', /orders +0 +1 +3 /);
+    await assertPrints(standby, 'moldau mirror status standby', /\[consistent-point\]/);
     await standby.sh('ip link set eth0 down');
     await application.produce('lost');
     await register(primary, 'long');
