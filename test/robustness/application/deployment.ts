@@ -8,6 +8,7 @@ import assert from 'node:assert/strict';
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Kafka } from '@moldau/client';
+import { ADMIN_CLIENT_ID } from '@moldau/protocol';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { freePorts, ProgramProcess, READY_LINE, TcpProxy, waitUntil } from '@moldau/runtime/test-support';
 import type pg from 'pg';
@@ -50,6 +51,8 @@ export class Deployment implements AsyncDisposable {
   primary: Host;
   standby: Host;
   schemaVersion = 0;
+/** The acknowledged jobs that the last failover has reported as possibly lost. */
+jobsAtRisk: readonly number[] = [];
   /** Whether the current operation handles an exit of the shop. */
   mayShopStop = false;
   /** The clients' addresses of the broker and of its HTTP listener. They stand in for a DNS name. */
@@ -229,7 +232,8 @@ export class Deployment implements AsyncDisposable {
   }
 
   connect(host = this.primary): Kafka {
-    return connect({ brokers: [host.address] });
+    // A former primary redirects other clients.
+return connect({ brokers: [host.address], clientId: ADMIN_CLIENT_ID });
   }
 
   sql(text: string): Promise<pg.QueryResultRow[]> {

@@ -68,6 +68,7 @@ async function runSequence(
   const runStep = async (name: string, run: () => Promise<void>): Promise<string> => {
     const startedAt = performance.now();
     deployment.beginOperation(name);
+    deployment.schemaVersion++;
     await run();
     await deployment.runLoad();
     await deployment.stopLoad();

@@ -1,6 +1,8 @@
 // The table of operations, and the generator of sequences. An operation does what the guide or the error
 // message tells an operator to do, and nothing else. It begins under load.
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describeMirrors } from '@moldau/mirror/admin';
 import type { SeededRandom } from '@moldau/runtime/simulated';
 import { CLEAN_EXIT } from '@moldau/runtime/test-support';
@@ -120,10 +122,13 @@ async function killServices({ options: { postgres, services } }: Deployment): Pr
 async function switchHosts(deployment: Deployment): Promise<void> {
   await deployment.moldau(`mirror switch standby -b ${deployment.standby.address}`);
   deployment.exchangeHosts();
+  await deployment.runLoad();
+  assert.deepEqual(deployment.findReports(/^shop: .* was not sent.*/).flat(), []);
 }
 
 async function failOver(deployment: Deployment): Promise<void> {
-  const { standby } = deployment;
+  const { standby, ledger } = deployment;
+const lostBefore = new Set(ledger.list('jobs', 'reported-lost'));
   deployment.process(standby.name).signal('SIGSTOP');
   await losePrimary(deployment, async () => {
     deployment.process(standby.name).signal('SIGCONT');
@@ -131,14 +136,19 @@ async function failOver(deployment: Deployment): Promise<void> {
     deployment.exchangeHosts();
     return parseTime(output, /received after (\S+Z)/);
   });
+deployment.jobsAtRisk = ledger.list('jobs', 'reported-lost').filter((id) => !lostBefore.has(id));
 }
 
 async function failBack(deployment: Deployment): Promise<void> {
   const { primary, standby } = deployment;
+  const file = `${deployment.newDisk()}/divergent.jsonl`;
   await deployment.startBroker(standby);
-  await deployment.moldau(
-    `mirror failback standby --from ${primary.address} --save ${deployment.newDisk()}/divergent.jsonl -b ${standby.address}`,
-  );
+  await deployment.moldau(`mirror failback standby --from ${primary.address} --save ${file} -b ${standby.address}`);
+  const lines = readFileSync(join(deployment.options.directory, file), 'utf8').trimEnd().split('\n');
+  const saved = lines.map((line) => JSON.parse(line) as { topic: string; key: string });
+  const jobs = [...saved.filter(({ topic }) => topic === 'jobs'), ...(await deployment.topics.read('jobs'))];
+  const unsaved = deployment.jobsAtRisk.filter((id) => !jobs.some(({ key }) => Number(key) === id));
+  assert.deepEqual(unsaved, [], 'the failback has removed jobs without saving them');
 }
 
 /** Both hosts lose their data. See "Restoring" in docs/operations/continuous-backup.md. */
