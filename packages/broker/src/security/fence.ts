@@ -72,6 +72,11 @@ export class Fence {
     this.#random = random;
   }
 
+  /** Whether this node sends applications to another one. */
+  get isFormerPrimary(): boolean {
+    return this.#primary !== undefined;
+  }
+
   /** Decides on a request that has not started. */
   admit(apiKey: number, client: Client): 'serve' | 'redirect' | 'refuse' {
     if (this.#refused.has(client.connection)) return 'refuse';

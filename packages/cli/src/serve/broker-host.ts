@@ -55,6 +55,7 @@ export interface RegistryAccess {
   readonly connection: InternalClientOptions;
   readonly acls: AclSource['acls'];
   readonly audit: RegistryAudit;
+  readonly isFormerPrimary?: () => boolean;
 }
 
 export interface AclSnapshot {

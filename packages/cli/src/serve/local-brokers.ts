@@ -153,6 +153,7 @@ async function createHost(running: RunningBrokers): Promise<LocalBrokers> {
       connection: (await loadInternalClient()).internalClientOptions(running),
       acls: () => metadata.image.acls,
       audit,
+      isFormerPrimary: () => first.context.fence.isFormerPrimary,
     }),
     addMetrics: (collect) =>
       void running.metrics.register((out) => collect().forEach((each) => out.addFamily(each))),

@@ -80,9 +80,10 @@ export function mountRegistry(
   const open = async (): Promise<RegistryServer> => {
     const { RegistryServer } = await import('@moldau/registry/server');
     const { config } = running;
-    const { connection, acls, audit } = await running.openRegistryAccess();
+    const { connection, acls, audit, isFormerPrimary } = await running.openRegistryAccess();
     opened = new RegistryServer({
       connection,
+      isFormerPrimary,
       topic: config.schemaRegistry.topic,
       // As in the broker, changes are audited only if there is an authorizer.
       ...(config.authorizerEnabled && { authorization: { ...config, acls }, audit }),

@@ -59,3 +59,39 @@ test('reloads after its topic was deleted, and does not reuse the lost ids', asy
   assert.deepEqual(await (await fetch(url)).json(), []);
   assert.partialDeepStrictEqual(await register('b', '"int"'), { id: 2 });
 });
+
+test('makes clients retry on a new connection when a former primary cannot serve them', async () => {
+  await using broker = await startBroker();
+  let isFormerPrimary = false;
+  await using server = new RegistryServer({
+    connection: broker.connection,
+    topic: '_schemas',
+    clock: new NodeClock(),
+    logger: { info() {}, warn() {}, error() {} },
+    isFormerPrimary: () => isFormerPrimary,
+  });
+  const handle = server.handler('');
+  await using http = createServer(
+    (request, response) => void handle(request, response, '127.0.0.1', undefined),
+  );
+  await once(http.listen(0, '127.0.0.1'), 'listening');
+  const call = async (path: string, init?: RequestInit): Promise<string> => {
+    const response = await fetch(`http://127.0.0.1:${(http.address() as AddressInfo).port}${path}`, init);
+    await response.text();
+    return `${response.status} ${response.headers.get('connection')}`;
+  };
+  const headers = { 'content-type': 'application/json' };
+  const callAll = async (): Promise<string[]> => [
+    await call('/subjects'),
+    await call('/schemas/ids/1'),
+    await call('/subjects/a/versions', {
+      method: 'POST',
+      headers,
+      body: JSON.stringify({ schema: '"int"' }),
+    }),
+  ];
+  broker.faults.reject({ api: 'Produce', error: 'POLICY_VIOLATION', times: 2 });
+  assert.deepEqual(await callAll(), ['200 keep-alive', '404 keep-alive', '422 keep-alive']);
+  isFormerPrimary = true;
+  assert.deepEqual(await callAll(), ['200 close', '500 close', '500 close']);
+});

@@ -18,7 +18,7 @@ import type { SchemaAnalyzer } from '@moldau/schemas/analyzer/analyzer';
 import { createWorkerAnalyzer } from '@moldau/schemas/analyzer/worker-analyzer';
 import type { AuditEntry } from '../api/access.ts';
 import { createNodeHandler } from '../api/node-handler.ts';
-import { type ApiRequest, type ApiResponse, RegistryApi } from '../api/registry-api.ts';
+import { type ApiOptions, type ApiRequest, type ApiResponse, RegistryApi } from '../api/registry-api.ts';
 import { type KafkaSchemaLog, openSchemaLog } from '../log/kafka-schema-log.ts';
 import { LogUnavailableError } from '../log/schema-log.ts';
 import { reserveIds } from '../state/deletion.ts';
@@ -45,7 +45,7 @@ export interface RegistryAudit {
   denied(actor: Actor, operation: string, resource: string): void;
 }
 
-export interface RegistryServerOptions {
+export interface RegistryServerOptions extends Pick<ApiOptions, 'isFormerPrimary'> {
   readonly connection: ConnectOptions;
   readonly topic: string;
   /** Undefined permits everything. */
@@ -124,6 +124,8 @@ export class RegistryServer extends BaseService {
   handler(prefix: string): NodeHandler {
     let current: { readonly loaded: Loaded; readonly handle: NodeHandler } | undefined;
     return async (request, response, clientAddress, user) => {
+      // A client resolves the registry's name again only for a new connection.
+      if (this.#options.isFormerPrimary?.() === true) response.setHeader('connection', 'close');
       const loaded = this.#loaded ?? (await this.#load());
       if (current?.loaded !== loaded) current = { loaded, handle: createNodeHandler(loaded.api, prefix) };
       await current.handle(request, response, clientAddress, user);
@@ -217,6 +219,7 @@ export class RegistryServer extends BaseService {
       authorizer: authorization && createAclAuthorizer(authorization),
       audit: audit && ((entry) => writeAudit(audit, entry)),
       observe: this.#metrics.observe,
+      isFormerPrimary: this.#options.isFormerPrimary,
     });
     const { subjects, schemas } = state.counts();
     const loadMs = Math.round(clock.monotonic() - startMs);
