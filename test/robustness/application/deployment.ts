@@ -51,8 +51,8 @@ export class Deployment implements AsyncDisposable {
   primary: Host;
   standby: Host;
   schemaVersion = 0;
-/** The acknowledged jobs that the last failover has reported as possibly lost. */
-jobsAtRisk: readonly number[] = [];
+  /** The acknowledged jobs that the last failover has reported as possibly lost. */
+  jobsAtRisk: readonly number[] = [];
   /** Whether the current operation handles an exit of the shop. */
   mayShopStop = false;
   /** The clients' addresses of the broker and of its HTTP listener. They stand in for a DNS name. */
@@ -233,7 +233,7 @@ jobsAtRisk: readonly number[] = [];
 
   connect(host = this.primary): Kafka {
     // A former primary redirects other clients.
-return connect({ brokers: [host.address], clientId: ADMIN_CLIENT_ID });
+    return connect({ brokers: [host.address], clientId: ADMIN_CLIENT_ID });
   }
 
   sql(text: string): Promise<pg.QueryResultRow[]> {

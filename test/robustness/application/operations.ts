@@ -128,7 +128,7 @@ async function switchHosts(deployment: Deployment): Promise<void> {
 
 async function failOver(deployment: Deployment): Promise<void> {
   const { standby, ledger } = deployment;
-const lostBefore = new Set(ledger.list('jobs', 'reported-lost'));
+  const lostBefore = new Set(ledger.list('jobs', 'reported-lost'));
   deployment.process(standby.name).signal('SIGSTOP');
   await losePrimary(deployment, async () => {
     deployment.process(standby.name).signal('SIGCONT');
@@ -136,14 +136,16 @@ const lostBefore = new Set(ledger.list('jobs', 'reported-lost'));
     deployment.exchangeHosts();
     return parseTime(output, /received after (\S+Z)/);
   });
-deployment.jobsAtRisk = ledger.list('jobs', 'reported-lost').filter((id) => !lostBefore.has(id));
+  deployment.jobsAtRisk = ledger.list('jobs', 'reported-lost').filter((id) => !lostBefore.has(id));
 }
 
 async function failBack(deployment: Deployment): Promise<void> {
   const { primary, standby } = deployment;
   const file = `${deployment.newDisk()}/divergent.jsonl`;
   await deployment.startBroker(standby);
-  await deployment.moldau(`mirror failback standby --from ${primary.address} --save ${file} -b ${standby.address}`);
+  await deployment.moldau(
+    `mirror failback standby --from ${primary.address} --save ${file} -b ${standby.address}`,
+  );
   const lines = readFileSync(join(deployment.options.directory, file), 'utf8').trimEnd().split('\n');
   const saved = lines.map((line) => JSON.parse(line) as { topic: string; key: string });
   const jobs = [...saved.filter(({ topic }) => topic === 'jobs'), ...(await deployment.topics.read('jobs'))];
