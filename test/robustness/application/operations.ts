@@ -81,14 +81,16 @@ export async function awaitStandby(deployment: Deployment): Promise<void> {
   await using kafka = deployment.connect(deployment.standby);
   await using primary = deployment.connect();
   await deployment.eventually('the standby', async () => {
-    const elapsedMs = deployment.now() - sinceMs;
-    const { topics } = (await describeMirrors(kafka.cluster))[0]!;
+    const { topics, notices } = (await describeMirrors(kafka.cluster))[0]!;
+    const point = notices.find(({ kind }) => kind === 'consistent-point');
+    const isComplete = notices.every(({ kind }) => kind !== 'outside-point');
+    assert(point && isComplete && parseTime(point.message, /(\d\S+Z)/) >= sinceMs, JSON.stringify(notices));
     for (const { name } of await primary.admin.topics.list()) {
       const topic = topics.find((each) => each.name === name);
-      const isCurrent = topic?.partitions.every(
-        ({ state, lagMs, contactAgeMs }) => state === 'running' && Math.max(lagMs, contactAgeMs) < elapsedMs,
+      assert(
+        topic?.partitions.every(({ state }) => state === 'running'),
+        `${name} is not copied: ${JSON.stringify(topic)}`,
       );
-      assert(isCurrent, `${name} is not copied: ${JSON.stringify(topic)}`);
     }
   });
 }
@@ -190,22 +192,23 @@ async function losePrimary(deployment: Deployment, recover: () => Promise<number
       assert(rows.some((row) => row['version'] === version));
     });
   await deployment.process(deployment.primary.name).kill();
-  // The guides say to restart producers that know a lost schema. Connectors can run or restart.
-  await deployment.process('shop').kill();
+  // The clients can fail with the primary, or keep running.
+  const restartsShop = options.random.chance(0.5);
+  if (restartsShop) await deployment.process('shop').kill();
   const restartsWorker = options.random.chance(0.5);
   if (restartsWorker) await deployment.process('worker').kill();
   const lostAfterMs = await recover();
   // The database has acknowledged the payments, so the broker's report does not cover them.
   for (const kind of KINDS)
     if (kind !== 'payments') ledger.reportLoss(kind, (_, atMs) => atMs >= lostAfterMs);
-  // This schema must not get the id of the lost one.
-  deployment.schemaVersion++;
-  await Promise.all([deployment.startShop(), restartsWorker && deployment.startWorker()]);
+  // A new schema must not get the id of the lost one. A running shop keeps writing that id.
+  if (restartsShop) deployment.schemaVersion++;
+  await Promise.all([restartsShop && deployment.startShop(), restartsWorker && deployment.startWorker()]);
 }
 
 function parseTime(output: string, pattern: RegExp): number {
   const time = pattern.exec(output)?.[1];
-  assert(time !== undefined, `the command has not reported what is lost: ${output}`);
+  assert(time !== undefined, `the report has no time: ${output}`);
   return Date.parse(time);
 }
 
