@@ -6,8 +6,7 @@
 // - Serialized bytes are never modified afterwards.
 // - A deserialized value is allowed to be a view of the input bytes.
 
-import { MoldauError } from '@moldau/primitives';
-import { checkOptions } from '../errors/check-options.ts';
+import { checkOptions, MoldauError } from '@moldau/primitives';
 
 /**
  * Converts values of type `T` to and from bytes. Throw to reject a value. The client adds the record's
