@@ -74,7 +74,7 @@ export class Fence {
 
   /** Whether this node sends applications to another one. */
   get isFormerPrimary(): boolean {
-    return this.#primary !== undefined;
+    return this.#reverseMirror !== undefined;
   }
 
   /** Decides on a request that has not started. */
