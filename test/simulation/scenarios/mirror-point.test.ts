@@ -131,6 +131,25 @@ test('delivers the records of a share group that were not acknowledged at the po
     }
   }));
 
+test('sets the offsets of a group whose members have arrived before the failover', () =>
+  simulateStandby(async ({ source, target, world }) => {
+    const early = world.spawn('early', target.brokers);
+    const protocols = ['classic', 'consumer'] as const;
+    for (const protocol of protocols)
+      void Array.fromAsync(
+        early.connect().consumer({ group: protocol, protocol, topics: ['orders'], autoCommit: false }),
+      );
+    await world.sleep(5 * SECOND);
+    early.kill();
+    await send(source, ['a']);
+    for (const group of protocols)
+      await source.kafka.admin.groups.alterOffsets(group, [{ ...ORDERS, offset: 1 }]);
+    await world.sleep(2 * SECOND);
+    const { findings } = await target.alter('failover');
+    assert.deepEqual([...(await target.readOffsets()).values()], [1, 1]);
+    assert.deepEqual(findings.flatMap(({ group }) => group ?? []).sort(), protocols);
+  }));
+
 test('rewinds only the selected topics, and none with keepNewer', () =>
   simulateStandby(async (pair) => {
     const { source, target, expectSoon } = pair;

@@ -189,6 +189,7 @@ test('gives a consistent point only with CLUSTER_ACTION, and omits what the user
     await acls.create(allow('guest', 'read', 'topic'));
     assert.equal(await fetchState(), null);
     await acls.create(allow('guest', 'cluster-action', 'cluster'));
+    assert.equal((await fetchState())!.hasHiddenGroups, true);
     assert.deepEqual(
       (await fetchState())!.topics.map(({ name, offsets }) => [name, offsets]),
       [['orders', []]],

@@ -3,6 +3,7 @@
 //
 // The group coordinator of the target enforces what may be replaced (see `MIRRORED_OFFSET`). It rejects the
 // commit if the group has members, if a consumer has committed to the copy, or if the topic is writable.
+// The members do not count while a failover rewinds the topic.
 //
 // Invariant: a copied offset is never beyond the end of the copy.
 import type { KafkaError } from '@moldau/client';
@@ -120,6 +121,8 @@ export async function setGroupOffsets(
   const byGroup = Map.groupBy(wanted, ({ group }) => group);
   const inTarget = await readGroupOffsets(context, context.targetSite, topics, { includeStopped: true });
   const ends = await readTargetEnds(context, topics);
+  const listed = await context.targetSite.admin.groups.list(context.call);
+  const active = new Set(listed.filter(hasMembers).map(({ group }) => group));
   const groups = new Set([...byGroup.keys(), ...inTarget.keys()]);
   const findings: Finding[] = [];
   await forEachConcurrent(groups, CONCURRENT_COMMITS.value, async (group) => {
@@ -132,6 +135,10 @@ export async function setGroupOffsets(
     const plan = planCommit(group, offsets, stored.offsets, ends);
     const changed = plan.offsets.filter(({ topic, partition }) => isReplaced({ group, topic, partition }));
     findings.push(...plan.findings);
+    if (offsets.size > 0 && active.has(group)) {
+      const message = 'The group already has members here. Restart them, so that they continue at the point.';
+      findings.push(finding('note', message, { group }));
+    }
     findings.push(...(await commit(context, group, changed, ends, 'offsets-kept')));
   });
   return findings;
@@ -163,6 +170,9 @@ export async function readGroupOffsets(
   }
   return results;
 }
+
+export const hasMembers = ({ state }: { readonly state?: string | undefined }): boolean =>
+  state !== undefined && !/^(?:empty|dead)$/i.test(state);
 
 /** Returns true if a group's offsets are known, and there is at least one. */
 export const hasOffsets = (result: GroupResult | undefined): boolean =>

@@ -15,6 +15,7 @@ import { type FollowContext, listMirroredTopics } from '../follow/follow-context
 import type { SourceView } from '../follow/follower.ts';
 import {
   type GroupOffsets,
+  hasMembers,
   hasOffsets,
   readGroupOffsets,
   renewGroupOffsets,
@@ -29,7 +30,6 @@ const POLL_MS = 100;
 const FINISH_MS = 5000;
 /** The topics are unavailable while the promotion looks for late writes. */
 const LATE_WRITES_TIMEOUT_MS = 2000;
-const GROUP_WITHOUT_MEMBERS = /^(?:empty|dead)$/i;
 
 /** The state of the source before the quiet period. */
 interface Baseline {
@@ -197,10 +197,7 @@ async function listLeftBehind(
   // The source omits the groups that the user may not describe, and reports no error.
   if (groups?.length === 0)
     notes.push("The source lists no groups. If it has some, the mirror's user needs DESCRIBE on them.");
-  const active = (groups ?? []).filter(({ group, state }) => {
-    const hasMembers = state !== undefined && !GROUP_WITHOUT_MEMBERS.test(state);
-    return hasMembers && hasOffsets(offsets.get(group));
-  });
+  const active = (groups ?? []).filter((each) => hasMembers(each) && hasOffsets(offsets.get(each.group)));
   return [
     ...notes.map((message) => finding('not-carried-over', message)),
     ...active.map(({ group }) =>

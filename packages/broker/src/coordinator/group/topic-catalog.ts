@@ -10,6 +10,8 @@ export interface TopicCatalog {
   topic(name: string): { readonly id: string; readonly partitions: number } | undefined;
   /** Returns when a mirror began to copy the topic, or undefined if the topic is not mirrored. */
   mirroredSinceMs?(name: string): number | undefined;
+  /** Returns true while a failover returns the topic to a consistent point. */
+  isRewinding?(name: string): boolean;
   /** True since the cluster's first mirror. The running clients of a source can arrive at any later time. */
   readonly hasHadMirror?: boolean;
   /** Returns the name for a topic ID (base64url), or undefined if the topic does not exist. */
@@ -128,6 +130,10 @@ export class ImageTopicCatalog implements TopicCatalog {
 
   mirroredSinceMs(name: string): number | undefined {
     return this.#image().mirroredTopics.get(name)?.sinceMs;
+  }
+
+  isRewinding(name: string): boolean {
+    return this.#image().mirroredTopics.get(name)?.failover?.step === 'rewinding';
   }
 
   get hasHadMirror(): boolean {

@@ -91,7 +91,10 @@ async function commit(
     groupInstanceId: message.groupInstanceId,
     generationId: message.generationIdOrMemberEpoch,
     retentionTimeMs: message.retentionTimeMs,
-    ...(isMirroredOffset(message) && { mirroredSinceMs: (topic) => catalog.mirroredSinceMs?.(topic) }),
+    ...(isMirroredOffset(message) && {
+      mirroredSinceMs: (topic) => catalog.mirroredSinceMs?.(topic),
+      isRewind: partitions.every(({ topic }) => catalog.isRewinding?.(topic) === true),
+    }),
     partitions,
   };
   try {
