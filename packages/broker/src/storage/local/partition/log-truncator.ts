@@ -10,7 +10,7 @@
 // - A crash before step 3 leaves the whole log. Opening it rebuilds what step 2 has removed.
 // - A crash after step 3 leaves the truncated log. The remaining batches look like an interrupted write.
 import assert from 'node:assert/strict';
-import { KeyedMutex, Mutex } from '@moldau/primitives';
+import { KeyedMutex } from '@moldau/primitives';
 import { batchBaseOffset, batchLastOffset, batchProducerId } from '@moldau/protocol/records';
 import { type Disk, DiskError, readFileIfExists } from '@moldau/runtime';
 import { LogError } from '../../partition-log.ts';
@@ -33,6 +33,9 @@ const INDEX_LAYOUTS = {
   '.timeindex': { entryBytes: TIME_INDEX_ENTRY_BYTES, offsetAt: 8 },
 } as const;
 
+/** File work is mostly waiting for the disk. */
+const CONCURRENT_FILE_WORK = 16;
+
 interface Cut {
   readonly offset: number;
   /** The segment that contains `offset`, and the position of that batch in it. */
@@ -46,8 +49,8 @@ export class LogTruncator {
   readonly #checkpointer: Checkpointer;
   readonly #onClosed: (log: LocalPartitionLog) => void;
   readonly #running = new KeyedMutex<LocalPartitionLog>();
-  /** Concurrent truncations share their checkpoints, but take turns with their files. */
-  readonly #fileWork = new Mutex();
+  readonly #fileWork = new KeyedMutex<number>();
+  #fileWorkCount = 0;
 
   /** @param onClosed called when the partition can be opened again from `log.state.checkpoint` */
   constructor(checkpointer: Checkpointer, onClosed: (log: LocalPartitionLog) => void) {
@@ -95,7 +98,7 @@ export class LogTruncator {
     const { context, directory } = log;
     const segments = new SegmentList(context.files, directory, log.checkpoint);
     try {
-      await this.#fileWork.run(() => segments.load());
+      await this.#inTurn(() => segments.load());
       await (offset === 0 ? this.#clear(log, segments) : this.#cut(log, segments, offset));
     } catch (error) {
       throw error instanceof DiskError ? context.writeFailed(error) : error;
@@ -105,33 +108,43 @@ export class LogTruncator {
   }
 
   async #cut(log: LogState, segments: SegmentList, offset: number): Promise<void> {
-    const cut = await this.#fileWork.run(() => findCut(log, segments, offset));
+    const cut = await this.#inTurn(() => findCut(log, segments, offset));
     await this.#storeSnapshot(log, cut.snapshot);
-    const progress = await this.#fileWork.run(async () => {
+    const progress = await this.#inTurn(async () => {
       await removeDerivedFiles(log, cut.laterSegments, offset);
       return await truncateIndexes(log, cut);
     });
     await this.#storeEnd(log, buildTruncatedEntry(log.checkpoint, segments, cut, progress));
-    await this.#fileWork.run(() => removeBatches(segments, cut));
+    await this.#inTurn(() => removeBatches(segments, cut));
   }
 
   /** Also resets the log start offset and the progress of compaction. */
   async #clear(log: LogState, segments: SegmentList): Promise<void> {
     await this.#storeSnapshot(log, undefined);
-    await this.#fileWork.run(() => removeDerivedFiles(log, segments.known, 0));
+    await this.#inTurn(() => removeDerivedFiles(log, segments.known, 0));
     await this.#storeEnd(log, emptyCheckpoint(log.id));
     for (const segment of segments.known) await segment.destroy();
     await segments.syncDirectory();
   }
 
+  #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+    return this.#fileWork.run(this.#fileWorkCount++ % CONCURRENT_FILE_WORK, work);
+  }
+
+  /** A checkpoint lists all partitions, so concurrent truncations wait for each other and share one. */
+  async #checkpoint(): Promise<void> {
+    await this.#fileWork.idle();
+    await this.#checkpointer.awaitCheckpoint(undefined);
+  }
+
   #storeSnapshot(log: LogState, snapshot: SnapshotMark | undefined): Promise<void> {
     log.checkpoint = { ...log.checkpoint, snapshot, aborted: undefined };
-    return this.#checkpointer.awaitCheckpoint(undefined);
+    return this.#checkpoint();
   }
 
   async #storeEnd(log: LogState, entry: PartitionCheckpoint): Promise<void> {
     log.checkpoint = entry;
-    await this.#checkpointer.awaitCheckpoint(undefined).catch((cause: unknown) => {
+    await this.#checkpoint().catch((cause: unknown) => {
       // Only a restart can tell which end is durable, so even a full disk stops the store.
       throw log.context.writeFailed(new Error(`cannot store the truncation of ${log.directory}`, { cause }));
     });
