@@ -135,10 +135,12 @@ test('sets the offsets of a group whose members have arrived before the failover
   simulateStandby(async ({ source, target, world }) => {
     const early = world.spawn('early', target.brokers);
     const protocols = ['classic', 'consumer'] as const;
-    for (const protocol of protocols)
-      void Array.fromAsync(
-        early.connect().consumer({ group: protocol, protocol, topics: ['orders'], autoCommit: false }),
-      );
+    for (const protocol of protocols) {
+      const consumer = early
+        .connect()
+        .consumer({ group: protocol, protocol, topics: ['orders'], autoCommit: false });
+      void consumer[Symbol.asyncIterator]().next();
+    }
     await world.sleep(5 * SECOND);
     early.kill();
     await send(source, ['a']);
