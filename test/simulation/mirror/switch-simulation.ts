@@ -25,7 +25,13 @@ const ABORT = new Error('the application aborts');
 /** Runs one seed, and throws the first violated guarantee. */
 export async function runSwitchSimulation(swarm: Swarm): Promise<void> {
   await loadAdminModules();
-  const config = ['moldau.cluster.id=c3dpdGNoLXNpbXVsYXRpbw'];
+  // Each switch creates the internal topics again, which dominates the time of a seed.
+  const partitions = swarm.limit('internal-partitions', 2, 3, 3, 3, 50);
+  const config = [
+    'moldau.cluster.id=c3dpdGNoLXNpbXVsYXRpbw',
+    `offsets.topic.num.partitions=${partitions}`,
+    `transaction.state.log.num.partitions=${partitions}`,
+  ];
   const options = { seed: swarm.seed, config, brokers: swarm.limit('a-brokers', 1, 1, 2) };
   await runWithJournal(swarm, options, async (world, journal) => {
     const second = await world.addCluster('b', { config, brokers: swarm.limit('b-brokers', 1, 1, 2) });
