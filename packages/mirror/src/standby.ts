@@ -19,7 +19,6 @@ import {
   batchBaseOffset,
   batchIsControl,
   batchIsTransactional,
-  batchNextOffset,
   batchProducerId,
   readEndTransactionMarker,
   readRecords,
@@ -27,10 +26,9 @@ import {
 import { formatAddress } from '@moldau/runtime';
 import { alterMirror, describeMirrors, type MirrorStatus } from './admin.ts';
 import { describeError, finding, type Finding, invalidRequest } from './finding.ts';
-import { type ReadLog, Site } from './site/site.ts';
+import { readBatches, Site } from './site/site.ts';
 
 const POLL_MS = 100;
-const READ_BYTES = 1024 * 1024;
 
 type Call = CallOptions & { readonly timeout: number };
 
@@ -208,13 +206,4 @@ async function findUncommitted(batches: AsyncIterable<Uint8Array>): Promise<Set<
     }
   }
   return uncommitted;
-}
-
-async function* readBatches(read: ReadLog, start: number, end: number): AsyncGenerator<Uint8Array> {
-  for (let offset = start; offset < end;) {
-    const { batches } = await read(offset, READ_BYTES);
-    if (batches.length === 0) throw invalidRequest(`The read at offset ${offset} has returned no batch.`);
-    yield* batches;
-    offset = batchNextOffset(batches.at(-1)!, 0);
-  }
 }

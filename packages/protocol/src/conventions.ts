@@ -40,7 +40,7 @@ export const isMirroredOffset = (item: Tagged): boolean => hasTag(item, MIRRORED
 
 /** The client id of mirrors, or its prefix. */
 export const MIRROR_CLIENT_ID = 'moldau-mirror';
-/** The client id of the CLI's administrative commands, or its prefix. */
+/** The client id of the CLI's commands for one node, or its prefix. */
 export const ADMIN_CLIENT_ID = 'moldau-admin';
 
 /** Returns true for a client that means one node. A former primary sends all others to the new primary. */

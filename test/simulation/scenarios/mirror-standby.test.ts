@@ -196,7 +196,7 @@ test('gives a consistent point only with CLUSTER_ACTION, and omits what the user
     );
   }));
 
-test('fences the primary only with the permit of one of its administrators', () =>
+test('fences the primary only with a permit, and then rejects changes at its address', () =>
   simulateSecureStandby(async ({ source, target, world }) => {
     await source.kafka.admin.acls.create(allow('guest', 'describe', 'cluster'));
     await target.kafka.admin.acls.create(allow('guest', 'alter', 'cluster'));
@@ -206,6 +206,10 @@ test('fences the primary only with the permit of one of its administrators', () 
     await assert.rejects(guest.alter('switch', forged), /No administrator/);
     await target.switch();
     assert.deepEqual([source.mirrorState, target.mirrorState], ['following', 'promoted']);
+    const { acls, users, topics } = source.kafka.admin;
+    await assert.rejects(acls.delete(allow('guest', 'describe', 'cluster')), /now a standby/);
+    await assert.rejects(users.delete({ user: 'mirror', mechanism: SCRAM }), /now a standby/);
+    await assert.rejects(topics.create('new'), /now a standby/);
   }));
 
 test('audits the addresses of a source, even if the operation fails', () =>

@@ -109,6 +109,21 @@ test('does not bring back records that were deleted just before the switch', () 
     assert.deepEqual(await readValues(target), ['b']);
   }));
 
+test('sends a new client to the primary, whatever its first request', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await target.follow(source, { standby: true });
+    await target.switch();
+    const record = { value: 'a' };
+    await world.within(5 * SECOND, world.connect().producer().send('orders', record));
+    const producer = world.connect().producer({ transactionalId: 'first' });
+    await world.within(
+      5 * SECOND,
+      producer.transaction((each) => each.send('orders', record)),
+    );
+    await world.within(5 * SECOND, world.connect().admin.groups.committed('first'));
+    await world.within(5 * SECOND, world.connect().admin.quotas.describe({}));
+  }));
+
 test('does not switch while a topic is outside the mirror', () =>
   simulatePair({}, async ({ source, target }) => {
     await target.follow(source, { standby: true, excludedTopics: ['orders'] });

@@ -4,7 +4,8 @@ import type { MetadataChange } from '../metadata-image/change.ts';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import { MetadataError } from '../metadata/metadata-store.ts';
 import { errorOutcome, type Outcome } from '../config/outcome.ts';
-import type { BrokerContext } from './context.ts';
+import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
+import type { BrokerContext, RequestContext } from './context.ts';
 
 export type ProposalResult<Result> =
   | { readonly result: Result; readonly failure: undefined }
@@ -39,4 +40,18 @@ export async function propose<Result>(
     broker.logger.error({ event: 'metadata.write_failed', err: error }, 'failed to store a metadata change');
     return { result: undefined, failure: errorOutcome(ErrorCode.KAFKA_STORAGE_ERROR, error.message) };
   }
+}
+
+/**
+ * Like `propose`, for what a standby copies. A former primary rejects the change, because an operator who
+ * still uses its address would believe that the primary has changed.
+ */
+export function proposeOnPrimary<Result>(
+  broker: BrokerContext,
+  { principal }: RequestContext,
+  decide: Parameters<typeof propose<Result>>[1],
+): Promise<ProposalResult<Result>> {
+  if (!broker.fence.isFormerPrimary || principal === BROKER_PRINCIPAL) return propose(broker, decide);
+  const message = 'This node is now a standby. Send the request to the source in "moldau mirror status".';
+  return Promise.resolve({ result: undefined, failure: errorOutcome(ErrorCode.POLICY_VIOLATION, message) });
 }

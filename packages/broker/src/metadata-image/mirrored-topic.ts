@@ -1,5 +1,6 @@
 // What the stored mirrors mean for requests.
 import type { ListenerEndpoint } from '@moldau/protocol/messages/describe-mirrors';
+import type { Mirror } from '@moldau/protocol/mirror';
 import { listEndpoints, type MetadataImage } from './image.ts';
 
 /** Returns the message for POLICY_VIOLATION, or undefined if the topic is not mirrored. */
@@ -14,11 +15,11 @@ export function findMirroredTopicError(image: MetadataImage, topic: string): str
 
 /** Returns true during a switch or a failback. The node then accepts no write, and runs no coordinator. */
 export function isFrozen({ mirrors }: MetadataImage): boolean {
-  if (mirrors.size === 0) return false;
-  return mirrors
-    .values()
-    .some(({ state }) => state === 'fenced' || state === 'reversing' || state === 'switching');
+  return mirrors.size > 0 && mirrors.values().some(freezesNode);
 }
+
+export const freezesNode = ({ state }: Pick<Mirror, 'state'>): boolean =>
+  state === 'fenced' || state === 'reversing' || state === 'switching';
 
 /** Lists the advertised addresses of the broker with the lowest id. */
 export function listCoordinatorEndpoints({ brokers }: MetadataImage): ListenerEndpoint[] {

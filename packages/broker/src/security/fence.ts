@@ -31,6 +31,8 @@ const HANDSHAKES: ReadonlySet<number> = new Set([
   ApiKey.ApiVersions,
   ApiKey.SaslHandshake,
   ApiKey.SaslAuthenticate,
+  // A client can send this beside its first Metadata request.
+  ApiKey.GetTelemetrySubscriptions,
 ]);
 const LOOKUPS: ReadonlySet<number> = new Set([ApiKey.Metadata, ApiKey.FindCoordinator]);
 const READS: ReadonlySet<number> = new Set([

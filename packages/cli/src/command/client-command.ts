@@ -111,7 +111,7 @@ export function commandAction<Options>(run: CommandHandler<Options>): (...args: 
     // commander passes the operands, then the options, then the command.
     const options = args.at(-2) as Options & CommonOptions;
     const operands = args.slice(0, -2) as never[];
-    const context = new RunningCommand(options);
+    const context = new RunningCommand(options, isNodeCommand(args.at(-1) as Command));
     try {
       const exitCode = await run(context, options, ...operands);
       await context.output.flush();
@@ -124,6 +124,15 @@ export function commandAction<Options>(run: CommandHandler<Options>): (...args: 
       await context.close();
     }
   };
+}
+
+/**
+ * Returns true if the command means the node at its address. A former primary sends the other commands to the
+ * new primary, where the deletion of a copy would destroy the topic.
+ */
+function isNodeCommand(command: Command): boolean {
+  const path = `${command.parent?.name()} ${command.name()}`;
+  return /^(?:mirror|brokers|configs|users) |^topics delete$| doctor$/.test(path);
 }
 
 /**
@@ -181,6 +190,7 @@ class RunningCommand implements CommandContext {
   readonly terminal: Terminal;
   readonly signal: AbortSignal;
   readonly #options: CommonOptions;
+  readonly #isForNode: boolean;
   readonly #abort = new AbortController();
   #connection: ConnectionConfig | undefined;
   #kafka: Promise<Kafka> | undefined;
@@ -189,7 +199,8 @@ class RunningCommand implements CommandContext {
   #registry: Promise<RegistryClient> | undefined;
   #stopWatching: (() => void) | undefined;
 
-  constructor(options: CommonOptions) {
+  constructor(options: CommonOptions, isForNode: boolean) {
+    this.#isForNode = isForNode;
     this.#options = options;
     this.signal = this.#abort.signal;
     const { stdout, stderr, stdin, env: environment } = process;
@@ -219,8 +230,8 @@ class RunningCommand implements CommandContext {
   cluster(): Promise<OpenCluster> {
     this.#cluster ??= this.#open(async (options) => {
       const { openCluster } = await import('@moldau/client/cluster');
+      if (!this.#isForNode) return openCluster(options);
       const { ADMIN_CLIENT_ID } = await import('@moldau/protocol');
-      // With another client id, a former primary would send "topics delete" to the new primary.
       const clientId =
         options.clientId === 'moldau' ? ADMIN_CLIENT_ID : `${ADMIN_CLIENT_ID}-${options.clientId}`;
       return openCluster({ ...options, clientId });

@@ -55,7 +55,7 @@ export interface BrokerPoolOptions {
   onUnreachable(error: KafkaError, waiting: PendingRequest[]): void;
   /** Called when a broker with queued requests is removed or changes its address. */
   onRetired(error: KafkaError, waiting: PendingRequest[]): void;
-  /** Called when a connection to a known broker is lost. */
+  /** Called when a connection is lost. A former primary closes it until the client reads its metadata. */
   onDisconnected(broker: BrokerInfo): void;
   onConnected(connection: KafkaConnection): void;
 }
@@ -208,8 +208,7 @@ export class BrokerPool {
           if (this.#retired.has(broker) && broker.links.every((entry) => entry.connection === undefined)) {
             this.#retired.delete(broker);
           }
-          if (!this.#closed && broker.info.id >= 0 && !connection.closedByClient)
-            this.#options.onDisconnected(broker.info);
+          if (!this.#closed && !connection.closedByClient) this.#options.onDisconnected(broker.info);
         },
         onIdle: () => {
           if (this.#waitingForAny.length > 0) this.#connectToAny();

@@ -30,7 +30,10 @@ export async function failover(cutOver: CutOver): Promise<CutOverResult> {
   const before = all.filter(({ name }) => isSelected(name));
   const close = async (guarantee: Guarantee): Promise<Finding[]> => {
     const findings = [
-      ...listSourceNotes(before),
+      ...listSourceNotes(
+        before,
+        mirror.definition.standby && context.target.canTruncate ? 'switch' : 'promote',
+      ),
       ...(guarantee.state === 'point'
         ? listLossAtPoint(cutOver, guarantee.point, topics, before)
         : listLossWithoutPoint(cutOver, guarantee.reason, before, nowMs)),
@@ -141,10 +144,10 @@ const listSkippedTopics = ({ running: { findings }, isSelected }: CutOver): Find
       : [],
   );
 
-function listSourceNotes(topics: readonly TopicStatus[]): Finding[] {
+function listSourceNotes(topics: readonly TopicStatus[], command: string): Finding[] {
   const isAlive = topics.some(({ partitions }) =>
     partitions.some(({ state, contactAgeMs }) => state === 'running' && contactAgeMs <= ALIVE_MS),
   );
-  const message = 'The source is still responding. "moldau mirror promote" would lose no records.';
+  const message = `The source is still responding. "moldau mirror ${command}" would lose no records.`;
   return isAlive ? [finding('note', message)] : [];
 }

@@ -131,6 +131,10 @@ function findOutcome(
   return mirror.state === 'following' ? 'abandoned' : 'unknown';
 }
 
+/**
+ * The logs have not grown since the fence, and each record was then either saved or found on the primary.
+ * This comparison can therefore remove more only of what the primary has received and has since removed.
+ */
 async function reverse(running: RunningMirror, context: FollowContext): Promise<Finding[]> {
   const { target, targetSite, mirror, call } = context;
   invariant(mirror.state === 'reversing', 'logs are truncated before their records are safe');
@@ -146,6 +150,8 @@ async function reverse(running: RunningMirror, context: FollowContext): Promise<
   const view = await running.follower.followTopics(context, { readsConfigs: true, existing });
   const writable = view.findings.filter(({ topic }) => topic !== null && existing.has(topic));
   if (isBlocked(writable)) return writable;
+  // This node names the primary as the coordinator of groups, and only a lookup there creates their topic.
+  await context.source.admin.groups.committed([mirror.name], call);
   await target.apply(mirror.name, { kind: 'complete-reversal', claims });
   const { findings } = await running.follower.followState(context, view, { requireStable: false });
   return [...view.findings, ...findings.filter(({ kind }) => kind !== 'offsets-clamped')];

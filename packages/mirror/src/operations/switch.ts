@@ -10,7 +10,7 @@
 // - The standby alone decides, by storing `switching`. It does so only while it reports the id of the switch,
 //   and it never reports that id again otherwise. The primary can therefore end a fence whose id is gone.
 // - `switching` is stored only after the standby has everything that the fenced primary has acknowledged.
-import { forEachConcurrent, InternalLimit, invariant, partitionKey } from '@moldau/primitives';
+import { forEachConcurrent, invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { type CoordinatorReader, type CoordinatorTopic, MirrorError } from '@moldau/protocol/mirror';
 import { batchNextOffset } from '@moldau/protocol/records';
@@ -18,7 +18,7 @@ import { alterMirror } from '../admin.ts';
 import { describeError, finding, type Finding, invalidRequest, isBlocked } from '../finding.ts';
 import { copyEntries } from '../follow/entries.ts';
 import { type FollowContext, listMirroredTopics } from '../follow/follow-context.ts';
-import type { SiteMetadata, TopicMetadata } from '../site/site.ts';
+import { readBatches, type SiteMetadata, type TopicMetadata } from '../site/site.ts';
 import { decryptSourceConfig, toReverseSource } from '../site/source-options.ts';
 import { type CutOver, type CutOverResult, listClientNotes, requireSingleNode } from './cut-over.ts';
 import { awaitCopy, readEnds } from './promote.ts';
@@ -30,7 +30,6 @@ const SHORT_ROUND_MS = 2000;
 const MAX_ROUNDS = 3;
 /** The time that is kept to report what has not been copied. */
 const REPORT_MS = 2000;
-const READ_BYTES = new InternalLimit('mirror.coordinator-read-bytes', 256 * 1024, [1000]);
 const CONCURRENT_READS = 8;
 
 export async function switchRoles(cutOver: CutOver): Promise<CutOverResult> {
@@ -192,12 +191,9 @@ class CoordinatorLogs {
       const range = ranges.get(partitionKey(at))!;
       if (!range.ok) throw unreadable(at.topic, range.message);
       let offset = this.#positions.get(partitionKey(at)) ?? range.start;
-      while (offset < range.end) {
-        const { batches } = await source.reader(at, call)(offset, READ_BYTES.value);
-        for (const batch of batches) {
-          this.#reader.add(at.topic, at.partition, batch);
-          offset = batchNextOffset(batch, 0);
-        }
+      for await (const batch of readBatches(source.reader(at, call), offset, range.end)) {
+        this.#reader.add(at.topic, at.partition, batch);
+        offset = batchNextOffset(batch, 0);
       }
       this.#positions.set(partitionKey(at), offset);
     });

@@ -11,7 +11,7 @@ import {
   openCluster,
   type Target,
 } from '@moldau/client/cluster';
-import { partitionKey, sleep } from '@moldau/primitives';
+import { InternalLimit, partitionKey, sleep } from '@moldau/primitives';
 import { ErrorCode, errorName, uuidToString, ZERO_UUID } from '@moldau/protocol';
 import {
   type DescribeMirrorsResponse,
@@ -36,9 +36,9 @@ import {
   offsetForLeaderEpochResponse,
 } from '@moldau/protocol/messages/offset-for-leader-epoch';
 import { MirrorError, type OpenTransaction } from '@moldau/protocol/mirror';
-import { batchEnd, batchPositions, checkBatch } from '@moldau/protocol/records';
+import { batchEnd, batchNextOffset, batchPositions, checkBatch } from '@moldau/protocol/records';
 import { DESCRIBE_MIRRORS } from '../admin.ts';
-import { describeError } from '../finding.ts';
+import { describeError, invalidRequest } from '../finding.ts';
 
 const FETCH_POINT = { request: fetchPointRequest, response: fetchPointResponse };
 const METADATA = { request: metadataRequest, response: metadataResponse };
@@ -49,6 +49,7 @@ const EPOCH_END = { request: offsetForLeaderEpochRequest, response: offsetForLea
 /** After this time without a response, the caller looks for another broker. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
 
+const SCAN_BYTES = new InternalLimit('mirror.batch-read-bytes', 256 * 1024, [1000]);
 const READ_WAIT_MS = 2000;
 const EARLIEST_TIMESTAMP = -2;
 const LATEST_TIMESTAMP = -1;
@@ -352,3 +353,13 @@ const toAttempt = ({ signal, timeout = Infinity }: CallOptions) => ({
   // A short deadline of the caller does not show that the connection is dead.
   disconnectOnTimeout: timeout >= ATTEMPT_TIMEOUT_MS,
 });
+
+/** Yields the batches from the one that contains `start`, at least up to `end`. */
+export async function* readBatches(read: ReadLog, start: number, end: number): AsyncGenerator<Uint8Array> {
+  for (let offset = start; offset < end;) {
+    const { batches } = await read(offset, SCAN_BYTES.value);
+    if (batches.length === 0) throw invalidRequest(`The read at offset ${offset} has returned no batch.`);
+    yield* batches;
+    offset = batchNextOffset(batches.at(-1)!, 0);
+  }
+}

@@ -98,6 +98,8 @@ const plannedSwitch = defineProcedure({
     const records = ['one', 'two', 'three', 'four', 'five', 'reminder'];
     await eventually(async () => assert.deepEqual(await application.readAll(), records), POLLING);
 
+    await primary.sh('moldau topics create refunds; moldau acls add billing may read topic refunds');
+    for (const kind of ['topics', 'acls']) assert.match(await standby.sh(`moldau ${kind} list`), /refunds/);
     // The deletion of a copy must not reach the primary.
     await primary.sh('moldau topics delete orders --yes');
     await primary.run(blocks.switch);

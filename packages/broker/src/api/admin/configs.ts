@@ -62,7 +62,7 @@ import {
   splitByAccess,
   TOPIC_DENIED_MESSAGE,
 } from '../guard.ts';
-import { propose } from '../propose.ts';
+import { propose, proposeOnPrimary } from '../propose.ts';
 import type { BrokerContext, RequestContext } from '../context.ts';
 
 /** The encoded size of a config or synonym, excluding its strings. */
@@ -264,15 +264,18 @@ export const incrementalAlterConfigs = defineApi<
     const authorizeDeadLetters = createDeadLetterAuthorizer(broker, context);
     const { resources, validateOnly } = request;
     const stored = resources.filter(({ resourceType }) => resourceType !== ConfigResourceType.BROKER_LOGGER);
-    const { result, failure } = await propose(broker, (image) =>
+    const isCopied = stored.some(({ resourceType }) => resourceType === ConfigResourceType.GROUP);
+    const decide = (image: MetadataImage) =>
       decideAlterConfigs(image, stored, {
         config,
         brokerId,
         mode: 'incremental',
         validateOnly,
         authorizeDeadLetters,
-      }),
-    );
+      });
+    const { result, failure } = await (isCopied
+      ? proposeOnPrimary(broker, context, decide)
+      : propose(broker, decide));
     const outcomes = resources.map((resource) => {
       const { resourceType, resourceName } = resource;
       const outcome =

@@ -44,7 +44,7 @@ import {
 } from '../../metadata/controller/topics.ts';
 import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { type Guard, splitByAccess, TOPIC_DENIAL } from '../guard.ts';
-import { propose } from '../propose.ts';
+import { propose, proposeOnPrimary } from '../propose.ts';
 import { canCreateScheduleTopic } from '../schedule-topic-creation.ts';
 
 /** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
@@ -112,7 +112,7 @@ export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>
       context,
       context.apiVersion >= CREATE_TOPICS_STRICT_QUOTA_VERSION,
     );
-    const { result, failure } = await propose(broker, (image) =>
+    const { result, failure } = await proposeOnPrimary(broker, context, (image) =>
       decideCreateTopics(image, request.topics, {
         config,
         random,

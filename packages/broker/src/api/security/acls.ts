@@ -48,7 +48,7 @@ import {
 } from '../../security/acls/alter-acls.ts';
 import { defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIED_MESSAGE } from '../guard.ts';
-import { propose } from '../propose.ts';
+import { proposeOnPrimary } from '../propose.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 
 const TOO_MANY_CREATIONS = errorOutcome(
@@ -85,7 +85,9 @@ export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
     }));
     const denied = checkAlterAcls(broker, context);
     if (denied !== undefined) return toCreationResponse(bindings.map(() => denied));
-    const { result, failure } = await propose(broker, (image) => decideCreateAcls(image, bindings));
+    const { result, failure } = await proposeOnPrimary(broker, context, (image) =>
+      decideCreateAcls(image, bindings),
+    );
     return toCreationResponse(result ?? bindings.map(() => failure));
   },
 });
@@ -125,7 +127,7 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
       });
     const denied = checkAlterAcls(broker, context);
     if (denied !== undefined) return toResponse(filters.map(() => ({ ...denied, deleted: [] })));
-    const { result, failure } = await propose(broker, (image) =>
+    const { result, failure } = await proposeOnPrimary(broker, context, (image) =>
       decideDeleteAcls(image, filters, broker.access.indexOf(image.acls)),
     );
     return toResponse(result ?? filters.map(() => ({ ...failure, deleted: [] })));

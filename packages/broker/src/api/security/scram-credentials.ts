@@ -35,7 +35,8 @@ import {
 import type { BrokerContext, RequestContext } from '../context.ts';
 import { checkArrayLengths, defineApi, listNames, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
-import { propose } from '../propose.ts';
+import type { MetadataImage } from '../../metadata-image/image.ts';
+import { propose, proposeOnPrimary } from '../propose.ts';
 
 const TOO_MANY_ALTERATIONS = errorOutcome(
   ErrorCode.POLICY_VIOLATION,
@@ -80,15 +81,21 @@ export const alterUserScramCredentials = defineApi<
     }
     const deleted: CredentialDeletion[] = [];
     await scheduler.forEach(connection, deletions, (deletion) => deleted.push(readOverride(deletion)));
-    const { result, failure } = await propose(broker, (image) =>
+    const decide = (image: MetadataImage) =>
       alterCredentials(
         image,
         deleted,
         [...hashed.keys()],
         (upsertion) => hashed.get(upsertion) as ScramCredential,
         (user) => findStaticPasswords(broker.config, user).size > 0,
-      ),
+      );
+    // Each node has its own `admin`.
+    const isLocal = [...deletions, ...upsertions].every(({ name }) =>
+      broker.metadata.image.startupUsers.has(name),
     );
+    const { result, failure } = await (isLocal
+      ? propose(broker, decide)
+      : proposeOnPrimary(broker, context, decide));
     if (result === undefined) return rejectAll(broker, context, request, failure);
     const { staticOverrides } = broker.metadata.image;
     const results = result.map((each) => ({

@@ -47,6 +47,8 @@ import {
   newListTransactionsResponse,
 } from '@moldau/protocol/messages/list-transactions';
 import { AclOperation } from '@moldau/protocol/acls';
+import { TRANSACTION_STATE_TOPIC } from '../../config/internal-topics.ts';
+import { ensureInternalTopic } from '../auto-create-topic.ts';
 import { defineApi } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
 
@@ -70,7 +72,12 @@ export const initProducerId = defineApi<InitProducerIdRequest, InitProducerIdRes
       ? { allowed: request }
       : deny(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
   },
-  handle: (broker, context, request) => broker.transactions.initProducerId(request, context),
+  handle(broker, context, request) {
+    // A former primary can have named this coordinator without creating its topic. The client retries.
+    if (request.transactionalId !== null && broker.metadata.image.mirrors.size > 0)
+      void ensureInternalTopic(broker, TRANSACTION_STATE_TOPIC);
+    return broker.transactions.initProducerId(request, context);
+  },
 });
 
 /** From this version, only brokers send AddPartitionsToTxn. */

@@ -17,6 +17,7 @@ import { INTERNAL_TOPICS } from '../../config/internal-topics.ts';
 import { applyChanges } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
+import { freezesNode } from '../../metadata-image/mirrored-topic.ts';
 import { importCredentials, importOverrides } from '../../security/scram-credentials.ts';
 import { EPOCH_MARGIN, followTopics, type MirrorContext, raiseEpochs } from './mirrored-topics.ts';
 import { NewHistory } from './new-history.ts';
@@ -191,7 +192,7 @@ function completeSwitch(image: MetadataImage, mirror: Mirror, context: MirrorCon
 }
 
 function deleteMirror(image: MetadataImage, { name, state }: Mirror): MetadataChange {
-  if (state === 'fenced' || state === 'reversing' || state === 'switching')
+  if (freezesNode({ state }))
     throw new MirrorError(
       ErrorCode.INVALID_REQUEST,
       `The mirror ${name} cannot be deleted while it is ${state}.`,
