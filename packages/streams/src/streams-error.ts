@@ -6,7 +6,7 @@ import { escapeControlChars, MoldauError } from '@moldau/primitives';
 /**
  * - `INVALID_ARGUMENT`: an option or the topology is invalid.
  * - `INVALID_STATE`: the call is not allowed now, such as adding an operator after `start()`.
- * - `INVALID_TOPICS`: a topic is missing, or has the wrong number of partitions.
+ * - `INVALID_TOPICS`: a topic is missing, has the wrong number of partitions, or has a key in the wrong one.
  * - `INCOMPATIBLE_CHANGE`: the topology does not fit the application's existing state.
  * - `RECORD_FAILED`: a record cannot be decoded, or an operator has thrown. `cause` is that error.
  * - `OUTPUT_REJECTED`: the broker has rejected a record of a transaction. `cause` is that error.

@@ -13,6 +13,12 @@ export interface SourceOptions<K, V> {
    * timestamp, which is also the third argument.
    */
   readonly timestamp?: (value: V, key: K, timestamp: number) => number | Date;
+  /**
+   * Whether the records pass through a repartition topic before a store or a join. Set it if a producer does
+   * not use Java's partitioner. Without it, a key in another partition stops the application with
+   * INVALID_TOPICS. Default: true for JSON, Avro and Protobuf, where equal keys can have different bytes.
+   */
+  readonly repartition?: boolean;
 }
 
 export interface Named {

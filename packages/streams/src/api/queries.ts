@@ -20,7 +20,10 @@ export interface WindowRow<K, V> extends Windowed<K> {
   readonly value: V;
 }
 
-/** Both bounds are inclusive. Strings, numbers, bigints and bytes have their natural order. */
+/**
+ * Both bounds are inclusive. Strings, numbers, bigints and bytes have their natural order. Arrays sort by
+ * their elements.
+ */
 export interface KeyRange<K> {
   readonly from?: K;
   readonly to?: K;

@@ -3,6 +3,7 @@
 import type { AggregateOptions, Named } from '../api/options.ts';
 import { checkFunction, checkOptions } from '../arguments.ts';
 import { checkAggregate } from '../operators/callbacks.ts';
+import { copy } from '../operators/copies.ts';
 import type { Combine } from '../operators/tables.ts';
 
 export interface Aggregation {
@@ -58,7 +59,7 @@ export function aggregateMethods<T>(
       const { name, initial } = options;
       checkFunction('`initial`', initial);
       const combine = checked('`add`', options.add);
-      const add: Combine = (old, value, key) => combine(old ?? initial(), value, key);
+      const add: Combine = (old, value, key) => combine(old ?? copy(initial()), value, key);
       return build({
         label: 'aggregate',
         name,
@@ -71,5 +72,5 @@ export function aggregateMethods<T>(
 
 function checked(name: string, callback: unknown): Combine {
   checkFunction(name, callback);
-  return (old, value, key) => checkAggregate((callback as Callback)(old, value, key));
+  return (old, value, key) => checkAggregate((callback as Callback)(old, value, copy(key)));
 }

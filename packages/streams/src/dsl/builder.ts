@@ -5,10 +5,12 @@ import type { CdcOptions, Named, SourceOptions } from '../api/options.ts';
 import type { KeyValueStore } from '../api/processor.ts';
 import type { GlobalTable, StoredTable, Stream, TopologyBuilder } from '../api/streams-and-tables.ts';
 import { checkFunction, checkOptions, checkTopic } from '../arguments.ts';
+import { checkPlacement } from '../operators/key-placement.ts';
 import { storedTableNode, storeLookup, type TableNode } from '../operators/tables.ts';
-import { passThrough } from '../operators/topics.ts';
+import { discard } from '../operators/topics.ts';
 import { toMermaid } from '../topology/mermaid.ts';
 import type { Node, Source } from '../topology/node.ts';
+import { isAmbiguousFormat } from '../topology/topology.ts';
 import { keepUnavailableColumns, readChangeEvents } from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { tableQueries } from './queries.ts';
@@ -22,19 +24,26 @@ export class Builder implements TopologyBuilder {
   }
 
   stream<K, V>(topic: Topic<string, K, V>, options: SourceOptions<K, V> = {}): Stream<K, V> {
-    checkOptions('stream()', options, { timestamp: true });
-    return new DslStream(this.#graph, sourceNode('stream', topic, options.timestamp)) as never;
+    checkOptions('stream()', options, { timestamp: true, repartition: 'boolean' });
+    const source = sourceNode(this.#graph, 'stream', topic, options.timestamp);
+    return new DslStream(
+      this.#graph,
+      source,
+      options.repartition ?? isAmbiguousFormat(topic.key.name),
+    ) as never;
   }
 
   table<K, V>(
     topic: Topic<string, K, V>,
     options: SourceOptions<K, NonNullable<V>> & Partial<Named> = {},
   ): StoredTable<NonNullable<K>, NonNullable<V>> {
-    checkOptions('table()', options, { name: true, timestamp: true });
+    checkOptions('table()', options, { name: true, timestamp: true, repartition: 'boolean' });
     const graph = this.#graph;
-    const source = graph.add(sourceNode('table', topic, options.timestamp));
+    const source = graph.add(sourceNode(graph, 'table', topic, options.timestamp));
     const store = graph.defineStore(storeName(topic, options), 'a table', [topic.name]);
-    return storedTable(graph, storedTableNode(source, store)) as never;
+    const isRepartitioned = options.repartition ?? isAmbiguousFormat(topic.key.name);
+    const rows = isRepartitioned ? graph.repartition(source, store.name) : graph.requirePlacement(source);
+    return storedTable(graph, storedTableNode(rows, store)) as never;
   }
 
   globalTable<K, V>(
@@ -43,7 +52,7 @@ export class Builder implements TopologyBuilder {
   ): GlobalTable<NonNullable<K>, NonNullable<V>> {
     checkOptions('globalTable()', options, { name: true });
     const graph = this.#graph;
-    const source = sourceNode('global', topic, undefined);
+    const source = sourceNode(graph, 'global', topic, undefined);
     const store = graph.defineStore(storeName(topic, options), 'a global table');
     const node = graph.add<TableNode>({
       ...source,
@@ -65,7 +74,7 @@ export class Builder implements TopologyBuilder {
     const typed = typeof topic === 'string' ? { name: topic, value: json() } : topic;
     // The connector's keys are structs whose bytes depend on its converter, so the rows are repartitioned.
     const events = { ...typed, key: nullable(bytes()) } as AnyTopic;
-    const source = graph.add(sourceNode('table', events, undefined));
+    const source = graph.add(sourceNode(graph, 'table', events, undefined));
     const store = graph.defineStore(storeName(typed, options), 'a table', [typed.name]);
     const keyOf = options.key as (row: object) => unknown;
     const rows = graph.add(statelessNode('cdcTable', source, (next) => readChangeEvents(keyOf, next)));
@@ -83,11 +92,24 @@ export class Builder implements TopologyBuilder {
   }
 }
 
-function sourceNode(kind: Source['kind'], topic: AnyTopic, timestamp: Source['timestamp']): Node {
+function sourceNode(
+  graph: Graph,
+  kind: Source['kind'],
+  topic: AnyTopic,
+  timestamp: Source['timestamp'],
+): Node {
   checkTopic(kind === 'global' ? 'globalTable()' : `${kind}()`, topic);
   if (timestamp !== undefined) checkFunction('`timestamp`', timestamp);
   const source = { topic: topic.name, key: topic.key, value: topic.value, kind, timestamp };
-  return { label: 'stream', parents: [], source, create: passThrough };
+  const node: Node = {
+    label: 'stream',
+    parents: [],
+    source,
+    create: (context, forward = discard) => ({
+      inputs: [graph.needsPlacement(node) ? checkPlacement(context, topic.name, forward) : forward],
+    }),
+  };
+  return node;
 }
 
 function storeName(topic: { readonly name: string }, { name }: Partial<Named>): string {

@@ -1,5 +1,6 @@
 // Converts the change events of `moldau cdc` and Debezium to the changes of a table.
 
+import { copy } from '../operators/copies.ts';
 import type { Combine } from '../operators/tables.ts';
 import type { Forward } from '../topology/node.ts';
 
@@ -42,7 +43,7 @@ export const keepUnavailableColumns: Combine = (old, row) => {
   return Object.fromEntries(
     Object.entries(row as object).map(([column, value]) => [
       column,
-      isUnavailable(value) ? (old as Record<string, unknown>)[column] : value,
+      isUnavailable(value) ? copy((old as Record<string, unknown>)[column]) : value,
     ]),
   );
 };

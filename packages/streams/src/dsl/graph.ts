@@ -17,6 +17,7 @@ export class Graph {
   readonly #nodes: Node[] = [];
   readonly #stores = new Map<string, StoreDefinition>();
   readonly #topics = new Set<string>();
+  readonly #placed = new Set<Node>();
   #topology: Topology | undefined;
 
   constructor(id: string, reader: StateReader) {
@@ -52,6 +53,18 @@ export class Graph {
     const [writer, reader] = repartitionNodes(parent, repartitionTopic(this.id, name), { partitions });
     this.add(writer);
     return this.add(reader);
+  }
+
+  /** Notes that a store or a join relies on the partitions in which the node's records already are. */
+  requirePlacement(node: Node): Node {
+    if (this.#placed.has(node)) return node;
+    this.#placed.add(node);
+    for (const parent of node.parents) this.requirePlacement(parent);
+    return node;
+  }
+
+  needsPlacement(node: Node): boolean {
+    return this.#placed.has(node);
   }
 
   defineStore(name: unknown, kind: string, reflects?: readonly string[]): StoreDefinition {

@@ -19,6 +19,7 @@ import { closedSessionsPrefix, openSessionsKey, type Session } from '../operator
 import { TIME_WINDOW_PREFIXES } from '../operators/time-windows.ts';
 import {
   AFTER_ALL,
+  type ArrayOrder,
   decodeKey,
   decodeTime,
   decodeValue,
@@ -45,19 +46,18 @@ export function tableQueries(reader: StateReader, name: string): QueryableTable<
     locate: (key, options = {}) => locate(reader, name, key, options),
     async get(key, options = {}) {
       checkOptions('get()', options, { timeout: 'duration' });
-      const entry = await reader.readKey(name, key, options, (store) => store.getCommitted(encodeKey(key)));
+      const entry = await reader.readKey(name, key, options, (store) => store.getCommitted(store.keyOf(key)));
       return entry && decodeValue(entry.value);
     },
     async *range(options = {}) {
       checkOptions('range()', options, { from: true, to: true, local: 'boolean', timeout: 'duration' });
-      for await (const [key, { value, timestamp }] of scanAll(
-        reader,
-        name,
-        options,
-        [''],
-        toKeyRange(options),
-      ))
-        yield { key: decodeKey(key), value: decodeValue(value), timestamp };
+      // The partitions of one store can differ in how they encode an array.
+      const hasArrayBound = Array.isArray(options.from) || Array.isArray(options.to);
+      for (const order of hasArrayBound ? (['elements', 'text'] as const) : [undefined]) {
+        const bounds = toKeyRange(options, order ?? 'elements');
+        for await (const [key, { value, timestamp }] of scanAll(reader, name, options, [''], bounds, order))
+          yield { key: decodeKey(key), value: decodeValue(value), timestamp };
+      }
     },
   };
 }
@@ -81,7 +81,7 @@ export function windowQueries(
       checkOptions('get()', options, { from: true, to: true, timeout: 'duration' });
       const [from, to] = toStarts(options);
       return await reader.readKey(name, key, options, (store) => {
-        const id = encodeKey(key);
+        const id = store.keyOf(key);
         const rows: WindowRow<unknown, unknown>[] = [];
         for (const prefix of TIME_WINDOW_PREFIXES)
           // Jumps to the key in each window that exists.
@@ -156,18 +156,21 @@ async function* scanAll(
   options: ScanOptions,
   prefixes: readonly string[],
   [first, to]: readonly [string, string],
+  only?: ArrayOrder,
 ): AsyncGenerator<Row> {
   for (let from = first; from < to;) {
     const pages = await reader.readAll(name, options, (stores) => {
       const limit = Math.ceil(PAGE_ROWS.value / stores.length) + Math.min(PAGE_ROWS.value, 16);
-      return stores.flatMap((store) =>
-        prefixes.map((prefix) => {
-          const rows = store
-            .scan(prefix + from, prefix + to, limit, 'committed')
-            .map(([key, entry]): Row => [key.slice(prefix.length), entry]);
-          return { rows, end: rows.length < limit ? to : rows.at(-1)![0] + SEPARATOR };
-        }),
-      );
+      return stores
+        .filter(({ arrayOrder }) => only === undefined || arrayOrder === only)
+        .flatMap((store) =>
+          prefixes.map((prefix) => {
+            const rows = store
+              .scan(prefix + from, prefix + to, limit, 'committed')
+              .map(([key, entry]): Row => [key.slice(prefix.length), entry]);
+            return { rows, end: rows.length < limit ? to : rows.at(-1)![0] + SEPARATOR };
+          }),
+        );
     });
     // Only the rows before the end of the shortest page are known to be complete.
     const end = pages.reduce((min, page) => (page.end < min ? page.end : min), to);

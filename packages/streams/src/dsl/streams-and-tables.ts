@@ -23,6 +23,7 @@ import {
 } from '../arguments.ts';
 import { asyncMapNode } from '../operators/async-map.ts';
 import { rejectPromise } from '../operators/callbacks.ts';
+import { copy } from '../operators/copies.ts';
 import { foreignKeyJoin } from '../operators/foreign-key-join.ts';
 import { processorNode } from '../operators/processor.ts';
 import { sessionWindowNode } from '../operators/session-windows.ts';
@@ -48,6 +49,8 @@ import { sessionQueries, tableQueries, windowQueries } from './queries.ts';
 import { resolveSessions, resolveStreamJoin, resolveTimeWindows } from './window-options.ts';
 
 type Callback = (first: unknown, second: unknown, third?: unknown) => unknown;
+/** Passes a record to `target` if it belongs to that branch. */
+type Offer = (branch: number, target: Forward) => void;
 interface KeyValue {
   readonly key?: unknown;
   readonly value?: unknown;
@@ -90,7 +93,7 @@ export class DslStream {
     const select = checked('selectKey()', callback);
     return this.#then(
       'selectKey',
-      (next) => (key, value, time) => next(select(value, key), value, time),
+      (next) => (key, value, time) => next(copy(select(value, key)), value, time),
       true,
     );
   }
@@ -98,7 +101,7 @@ export class DslStream {
   flatMapValues(callback: Callback): DslStream {
     const map = checked('flatMapValues()', callback);
     return this.#then('flatMapValues', (next) => (key, value, time) => {
-      for (const each of map(value, key) as Iterable<unknown>) next(key, each ?? null, time);
+      for (const each of map(value, key) as Iterable<unknown>) next(key, copy(each ?? null), time);
     });
   }
 
@@ -107,7 +110,7 @@ export class DslStream {
     const create =
       (next: Forward): Forward =>
       (key, value, time) => {
-        for (const pair of map(value, key) as Iterable<unknown>) forwardPair(next, pair, time);
+        for (const pair of map(value, key) as Iterable<unknown>) forwardPair(next, copy(pair), time);
       };
     return this.#then('flatMap', create, true);
   }
@@ -136,14 +139,19 @@ export class DslStream {
       throw invalidArgument('branch() reserves the name `rest` for the other records.');
     const tests = names.map((name) => checked('branch()', predicates[name]!));
     const tagged = this.#then('branch', (next) => (key, value, time) => {
-      const index = tests.findIndex((accepts) => accepts(value, key));
-      next(key, [index < 0 ? names.length : index, value], time);
+      const index = tests.findIndex((accepts) => accepts(copy(value), key));
+      const chosen = index < 0 ? names.length : index;
+      // Only one branch receives the value. Unlike data, a function is not copied for each of them.
+      const offer: Offer = (branch, target) => {
+        if (branch === chosen) target(key, value, time);
+      };
+      next(key, offer, time);
     });
     const select = (name: string, index: number): DslStream =>
-      tagged.#then(name.replaceAll(/[^\w -]/g, '_'), (next) => (key, pair, time) => {
-        const [chosen, value] = pair as [number, unknown];
-        if (chosen === index) next(key, value, time);
-      });
+      tagged.#then(
+        name.replaceAll(/[^\w -]/g, '_'),
+        (next) => (_key, offer) => (offer as Offer)(index, next),
+      );
     return Object.fromEntries([...names, 'rest'].map((name, index) => [name, select(name, index)]));
   }
 
@@ -278,12 +286,14 @@ export class DslStream {
 
   /** Returns a node that has all records of a key in one partition. */
   #partitioned(name: string): Node {
-    return this.#isRekeyed ? this.#graph.repartition(this.#node, name) : this.#node;
+    return this.#isRekeyed
+      ? this.#graph.repartition(this.#node, name)
+      : this.#graph.requirePlacement(this.#node);
   }
 
   /** Like `#partitioned()`, for an operator that ignores records without a key. */
   #keyed(name: string): Node {
-    if (!this.#isRekeyed) return this.#node;
+    if (!this.#isRekeyed) return this.#partitioned(name);
     const withKeys = this.#then(
       'filter',
       (next, context) => (key, value, time) =>
@@ -305,7 +315,7 @@ export class DslStream {
     checkOptions('join()', options, { name: true });
     const name = options.name === undefined ? `${table.node.roots[0]}-join` : checkName(options.name);
     const stream = kind === 'inner' ? this.#keyed(name) : this.#partitioned(name);
-    const node = lookupJoinNode(kind, stream, table.node, (_, key) => key, checked('join()', joiner));
+    const node = lookupJoinNode(kind, stream, table.node, (_, key) => key, checkedJoiner('join()', joiner));
     return new DslStream(this.#graph, node);
   }
 
@@ -313,7 +323,7 @@ export class DslStream {
     if (!table?.isGlobal || table.graph !== this.#graph)
       throw invalidArgument('joinGlobal() needs a global table of the same application.');
     const keyOf = checked('joinGlobal()', select);
-    const join = checked('joinGlobal()', joiner);
+    const join = checkedJoiner('joinGlobal()', joiner);
     return new DslStream(
       this.#graph,
       lookupJoinNode(kind, this.#node, table.node, keyOf, join),
@@ -337,7 +347,7 @@ export class DslStream {
     ] as const;
     return new DslStream(
       this.#graph,
-      streamJoinNode(parents, store, config, checked('joinStream()', joiner)),
+      streamJoinNode(parents, store, config, checkedJoiner('joinStream()', joiner)),
     );
   }
 
@@ -433,7 +443,10 @@ export class DslTable {
     const shared = this.node.roots.find((root) => other.node.roots.includes(root));
     if (shared !== undefined)
       throw invalidArgument(`both sides of a join come from the table ${shared}. Use mapValues() instead.`);
-    return new DslTable(this.graph, tableJoinNode(kind, this.node, other.node, checked('join()', joiner)));
+    return new DslTable(
+      this.graph,
+      tableJoinNode(kind, this.node, other.node, checkedJoiner('join()', joiner)),
+    );
   }
 
   #joinByForeignKey(
@@ -445,7 +458,8 @@ export class DslTable {
     this.#checkOther(other);
     checkOptions('joinByForeignKey()', options, { name: true });
     const { graph } = this;
-    const [foreignKeyOf, joiner] = callbacks.map((each) => checked('joinByForeignKey()', each));
+    const foreignKeyOf = checked('joinByForeignKey()', callbacks[0]);
+    const joiner = checkedJoiner('joinByForeignKey()', callbacks[1]);
     const result = graph.defineStore(
       options.name,
       `the result of a foreign-key join (${kind})`,
@@ -455,8 +469,8 @@ export class DslTable {
       kind,
       left: this.node,
       right: other.node,
-      foreignKeyOf: foreignKeyOf!,
-      joiner: joiner!,
+      foreignKeyOf,
+      joiner,
       result,
       subscriptions: graph.defineStore(
         `${result.name}-subscriptions`,
@@ -499,11 +513,16 @@ function addSink(graph: Graph, parent: Node, topic: AnyTopic, isTable: boolean):
 
 function checked(method: string, callback: Callback): Callback {
   checkFunction(`the callback of ${method}`, callback);
-  return (first, second, third) => rejectPromise(callback(first, second, third));
+  return (value, key, timestamp) => rejectPromise(callback(value, copy(key), timestamp));
+}
+
+function checkedJoiner(method: string, joiner: Callback): Callback {
+  checkFunction(`the callback of ${method}`, joiner);
+  return (left, right, key) => rejectPromise(joiner(left, right, copy(key)));
 }
 
 function forwardPair(next: Forward, pair: unknown, timestamp: number): void {
   if (typeof pair !== 'object' || pair === null || !('key' in pair && 'value' in pair))
     throw new TypeError('the callback must return records as { key, value }');
-  next((pair as KeyValue).key ?? null, (pair as KeyValue).value ?? null, timestamp);
+  next(copy((pair as KeyValue).key ?? null), (pair as KeyValue).value ?? null, timestamp);
 }

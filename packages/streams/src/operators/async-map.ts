@@ -22,6 +22,7 @@ import {
   type StoreDefinition,
   type TaskContext,
 } from '../topology/node.ts';
+import { copy } from './copies.ts';
 import { RESULTS_PER_STEP } from './time-queue.ts';
 import { discard } from './topics.ts';
 
@@ -110,7 +111,7 @@ class AsyncMap implements Operator, Backlog {
       context.isolate(store, key, value, timestamp, () => {
         context.headers = headers ?? undefined;
         if ('failure' in outcome) throw outcome.failure;
-        this.#forward(key, outcome.result ?? null, timestamp);
+        this.#forward(key, copy(outcome.result ?? null), timestamp);
       });
     }
     const { head, sequence } = store.progress;

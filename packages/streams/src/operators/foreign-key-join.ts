@@ -135,7 +135,7 @@ function resolveNode(
         if (expected !== (row === undefined ? null : encodeKey(foreignKeyOf(row.value, key)))) return;
         const exists = row !== undefined && (right !== null || kind === 'left');
         const value = exists ? joiner(row.value, right, key) : null;
-        const id = encodeKey(key);
+        const id = store.keyOf(key);
         const old = store.get(id);
         if (value !== null) context.put(store, id, encodeValue(value), timestamp);
         else if (old === undefined) return;

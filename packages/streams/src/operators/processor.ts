@@ -11,6 +11,7 @@ import { decodeKey, decodeValue, encodeKey, encodeValue, toKeyRange } from '../s
 import type { Store } from '../state/store.ts';
 import type { Forward, Node, StoreDefinition, TaskContext } from '../topology/node.ts';
 import { rejectPromise, toTimestamp } from './callbacks.ts';
+import { copy } from './copies.ts';
 import { EventClock } from './event-clock.ts';
 import { TimeQueue } from './time-queue.ts';
 import { discard } from './topics.ts';
@@ -61,7 +62,11 @@ export function processorNode(
         },
         forward(key, value, timestamp) {
           checkActive();
-          forward(key ?? null, value ?? null, timestamp === undefined ? current! : toTimestamp(timestamp));
+          forward(
+            copy(key ?? null),
+            copy(value ?? null),
+            timestamp === undefined ? current! : toTimestamp(timestamp),
+          );
         },
         store({ name }) {
           checkActive();
@@ -104,7 +109,7 @@ export function processorNode(
       const input: Forward = (key, value, timestamp) => {
         clock.observe(timestamp);
         const headers = context.headers ?? [];
-        call(timestamp, () => processor.onRecord({ key, value, timestamp, headers }, api));
+        call(timestamp, () => processor.onRecord({ key: copy(key), value, timestamp, headers }, api));
         queues.event.drain(clock.time, onEventTime);
       };
       return { inputs: [input], resume, clock };
@@ -126,18 +131,18 @@ function storeView(
     const at = timestamp();
     if (at === undefined)
       throw new MoldauError('INVALID_STATE', 'a store can be changed only during a call of the processor');
-    if (value === null) context.delete(store, encodeKey(key));
-    else context.put(store, encodeKey(key), encodeValue(value), at);
+    if (value === null) context.delete(store, store.keyOf(key));
+    else context.put(store, store.keyOf(key), encodeValue(value), at);
   };
   return {
     get(key) {
-      const entry = store.get(encodeKey(key));
+      const entry = store.get(store.keyOf(key));
       return entry && decodeValue(entry.value);
     },
     put,
     delete: (key) => put(key, null),
     *range(bounds = {}) {
-      const [first, to] = toKeyRange(bounds);
+      const [first, to] = toKeyRange(bounds, store.arrayOrder);
       let rows = store.scan(first, to, PAGE_ROWS.value);
       while (rows.length > 0) {
         for (const [key, { value, timestamp }] of rows)

@@ -21,6 +21,7 @@ import {
   TIME_LENGTH,
 } from '../state/encoding.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
+import { copy } from './copies.ts';
 import { EventClock } from './event-clock.ts';
 import type { Joiner, JoinKind } from './tables.ts';
 import { TimeQueue } from './time-queue.ts';
@@ -108,7 +109,7 @@ export function streamJoinNode(
             for (const [matchKey, match] of matches) {
               if (isOtherKept) unmatched.delete(match.timestamp + back, matchKey);
               const matched = decodeValue(match.value);
-              const result = isLeft ? joiner(value, matched, key) : joiner(matched, value, key);
+              const result = isLeft ? joiner(copy(value), matched, key) : joiner(matched, copy(value), key);
               forward(key, result, Math.max(timestamp, match.timestamp));
             }
             matches = matches.length < MATCHES_PER_SCAN.value ? [] : scan(matches.at(-1)![0] + SEPARATOR);

@@ -6,8 +6,10 @@
 // Invariant: a table forwards each change with the key's previous value, which downstream aggregates
 // subtract.
 
-import { decodeValue, encodeKey, encodeValue } from '../state/encoding.ts';
+import { decodeValue, encodeValue } from '../state/encoding.ts';
 import type { Forward, Lookup, Node, Operator, StoreDefinition, TaskContext } from '../topology/node.ts';
+import { copy } from './copies.ts';
+import { checkStoredKeys } from './key-placement.ts';
 import { discard } from './topics.ts';
 
 export interface TableNode extends Node {
@@ -28,7 +30,7 @@ export function storedTableNode(parent: Node, definition: StoreDefinition, combi
     const needsOld = forward !== undefined || combine !== undefined;
     const input: Forward = (key, received, timestamp) => {
       if (key === null) return context.count('dropped');
-      const id = encodeKey(key);
+      const id = store.keyOf(key);
       const entry = needsOld ? store.get(id) : undefined;
       const old = entry === undefined ? null : decodeValue(entry.value);
       const value = combine === undefined ? received : combine(old, received, key);
@@ -51,7 +53,7 @@ export function aggregateNode(
     const store = context.store(definition.name);
     const input: Forward = (key, value, timestamp) => {
       if (key === null || value === null) return context.count('dropped');
-      const id = encodeKey(key);
+      const id = store.keyOf(key);
       const entry = store.get(id);
       const result = add(entry === undefined ? null : decodeValue(entry.value), value, key);
       const latest = Math.max(timestamp, entry?.timestamp ?? 0);
@@ -118,8 +120,14 @@ export function tableJoinNode(kind: JoinKind, left: TableNode, right: TableNode,
           const row = lookupOther(key);
           if (row === undefined && (needsOther || (value === null && old === null))) return;
           const other = row === undefined ? null : row.value;
-          const result = (own: unknown): unknown => (isLeft ? join(key, own, other) : join(key, other, own));
-          forward(key, result(value), Math.max(timestamp, row?.timestamp ?? 0), result(old));
+          const result = (own: unknown, match: unknown): unknown =>
+            isLeft ? join(key, own, match) : join(key, match, own);
+          forward(
+            key,
+            result(value, copy(other)),
+            Math.max(timestamp, row?.timestamp ?? 0),
+            result(old, other),
+          );
         };
       };
       return { inputs: [side(right.lookup(context), true), side(left.lookup(context), false)] };
@@ -172,7 +180,7 @@ export function lookupJoinNode(
 export function storeLookup(context: TaskContext, name: string): Lookup {
   const store = context.store(name);
   return (key) => {
-    const entry = store.get(encodeKey(key));
+    const entry = store.get(store.keyOf(key));
     return entry && { value: decodeValue(entry.value), timestamp: entry.timestamp };
   };
 }
@@ -185,5 +193,15 @@ function withStore(
 ): TableNode {
   const { name } = definition;
   const lookup = (context: TaskContext): Lookup => storeLookup(context, name);
-  return { label, parents: [parent], stores: [definition], roots: [name], create, lookup };
+  return {
+    label,
+    parents: [parent],
+    stores: [definition],
+    roots: [name],
+    lookup,
+    create(context, forward) {
+      checkStoredKeys(context, context.store(name), parent);
+      return create(context, forward);
+    },
+  };
 }

@@ -10,9 +10,10 @@
 // Invariant: each final result is emitted exactly once, because it leaves `o` in the same transaction.
 
 import type { AnyTopic } from '@moldau/client';
-import { decodeKey, decodeValue, encodeKey, encodeValue } from '../state/encoding.ts';
+import { decodeKey, decodeValue, encodeValue } from '../state/encoding.ts';
 import type { Entry } from '../state/state-database.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
+import { copy } from './copies.ts';
 import { EventClock } from './event-clock.ts';
 import type { Combine } from './tables.ts';
 import { TimeQueue } from './time-queue.ts';
@@ -66,13 +67,17 @@ export function timeWindowNode(
       const input: Forward = (key, value, timestamp) => {
         if (key === null) return context.count('dropped');
         clock.observe(timestamp);
-        const id = encodeKey(key);
+        const id = store.keyOf(key);
         const first = Math.floor(Math.max(0, timestamp - size + advance) / advance) * advance;
         for (let start = first; start <= timestamp; start += advance) {
           if (start + size + grace <= clock.time) continue;
           const storeKey = open.keyOf(start, id);
           const entry = store.get(storeKey);
-          const result = add(entry === undefined ? null : decodeValue(entry.value), value, key);
+          const result = add(
+            entry === undefined ? null : decodeValue(entry.value),
+            advance < size ? copy(value) : value,
+            key,
+          );
           const latest = Math.max(timestamp, entry?.timestamp ?? 0);
           if (result === null) context.delete(store, storeKey);
           else open.put(storeKey, start, encodeValue(result), latest);

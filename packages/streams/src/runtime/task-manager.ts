@@ -6,7 +6,7 @@
 // - A task that is being restored never delays the others.
 
 import type { FetchedRecords, TopicPartition } from '@moldau/client';
-import { type GroupMetadata, partitionForKey, type RawRecord, RetryPolicy } from '@moldau/client/service';
+import { type GroupMetadata, type RawRecord, RetryPolicy } from '@moldau/client/service';
 import { InternalLimit, partitionKey } from '@moldau/primitives';
 import type { TaskStatus } from '../api/application.ts';
 import type { Store } from '../state/store.ts';
@@ -140,7 +140,6 @@ export class TaskManager {
   add(batch: FetchedRecords<RawRecord>): void {
     const assigned = this.isStopped ? undefined : this.findTask(batch.partition);
     assigned?.add(batch);
-    if (assigned !== undefined) this.#checkPartitioner(assigned, batch.records[0]!);
   }
 
   /**
@@ -317,23 +316,6 @@ export class TaskManager {
       this.#env.wake();
     });
     this.#inBackground(loaded);
-  }
-
-  /** librdkafka's default partitioner differs from Java's, which queries and repartitions assume. */
-  #checkPartitioner({ subtopology }: AssignedTask, { topic, partition, key }: RawRecord): void {
-    const { topology } = this.#env;
-    if (key === null || partitionForKey(key, this.partitioning!.count(topic)) === partition) return;
-    const isUsed = subtopology.stores.some(({ name }) =>
-      topology.sourcesOfStore(name).some((source) => source.topic === topic && source.kind !== 'repartition'),
-    );
-    if (!isUsed) return;
-    const reason =
-      `the keys of ${topic} are not partitioned with murmur2, or partitions were added, so a key can have state in two tasks. ` +
-      "Change the producer's partitioner, or read the topic with stream() and repartition()";
-    this.#env.logger.warn(
-      { event: 'streams.unexpected_partition', reason },
-      'key is in an unexpected partition',
-    );
   }
 
   #inBackground(work: Promise<void>): void {

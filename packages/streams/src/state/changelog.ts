@@ -8,7 +8,7 @@
 // The topic is compacted and has no retention time. Expired windows are deleted with tombstones, so no state
 // is lost while an application is idle.
 
-import { encodeKey, encodeValue } from './encoding.ts';
+import { encodeValue } from './encoding.ts';
 import type { Header, SealedChanges, Store } from './store.ts';
 
 /** No store key has this text. */
@@ -57,17 +57,17 @@ export function applyGlobalRecord(
   { key, value, timestamp }: { readonly key: unknown; readonly value: unknown; readonly timestamp: number },
 ): void {
   if (key !== null)
-    store.restore(encodeKey(key), value === null ? undefined : { value: encodeValue(value), timestamp });
+    store.restore(store.keyOf(key), value === null ? undefined : { value: encodeValue(value), timestamp });
 }
 
 function parseHeader(text: string | null): Header | undefined {
   try {
-    const { version, entries, checksum, observed, time, sequence, head, inputs } = JSON.parse(
+    const { version, entries, checksum, observed, time, sequence, head, inputs, arrayOrder } = JSON.parse(
       text!,
     ) as Header;
     const header = { version, entries, checksum, observed, time, sequence, head };
     return Object.values(header).every(Number.isSafeInteger)
-      ? { ...header, ...(inputs && { inputs }) }
+      ? { ...header, arrayOrder: arrayOrder === 'elements' ? arrayOrder : 'text', ...(inputs && { inputs }) }
       : undefined;
   } catch {
     return undefined;

@@ -6,6 +6,7 @@ import {
   decodeTime,
   decodeValue,
   encodeKey,
+  encodeRowKey,
   encodeTime,
   encodeValue,
   SEPARATOR,
@@ -62,6 +63,28 @@ it('keeps the order of times', () => {
     fc.property(fc.maxSafeNat(), fc.maxSafeNat(), (a, b) => {
       assert.equal(decodeTime(encodeTime(a), 0), a);
       assert.equal(compare(encodeTime(a), encodeTime(b)), compare(a, b));
+    }),
+  );
+});
+
+it('sorts arrays by their elements, and a prefix first', () => {
+  const compareDeep = (a: unknown, b: unknown): number => {
+    if (!Array.isArray(a) || !Array.isArray(b)) return compare(a, b);
+    const orders = a.slice(0, b.length).map((element, index) => compareDeep(element, b[index]));
+    return orders.find((order) => order !== 0) ?? compare(a.length, b.length);
+  };
+  const texts = fc.array(fc.constantFrom('', 'a', 'a\0', 'a\u0002!', 'a!'), { maxLength: 2 });
+  const keys = fc.tuple(
+    texts,
+    fc.integer({ min: -2, max: 12 }),
+    fc.date({ min: new Date(0), max: new Date(1e13), noInvalidDate: true }),
+  );
+  fc.assert(
+    fc.property(keys, keys, (a, b) => {
+      const text = encodeRowKey(a, 'elements');
+      assert.deepEqual(decodeKey(text), a);
+      assert(!text.includes(SEPARATOR));
+      assert.equal(compare(text, encodeRowKey(b, 'elements')), compareDeep(a, b));
     }),
   );
 });

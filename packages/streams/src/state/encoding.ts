@@ -3,6 +3,7 @@
 //   key     s TEXT        a string, with control characters and code units from U+D7FF escaped
 //           n HEX16       a number            i HEX32   a bigint of at most 128 bits
 //           b HEX         bytes               o TEXT    any other value, with sorted properties
+//           a (KEY ELEMENT_END)...   an array that is the key of a row, so that it sorts by its elements
 //   value   JSON          if JSON represents it exactly
 //           ~ TEXT        otherwise, in the format of devalue: undefined, NaN, bigint, Date, Map, Set, bytes
 //
@@ -23,6 +24,11 @@ export const TIME_LENGTH = 11;
 
 /** An encoded value. Most numbers need no text. */
 export type Encoded = string | number;
+/** How a store sorts array keys. Only the stores of earlier versions sort them by their JSON text. */
+export type ArrayOrder = 'elements' | 'text';
+
+/** Sorts after SEPARATOR, and before every character and escape of an element. */
+const ELEMENT_END = '\u0002!';
 
 // oxlint-disable-next-line no-control-regex -- these characters are escaped
 const NEEDS_ESCAPE = /[\0-\u0002\uD7FF-\uFFFF]/;
@@ -49,6 +55,14 @@ export function encodeKey(key: unknown): string {
   return `o${escape(String(encodeValue(sortProperties(key))))}`;
 }
 
+/** Like `encodeKey()`, for the rows that `range()` returns in order. */
+export function encodeRowKey(key: unknown, order: ArrayOrder): string {
+  if (order === 'text' || !Array.isArray(key)) return encodeKey(key);
+  let text = 'a';
+  for (const element of key) text += encodeRowKey(element, order) + ELEMENT_END;
+  return text;
+}
+
 /** @throws if the text is not an encoded key */
 export function decodeKey(text: string): unknown {
   const rest = text.slice(1);
@@ -63,6 +77,8 @@ export function decodeKey(text: string): unknown {
       return BigInt(`0x${rest}`) - BIGINT_BIAS;
     case 'b':
       return new Uint8Array(Buffer.from(rest, 'hex'));
+    case 'a':
+      return decodeElement(text + ELEMENT_END, 0).value;
     case 'o':
       return decodeValue(unescape(rest));
     default:
@@ -71,16 +87,19 @@ export function decodeKey(text: string): unknown {
 }
 
 /** Converts inclusive bounds to the first key of a scan, and the key at which it stops. */
-export function toKeyRange({
-  from,
-  to,
-}: {
-  readonly from?: unknown;
-  readonly to?: unknown;
-}): [string, string] {
+export function toKeyRange(
+  {
+    from,
+    to,
+  }: {
+    readonly from?: unknown;
+    readonly to?: unknown;
+  },
+  order: ArrayOrder,
+): [string, string] {
   return [
-    from === undefined ? '' : encodeKey(from),
-    to === undefined ? AFTER_ALL : encodeKey(to) + SEPARATOR,
+    from === undefined ? '' : encodeRowKey(from, order),
+    to === undefined ? AFTER_ALL : encodeRowKey(to, order) + SEPARATOR,
   ];
 }
 
@@ -131,6 +150,23 @@ export function decodeTime(text: string, at: number): number {
   return Number.parseInt(text.slice(at, at + TIME_LENGTH), 36);
 }
 
+/** Returns the element that starts at `start`, and the position after its ELEMENT_END. */
+function decodeElement(text: string, start: number): { readonly value: unknown; readonly next: number } {
+  if (text[start] !== 'a') {
+    const end = text.indexOf(ELEMENT_END, start);
+    if (end < 0) throw new TypeError('the array key is incomplete');
+    return { value: decodeKey(text.slice(start, end)), next: end + ELEMENT_END.length };
+  }
+  const elements: unknown[] = [];
+  let at = start + 1;
+  while (!text.startsWith(ELEMENT_END, at)) {
+    const { value, next } = decodeElement(text, at);
+    elements.push(value);
+    at = next;
+  }
+  return { value: elements, next: at + ELEMENT_END.length };
+}
+
 /** Converts between IEEE 754 and a form whose bytes sort like the numbers. */
 function flipFloat(isNegative: boolean): void {
   if (isNegative) for (let at = 0; at < 8; at++) float[at]! ^= 0xff;
@@ -167,7 +203,9 @@ function isJson(value: unknown, depth: number): boolean {
   return true;
 }
 
-function sortProperties(value: unknown): unknown {
+/** Returns a key whose objects have their properties in alphabetical order. */
+export function sortProperties(value: unknown): unknown {
+  if (typeof value !== 'object') return value;
   if (Array.isArray(value)) return value.map(sortProperties);
   // devalue would encode two references to one Date differently from two equal dates.
   if (value instanceof Date) return new Date(value);

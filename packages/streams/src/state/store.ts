@@ -15,7 +15,7 @@
 
 import { InternalLimit } from '@moldau/primitives';
 import type { LogHistory } from '@moldau/client/service';
-import { type Encoded } from './encoding.ts';
+import { type ArrayOrder, type Encoded, encodeRowKey } from './encoding.ts';
 import { SortedKeys } from './sorted-keys.ts';
 import { type Entry, type Row, sizeOfRow, type StateDatabase } from './state-database.ts';
 
@@ -41,6 +41,8 @@ export interface Progress {
 export interface Header extends Digest, Progress {
   /** The number of transactions that have changed the store. */
   readonly version: number;
+  /** Never changes, because a key would then have two entries. Default: `text`. */
+  readonly arrayOrder?: ArrayOrder;
   /** What the transaction has committed for each input topic. Only a restored header has it. */
   readonly inputs?: Readonly<Record<string, unknown>> | undefined;
 }
@@ -83,7 +85,16 @@ interface Checkpoint {
 
 const EMPTY: Checkpoint = {
   position: { topicId: undefined, offsets: {} },
-  header: { version: 0, entries: 0, checksum: 0, observed: -1, time: -1, sequence: 0, head: 0 },
+  header: {
+    version: 0,
+    arrayOrder: 'elements',
+    entries: 0,
+    checksum: 0,
+    observed: -1,
+    time: -1,
+    sequence: 0,
+    head: 0,
+  },
   stored: { entries: 0, checksum: 0 },
 };
 /** The heap that a slot and its entry take, without their text. */
@@ -137,6 +148,15 @@ export class Store implements Undoable {
   /** Whether the committed entries are those that the last header describes. */
   get isConsistent(): boolean {
     return this.#entries === this.header.entries && this.#checksum === this.header.checksum;
+  }
+
+  get arrayOrder(): ArrayOrder {
+    return this.header.arrayOrder ?? 'text';
+  }
+
+  /** Encodes the key of a row of a table, a time window or a processor's store. */
+  keyOf(key: unknown): string {
+    return encodeRowKey(key, this.arrayOrder);
   }
 
   get(key: string): Entry | undefined {
@@ -238,7 +258,12 @@ export class Store implements Undoable {
     if (slots.length === 0 && this.#progress === this.#sealedProgress) return undefined;
     const { observed, time, sequence, head } = (this.#sealedProgress = this.#progress);
     const version = this.header.version + 1;
-    return { slots, entries, header: { version, entries: count, checksum, observed, time, sequence, head } };
+    const { arrayOrder } = this;
+    return {
+      slots,
+      entries,
+      header: { version, arrayOrder, entries: count, checksum, observed, time, sequence, head },
+    };
   }
 
   /** Marks sealed changes as committed. */

@@ -1,7 +1,9 @@
 // Finds the partition of a key, as the Java producer does for the input topics of its co-partition set.
+//
+// Invariant: equal keys have the same partition, whatever the order of their properties.
 
 import { partitionForKey } from '@moldau/client/service';
-import { encodeKey } from '../state/encoding.ts';
+import { encodeKey, sortProperties } from '../state/encoding.ts';
 import type { Source } from '../topology/node.ts';
 import type { PartitionCounts, Subtopology, Topology } from '../topology/topology.ts';
 
@@ -28,7 +30,7 @@ export class Partitioning {
     if (count === 1) return 0;
     const input = this.#leaders.get(topic);
     const bytes =
-      input?.key.serialize(key, input.topic, 'key') ??
+      input?.key.serialize(sortProperties(key), input.topic, 'key') ??
       Buffer.from(typeof key === 'string' ? key : encodeKey(key));
     return partitionForKey(bytes, count);
   }

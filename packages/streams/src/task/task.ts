@@ -16,6 +16,7 @@
 import { type OnFailure, SerdeNotReadyError } from '@moldau/client';
 import { draftDeadLetter, NO_HEADERS, type RawRecord } from '@moldau/client/service';
 import { toTimestamp } from '../operators/callbacks.ts';
+import { fanOut } from '../operators/copies.ts';
 import { type Encoded, encodeValue } from '../state/encoding.ts';
 import type { Store, Undoable } from '../state/store.ts';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
@@ -435,16 +436,9 @@ export class Task implements TaskContext {
   }
 }
 
-function fanOut(targets: readonly Forward[]): Forward | undefined {
-  if (targets.length <= 1) return targets[0];
-  return (key, value, timestamp, old) => {
-    for (const target of targets) target(key, value, timestamp, old);
-  };
-}
-
 /** Whether the error concerns the task, and not the current record. */
 const isFatal = (error: unknown): boolean =>
-  error instanceof StreamsError && (error.code === 'STATE_FAILED' || error.code === 'RECORD_FAILED');
+  error instanceof StreamsError && ['STATE_FAILED', 'RECORD_FAILED', 'INVALID_TOPICS'].includes(error.code);
 
 /** Returns the bytes of a dead letter that has no input record: a string as it is, and the rest as JSON. */
 function toText(part: unknown): Uint8Array | null {

@@ -5,7 +5,13 @@
 
 import { StreamsError } from '../streams-error.ts';
 import { toMermaid } from './mermaid.ts';
-import { ADDED_PARTITIONS, keyFormat, type PartitionCounts, type Topology } from './topology.ts';
+import {
+  ADDED_PARTITIONS,
+  isAmbiguousFormat,
+  keyFormat,
+  type PartitionCounts,
+  type Topology,
+} from './topology.ts';
 
 interface StoreDescription {
   readonly name: string;
@@ -112,6 +118,8 @@ function findProblems(
       return missed === undefined ? [] : `The new store ${name} would lack the existing rows of ${missed}.`;
     }
     if (old.kind !== kind) return `The store ${name} holds ${old.kind}, and not ${kind}. ${rename}`;
+    if (old.keyFormat !== format && isAmbiguousFormat(old.keyFormat))
+      return `The store ${name} is partitioned by the ${old.keyFormat} keys of its input. To keep it, keep that key serde, and read the input with \`repartition: false\`.`;
     if (!inputs.some((topic) => old.inputs.includes(topic)))
       return `The store ${name} was computed from ${old.inputs.join()}, and not ${inputs.join()}. ${rename}`;
     if (old.partitions !== partitions)

@@ -162,6 +162,9 @@ export function keyFormat(input: Source | undefined): string {
   return { uuid: 'string', bigint: 'long' }[name] ?? name;
 }
 
+/** Whether equal keys can differ in their bytes: in spacing, property order or the id of their schema. */
+export const isAmbiguousFormat = (format: string): boolean => /json|avro|protobuf/i.test(format);
+
 export const changelogTopic = (id: string, store: string): string => `${id}.${store}-changelog`;
 export const repartitionTopic = (id: string, name: string): string => `${id}.${name}-repartition`;
 

@@ -1,0 +1,67 @@
+// Checks that the keys of an input topic are in the partitions where repartitions and queries expect them.
+//
+// Invariant: a record whose key belongs to another partition never reaches a store or a join.
+
+import { SerdeNotReadyError } from '@moldau/client';
+import { AFTER_ALL, decodeKey } from '../state/encoding.ts';
+import type { Store } from '../state/store.ts';
+import { StreamsError } from '../streams-error.ts';
+import type { Forward, Node, TaskContext } from '../topology/node.ts';
+
+/** Another partitioner or spelling misplaces at least every second key. */
+const SAMPLED_KEYS = 64;
+
+/** Stops the application at a misplaced key, whatever `onFailure` is, because most keys are then affected. */
+export function checkPlacement(context: TaskContext, topic: string, forward: Forward): Forward {
+  let canSerialize = true;
+  const onLoadFailure = (error: { readonly retriable?: boolean }): void => {
+    if (error.retriable === true) throw error as Error;
+    // A registry serde needs neither a schema nor the permission to register one if it only reads.
+    canSerialize = false;
+  };
+  return (key, value, timestamp) => {
+    try {
+      if (key !== null && canSerialize && isMisplaced(context, topic, key))
+        throw misplaced(`the key at offset ${context.origin} of ${topic}-${context.partition}`, topic);
+    } catch (error) {
+      if (!(error instanceof SerdeNotReadyError)) throw error;
+      throw new SerdeNotReadyError(error.resource, () => error.load().catch(onLoadFailure));
+    }
+    forward(key, value, timestamp);
+  };
+}
+
+/** Samples a table that an earlier version has filled without `checkPlacement()`. */
+export function checkStoredKeys(context: TaskContext, store: Store, parent: Node): void {
+  if (store.arrayOrder !== 'text') return;
+  let first = parent;
+  while (first.source === undefined) first = first.parents[0]!;
+  const { topic } = first.source;
+  try {
+    for (const [id] of store.scan('', AFTER_ALL, SAMPLED_KEYS))
+      if (isMisplaced(context, topic, decodeKey(id)))
+        throw misplaced(`a key of the store ${store.id}`, topic);
+  } catch (error) {
+    // A task cannot wait for a schema here. It still checks each new record.
+    if (!(error instanceof SerdeNotReadyError)) throw error;
+  }
+}
+
+function isMisplaced(context: TaskContext, topic: string, key: unknown): boolean {
+  try {
+    return context.partitionFor(topic, key) !== context.partition;
+  } catch (error) {
+    if (error instanceof SerdeNotReadyError) throw error;
+    // The serde can only read. A repartition or a query that needs this partition reports that itself.
+    return false;
+  }
+}
+
+function misplaced(subject: string, topic: string): StreamsError {
+  return new StreamsError(
+    'INVALID_TOPICS',
+    `${subject} belongs to another partition, so joins and queries would miss it. A producer does not ` +
+      "use Java's partitioner (murmur2), or writes other bytes than the key serde, or partitions were " +
+      `added. Read ${topic} with \`repartition: true\`, and reset the application.`,
+  );
+}
