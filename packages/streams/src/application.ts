@@ -15,8 +15,10 @@ import { checkInteger, checkOptions, invalidArgument } from './arguments.ts';
 import { type Config, resolveConfig } from './config.ts';
 import { Builder } from './dsl/builder.ts';
 import { Graph } from './dsl/graph.ts';
+import { ChosenTopics } from './runtime/chosen-topics.ts';
 import { Instance } from './runtime/instance.ts';
 import { LocalReader } from './runtime/local-reader.ts';
+import { parseQuery } from './runtime/remote-queries.ts';
 import { LocalState } from './state/local-state.ts';
 import { StateDatabase } from './state/state-database.ts';
 import { StreamsError } from './streams-error.ts';
@@ -47,7 +49,8 @@ export class Application extends Builder implements StreamsApplication {
       );
     const config = resolveConfig(options);
     const reader = new LocalReader();
-    const graph = new Graph(config.id, reader);
+    const chosen = new ChosenTopics();
+    const graph = new Graph(config.id, reader, (topic) => chosen.require(reader.instance!.env, topic));
     super(graph);
     this.id = config.id;
     this.#kafka = kafka as Kafka;
@@ -69,6 +72,10 @@ export class Application extends Builder implements StreamsApplication {
     if (instance === undefined)
       return { ...(this.#ended ?? { state: 'idle' }), tasks: [], counters, cacheBytes: 0 };
     return { ...instance.status, counters, cacheBytes: instance.env.state.bytes };
+  }
+
+  answerQuery(query: string): string {
+    return JSON.stringify(this.#reader.answer(parseQuery(query)));
   }
 
   start(): Promise<void> {

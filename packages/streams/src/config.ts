@@ -10,7 +10,7 @@ import {
 } from '@moldau/client/service';
 import type { OptionRules } from '@moldau/primitives';
 import type { StreamsOptions } from './api/application.ts';
-import { checkInteger, checkOptions, invalidArgument } from './arguments.ts';
+import { checkFunction, checkInteger, checkOptions, invalidArgument } from './arguments.ts';
 
 const DEFAULTS = {
   stateDirectory: '.moldau-state',
@@ -30,6 +30,7 @@ const RULES: OptionRules<StreamsOptions> = {
   from: true,
   onFailure: 'opaque',
   endpoint: true,
+  sendQuery: true,
   standbys: true,
   commitInterval: 'duration',
   cacheBytes: true,
@@ -70,6 +71,10 @@ export function resolveConfig(options: StreamsOptions): Config {
     throw invalidArgument("`from` must be 'earliest' or 'latest'.");
   if (typeof endpoint !== 'string' || endpoint.length > MAX_ENDPOINT_LENGTH)
     throw invalidArgument(`\`endpoint\` must be a string of at most ${MAX_ENDPOINT_LENGTH} characters.`);
+  if (config.sendQuery !== undefined) {
+    checkFunction('`sendQuery`', config.sendQuery);
+    if (endpoint === '') throw invalidArgument('`sendQuery` needs an `endpoint` on every instance.');
+  }
   if (typeof stateDirectory !== 'string' || stateDirectory === '')
     throw invalidArgument('`stateDirectory` must be a path.');
   checkSharedOptions(config);

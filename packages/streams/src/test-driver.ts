@@ -25,6 +25,7 @@ import { Graph } from './dsl/graph.ts';
 import { toTimestamp } from './operators/callbacks.ts';
 import { applyGlobalRecord } from './state/changelog.ts';
 import { LocalState } from './state/local-state.ts';
+import { readPages } from './state/pages.ts';
 import { StateDatabase } from './state/state-database.ts';
 import { createCounters } from './task/counters.ts';
 import { Partitioning } from './task/partitioning.ts';
@@ -113,7 +114,7 @@ class Driver {
     this.graph = new Graph(config.id, {
       locate: async () => ({ partition: 0, isLocal: true, endpoint: undefined, hasStandby: false }),
       readKey: async (name, _key, _options, read) => read(state.open(name, 0)),
-      readAll: async (name, _options, read) => read([state.open(name, 0)]),
+      readPages: async (name, _options, request) => readPages([state.open(name, 0)], request),
     });
   }
 
@@ -142,6 +143,7 @@ class Driver {
     if (
       typeof letters !== 'function' &&
       letters !== topic.name &&
+      !this.graph.build().nodes.some(({ choosesTopics }) => choosesTopics) &&
       !this.#start().topology.outputs.includes(topic.name)
     )
       throw invalidArgument(`the topology does not write the topic ${topic.name}.`);

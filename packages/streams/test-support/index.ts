@@ -2,6 +2,7 @@
 
 export { Application } from '../src/application.ts';
 export { StateDatabase } from '../src/state/state-database.ts';
+export { collect } from './collect.ts';
 export { compareWithKafka, RECORDED_CASES } from './compare-with-kafka.ts';
 export { generateCase, type Outputs, runCase } from './generated-cases.ts';
 export { defineWorkload, USERS, Workload } from './workload.ts';

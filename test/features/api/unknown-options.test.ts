@@ -311,6 +311,7 @@ void describe('@moldau/streams', () => {
     ...withoutOptions('store', 'toMermaid'),
   };
   const AGGREGATES = { count: [[BAD]], reduce: [[noop, BAD]], aggregate: [[BAD]] };
+  const SUMMARIES = { countDistinct: [[noop, BAD]], top: [[noop, BAD]] };
   const QUERIES = { get: [['key', BAD]], locate: [['key', BAD]] };
   const OUTPUTS = withoutOptions('to', 'toStream');
 
@@ -321,7 +322,7 @@ void describe('@moldau/streams', () => {
       StreamsError: NO_OPTIONS,
     });
     await using app = streams.streams(kafka, { id: 'contract' });
-    await assertRejects(app, { ...BUILDER, close: [[BAD]], start: NO_OPTIONS });
+    await assertRejects(app, { ...BUILDER, close: [[BAD]], ...withoutOptions('start', 'answerQuery') });
     const other = streams.testDriver();
     other.stream(events).peek(noop);
     await assertRejects(other, { ...BUILDER, send: [[events, BAD]], ...withoutOptions('read', 'advance') });
@@ -345,13 +346,18 @@ void describe('@moldau/streams', () => {
       ...withoutOptions('filter', 'map', 'mapValues', 'flatMap', 'flatMapValues', 'selectKey', 'peek', 'to'),
       ...withoutOptions('branch', 'merge', 'groupBy', 'groupByKey', 'joinGlobal', 'leftJoinGlobal'),
     });
-    await assertRejects(grouped, { ...AGGREGATES, window: [[BAD]], session: [[BAD]] });
+    await assertRejects(grouped, {
+      ...AGGREGATES,
+      ...SUMMARIES,
+      window: [[BAD], [{ size: 'day', ...BAD }]],
+      session: [[BAD]],
+    });
   });
 
   void it('rejects an unknown option of a window, a table and a query', async () => {
     const windows = grouped.window({ size: 1, grace: 0 });
     const sessions = grouped.session({ gap: 1, grace: 0 });
-    await assertRejects(windows, AGGREGATES);
+    await assertRejects(windows, { ...AGGREGATES, ...SUMMARIES });
     await assertRejects(sessions, AGGREGATES);
     await assertRejects(table.groupBy(String), { ...AGGREGATES, reduce: [[noop, noop, BAD]] });
     await assertRejects(windows.count({ name: 'windows' }), { ...QUERIES, ...OUTPUTS, range: [[BAD]] });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { json, SerdeNotReadyError, string, topic } from '@moldau/client';
-import { Application, StateDatabase } from '@moldau/streams/test-support';
+import { Application, collect, StateDatabase } from '@moldau/streams/test-support';
 import { MINUTE, simulate, type World } from '../world.ts';
 
 interface Key {
@@ -27,7 +27,7 @@ async function setUp(world: World) {
         IDS.map((id) => ({ key: `e${id}`, value: id })),
       ),
     /** Starts an empty store with the header that earlier versions wrote. */
-    async writeOldHeaders(store: string, partitions: readonly number[]) {
+    writeOldHeaders: async (store: string, partitions: readonly number[]) => {
       const changelog = `shop.${store}-changelog`;
       await kafka.admin.topics.create({ topic: changelog, partitions: 4 });
       const value = '{"version":0,"entries":0,"checksum":0,"observed":-1,"time":-1,"sequence":0,"head":0}';
@@ -129,7 +129,7 @@ for (const old of [[], [0, 1], [0, 1, 2, 3]])
         await sendEvents();
         await app.start();
         await world.sleep(10_000);
-        const list = (bounds = {}) => Array.fromAsync(counts.range(bounds), ({ key }) => key[1]);
+        const list = (bounds = {}) => collect(counts.range(bounds), ({ key }) => key[1]);
         for (const id of IDS) assert.equal(await counts.get(['t', id]), round);
         assert.deepEqual(new Set(await list({ from: ['t', 10], to: ['t', 19] })), new Set(IDS.slice(10)));
         if (old.length === 0) assert.deepEqual(await list(), IDS);

@@ -41,6 +41,11 @@ export interface StreamsOptions {
   readonly onFailure?: OnFailure;
   /** The address at which other instances reach this one. `locate()` returns it. Default: none. */
   readonly endpoint?: string;
+  /**
+   * Lets `range()` gather the rows of all instances. It passes `query` to `answerQuery()` of the instance at
+   * `endpoint`, and returns the result. A failed call is retried until the query's timeout. Default: none.
+   */
+  readonly sendQuery?: (endpoint: string, query: string, signal: AbortSignal) => Promise<string>;
   /** How many other instances keep a copy of each task's state (`num.standby.replicas`). Default: 0. */
   readonly standbys?: number;
   /** The shortest time between the starts of two commits, unless the buffers are full. Default: 100. */
@@ -86,6 +91,12 @@ export interface StreamsApplication extends TopologyBuilder, Service {
   readonly stopped: Promise<void>;
   /** A snapshot of the instance's tasks and counters. */
   readonly status: StreamsStatus;
+  /**
+   * Answers the `sendQuery` of another instance. A query can read every store, so authenticate the caller.
+   *
+   * @throws StreamsError INVALID_ARGUMENT if the text is not a query, or names an unknown store
+   */
+  answerQuery(query: string): string;
   /**
    * Commits, leaves the group and releases the state directory. The client stays open. Safe to call more than
    * once. Never rejects.

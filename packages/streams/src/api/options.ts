@@ -36,6 +36,11 @@ export interface AggregateOptions<K, V, A> extends Named {
   readonly add: (aggregate: A, value: V, key: K) => NoInfer<A> | null;
 }
 
+export interface TopOptions extends Named {
+  /** The length of the list, at most 1,000. */
+  readonly limit: number;
+}
+
 export interface SessionAggregateOptions<K, V, A> extends AggregateOptions<K, V, A> {
   /** Combines two sessions when an out-of-order record connects them. */
   readonly merge: (earlier: A, later: A, key: K) => NoInfer<A>;
@@ -63,14 +68,20 @@ export interface WindowOptions<K, V> extends LatenessOptions<K, V> {
   readonly emit?: 'updates' | 'final';
   /**
    * How long queries find a window, in event time from the start of a time window or the end of a session.
-   * Default: one day, or until the window closes if that is later.
+   * Default: one day, or until the window closes if that is later. For a calendar unit, twice its length
+   * and the grace period.
    */
   readonly retention?: number;
 }
 
+/** A week starts on Monday. */
+export type CalendarUnit = 'day' | 'week' | 'month' | 'year';
+
 export interface TimeWindowOptions<K, V> extends WindowOptions<K, V> {
-  /** The length of a window. Windows are aligned with the Unix epoch. */
-  readonly size: number;
+  /** The length of windows that are aligned with the Unix epoch, or a unit of the calendar in `timeZone`. */
+  readonly size: number | CalendarUnit;
+  /** An IANA name, such as `Asia/Seoul`. A calendar unit requires it, and excludes `advance`. */
+  readonly timeZone?: string;
   /** The time between the starts of two windows. Less than `size` makes them overlap. Default: `size`. */
   readonly advance?: number;
 }

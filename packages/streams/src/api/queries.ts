@@ -1,4 +1,4 @@
-// The public types of queries. A query reads committed state, and only that of its own instance.
+// The public types of queries. A query reads committed state. Only `range()` can ask other instances.
 
 export interface Row<K, V> {
   readonly key: K;
@@ -41,7 +41,7 @@ export interface QueryOptions {
 }
 
 export interface ScanOptions extends QueryOptions {
-  /** Reads only the partitions of this instance, instead of failing with NOT_LOCAL. Default: false. */
+  /** Reads only the partitions of this instance. Default: false. */
   readonly local?: boolean;
 }
 
@@ -76,7 +76,8 @@ export interface QueryableTable<K, V> extends Locatable<K> {
   /**
    * Iterates over rows in the order of their keys. A long iteration also sees later commits.
    *
-   * @throws StreamsError NOT_LOCAL if another instance has a partition, TIMED_OUT or INVALID_STATE
+   * @throws StreamsError NOT_LOCAL if another instance has a partition and `sendQuery` is not set, TIMED_OUT
+   *   or INVALID_STATE
    */
   range(options?: KeyRange<K> & ScanOptions): AsyncIterable<Row<K, V>>;
 }
@@ -94,7 +95,8 @@ export interface QueryableWindows<K, V> extends QueryableSessions<K, V> {
   /**
    * Iterates over the windows of all keys, in the order of their start and their key.
    *
-   * @throws StreamsError NOT_LOCAL if another instance has a partition, TIMED_OUT or INVALID_STATE
+   * @throws StreamsError NOT_LOCAL if another instance has a partition and `sendQuery` is not set, TIMED_OUT
+   *   or INVALID_STATE
    */
   range(options?: TimeRange & ScanOptions): AsyncIterable<WindowRow<K, V>>;
 }

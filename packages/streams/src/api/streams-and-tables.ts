@@ -17,6 +17,7 @@ import type {
   StreamJoinOptions,
   TableAggregateOptions,
   TimeWindowOptions,
+  TopOptions,
 } from './options.ts';
 import type { KeyValueStore, Processor } from './processor.ts';
 import type { QueryableSessions, QueryableTable, QueryableWindows, Windowed } from './queries.ts';
@@ -143,8 +144,12 @@ export interface Stream<K, V> {
     options: StreamJoinOptions<K, V | R>,
   ): Stream<K, W>;
 
-  /** Writes the records to a topic, with their event time and the headers of their input record. */
-  to(topic: OutputTopic<K, V>): void;
+  /**
+   * Writes the records to a topic, with their event time and the headers of their input record. A function
+   * chooses the topic for each record. The record fails if that topic is an input or an internal topic, or is
+   * missing and not created automatically.
+   */
+  to(topic: OutputTopic<K, V> | ((value: V, key: K) => OutputTopic<K, V>)): void;
 }
 
 /** Aggregates without windows ignore and count a record whose value is null. */
@@ -155,6 +160,13 @@ export interface GroupedStream<K, V> {
     options: Named,
   ): StoredTable<K, NonNullable<V>>;
   aggregate<A>(options: AggregateOptions<K, NonNullable<V>, A>): StoredTable<K, A>;
+  /** Counts the different results of `select` exactly. They are compared like keys, and null is ignored. */
+  countDistinct(select: (value: NonNullable<V>, key: K) => unknown, options: Named): StoredTable<K, number>;
+  /** Lists the most frequent results of `select`, apart from null. Ties are sorted like keys. */
+  top<M>(
+    select: (value: NonNullable<V>, key: K) => M,
+    options: TopOptions,
+  ): StoredTable<K, TopEntry<NonNullable<M>>[]>;
   /** Groups the records into tumbling windows, or into hopping windows if `advance` is set. */
   window(options: TimeWindowOptions<K, V>): TimeWindowedStream<K, V>;
   /** Groups the records into periods of activity. */
@@ -165,6 +177,16 @@ export interface TimeWindowedStream<K, V> {
   count(options: Named): WindowedTable<K, number>;
   reduce(reducer: (aggregate: V, value: V, key: K) => V, options: Named): WindowedTable<K, V>;
   aggregate<A>(options: AggregateOptions<K, V, A>): WindowedTable<K, A>;
+  /** Counts the different results of `select` exactly. They are compared like keys, and null is ignored. */
+  countDistinct(select: (value: V, key: K) => unknown, options: Named): WindowedTable<K, number>;
+  /** Lists the most frequent results of `select`, apart from null. Ties are sorted like keys. */
+  top<M>(select: (value: V, key: K) => M, options: TopOptions): WindowedTable<K, TopEntry<NonNullable<M>>[]>;
+}
+
+/** A value in the result of `top()`, and the number of its records. */
+export interface TopEntry<M> {
+  readonly value: M;
+  readonly count: number;
 }
 
 export interface SessionStream<K, V> {

@@ -1,10 +1,13 @@
-// Builds `count()`, `reduce()` and `aggregate()` for grouped streams, windows and tables.
+// Builds `count()`, `reduce()` and `aggregate()` for grouped streams, windows and tables, and
+// `countDistinct()` and `top()` for grouped streams and time windows.
 
-import type { AggregateOptions, Named } from '../api/options.ts';
-import { checkFunction, checkOptions } from '../arguments.ts';
-import { checkAggregate } from '../operators/callbacks.ts';
+import type { AggregateOptions, Named, TopOptions } from '../api/options.ts';
+import { checkFunction, checkInteger, checkName, checkOptions, invalidArgument } from '../arguments.ts';
+import { checkAggregate, rejectPromise } from '../operators/callbacks.ts';
 import { copy } from '../operators/copies.ts';
-import type { Combine } from '../operators/tables.ts';
+import { memberCounts, type Summary } from '../operators/member-counts.ts';
+import { type Aggregator, type Combine, toAggregator } from '../operators/tables.ts';
+import type { Graph } from './graph.ts';
 
 export interface Aggregation {
   readonly label: 'count' | 'reduce' | 'aggregate';
@@ -17,6 +20,8 @@ export interface Aggregation {
 type Callback = (...parameters: unknown[]) => unknown;
 type AnyAggregateOptions = AggregateOptions<unknown, unknown, unknown>;
 
+/** Each record rewrites its top list. */
+const MAX_TOP_LIMIT = 1000;
 const AGGREGATE_RULES = { name: true, initial: true, add: true } as const;
 
 /**
@@ -66,6 +71,38 @@ export function aggregateMethods<T>(
         add,
         other: other ? checked(`\`${other}\``, options[other]) : add,
       });
+    },
+  };
+}
+
+/** Returns the methods of a group whose records are never subtracted or merged. */
+export function appendOnlyMethods<T>(
+  graph: Graph,
+  build: (label: string, name: string, aggregator: Aggregator) => T,
+) {
+  const summarize = (label: string, select: Callback, name: string, summary: Summary): T => {
+    checkFunction(`the first argument of ${label}()`, select);
+    // A longer list would lack the members that the shorter one has dropped.
+    const kind = summary.kind === 'top' ? `the counts for a top list of ${summary.limit}` : 'distinct values';
+    const members = graph.defineStore(`${checkName(name)}-members`, kind);
+    return build(
+      label,
+      name,
+      memberCounts(members, (value, key) => rejectPromise(select(value, copy(key))), summary),
+    );
+  };
+  return {
+    ...aggregateMethods(undefined, ({ label, name, add }) => build(label, name, toAggregator(add))),
+    countDistinct(select: Callback, options: Named): T {
+      checkOptions('countDistinct()', options, { name: true });
+      return summarize('countDistinct', select, options.name, { kind: 'distinct' });
+    },
+    top(select: Callback, options: TopOptions): T {
+      checkOptions('top()', options, { name: true, limit: true });
+      const limit = checkInteger('limit', options.limit, 1);
+      if (limit > MAX_TOP_LIMIT)
+        throw invalidArgument(`\`limit\` must be at most ${MAX_TOP_LIMIT}, got ${limit}.`);
+      return summarize('top', select, options.name, { kind: 'top', limit });
     },
   };
 }

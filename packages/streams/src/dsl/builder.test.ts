@@ -16,6 +16,11 @@ it('rejects a mistake in the topology where it is made', async () => {
     [() => grouped.window({ size: 10 } as never), /`grace`/],
     [() => grouped.window({ size: 10, grace: 0, advance: 11 }), /must not exceed `size`/],
     [() => grouped.window({ size: 10, grace: 0, retain: 1 } as never), /has no option `retain`/],
+    [() => grouped.window({ size: 'day', grace: 0 }), /`timeZone` must be/],
+    [() => grouped.window({ size: 'day', timeZone: 'Mars', grace: 0 }), /got "Mars"/],
+    [() => grouped.window({ size: 'day', timeZone: 'UTC', advance: 1, grace: 0 }), /Remove `advance`/],
+    [() => grouped.window({ size: 10, timeZone: 'UTC', grace: 0 }), /'day', 'week'/],
+    [() => grouped.top(String, { name: 'top', limit: 1001 }), /at most 1000/],
     [() => driver.stream('clicks' as never), /needs a typed topic/],
   ];
   for (const [mistake, message] of mistakes) assert.throws(mistake, { code: 'INVALID_ARGUMENT', message });

@@ -10,17 +10,22 @@ import { repartitionTopic, Topology } from '../topology/topology.ts';
 import type { StateReader } from './queries.ts';
 
 const MAX_ID_LENGTH = 100;
+const TOPIC_NAME = /^[\w.-]{1,249}$/;
+/** The topics of the brokers, the schema registry and any stream application. */
+const INTERNAL_TOPIC = /^_|^[\w-]+\.(?:streams\.internal|[\w-]+-(?:changelog|repartition))$/;
 
 export class Graph {
   readonly id: string;
   readonly reader: StateReader;
+  readonly #requireTopic: (topic: string) => void;
   readonly #nodes: Node[] = [];
   readonly #stores = new Map<string, StoreDefinition>();
   readonly #topics = new Set<string>();
   readonly #placed = new Set<Node>();
   #topology: Topology | undefined;
 
-  constructor(id: string, reader: StateReader) {
+  /** @param requireTopic throws unless the brokers have a topic that a record has chosen */
+  constructor(id: string, reader: StateReader, requireTopic: (topic: string) => void = () => {}) {
     // With a period, the ACLs for the prefix of one application would also cover another.
     if (typeof id !== 'string' || !/^\w[\w-]*$/.test(id) || id.length > MAX_ID_LENGTH)
       throw invalidArgument(
@@ -29,6 +34,7 @@ export class Graph {
       );
     this.id = id;
     this.reader = reader;
+    this.#requireTopic = requireTopic;
   }
 
   /** Has no effect if the graph has the node. */
@@ -75,6 +81,16 @@ export class Graph {
       );
     this.#stores.set(definition.name, definition);
     return definition;
+  }
+
+  /** The name can come from a record, so it must not reach the state or bypass the event time of an input. */
+  checkChosenTopic(topic: string): void {
+    if (!TOPIC_NAME.test(topic) || INTERNAL_TOPIC.test(topic) || this.#topics.has(topic))
+      throw invalidArgument(
+        `the callback of to() has chosen ${JSON.stringify(topic)}. It must choose a valid topic name that ` +
+          'is neither internal nor an input of the application',
+      );
+    this.#requireTopic(topic);
   }
 
   findStore(name: string): StoreDefinition | undefined {

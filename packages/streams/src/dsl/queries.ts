@@ -3,7 +3,6 @@
 // Invariant: a query never returns a part of the result without saying so. It fails if a partition is
 // missing, unless the caller has asked for the local ones.
 
-import { InternalLimit } from '@moldau/primitives';
 import type {
   KeyLocation,
   QueryableSessions,
@@ -17,6 +16,7 @@ import type {
 import { checkOptions, invalidArgument } from '../arguments.ts';
 import { closedSessionsPrefix, openSessionsKey, type Session } from '../operators/session-windows.ts';
 import { TIME_WINDOW_PREFIXES } from '../operators/time-windows.ts';
+import type { WindowLayout } from '../operators/window-layouts.ts';
 import {
   AFTER_ALL,
   type ArrayOrder,
@@ -25,21 +25,19 @@ import {
   decodeValue,
   encodeKey,
   encodeTime,
-  SEPARATOR,
   TIME_LENGTH,
   toKeyRange,
 } from '../state/encoding.ts';
+import type { Page, PageRequest } from '../state/pages.ts';
 import type { Row } from '../state/state-database.ts';
 import type { Store } from '../state/store.ts';
 
-/** Gives access to stores. Each method calls `read` at a moment when they hold committed state. */
+/** Gives access to stores. Each method reads them at a moment when they hold committed state. */
 export interface StateReader {
   locate(name: string, key: unknown, options: ScanOptions): Promise<KeyLocation>;
   readKey<T>(name: string, key: unknown, options: ScanOptions, read: (store: Store) => T): Promise<T>;
-  readAll<T>(name: string, options: ScanOptions, read: (stores: readonly Store[]) => T): Promise<T>;
+  readPages(name: string, options: ScanOptions, request: PageRequest): Promise<Page[]>;
 }
-
-const PAGE_ROWS = new InternalLimit('streams.query-rows', 1024);
 
 export function tableQueries(reader: StateReader, name: string): QueryableTable<unknown, unknown> {
   return {
@@ -65,15 +63,20 @@ export function tableQueries(reader: StateReader, name: string): QueryableTable<
 export function windowQueries(
   reader: StateReader,
   name: string,
-  size: number,
+  layout: WindowLayout,
 ): QueryableWindows<unknown, unknown> {
   const toStarts = (range: TimeRange): [string, string] => {
     const [from, to] = toPeriod(range);
-    return [encodeTime(from - size + 1), encodeTime(to + 1)];
+    return [encodeTime(layout.firstStart(from)), encodeTime(to + 1)];
   };
   const toRow = (text: string, value: string | number): WindowRow<unknown, unknown> => {
     const start = decodeTime(text, 0);
-    return { key: decodeKey(text.slice(TIME_LENGTH)), start, end: start + size, value: decodeValue(value) };
+    return {
+      key: decodeKey(text.slice(TIME_LENGTH)),
+      start,
+      end: layout.endOf(start),
+      value: decodeValue(value),
+    };
   };
   return {
     locate: (key, options = {}) => locate(reader, name, key, options),
@@ -159,19 +162,7 @@ async function* scanAll(
   only?: ArrayOrder,
 ): AsyncGenerator<Row> {
   for (let from = first; from < to;) {
-    const pages = await reader.readAll(name, options, (stores) => {
-      const limit = Math.ceil(PAGE_ROWS.value / stores.length) + Math.min(PAGE_ROWS.value, 16);
-      return stores
-        .filter(({ arrayOrder }) => only === undefined || arrayOrder === only)
-        .flatMap((store) =>
-          prefixes.map((prefix) => {
-            const rows = store
-              .scan(prefix + from, prefix + to, limit, 'committed')
-              .map(([key, entry]): Row => [key.slice(prefix.length), entry]);
-            return { rows, end: rows.length < limit ? to : rows.at(-1)![0] + SEPARATOR };
-          }),
-        );
-    });
+    const pages = await reader.readPages(name, options, { prefixes, from, to, only });
     // Only the rows before the end of the shortest page are known to be complete.
     const end = pages.reduce((min, page) => (page.end < min ? page.end : min), to);
     const rows = pages.flatMap((page) => page.rows.filter(([key]) => key < end));

@@ -36,14 +36,15 @@ import {
   storedTableNode,
   tableJoinNode,
   type TableNode,
+  toAggregator,
   viewNode,
 } from '../operators/tables.ts';
 import { timeWindowNode } from '../operators/time-windows.ts';
-import { discard, passThrough, sinkNode } from '../operators/topics.ts';
+import { discard, passThrough, routerNode, sinkNode } from '../operators/topics.ts';
 import { encodeKey } from '../state/encoding.ts';
 import { ASYNC_STORE_KIND, type Forward, type Node, type TaskContext } from '../topology/node.ts';
 import { repartitionTopic } from '../topology/topology.ts';
-import { aggregateMethods } from './aggregates.ts';
+import { aggregateMethods, appendOnlyMethods } from './aggregates.ts';
 import type { Graph } from './graph.ts';
 import { sessionQueries, tableQueries, windowQueries } from './queries.ts';
 import { resolveSessions, resolveStreamJoin, resolveTimeWindows } from './window-options.ts';
@@ -204,16 +205,19 @@ export class DslStream {
       };
     };
     return {
-      ...aggregateMethods(undefined, ({ label, name, add }) =>
-        storedTable(graph, aggregateNode(label, ...defineStore(name, `the result of ${label}()`), add)),
+      ...appendOnlyMethods(graph, (label, name, aggregator) =>
+        storedTable(
+          graph,
+          aggregateNode(label, ...defineStore(name, `the result of ${label}()`), aggregator),
+        ),
       ),
       window(options: TimeWindowOptions<unknown, unknown>) {
         const config = resolveTimeWindows(options);
-        const { size, advance, isFinal } = config;
-        return aggregateMethods(undefined, ({ label, name, add }) => {
-          const kind = `the ${isFinal ? 'final ' : ''}results of ${label}() for ${size} ms every ${advance} ms`;
-          const node = timeWindowNode(`window ${label}`, ...defineStore(name, kind), config, add);
-          return { ...windowed(node, label !== 'count'), ...windowQueries(graph.reader, name, size) };
+        const { layout, isFinal } = config;
+        return appendOnlyMethods(graph, (label, name, aggregator) => {
+          const kind = `the ${isFinal ? 'final ' : ''}results of ${label}() for ${layout.description}`;
+          const node = timeWindowNode(`window ${label}`, ...defineStore(name, kind), config, aggregator);
+          return { ...windowed(node, label !== 'count'), ...windowQueries(graph.reader, name, layout) };
         });
       },
       session(options: SessionOptions<unknown, unknown>) {
@@ -272,8 +276,10 @@ export class DslStream {
     return this.#joinStream('outer', other, joiner, options);
   }
 
-  to(topic: AnyTopic): void {
-    addSink(this.#graph, this.#node, topic, false);
+  to(target: AnyTopic | Callback): void {
+    const graph = this.#graph;
+    if (typeof target !== 'function') return addSink(graph, this.#node, target, false);
+    graph.add(routerNode(this.#node, checked('to()', target), (topic) => graph.checkChosenTopic(topic)));
   }
 
   #then(
@@ -405,7 +411,7 @@ export class DslTable {
         const rest = removed === null || aggregate === null ? aggregate : subtract(aggregate, removed, key);
         return added === null ? rest : add(rest, added, key);
       };
-      return storedTable(graph, aggregateNode(label, changes, store, apply));
+      return storedTable(graph, aggregateNode(label, changes, store, toAggregator(apply)));
     });
   }
 

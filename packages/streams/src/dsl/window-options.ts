@@ -2,6 +2,7 @@
 
 import { type AnyTopic, days } from '@moldau/client';
 import type {
+  CalendarUnit,
   LatenessOptions,
   SessionOptions,
   StreamJoinOptions,
@@ -12,6 +13,12 @@ import { checkInteger, checkOptions, checkTopic, invalidArgument } from '../argu
 import type { SessionConfig } from '../operators/session-windows.ts';
 import type { StreamJoinConfig } from '../operators/stream-join.ts';
 import type { TimeWindowConfig, WindowConfig } from '../operators/time-windows.ts';
+import {
+  calendarWindows,
+  DAYS_PER_UNIT,
+  fixedWindows,
+  type WindowLayout,
+} from '../operators/window-layouts.ts';
 
 /** Each record updates this many windows at most. */
 const MAX_OVERLAPPING_WINDOWS = 10_000;
@@ -19,11 +26,18 @@ const LATENESS = { grace: 'duration', idleTimeout: 'duration', late: 'opaque' } 
 const WINDOW = { ...LATENESS, emit: true, retention: 'duration' } as const;
 
 export function resolveTimeWindows(options: TimeWindowOptions<unknown, unknown>): TimeWindowConfig {
-  checkOptions('window()', options, { size: 'duration', advance: 'duration', ...WINDOW });
+  const isCalendar = typeof options?.size === 'string' && Object.hasOwn(DAYS_PER_UNIT, options.size);
+  checkOptions('window()', options, { size: true, timeZone: true, advance: 'duration', ...WINDOW });
+  if (isCalendar) return resolveCalendar(options, options.size);
+  if (typeof options.size !== 'number' || options.timeZone !== undefined)
+    throw invalidArgument(
+      "`size` must be a duration in ms, such as minutes(5), or else 'day', 'week', 'month' or 'year' with a " +
+        `\`timeZone\`, got ${String(options.size)}.`,
+    );
   const size = checkInteger('size', options.size, 1);
   const advance = checkInteger('advance', options.advance ?? size, Math.ceil(size / MAX_OVERLAPPING_WINDOWS));
   if (advance > size) throw invalidArgument(`\`advance\` (${advance}) must not exceed \`size\` (${size}).`);
-  return { size, advance, ...resolveWindow(options, size) };
+  return { layout: fixedWindows(size, advance), ...resolveWindow(options, size) };
 }
 
 export function resolveSessions(options: SessionOptions<unknown, unknown>): SessionConfig {
@@ -47,6 +61,22 @@ export function resolveStreamJoin(
     after: isPair ? checkInteger('within.after', within.after, 0) : within,
     ...resolveLateness(options),
   };
+}
+
+function resolveCalendar(options: TimeWindowOptions<unknown, unknown>, unit: CalendarUnit): TimeWindowConfig {
+  const { timeZone = '', advance, grace } = options;
+  if (advance !== undefined) throw invalidArgument('calendar windows cannot overlap. Remove `advance`.');
+  let layout: WindowLayout;
+  try {
+    layout = calendarWindows(unit, timeZone);
+  } catch {
+    throw invalidArgument(
+      `\`timeZone\` must be an IANA name, such as 'Asia/Seoul' or 'UTC', got ${JSON.stringify(options.timeZone)}.`,
+    );
+  }
+  // By default, a query still finds yesterday's window.
+  const { retention = 2 * layout.maxSize + grace } = options;
+  return { layout, ...resolveWindow({ ...options, retention }, days(DAYS_PER_UNIT[unit])) };
 }
 
 /** @param length the size of a window, or the gap of a session */

@@ -11,7 +11,7 @@ import type { Forward, Node, TaskContext } from '../topology/node.ts';
 /** Another partitioner or spelling misplaces at least every second key. */
 const SAMPLED_KEYS = 64;
 
-/** Stops the application at a misplaced key, whatever `onFailure` is, because most keys are then affected. */
+/** The returned function throws MisplacedKey. */
 export function checkPlacement(context: TaskContext, topic: string, forward: Forward): Forward {
   let canSerialize = true;
   const onLoadFailure = (error: { readonly retriable?: boolean }): void => {
@@ -21,8 +21,7 @@ export function checkPlacement(context: TaskContext, topic: string, forward: For
   };
   return (key, value, timestamp) => {
     try {
-      if (key !== null && canSerialize && isMisplaced(context, topic, key))
-        throw misplaced(`the key at offset ${context.origin} of ${topic}-${context.partition}`, topic);
+      if (key !== null && canSerialize && isMisplaced(context, topic, key)) throw new MisplacedKey();
     } catch (error) {
       if (!(error instanceof SerdeNotReadyError)) throw error;
       throw new SerdeNotReadyError(error.resource, () => error.load().catch(onLoadFailure));
@@ -40,7 +39,7 @@ export function checkStoredKeys(context: TaskContext, store: Store, parent: Node
   try {
     for (const [id] of store.scan('', AFTER_ALL, SAMPLED_KEYS))
       if (isMisplaced(context, topic, decodeKey(id)))
-        throw misplaced(`a key of the store ${store.id}`, topic);
+        throw misplacedKeyError(`a key of the store ${store.id}`, topic);
   } catch (error) {
     // A task cannot wait for a schema here. It still checks each new record.
     if (!(error instanceof SerdeNotReadyError)) throw error;
@@ -57,7 +56,10 @@ function isMisplaced(context: TaskContext, topic: string, key: unknown): boolean
   }
 }
 
-function misplaced(subject: string, topic: string): StreamsError {
+/** Stops the application, whatever `onFailure` is, because most keys are then affected. */
+export class MisplacedKey extends Error {}
+
+export function misplacedKeyError(subject: string, topic: string): StreamsError {
   return new StreamsError(
     'INVALID_TOPICS',
     `${subject} belongs to another partition, so joins and queries would miss it. A producer does not ` +

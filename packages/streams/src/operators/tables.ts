@@ -23,6 +23,18 @@ export type Combine = (old: unknown, value: unknown, key: unknown) => unknown;
 export type Joiner = (left: unknown, right: unknown, key: unknown) => unknown;
 export type JoinKind = 'inner' | 'left' | 'outer';
 
+/** How records become an aggregate. */
+export interface Aggregator {
+  /** The stores that it needs beside that of the aggregates. */
+  readonly stores: readonly StoreDefinition[];
+  open(context: TaskContext): {
+    /** Like `Combine`. `start` is that of the window, or 0. */
+    readonly add: (old: unknown, value: unknown, key: unknown, start: number) => unknown;
+    /** Called when the windows that start at or before `lastStart` accept no more records. */
+    readonly close?: (lastStart: number) => void;
+  };
+}
+
 /** Keeps the latest value of each key. */
 export function storedTableNode(parent: Node, definition: StoreDefinition, combine?: Combine): TableNode {
   return withStore('table', parent, definition, (context, forward) => {
@@ -47,15 +59,16 @@ export function aggregateNode(
   label: string,
   parent: Node,
   definition: StoreDefinition,
-  add: Combine,
+  aggregator: Aggregator,
 ): TableNode {
-  return withStore(label, parent, definition, (context, forward) => {
+  const node = withStore(label, parent, definition, (context, forward) => {
+    const { add } = aggregator.open(context);
     const store = context.store(definition.name);
     const input: Forward = (key, value, timestamp) => {
       if (key === null || value === null) return context.count('dropped');
       const id = store.keyOf(key);
       const entry = store.get(id);
-      const result = add(entry === undefined ? null : decodeValue(entry.value), value, key);
+      const result = add(entry === undefined ? null : decodeValue(entry.value), value, key, 0);
       const latest = Math.max(timestamp, entry?.timestamp ?? 0);
       if (result === null) context.delete(store, id);
       else context.put(store, id, encodeValue(result), latest);
@@ -64,6 +77,11 @@ export function aggregateNode(
     };
     return { inputs: [input] };
   });
+  return { ...node, stores: [definition, ...aggregator.stores] };
+}
+
+export function toAggregator(add: Combine): Aggregator {
+  return { stores: [], open: () => ({ add }) };
 }
 
 /**

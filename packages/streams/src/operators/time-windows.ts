@@ -1,4 +1,5 @@
-// Aggregates records in tumbling or hopping windows. A window includes its start and excludes its end.
+// Aggregates records in tumbling, hopping or calendar windows. A window includes its start and excludes its
+// end.
 //
 //   start          end       end + grace                 start + retention
 //     |------------|-------------|-----------------------------|------------> event time
@@ -15,9 +16,10 @@ import type { Entry } from '../state/state-database.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { copy } from './copies.ts';
 import { EventClock } from './event-clock.ts';
-import type { Combine } from './tables.ts';
+import type { Aggregator } from './tables.ts';
 import { TimeQueue } from './time-queue.ts';
 import { discard, writeTo } from './topics.ts';
+import type { WindowLayout } from './window-layouts.ts';
 
 /** The options that all windows have. Durations are in ms. */
 export interface WindowConfig {
@@ -29,8 +31,7 @@ export interface WindowConfig {
 }
 
 export interface TimeWindowConfig extends WindowConfig {
-  readonly size: number;
-  readonly advance: number;
+  readonly layout: WindowLayout;
 }
 
 export const TIME_WINDOW_PREFIXES = ['w', 'o'] as const;
@@ -40,50 +41,55 @@ export function timeWindowNode(
   parent: Node,
   definition: StoreDefinition,
   config: TimeWindowConfig,
-  add: Combine,
+  aggregator: Aggregator,
 ): Node {
-  const { size, advance, grace, retention, isFinal, idleTimeout, late } = config;
+  const { layout, grace, retention, isFinal, idleTimeout, late } = config;
   const node: Node = {
     label,
     parents: [parent],
-    stores: [definition],
+    stores: [definition, ...aggregator.stores],
     sinks: late ? [late.name] : [],
     create(context, forward = discard) {
       const store = context.store(definition.name);
+      const aggregation = aggregator.open(context);
       const retained = new TimeQueue(context, store, TIME_WINDOW_PREFIXES[0]);
       const open = isFinal ? new TimeQueue(context, store, TIME_WINDOW_PREFIXES[1]) : retained;
-      const nextDue = (): number => open.earliest + (isFinal ? size + grace : retention);
+      const nextDue = (): number =>
+        isFinal ? layout.endOf(open.earliest) + grace : open.earliest + retention;
       const clock = new EventClock(context, store, { node, idleTimeout }, nextDue);
       const onLate = late ? writeTo(context, late) : discard;
       const close = (start: number, id: string, { value, timestamp }: Entry): void => {
         if (start + retention > clock.time) retained.add(start, id, value, timestamp);
-        const key = { key: decodeKey(id), start, end: start + size };
+        const key = { key: decodeKey(id), start, end: layout.endOf(start) };
         context.isolate(store, key, decodeValue(value), timestamp, forward);
       };
       const resume = (): void => {
-        if (isFinal) open.drain(clock.time - size - grace, close);
-        retained.drain(clock.time - retention);
+        const lastClosed = layout.firstStart(clock.time - grace) - 1;
+        if (isFinal) open.drain(lastClosed, close);
+        aggregation.close?.(lastClosed);
+        retained.drain(Math.min(lastClosed, clock.time - retention));
       };
       const input: Forward = (key, value, timestamp) => {
         if (key === null) return context.count('dropped');
         clock.observe(timestamp);
         const id = store.keyOf(key);
-        const first = Math.floor(Math.max(0, timestamp - size + advance) / advance) * advance;
-        for (let start = first; start <= timestamp; start += advance) {
-          if (start + size + grace <= clock.time) continue;
+        const first = layout.firstStart(timestamp);
+        for (let start = first; start <= timestamp; start = layout.nextStart(start)) {
+          if (layout.endOf(start) + grace <= clock.time) continue;
           const storeKey = open.keyOf(start, id);
           const entry = store.get(storeKey);
-          const result = add(
+          const result = aggregation.add(
             entry === undefined ? null : decodeValue(entry.value),
-            advance < size ? copy(value) : value,
+            layout.overlaps ? copy(value) : value,
             key,
+            start,
           );
           const latest = Math.max(timestamp, entry?.timestamp ?? 0);
           if (result === null) context.delete(store, storeKey);
           else open.put(storeKey, start, encodeValue(result), latest);
-          if (!isFinal) forward({ key, start, end: start + size }, result, latest);
+          if (!isFinal) forward({ key, start, end: layout.endOf(start) }, result, latest);
         }
-        if (first + size + grace <= clock.time) {
+        if (layout.endOf(first) + grace <= clock.time) {
           context.count('late');
           onLate(key, value, timestamp);
         }

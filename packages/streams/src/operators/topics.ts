@@ -4,6 +4,7 @@
 // headers of the input record.
 
 import { type AnyTopic, type Serde, string } from '@moldau/client';
+import { checkTopic } from '../arguments.ts';
 import { decodeKey, decodeValue, encodeKey, encodeValue } from '../state/encoding.ts';
 import type { Forward, Node, Operator, Output, TaskContext } from '../topology/node.ts';
 
@@ -14,6 +15,28 @@ export function sinkNode(parent: Node, topic: AnyTopic, isTable: boolean): Node 
     parents: [parent],
     sinks: [topic.name],
     create: (context) => ({ inputs: [writeTo(context, topic, isTable)] }),
+  };
+}
+
+/** @param check throws if the record cannot go to that topic, or not yet */
+export function routerNode(
+  parent: Node,
+  choose: (value: unknown, key: unknown) => unknown,
+  check: (topic: string) => void,
+): Node {
+  return {
+    label: 'to a chosen topic',
+    parents: [parent],
+    choosesTopics: true,
+    create(context) {
+      const input: Forward = (key, value, timestamp) => {
+        const topic = choose(value, key) as AnyTopic;
+        checkTopic('to()', topic);
+        check(topic.name);
+        writeTo(context, topic)(key, value, timestamp);
+      };
+      return { inputs: [input] };
+    },
   };
 }
 

@@ -6,12 +6,18 @@ import { sleep } from '@moldau/primitives';
 import type { KeyLocation, ScanOptions } from '../api/queries.ts';
 import { checkInteger, invalidArgument } from '../arguments.ts';
 import type { StateReader } from '../dsl/queries.ts';
+import { type Page, type PageRequest, readPages } from '../state/pages.ts';
 import type { Store } from '../state/store.ts';
 import { StreamsError } from '../streams-error.ts';
+import type { Environment } from './environment.ts';
 import type { Instance } from './instance.ts';
+import { askInstance, type Attempt, type RemoteQuery } from './remote-queries.ts';
 
 const DEFAULT_TIMEOUT_MS = 10_000;
 const POLL_MS = 20;
+const REMOTE_POLL_MS = 250;
+/** Even a query that must not wait for a rebalance waits this long for another instance. */
+const MIN_CALL_MS = 1000;
 
 /** `store` is undefined unless the partition is local and restored. */
 type Placement = KeyLocation & { readonly store: Store | undefined };
@@ -23,7 +29,7 @@ export class LocalReader implements StateReader {
   locate(name: string, key: unknown, options: ScanOptions): Promise<KeyLocation> {
     return this.#when(name, [key], options, ([placement]) => {
       const { store: _, ...location } = placement!;
-      return [location];
+      return { ok: true, value: location };
     });
   }
 
@@ -33,10 +39,40 @@ export class LocalReader implements StateReader {
     );
   }
 
-  readAll<T>(name: string, options: ScanOptions, read: (stores: readonly Store[]) => T): Promise<T> {
-    return this.#when(name, [], options, (all) =>
-      readLocal(name, options.local === true ? all.filter(({ isLocal }) => isLocal) : all, read),
-    );
+  readPages(name: string, options: ScanOptions, request: PageRequest): Promise<Page[]> {
+    return this.#when(name, [], options, async (all, env, timeoutMs) => {
+      const placements = options.local === true ? all.filter(({ isLocal }) => isLocal) : all;
+      const isAsked = ({ isLocal, endpoint }: Placement): boolean =>
+        !isLocal && endpoint !== undefined && env.config.sendQuery !== undefined;
+      const local = readLocal(
+        name,
+        placements.filter((each) => !isAsked(each)),
+        (stores) => readPages(stores, request),
+      );
+      if (!local.ok) return local;
+      const byEndpoint = Map.groupBy(placements.filter(isAsked), ({ endpoint }) => endpoint!);
+      const calls = Array.from(byEndpoint, ([endpoint, owned]) => {
+        const partitions = owned.map(({ partition }) => partition);
+        const query = { ...request, application: env.config.id, store: name, partitions };
+        return askInstance(env, endpoint, query, Math.max(timeoutMs, MIN_CALL_MS));
+      });
+      for (const answer of await Promise.all(calls)) {
+        if (!answer.ok) return answer;
+        local.value.push(...answer.value);
+      }
+      return local;
+    });
+  }
+
+  /** Reads the pages that another instance has asked for. It does not wait, because that instance retries. */
+  answer(query: RemoteQuery): Attempt<Page[]> {
+    const { instance } = this;
+    if (instance?.env.config.id !== query.application) return { ok: false };
+    const placements = findPlacements(instance, query.store, []);
+    const stores = query.partitions.flatMap((partition) => placements?.[partition]?.store ?? []);
+    return stores.length < query.partitions.length
+      ? { ok: false }
+      : { ok: true, value: readPages(stores, query) };
   }
 
   /**
@@ -48,34 +84,42 @@ export class LocalReader implements StateReader {
     name: string,
     keys: readonly unknown[],
     { timeout = DEFAULT_TIMEOUT_MS }: ScanOptions,
-    attempt: (placements: readonly Placement[]) => [T] | undefined,
+    attempt: (
+      placements: readonly Placement[],
+      env: Environment,
+      timeoutMs: number,
+    ) => Attempt<T> | Promise<Attempt<T>>,
   ): Promise<T> {
     checkInteger('timeout', timeout, 0);
-    for (let waitedMs = 0; ; waitedMs += POLL_MS) {
+    let deadlineMs: number | undefined;
+    for (;;) {
       const { instance } = this;
       if (instance === undefined)
         throw new StreamsError(
           'INVALID_STATE',
           `cannot query ${name}, because the application is not running.`,
         );
-      let result: [T] | undefined;
+      const { env } = instance;
+      deadlineMs ??= env.clock.monotonic() + timeout;
+      let result: Attempt<T> = { ok: false };
       try {
         const placements = findPlacements(instance, name, keys);
-        result = placements && attempt(placements);
+        if (placements !== undefined)
+          result = await attempt(placements, env, deadlineMs - env.clock.monotonic());
       } catch (error) {
         if ((error as Error).name !== 'SerdeNotReadyError') throw error;
         await (error as { load(): Promise<unknown> }).load();
         continue;
       }
-      if (result !== undefined) return result[0];
-      if (waitedMs >= timeout) {
+      if (result.ok) return result.value;
+      if (env.clock.monotonic() >= deadlineMs) {
         const { state, reason = `the application is ${state}` } = instance.status;
         throw new StreamsError(
           'TIMED_OUT',
-          `the store ${name} was not available within ${timeout} ms: ${reason}.`,
+          `the store ${name} was not available within ${timeout} ms: ${result.reason ?? reason}.`,
         );
       }
-      await sleep(instance.env.clock, POLL_MS);
+      await sleep(env.clock, result.reason === undefined ? POLL_MS : REMOTE_POLL_MS);
     }
   }
 }
@@ -117,14 +161,14 @@ function readLocal<T>(
   name: string,
   placements: readonly Placement[],
   read: (stores: Store[]) => T,
-): [T] | undefined {
+): Attempt<T> {
   const remote = placements.find(({ isLocal }) => !isLocal);
   if (remote !== undefined)
     throw new StreamsError(
       'NOT_LOCAL',
       `partition ${remote.partition} of ${name} is on ${remote.endpoint ?? 'another instance'}. Use locate() ` +
-        'to find the instance of a key, or pass `local: true` to range().',
+        'to find the instance of a key. For range(), set `endpoint` and `sendQuery`, or pass `local: true`.',
     );
   const stores = placements.flatMap(({ store }) => store ?? []);
-  return stores.length === placements.length ? [read(stores)] : undefined;
+  return stores.length === placements.length ? { ok: true, value: read(stores) } : { ok: false };
 }

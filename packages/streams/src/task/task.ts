@@ -17,6 +17,7 @@ import { type OnFailure, SerdeNotReadyError } from '@moldau/client';
 import { draftDeadLetter, NO_HEADERS, type RawRecord } from '@moldau/client/service';
 import { toTimestamp } from '../operators/callbacks.ts';
 import { fanOut } from '../operators/copies.ts';
+import { MisplacedKey, misplacedKeyError } from '../operators/key-placement.ts';
 import { type Encoded, encodeValue } from '../state/encoding.ts';
 import type { Store, Undoable } from '../state/store.ts';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
@@ -387,12 +388,9 @@ export class Task implements TaskContext {
       return;
     }
     const record = input.first!;
-    this.#fail(
-      record,
-      `the record at offset ${record.offset} of ${record.topic}-${record.partition}`,
-      error,
-      attempts,
-    );
+    const subject = `the record at offset ${record.offset} of ${record.topic}-${record.partition}`;
+    if (error instanceof MisplacedKey) throw misplacedKeyError(subject, record.topic);
+    this.#fail(record, subject, error, attempts);
     input.shift();
   }
 
@@ -438,7 +436,7 @@ export class Task implements TaskContext {
 
 /** Whether the error concerns the task, and not the current record. */
 const isFatal = (error: unknown): boolean =>
-  error instanceof StreamsError && ['STATE_FAILED', 'RECORD_FAILED', 'INVALID_TOPICS'].includes(error.code);
+  error instanceof StreamsError && (error.code === 'STATE_FAILED' || error.code === 'RECORD_FAILED');
 
 /** Returns the bytes of a dead letter that has no input record: a string as it is, and the rest as JSON. */
 function toText(part: unknown): Uint8Array | null {

@@ -135,6 +135,8 @@ export interface Node {
   readonly source?: Source;
   /** The topics that the operator writes. */
   readonly sinks?: readonly string[];
+  /** Whether it writes topics that are known only when a record arrives. */
+  readonly choosesTopics?: boolean;
   /** @param forward undefined if no operator receives the node's records */
   create(context: TaskContext, forward: Forward | undefined): Operator;
 }

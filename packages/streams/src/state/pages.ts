@@ -1,0 +1,38 @@
+// Reads one page of a range query from each partition of a store. Requests and pages are plain data, so that
+// another instance can do the reading.
+
+import { InternalLimit } from '@moldau/primitives';
+import { type ArrayOrder, SEPARATOR } from './encoding.ts';
+import type { Row } from './state-database.ts';
+import type { Store } from './store.ts';
+
+/** Asks for the committed rows from `from` up to, but excluding, `to` under each prefix. */
+export interface PageRequest {
+  readonly prefixes: readonly string[];
+  readonly from: string;
+  readonly to: string;
+  /** Skips the partitions that sort arrays in another way. */
+  readonly only?: ArrayOrder | undefined;
+}
+
+/** Has every requested row before `end`. The keys have no prefix. */
+export interface Page {
+  readonly rows: readonly Row[];
+  readonly end: string;
+}
+
+const PAGE_ROWS = new InternalLimit('streams.query-rows', 1024);
+
+export function readPages(stores: readonly Store[], { prefixes, from, to, only }: PageRequest): Page[] {
+  const limit = Math.ceil(PAGE_ROWS.value / stores.length) + Math.min(PAGE_ROWS.value, 16);
+  return stores
+    .filter(({ arrayOrder }) => only === undefined || arrayOrder === only)
+    .flatMap((store) =>
+      prefixes.map((prefix) => {
+        const rows = store
+          .scan(prefix + from, prefix + to, limit, 'committed')
+          .map(([key, entry]): Row => [key.slice(prefix.length), entry]);
+        return { rows, end: rows.length < limit ? to : rows.at(-1)![0] + SEPARATOR };
+      }),
+    );
+}
