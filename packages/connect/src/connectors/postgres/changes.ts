@@ -147,6 +147,14 @@ function structFields(struct: object, schema: DataSchema | undefined, rules: Cha
   });
 }
 
+/** By default, sources write keys as JSON and sinks read them as text. The column would get `{"id":1}`. */
+function rejectUnparsedKey(key: unknown, name: string): void {
+  if (typeof key !== 'string' || !key.startsWith('{') || !key.includes(`"${name}":`)) return;
+  throw new RecordError(
+    `The key is a JSON object with the field "${name}", but was read as text. Set "key.converter" to json.`,
+  );
+}
+
 function keyFields(record: SinkRecord, rules: ChangeRules): readonly Field[] {
   const { keyMode, keyNames, keyNamesConfig } = rules;
   if (keyMode === 'none') return [];
@@ -169,7 +177,10 @@ function keyFields(record: SinkRecord, rules: ChangeRules): readonly Field[] {
       : ['value', record.value, record.valueSchema];
   if (value === null) throw new RecordError(`The ${part} is null, but it must provide the primary key.`);
   if (!isPlainObject(value)) {
-    if (keyNames.length === 1 && part === 'key') return [[keyNames[0]!, { schema, value }]];
+    if (keyNames.length === 1 && part === 'key') {
+      rejectUnparsedKey(value, keyNames[0]!);
+      return [[keyNames[0]!, { schema, value }]];
+    }
     throw new RecordError(
       part === 'key'
         ? `The key is not a struct, so "${keyNamesConfig}" must name exactly one column for it.`

@@ -91,6 +91,13 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     await sinkWriter.close?.();
   });
 
+  void test('rejects a JSON key that was read as text, instead of storing it as the id', async () => {
+    const config = { ...CREATES, ...UPSERT, 'pk.mode': 'record_key' };
+    const records = ['{"id":1}', '{id}'].map((key, offset) => sinkRecord(offset, key, { n: 1 }));
+    assert.match((await writeRecords('text_key', config, records)).join(), /^0: .*"key.converter" to json/);
+    assert.deepEqual(await rows('select id from text_key'), [['{id}']]);
+  });
+
   void test('stores each record once if two workers write the same partition', async () => {
     const sinkWriter = await sink('once');
     const [first, second] = [await open(sinkWriter), await open(sinkWriter)];
