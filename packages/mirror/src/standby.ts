@@ -2,7 +2,7 @@
 // functions can be called again after any failure.
 //
 // Invariant: a failback lets the broker truncate only after `save` has resolved.
-import type { ConnectOptions } from '@moldau/client';
+import { type ConnectOptions, KafkaError } from '@moldau/client';
 import type { CallOptions } from '@moldau/client/admin';
 import type { RecordBytes } from '@moldau/client/record-lines';
 import { partitionKey, sleep } from '@moldau/primitives';
@@ -29,6 +29,7 @@ import { describeError, finding, type Finding, invalidRequest } from './finding.
 import { readBatches, Site } from './site/site.ts';
 
 const POLL_MS = 100;
+const UNREACHABLE: ReadonlySet<string> = new Set(['CONNECTION_FAILED', 'TIMED_OUT']);
 
 type Call = CallOptions & { readonly timeout: number };
 
@@ -62,7 +63,8 @@ export async function switchToStandby(
   if (mirror === undefined)
     throw new MirrorError(
       ErrorCode.RESOURCE_NOT_FOUND,
-      `There is no mirror ${name}. Send the command to the standby.`,
+      `There is no mirror ${name}. Send the command to the standby. After a failover, run "moldau mirror ` +
+        'failback" on the former primary first.',
     );
   const primary = openSite(sites, { ...connection, brokers: mirror.brokers });
   let response = newAlterMirrorResponse({ isApplied: true });
@@ -70,7 +72,14 @@ export async function switchToStandby(
   if (!hasTakenOver) {
     if (mirror.state !== 'following')
       throw invalidRequest(`The mirror ${name} is ${mirror.state}. Send the command to a standby.`);
-    const { permit } = await alterMirror(primary.cluster, { name, operation: 'permit' }, call);
+    const { permit } = await alterMirror(primary.cluster, { name, operation: 'permit' }, call).catch(
+      (error: unknown) => {
+        if (!(error instanceof KafkaError && UNREACHABLE.has(error.code))) throw error;
+        throw invalidRequest(
+          `A switch needs the primary. If it is lost, run "moldau mirror failover ${name}". ${error.message}`,
+        );
+      },
+    );
     const { brokers } = await standby.admin.cluster.describe(call);
     const source = newMirrorSource({
       brokers: address === undefined ? brokers.map(formatAddress) : [address],
@@ -123,14 +132,19 @@ async function awaitReversal(site: Site, name: string, call: Call): Promise<Find
   let obstacle = '';
   while (clock.monotonic() < deadlineMs) {
     call.signal?.throwIfAborted();
+    let mirror: MirrorStatus | undefined;
     try {
-      const mirror = await findMirror(site, name, call);
+      mirror = await findMirror(site, name, call);
       if (mirror?.state === 'following') return [];
       const notice = mirror?.notices.find(({ isBlocking }) => isBlocking);
       obstacle = notice?.message ?? `Its mirror is ${mirror?.state ?? 'missing'}.`;
     } catch (error) {
       obstacle = describeError(error);
     }
+    if (mirror?.state === 'failed-over')
+      throw invalidRequest(
+        `The standby has failed over. Run "moldau mirror failback ${name}" on the former primary first.`,
+      );
     await sleep(clock, POLL_MS, call.signal);
   }
   return [finding('fenced', `The former primary is not a standby yet. ${obstacle}`)];

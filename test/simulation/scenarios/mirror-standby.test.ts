@@ -212,6 +212,14 @@ test('fences the primary only with a permit, and then rejects changes at its add
     await assert.rejects(topics.create('new'), /now a standby/);
   }));
 
+test('sends clients to the new primary if the only listener is not named PLAINTEXT', () =>
+  simulateSecureStandby(async ({ source, target, world }) => {
+    await target.switch();
+    const client = new Side(world, 'shop', source.brokers, { ...logIn('operator'), clientId: 'shop' });
+    await send(client, ['a']);
+    assert.deepEqual(await readValues(target), ['a']);
+  }));
+
 test('audits the addresses of a source, even if the operation fails', () =>
   simulateSecureStandby(async ({ target }) => {
     const sasl = { mechanism: 'PLAIN', user: 'u', password: 'p', tokenUrl: 'http://idp/?key=k', scope: null };

@@ -131,6 +131,28 @@ test('does not switch while a topic is outside the mirror', () =>
     await send(source, ['a']);
   }));
 
+test('does not bring back a topic that the primary has deleted', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await source.kafka.admin.topics.create('old');
+    await target.follow(source, { standby: true });
+    await source.kafka.admin.topics.delete('old');
+    await world.sleep(MINUTE);
+    assert.deepEqual(listBlocking(await target.switch()), ['not-copied']);
+    await target.kafka.admin.topics.delete('old');
+    assert.equal((await target.switch()).isApplied, true);
+  }));
+
+test('names the right command for a switch without the primary, or before the failback', () =>
+  simulatePair({}, async ({ source, target }) => {
+    await target.follow(source, { standby: true });
+    await target.switch();
+    target.brokers.crash(0);
+    await assert.rejects(source.switch(), /moldau mirror failover/);
+    await source.alter('failover');
+    await target.brokers.start(0);
+    await assert.rejects(target.switch(), /moldau mirror failback/);
+  }));
+
 test('stays fenced across a restart while the standby is lost, until a failover', () =>
   simulatePair({}, async (pair) => {
     const { source, target, world } = pair;

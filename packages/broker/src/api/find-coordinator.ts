@@ -19,6 +19,7 @@ import {
 import { findBrokerNode } from '../metadata-image/image.ts';
 import { ensureInternalTopic } from './auto-create-topic.ts';
 import { defineApi } from './define-api.ts';
+import { hasStaleCoordinator } from './groups/stale-coordinator.ts';
 import {
   CLUSTER_DENIED_MESSAGE,
   GROUP_DENIED_MESSAGE,
@@ -134,6 +135,8 @@ async function findCoordinatorForKey(
   if (error !== ErrorCode.NONE)
     return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, `The topic ${topic} could not be created.`);
   const image = broker.metadata.image;
+  if (image.mirrors.size > 0 && hasStaleCoordinator(context.connection, broker.clock.monotonic()))
+    return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, 'The coordinator can have a new address.');
   const partition = image.topics.get(topic)?.partitions[getCoordinator(broker).partitionFor(key)];
   const node = partition && findBrokerNode(image.brokers, partition.leader, context.connection.listener);
   if (node === undefined) return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, null);

@@ -16,19 +16,18 @@ export interface BrokerImage {
   readonly port: number;
   readonly rack: string | null;
   /**
-   * The broker's endpoints, by listener name. Absent if the broker's only listener is named PLAINTEXT. The
+   * The broker's endpoints, by listener name. Absent if the broker has only one listener. The
    * broker's own `host` and `port` fields repeat the endpoint of its first listener.
    */
   readonly endpoints?: Readonly<Record<string, { readonly host: string; readonly port: number }>>;
 }
 
-/** Returns the broker's advertised address on each of its listeners. */
-export function listEndpoints({
-  host,
-  port,
-  endpoints,
-}: BrokerImage): { name: string; host: string; port: number }[] {
-  return Object.entries(endpoints ?? { PLAINTEXT: { host, port } }).map(([name, address]) => ({
+/** Returns the broker's advertised address on each listener. Only the config names a single listener. */
+export function listEndpoints(
+  { host, port, endpoints }: BrokerImage,
+  listeners: readonly { readonly name: string }[],
+): { name: string; host: string; port: number }[] {
+  return Object.entries(endpoints ?? { [listeners[0]!.name]: { host, port } }).map(([name, address]) => ({
     name,
     ...address,
   }));

@@ -22,9 +22,17 @@ export const freezesNode = ({ state }: Pick<Mirror, 'state'>): boolean =>
   state === 'fenced' || state === 'reversing' || state === 'switching';
 
 /** Lists the advertised addresses of the broker with the lowest id. */
-export function listCoordinatorEndpoints({ brokers }: MetadataImage): ListenerEndpoint[] {
+export function listCoordinatorEndpoints(
+  { brokers }: MetadataImage,
+  listeners: readonly { readonly name: string }[],
+): ListenerEndpoint[] {
   const nodeId = Math.min(...brokers.keys());
   const broker = brokers.get(nodeId);
   if (broker === undefined) return [];
-  return listEndpoints(broker).map(({ name: listener, host, port }) => ({ listener, nodeId, host, port }));
+  return listEndpoints(broker, listeners).map(({ name: listener, host, port }) => ({
+    listener,
+    nodeId,
+    host,
+    port,
+  }));
 }

@@ -26,5 +26,6 @@ test('can be repeated, but leaves no partial file and replaces no other records'
   assert.equal(await saveRecords(path, records('a')), 1);
   assert.equal(await saveRecords(path, records('a')), 1);
   await assert.rejects(saveRecords(path, records('b')), /already exists/);
+  await assert.rejects(saveRecords(join(directory.path, 'missing', 'a'), records('a')), /node is fenced/);
   assert.match(readFileSync(path, 'utf8'), /^{"topic":"t",.*"value":"a".*}\n$/);
 });

@@ -30,6 +30,12 @@ export async function saveRecords(path: string, records: AsyncIterable<RecordByt
         'Run the command again with another file for --save.',
       );
     await rename(partial, path);
+  } catch (error) {
+    if (!(error instanceof Error && 'syscall' in error)) throw error;
+    throw usageFailure(
+      `${path} cannot be written (${error.message}). This node is fenced, and nothing was removed.`,
+      'Run the command again with another file for --save.',
+    );
   } finally {
     await rm(partial, { force: true });
   }

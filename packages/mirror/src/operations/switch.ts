@@ -94,7 +94,11 @@ async function catchUp(
 ): Promise<Finding[]> {
   const view = await running.follower.followTopics(context, { readsConfigs: true });
   if (view.isReplaced) return [finding('source-error', 'The primary has none of the mirrored topics.')];
-  const findings = [...view.findings, ...(await findUnmirrored(context, view.metadata))];
+  const findings = [
+    ...view.findings,
+    ...findDeleted(context, view.metadata),
+    ...(await findUnmirrored(context, view.metadata)),
+  ];
   if (isBlocked(findings)) return findings;
   const topics = listMirroredTopics(context);
   const ends = await readEnds(context, view.topics);
@@ -110,6 +114,15 @@ async function catchUp(
     ...(await awaitCopy(context, { topics, ends, readAtMs }, deadlineMs)),
     ...listClientNotes(context, topics),
   ];
+}
+
+/** The topic would return without its group offsets, so its consumers would read it again. */
+function findDeleted(context: FollowContext, source: SiteMetadata): Finding[] {
+  const message =
+    'The primary has deleted the topic, and a switch would bring it back. Delete it on the standby.';
+  return listMirroredTopics(context)
+    .filter((topic) => !source.topics.has(topic))
+    .map((topic) => finding('not-copied', message, { topic }));
 }
 
 /** A switch moves all clients, and replaces the standby's own groups and transactions. */

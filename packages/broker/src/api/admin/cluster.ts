@@ -52,7 +52,7 @@ import {
   updateFeatures as decideUpdateFeatures,
   UpgradeType,
 } from '../../metadata/controller/update-features.ts';
-import { listEndpoints, listBrokerNodes, type MetadataImage } from '../../metadata-image/image.ts';
+import { listEndpoints, listBrokerNodes } from '../../metadata-image/image.ts';
 import { defineApi, listNames, succeeded } from '../define-api.ts';
 import {
   authorizedClusterOperations,
@@ -151,7 +151,7 @@ export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumRes
     return newDescribeQuorumResponse({
       ...noErrorFields,
       topics,
-      nodes: metadataOnly && apiVersion >= QUORUM_NODES_VERSION ? getVoterNodes(broker.metadata.image) : [],
+      nodes: metadataOnly && apiVersion >= QUORUM_NODES_VERSION ? getVoterNodes(broker) : [],
     });
   },
 });
@@ -177,11 +177,14 @@ function describeQuorumState({ metadata: { image }, clock }: BrokerContext, apiV
  * Returns a list with one node, the only voter, or an empty list if no broker is registered. The node has the
  * voter's broker addresses, because Moldau has no controller listener.
  */
-function getVoterNodes(image: MetadataImage) {
+function getVoterNodes({ metadata: { image }, config }: BrokerContext) {
   const leader = image.brokers.get(getControllerId(image));
   if (leader === undefined) return [];
   return [
-    newNode({ nodeId: leader.id, listeners: listEndpoints(leader).map((endpoint) => newListener(endpoint)) }),
+    newNode({
+      nodeId: leader.id,
+      listeners: listEndpoints(leader, config.listeners).map((endpoint) => newListener(endpoint)),
+    }),
   ];
 }
 

@@ -159,7 +159,7 @@ function getDerivedConfigs(broker: BrokerContext): ReadonlyMap<string, string> {
     ['log.dirs', broker.logDir],
   ]);
   if (registration !== undefined) {
-    const address = listEndpoints(registration)
+    const address = listEndpoints(registration, broker.config.listeners)
       .map(({ name, host, port }) => `${name}://${host.includes(':') ? `[${host}]` : host}:${port}`)
       .join(',');
     derived.set('advertised.listeners', address);

@@ -86,7 +86,7 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
 export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrorsResponse>({
   request: describeMirrorsRequest,
   response: describeMirrorsResponse,
-  async handle({ access, audit, brokerId, metadata, mirrors }, context, request) {
+  async handle({ access, audit, brokerId, config, metadata, mirrors }, context, request) {
     if (request.onlyRecoveryPoints)
       return newDescribeMirrorsResponse({ recoveryPoints: listRecoveryPoints(mirrors) });
     const { host } = mirrors;
@@ -116,7 +116,7 @@ export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrors
       return exported;
     }
     response.topicCount = metadata.image.topics.size;
-    response.endpoints = listCoordinatorEndpoints(metadata.image);
+    response.endpoints = listCoordinatorEndpoints(metadata.image, config.listeners);
     if (metadata.image.mirrors.size === 0) return response;
     const hosted = await host?.load();
     if (hosted === undefined) return { ...response, ...UNAVAILABLE };

@@ -116,7 +116,9 @@ class FollowPlan {
         : 'This cluster has a writable topic with the same name. Delete it, or run "moldau mirror update ' +
             `${this.#mirror.name}" to compare it with the source's.`;
     if (mirrored.mirror !== this.#mirror.name) return `The topic belongs to the mirror ${mirrored.mirror}.`;
-    return mirrored.sourceId === id ? undefined : 'The source has recreated the topic.';
+    return mirrored.sourceId === id
+      ? undefined
+      : 'The source has recreated the topic. To copy the new topic, delete the old one on this cluster.';
   }
 
   #follow(source: SourceTopic): string | undefined {

@@ -82,7 +82,7 @@ export class BrokerMirrorTarget implements MirrorTarget {
   }
 
   get endpoints(): readonly ListenerEndpoint[] {
-    return listCoordinatorEndpoints(this.image);
+    return listCoordinatorEndpoints(this.image, this.#options.context.staticConfig.listeners);
   }
 
   readCoordinators(): CoordinatorReader {
