@@ -103,7 +103,7 @@ export function toView(report: RestoreReport, { data }: RestoreCommandOptions): 
   if (mirrors.length > 0)
     lines.push(
       `Repeat the --from options of these mirrors with "moldau mirror update": ${mirrors.join(', ')}.`,
-      'If this node was a standby and its primary is lost, start it and run "moldau mirror failover" instead.',
+      'If this is a standby whose primary is lost, start it and run "moldau mirror failover" instead.',
     );
   // The names come from the backup, which could otherwise control the terminal.
   return { data: report, tables: lines.map(escapeControlChars) };
