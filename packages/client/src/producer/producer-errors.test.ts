@@ -89,6 +89,8 @@ void describe('a producer', () => {
       requestTimeout: { value: client.requestTimeout },
       retryBackoff: { value: client.retryBackoff },
       clientId: { value: client.clientId },
+      closeTimeout: { get: () => client.closeTimeout },
+      trackClose: { value: client.trackClose.bind(client) },
       topics: { value: client.topics.bind(client) },
       onImage: { value: client.onImage.bind(client) },
       refreshMetadata: { value: client.refreshMetadata.bind(client) },
