@@ -10,6 +10,7 @@
 // Invariants:
 // - Time never decreases, and one turn of the event loop adds at most TICK_MS.
 // - `Date.now()`, `performance.now()`, `setTimeout()` and `AbortSignal.timeout()` use the same time.
+// - Timers with the same delay fire in the order in which they were started, as in Node.js.
 import { subscribe } from 'node:diagnostics_channel';
 import { EventEmitter } from 'node:events';
 import { Server, setDefaultAutoSelectFamilyAttemptTimeout, Socket } from 'node:net';
@@ -22,6 +23,8 @@ const MAX_TIMEOUT_MS = 0x7fffffff;
 const real = { monotonic: performance.now.bind(performance), wall: Date.now, setTimeout };
 let lastTick = { realMs: real.monotonic(), testMs: real.monotonic() };
 let wallOriginMs = real.wall() - now();
+/** The delay of each timer that has expired only in real time, in the order of that expiry. */
+const postponed = new Map<NodeJS.Timeout, number>();
 
 setInterval(tick, TICK_MS / 2).unref();
 performance.now = now;
@@ -56,20 +59,39 @@ function setTestTimeout(
   let startedAtMs = now();
   const timer = real.setTimeout(() => {
     const remainingMs = startedAtMs + delayMs - now();
-    if (remainingMs > 1) restart(remainingMs);
-    else callback.apply(timer, args);
+    if (remainingMs > 1 || hasPredecessor(timer, delayMs)) {
+      postponed.set(timer, delayMs);
+      restart(remainingMs);
+    } else {
+      postponed.delete(timer);
+      callback.apply(timer, args);
+    }
   }, delayMs);
   const refresh = timer.refresh.bind(timer);
   const restart = (ms: number): NodeJS.Timeout => {
-    // Node.js has no public way to change a timer's delay. A cleared timer has the delay -1.
-    if (Reflect.get(timer, '_idleTimeout') !== -1) Reflect.set(timer, '_idleTimeout', Math.max(1, ms));
+    // Node.js has no public way to change a timer's delay.
+    if (!isCleared(timer)) Reflect.set(timer, '_idleTimeout', Math.max(1, ms));
     return refresh();
   };
   timer.refresh = () => {
     startedAtMs = now();
+    postponed.delete(timer);
     return restart(delayMs);
   };
   return timer;
+}
+
+function hasPredecessor(timer: NodeJS.Timeout, delayMs: number): boolean {
+  for (const [other, otherDelayMs] of postponed) {
+    if (other === timer) return false;
+    if (isCleared(other)) postponed.delete(other);
+    else if (otherDelayMs === delayMs) return true;
+  }
+  return false;
+}
+
+function isCleared(timer: NodeJS.Timeout): boolean {
+  return Reflect.get(timer, '_idleTimeout') === -1;
 }
 
 function createTimeoutSignal(delayMs: number): AbortSignal {
