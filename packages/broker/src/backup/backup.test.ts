@@ -286,6 +286,40 @@ describe('generations', () => {
       assert.equal((await fixture.restoreValues('unreadable')).length, 5);
     }));
 
+  for (const path of ['manifests', '000002/manifests'])
+    test(`uploads a round only once while the writes to ${path} fail`, () =>
+      simulateBackup({ retentionMs: HOUR_MS }, async (fixture, client) => {
+        const { primary, store } = fixture;
+        await createTopic(client, 't');
+        await primary.sleep(POINT_MS);
+        store.faults.fail({ operation: 'put', path, code: 'FAILED', times: 1e9 });
+        await put(primary, 't', 'a');
+        await primary.sleep(1.5 * HOUR_MS);
+        const { size } = store.objects;
+        await primary.sleep(HOUR_MS);
+        assert.equal(store.objects.size, size);
+        await put(primary, 't', 'b');
+        store.faults.clear();
+        await primary.sleep(2 * MAX_RETRY_DELAY_MS);
+        assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
+      }));
+
+  test('repeats a round whose objects were deleted before its manifest was stored', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const { primary, store } = fixture;
+      await createTopic(client, 't');
+      await primary.sleep(POINT_MS);
+      const listed = new Set(store.objects.keys());
+      store.faults.fail({ operation: 'put', path: 'manifests', code: 'FAILED', times: 1e9 });
+      await put(primary, 't', 'a');
+      await primary.sleep(POINT_MS);
+      await store.remove([...store.objects.keys()].filter((key) => !listed.has(key)));
+      await primary.sleep(POINT_MS);
+      store.faults.clear();
+      await primary.sleep(MAX_RETRY_DELAY_MS);
+      assert.deepEqual(await fixture.restoreValues('t'), ['a']);
+    }));
+
   test('starts a new full copy when a manifest has disappeared', () =>
     simulateBackup({}, async (fixture, client) => {
       const { primary, store } = fixture;

@@ -298,7 +298,7 @@ export class Backup {
   async #findWriters(
     store: BackupStore,
     context: WriterContext,
-  ): Promise<[current: GenerationWriter, next?: GenerationWriter]> {
+  ): Promise<[current: GenerationWriter, next?: GenerationWriter | undefined]> {
     let newest: Awaited<ReturnType<BackupStore['readHead']>>;
     for (const generation of (await store.listGenerations()).reverse()) {
       newest = await store.readHead(generation).catch((error: unknown) => {
@@ -308,7 +308,7 @@ export class Backup {
       });
       if (newest !== undefined) break;
     }
-    if (newest === undefined) return [new GenerationWriter(context, 1)];
+    if (newest === undefined) return [this.#findNewWriter(1) ?? new GenerationWriter(context, 1)];
     if (!context.ownership.isOwn(newest.manifest))
       throw notOwnerError(
         context,
@@ -316,13 +316,21 @@ export class Backup {
       );
     const { generation } = newest.manifest;
     const writer = await this.#resume(store, context, newest);
-    if (writer === undefined) return [new GenerationWriter(context, generation + 1)];
-    if (hasPoint(writer.head)) return [writer];
+    const next = this.#findNewWriter(generation + 1);
+    if (writer === undefined) return [next ?? new GenerationWriter(context, generation + 1)];
+    if (hasPoint(writer.head)) return [writer, next];
     const older = await store.readHead(generation - 1).catch(ignoreDamage);
     const isUsable =
       older !== undefined && hasPoint(older.manifest) && context.ownership.isOwn(older.manifest);
     const olderWriter = isUsable ? await this.#resume(store, context, older) : undefined;
     return olderWriter === undefined ? [writer] : [olderWriter, writer];
+  }
+
+  /** A writer without a manifest is kept, because another one would upload its first round again. */
+  #findNewWriter(generation: number): GenerationWriter | undefined {
+    return [this.#current, this.#next].find(
+      (writer) => writer?.generation === generation && writer.head === undefined,
+    );
   }
 
   /** Returns undefined if the generation is damaged. */

@@ -75,6 +75,13 @@ export class DataUploads {
     return this.#objects;
   }
 
+  /** Resolves to false if an object has been deleted since its upload. */
+  async areStored(): Promise<boolean> {
+    for (const key of this.#startedKeys)
+      if ((await this.#context.objects.list(key)).length === 0) return false;
+    return true;
+  }
+
   /**
    * Waits for the running uploads, and tries to delete all objects. No manifest may list them. Never rejects.
    */

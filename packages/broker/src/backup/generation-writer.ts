@@ -10,7 +10,8 @@
 // - A manifest has a new point only if every copy ends exactly at that point.
 // - The writer's state changes only after the manifest is stored. A failed round can simply be repeated.
 // - A round that fails before it sends its manifest deletes its objects, so that retries do not fill the
-//   store. After that, the manifest can have been stored despite an error.
+//   store. After that, the manifest can have been stored despite an error, so the next round first sends it
+//   again.
 // - A copy is continued only if the log has the copy's last batch and all tombstones after it.
 import type { CooperativeScheduler } from '@moldau/primitives';
 import { batchCrc, batchLastOffset, batchPositions } from '@moldau/protocol/records';
@@ -66,7 +67,15 @@ interface Round {
   readonly uploads: DataUploads;
   readonly updates: Map<string, TrackedCopy>;
   outcome: RoundOutcome;
-  hasSentManifest: boolean;
+}
+
+/** A round whose objects are stored. */
+interface UploadedRound extends Round {
+  readonly manifest: Manifest;
+  readonly content: Uint8Array;
+  /** The copies in the manifest. */
+  readonly listed: ReadonlyMap<string, TrackedCopy>;
+  readonly imageVersion: number;
 }
 
 export class GenerationWriter {
@@ -76,6 +85,8 @@ export class GenerationWriter {
   #head: Manifest | undefined;
   /** The version of the newest point's image. Undefined until this writer has stored a point. */
   #imageVersion: number | undefined;
+  /** The round whose manifest was sent, but is not known to be stored. */
+  #unconfirmed: UploadedRound | undefined;
 
   /** @param state undefined for a new generation */
   constructor(context: WriterContext, generation: number, state?: GenerationState) {
@@ -96,15 +107,13 @@ export class GenerationWriter {
    * @throws ObjectStoreError, LogError, DiskError or BackupError
    */
   async write(point: ConsistentPoint): Promise<RoundOutcome> {
+    // An operator can have emptied the store while the manifest was failing.
+    if (this.#unconfirmed !== undefined && (await this.#unconfirmed.uploads.areStored()))
+      await this.#storeManifest(this.#unconfirmed);
+    this.#unconfirmed = undefined;
     const sequence = this.#head === undefined ? 0 : this.#head.sequence + 1;
     const uploads = new DataUploads(this.#context, this.generation, sequence);
-    const round: Round = {
-      sequence,
-      uploads,
-      updates: new Map(),
-      outcome: 'complete',
-      hasSentManifest: false,
-    };
+    const round: Round = { sequence, uploads, updates: new Map(), outcome: 'complete' };
     try {
       for (const partition of this.#listChanged(point)) {
         if (round.outcome === 'more') break;
@@ -113,7 +122,7 @@ export class GenerationWriter {
       }
       await this.#commit(point, round);
     } catch (error) {
-      if (!round.hasSentManifest) await uploads.discard();
+      if (this.#unconfirmed === undefined) await uploads.discard();
       throw error;
     }
     return round.outcome;
@@ -203,12 +212,18 @@ export class GenerationWriter {
     };
     const content = encodeManifest(manifest);
     checkObjectSize('a manifest', content.length, MAX_MANIFEST_BYTES);
-    const key = manifestKey(this.generation, sequence);
-    round.hasSentManifest = true;
-    await this.#context.objects.put(key, [content], { ifAbsent: true, signal });
+    await this.#storeManifest({ ...round, manifest, content, listed, imageVersion: point.image.version });
+  }
+
+  async #storeManifest(round: UploadedRound): Promise<void> {
+    const { sequence, uploads, outcome, manifest, content, listed, imageVersion } = round;
+    const { objects, signal } = this.#context;
+    this.#unconfirmed = round;
+    await objects.put(manifestKey(this.generation, sequence), [content], { ifAbsent: true, signal });
+    this.#unconfirmed = undefined;
     this.#head = manifest;
-    if (outcome === 'complete') this.#imageVersion = point.image.version;
-    if (isCheckpoint) this.#copies.clear();
+    if (outcome === 'complete') this.#imageVersion = imageVersion;
+    if (sequence % CHECKPOINT_INTERVAL === 0) this.#copies.clear();
     for (const [partitionKey, tracked] of listed) this.#copies.set(partitionKey, tracked);
     this.#context.onUploaded(uploads.bytes + content.length);
   }
