@@ -18,6 +18,7 @@ interface Options extends Pick<ApiOptions, 'authorizer' | 'audit' | 'observe'> {
 export interface TestResponse {
   readonly status: number;
   readonly contentType: string;
+  readonly isRetriable?: boolean;
   readonly text: string;
   // oxlint-disable-next-line typescript/no-explicit-any -- tests inspect arbitrary JSON
   readonly json: any;

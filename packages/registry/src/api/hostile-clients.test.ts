@@ -43,6 +43,24 @@ test('requires permission on the registry to import a schema with an id', async 
   assert.equal(await registry.register('mine', { ...highest, id: 7 }), 7);
 });
 
+test("does not let the writer of one subject take a lost id, which can be another's", async () => {
+  const subjects = new Set<string | undefined>(['mine']);
+  const registry = new MemoryRegistry({ authorizer: () => (_, subject) => subjects.has(subject) });
+  const restore = () => registry.errorCode('POST /subjects/mine/lost-ids', { ...avroRecord('a'), id: 7 });
+  assert.equal(await restore(), 40301);
+  subjects.add('_lost-ids');
+  assert.equal(await restore(), undefined);
+});
+
+test('restores no id during an import, which can still bring that id', async () => {
+  const registry = new MemoryRegistry({ authorizer });
+  await registry.ok('PUT /mode', { mode: 'IMPORT' });
+  await registry.ok('PUT /mode/own', { mode: 'READWRITE' });
+  const body = { ...avroRecord('a'), id: 7 };
+  for (const subject of ['mine', 'own'])
+    assert.equal(await registry.errorCode(`POST /subjects/${subject}/lost-ids`, body, EVE), 40301);
+});
+
 test('audits a registration whose response fails', async (t) => {
   const entries: AuditEntry[] = [];
   const memory = new MemoryRegistry({ audit: (entry) => void entries.push(entry) });

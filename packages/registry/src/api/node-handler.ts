@@ -29,7 +29,7 @@ export function createNodeHandler(
   return async (request, response, clientAddress, user) => {
     const { method = 'GET', url = '/', headers } = request;
     const caller = { user, clientAddress };
-    const { status, contentType, body } = await api.handle({
+    const { status, contentType, body, isRetriable } = await api.handle({
       method,
       // A request target can also be an absolute URL.
       target: url.replace(/^https?:\/\/[^/]*/, '').slice(prefix.length),
@@ -42,7 +42,7 @@ export function createNodeHandler(
     else if (body.length >= LARGE_RESPONSE_CHARACTERS) unsent.add(response, ownerOf(caller), 2 * body.length);
     response.statusCode = status;
     response.setHeader('content-type', contentType).setHeader('x-content-type-options', 'nosniff');
-    if (status === 429) response.setHeader('retry-after', '1');
+    if (isRetriable === true) response.setHeader('retry-after', '1');
     if (typeof body === 'string') response.end(body);
     else await pipeline(yieldBetween(body), response);
   };

@@ -66,6 +66,7 @@ export interface ApiRequest {
 export interface ApiResponse {
   readonly status: number;
   readonly contentType: string;
+  readonly isRetriable?: boolean;
   /** A long list is an iterable of chunks, which are serialized on demand. */
   readonly body: string | Iterable<string>;
 }
@@ -101,8 +102,8 @@ export class RegistryApi {
       if (turn !== undefined) await turn;
       response = toResponse(reply, contentType);
     } catch (error) {
-      const { status, code, message } = this.#toRegistryError(error, action);
-      response = { status, contentType, body: JSON.stringify({ error_code: code, message }) };
+      const { status, code, message, isRetriable } = this.#toRegistryError(error, action);
+      response = { status, contentType, isRetriable, body: JSON.stringify({ error_code: code, message }) };
     }
     observe?.(action, response.status, clock.monotonic() - start);
     return response;

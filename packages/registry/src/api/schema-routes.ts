@@ -3,9 +3,10 @@
 // Invariant: a caller can read a schema by id or GUID if it can read any subject that has the schema.
 
 import { SCHEMA_TYPES, type SubjectVersion } from '../state/model.ts';
+import { mayBeLost } from '../state/registration.ts';
 import { schemaNotFound } from '../state/registry-error.ts';
 import { isLive } from '../state/registry-state.ts';
-import { qualify, splitSubject } from '../state/subject-name.ts';
+import { contextOf, qualify, splitSubject } from '../state/subject-name.ts';
 import type { Call, Route } from './route.ts';
 import { formatText, listSubjects, schemaView, versionView } from './schema-views.ts';
 
@@ -144,8 +145,13 @@ async function findReadable(call: Call): Promise<SubjectVersion> {
   const { registry, params } = call;
   await (findVersions(call).length > 0 ? registry.trySync() : registry.sync());
   const versions = findVersions(call);
-  const entry = registry.pickVersion(versions, qualify(subjectHint(call)));
-  if (entry === undefined) throw schemaNotFound(params.id ?? params.guid);
+  const hint = qualify(subjectHint(call));
+  const entry = registry.pickVersion(versions, hint);
+  if (entry === undefined) {
+    const isRetriable =
+      params.id !== undefined && mayBeLost(registry.state, contextOf(hint), Number(params.id));
+    throw schemaNotFound(params.id ?? params.guid, { isRetriable });
+  }
   return call.allows(entry.subject)
     ? entry
     : (versions.find(({ subject }) => call.allows(subject)) ?? call.deny());

@@ -10,6 +10,9 @@ import { parseSchemaBody } from './request-bodies.ts';
 import type { Call, Reply, Route } from './route.ts';
 import { ALL_CONTEXTS, formatText, listSubjects, versionView } from './schema-views.ts';
 
+/** WRITE on this subject permits restoring the ids of its context. */
+const LOST_IDS_SUBJECT = '_lost-ids';
+
 export const subjectRoutes: readonly Route[] = [
   {
     action: 'ListSubjects',
@@ -98,6 +101,12 @@ export const subjectRoutes: readonly Route[] = [
     operation: 'WRITE',
     resource: 'subject',
     async handle(call) {
+      // The registry cannot know whose id it was, so the caller can decide how any topic's records decode.
+      const context = contextOf(call.subject);
+      call.require('WRITE', qualify(LOST_IDS_SUBJECT, context));
+      const contextScope = qualify('', context);
+      if ([call.subject, contextScope].some((scope) => call.registry.state.effectiveMode(scope) === 'IMPORT'))
+        call.require('ALTER_CONFIGS', contextScope);
       const { result, changed } = await call.registry.restoreId(readRequest(call));
       return { json: { id: result.id }, change: changed && { id: result.id, version: result.version } };
     },

@@ -139,7 +139,7 @@ describe('a registry serde', { concurrency: true }, () => {
 
   it('skips a record with an unknown id, but stops a run if access is denied', async (t) => {
     const { kafka, outage, typed, writeInput } = await setUp(t);
-    await kafka.producer().send('in', { key: 'k', value: Uint8Array.of(0, 0, 0, 0, 99, 0) });
+    await kafka.producer().send('in', { key: 'k', value: Uint8Array.of(0, 0, 0, 0, 199, 0) });
     await writeInput();
     const offsets: number[] = [];
     const done = new AbortController();

@@ -5,7 +5,7 @@
 //     the registry is unavailable                         the load fails, and the client retries it
 //     access denied, wrong URL, or the application's      the load fails permanently (SERDE_LOAD_FAILED)
 //       schema is invalid, incompatible or unregistered
-//     the record's schema id is unknown or unusable       the record is rejected
+//     the record's schema id is unknown or unusable       the record is rejected, after any LostIdWait
 //
 // Invariants:
 // - A record is rejected only after the registry has responded for its schema id.
@@ -20,6 +20,7 @@ import {
   type SchemaDefinition,
   type SchemaReference,
 } from '@moldau/schemas/client/registry-client';
+import { LostIdWait } from '@moldau/schemas/client/lost-id-wait';
 import { registerIfMissing, SchemaCache } from '@moldau/schemas/client/schema-cache';
 import { SchemaIdGuard, type SchemaIdGuardOptions } from '@moldau/schemas/client/schema-id-guard';
 import {
@@ -90,6 +91,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
   /** The writers by topic. */
   readonly #writers: Readonly<Record<RecordPart, SchemaCache<string, Writer>>>;
   readonly #decoders: SchemaCache<SchemaId, Decoder>;
+  readonly #lostIds: LostIdWait;
   /** The codec of `options.schema`. */
   #own: NativeCodec | undefined;
 
@@ -101,6 +103,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     const writers = { ...cache, refreshMs: options.latestRefresh };
     this.#writers = { key: new SchemaCache(writers), value: new SchemaCache(writers) };
     this.#decoders = new SchemaCache(cache);
+    this.#lostIds = new LostIdWait(context.client, cache.now);
   }
 
   serialize(value: T, topic?: string, part: RecordPart = 'value'): Buffer {
@@ -290,7 +293,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     const own = await this.#loadOwn();
     let schema: ResolvedSchema;
     try {
-      schema = await client.resolveId(id);
+      schema = await (cached === undefined ? this.#lostIds : client).resolveId(id);
     } catch (cause) {
       if (!(cause instanceof RegistryError && ['NOT_FOUND', 'REJECTED'].includes(cause.code))) throw cause;
       return cached ?? this.#rejectingDecoder(id, cause);

@@ -15,11 +15,12 @@ function open(path = '', server = new MemoryRegistry()) {
     clock: server.clock,
     async transport(url, { method, body }) {
       requests.push(`${method} ${url.slice('http://registry'.length)}`);
-      const { status, text } = await server.request(
+      const { status, text, isRetriable } = await server.request(
         requests.at(-1)!,
         Buffer.from((body as string | undefined) ?? ''),
       );
-      return new Response(status === 204 ? null : text, { status });
+      const headers = isRetriable === true ? { 'retry-after': '1' } : {};
+      return new Response(status === 204 ? null : text, { status, headers });
     },
   });
   return { registry, requests, server };
@@ -226,13 +227,43 @@ test("reads a GUID from the header, and converts the record to the reader's sche
   await assert.rejects(registry.protobuf().decode(Uint8Array.of(0), header), /type is AVRO/);
 });
 
+test('waits for each lost id that its producer restores', async () => {
+  const { registry, server } = open();
+  const serde = registry.avro();
+  for (const id of [5, 6]) {
+    const record = Uint8Array.of(0, 0, 0, 0, id, 2);
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await assert.rejects(serde.decode(record), { retriable: true });
+      server.clock.advance(10_000);
+    }
+    await registry.restoreId('t-value', id, V1);
+    assert.deepEqual(await serde.decode(record), { id: 1 });
+  }
+});
+
+test('waits only once for a stream of unknown ids, and never for an id that cannot be restored', async () => {
+  const { registry, server } = open();
+  const serde = registry.avro();
+  const decode = (id: number) => serde.decode(writePrefix(id));
+  await assert.rejects(decode(1000), { name: 'DataError' });
+  await assert.rejects(decode(1), { retriable: true });
+  for (let id = 1; id < 20; id++) {
+    server.clock.advance(60_000);
+    await assert.rejects(decode(id), { name: 'DataError' });
+  }
+  server.clock.advance(600_000);
+  await assert.rejects(decode(20), { retriable: true });
+});
+
 test('rejects an unknown id, and asks for it again after five seconds', async () => {
   const { registry, requests, server } = open();
   const serde = registry.avro();
   const decode = (bytes: Uint8Array): Promise<unknown> => serde.decode(bytes);
   const record = Uint8Array.of(0, 0, 0, 0, 1, 2);
+  await assert.rejects(decode(record), { retriable: true });
+  server.clock.advance(15_000);
   for (let attempt = 0; attempt < 2; attempt++) await assert.rejects(decode(record), { name: 'DataError' });
-  assert.equal(requests.length, 1);
+  assert.equal(requests.length, 2);
   await registry.register('t-value', V1);
   server.clock.advance(5000);
   assert.deepEqual(await decode(record), { id: 1 });

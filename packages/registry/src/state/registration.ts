@@ -145,7 +145,7 @@ export class Registration {
     const probe = this.#toProbe(request);
     const { context } = probe;
     if (this.#state.versionsWithId(context, id).length > 0) throw notPermitted(`The id ${id} is not lost.`);
-    if (id <= this.#state.deletedUpTo(context) || id >= this.#nextId(context) + MAX_LOST_IDS)
+    if (!mayBeLost(this.#state, context, id))
       throw notPermitted(`The id ${id} can have been deleted, or is too high. Import the schema instead.`);
     const schema = await this.#toNewSchema(request, probe);
     const deleted =
@@ -330,13 +330,20 @@ export class Registration {
   }
 
   #nextId(context: string): number {
-    // The global context has no schemas. Its highest id is a floor for all contexts (SCHEMA_ID_FLOOR_KEY).
-    const id = Math.max(this.#state.maxId(context), this.#state.maxId(GLOBAL_CONTEXT)) + 1;
+    const id = highestId(this.#state, context) + 1;
     if (id > MAX_INT32)
       throw notPermitted(`Context '${context}' has used the highest id. Use another context.`);
     return id;
   }
 }
+
+/** Returns true if a producer could restore an id that the context does not have. */
+export const mayBeLost = (state: RegistryState, context: string, id: number): boolean =>
+  id > state.deletedUpTo(context) && id <= highestId(state, context) + MAX_LOST_IDS;
+
+/** The global context has no schemas. Its highest id is a floor for all contexts (SCHEMA_ID_FLOOR_KEY). */
+const highestId = (state: RegistryState, context: string): number =>
+  Math.max(state.maxId(context), state.maxId(GLOBAL_CONTEXT));
 
 const notPermitted = (message: string): RegistryError =>
   new RegistryError('OPERATION_NOT_PERMITTED', message);

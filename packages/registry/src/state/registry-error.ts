@@ -43,10 +43,13 @@ export type ErrorReason = keyof typeof ERROR_CODES;
 export class RegistryError extends Error {
   override readonly name = 'RegistryError';
   readonly reason: ErrorReason;
+  /** If true, the response has a Retry-After header. */
+  readonly isRetriable: boolean;
 
-  constructor(reason: ErrorReason, message: string) {
+  constructor(reason: ErrorReason, message: string, { isRetriable = reason === 'TOO_MANY_REQUESTS' } = {}) {
     super(message);
     this.reason = reason;
+    this.isRetriable = isRetriable;
   }
 
   /** The `error_code` of the response. */
@@ -66,5 +69,12 @@ export const subjectNotFound = (subject: string): RegistryError =>
 export const versionNotFound = (version: number | 'latest'): RegistryError =>
   new RegistryError('VERSION_NOT_FOUND', `Version ${version} not found.`);
 
-export const schemaNotFound = (idOrGuid?: number | string): RegistryError =>
-  new RegistryError('SCHEMA_NOT_FOUND', `Schema ${idOrGuid === undefined ? '' : `${idOrGuid} `}not found`);
+export const schemaNotFound = (
+  idOrGuid?: number | string,
+  options?: { isRetriable: boolean },
+): RegistryError =>
+  new RegistryError(
+    'SCHEMA_NOT_FOUND',
+    `Schema ${idOrGuid === undefined ? '' : `${idOrGuid} `}not found`,
+    options,
+  );

@@ -2,7 +2,7 @@
 // option for a CA, a client certificate or a proxy.
 //
 // Invariants:
-// - Redirects are not followed, and the response has no headers.
+// - Redirects are not followed, and the response has no header except Retry-After.
 // - The agents need no cleanup, because their idle sockets do not keep the process alive and are closed after
 //   IDLE_TIMEOUT_MS.
 
@@ -38,8 +38,10 @@ export function agentFetch(
     const status = response.statusCode!;
     const hasBody = method !== 'HEAD' && ![204, 205, 304].includes(status);
     if (!hasBody) response.resume();
+    const retryAfter = response.headers['retry-after'];
     return new Response(hasBody ? (Readable.toWeb(response) as ReadableStream<Uint8Array>) : null, {
       status,
+      headers: retryAfter === undefined ? {} : { 'retry-after': retryAfter },
     });
   };
 }

@@ -66,6 +66,12 @@ export interface RegistryRequest {
   readonly isValid: (body: unknown) => boolean;
 }
 
+interface ParsedResponse {
+  readonly status: number;
+  readonly body: unknown;
+  readonly hasRetryAfter: boolean;
+}
+
 interface Endpoint {
   readonly base: string;
   /** The `authorization` header for the credentials in the URL. */
@@ -135,7 +141,7 @@ export class RegistryConnection {
       .filter(([, value]) => value !== undefined && value !== false)
       .map(([name, value]) => `${name}=${encodeURIComponent(value!)}`);
     const path = parameters.length === 0 ? request.path : `${request.path}?${parameters.join('&')}`;
-    const { status, body } = await this.#exchangeInTime(endpoint, path, request);
+    const { status, body, hasRetryAfter } = await this.#exchangeInTime(endpoint, path, request);
     if (status >= 200 && status < 300 && isValid(body)) return body;
     const { message, error_code: rawCode } = isPlainObject(body) ? body : {};
     const errorCode = Number.isInteger(Number(rawCode ?? Number.NaN)) ? Number(rawCode) : undefined;
@@ -147,15 +153,11 @@ export class RegistryConnection {
     throw new RegistryError(
       code,
       `The schema registry returned ${status} for ${method} ${path}: ${detail}${hint}`,
-      { status, errorCode, detail },
+      { status, errorCode, detail, hasRetryAfter },
     );
   }
 
-  async #exchangeInTime(
-    endpoint: Endpoint,
-    path: string,
-    request: RegistryRequest,
-  ): Promise<{ status: number; body: unknown }> {
+  async #exchangeInTime(endpoint: Endpoint, path: string, request: RegistryRequest): Promise<ParsedResponse> {
     const { requestTimeout = 10_000, clock = SYSTEM_TIMERS, signal } = this.#options;
     signal?.throwIfAborted();
     const controller = new AbortController();
@@ -192,7 +194,7 @@ export class RegistryConnection {
     path: string,
     { method, body }: RegistryRequest,
     signal: AbortSignal,
-  ): Promise<{ status: number; body: unknown }> {
+  ): Promise<ParsedResponse> {
     const { headers, maxResponseBytes = 64 * 1024 * 1024 } = this.#options;
     const authorization = (await this.#authorization()) ?? endpoint.authorization;
     const response = await this.#transport(endpoint.base + path, {
@@ -208,6 +210,7 @@ export class RegistryConnection {
       ...(body === undefined ? {} : { body: JSON.stringify(body) }),
     });
     const { status } = response;
+    const hasRetryAfter = response.headers.has('retry-after');
     const chunks: Uint8Array[] = [];
     let size = 0;
     for await (const chunk of (response.body ?? []) as AsyncIterable<Uint8Array>) {
@@ -220,9 +223,9 @@ export class RegistryConnection {
       chunks.push(chunk);
     }
     try {
-      return { status, body: JSON.parse(Buffer.concat(chunks).toString()) };
+      return { status, hasRetryAfter, body: JSON.parse(Buffer.concat(chunks).toString()) };
     } catch {
-      return { status, body: undefined };
+      return { status, hasRetryAfter, body: undefined };
     }
   }
 
@@ -254,17 +257,25 @@ export class RegistryError extends MoldauError {
   readonly errorCode: number | undefined;
   /** The registry's own message, without the description of the request. */
   readonly detail: string;
+  /** Whether the response has a Retry-After header. Moldau sends it for an id that may yet be restored. */
+  readonly hasRetryAfter: boolean;
 
   constructor(
     code: RegistryErrorCode,
     message: string,
-    options: ErrorOptions & { status?: number; errorCode?: number | undefined; detail?: string } = {},
+    options: ErrorOptions & {
+      status?: number;
+      errorCode?: number | undefined;
+      detail?: string;
+      hasRetryAfter?: boolean;
+    } = {},
   ) {
     super(code, message, options);
     this.retriable = code === 'UNAVAILABLE';
     this.status = options.status;
     this.errorCode = options.errorCode;
     this.detail = options.detail ?? message;
+    this.hasRetryAfter = options.hasRetryAfter ?? false;
   }
 }
 

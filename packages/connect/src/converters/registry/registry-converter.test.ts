@@ -119,8 +119,10 @@ void test('retries if the registry is unavailable, and rejects a record with an 
   const instance = converter('avro', registry);
   const read = async (id: number): Promise<unknown> =>
     instance.read(Buffer.from([0, 0, 0, 0, id, 0]), 'clicks');
+  // A producer could restore this id.
+  await assert.rejects(read(9), RegistryUnavailableError);
   await assert.rejects(
-    read(9),
+    read(199),
     (error: Error) => !(error instanceof RegistryUnavailableError) && /404.*not found/i.test(error.message),
   );
   await registry.client.register('clicks-value', { schema: '"string"' });

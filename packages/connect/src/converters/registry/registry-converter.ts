@@ -2,6 +2,7 @@
 //
 //     registry failure                               error                      effect
 //     no response, 408, 429, 5xx, malformed body     RegistryUnavailableError   the conversion is retried
+//     lost id (see LostIdWait)                       RegistryUnavailableError   the conversion is retried
 //     unknown id or subject, incompatible schema     DataError                  the record is rejected
 //     401, 403, any other status (a wrong URL)       ConnectorFailure           the task fails
 //
@@ -17,6 +18,7 @@ import {
   type ResolvedSchema,
   type SchemaDefinition,
 } from '@moldau/schemas/client/registry-client';
+import { LostIdWait } from '@moldau/schemas/client/lost-id-wait';
 import { registerIfMissing, SchemaCache } from '@moldau/schemas/client/schema-cache';
 import { SchemaIdGuard } from '@moldau/schemas/client/schema-id-guard';
 import {
@@ -70,6 +72,7 @@ export class RegistryConverter implements Converter {
   readonly #options: RegistryOptions;
   readonly #readers: SchemaCache<SchemaId, Codec>;
   readonly #writers: SchemaCache<string | number, WriterSchema>;
+  readonly #lostIds: LostIdWait;
   #format: Promise<SchemaFormat> | undefined;
 
   constructor(registry: RegistryClient, loadFormat: () => Promise<SchemaFormat>, options: RegistryOptions) {
@@ -79,6 +82,7 @@ export class RegistryConverter implements Converter {
     const cache = { capacity: options.cacheSize, now: options.now };
     this.#readers = new SchemaCache(cache);
     this.#writers = new SchemaCache(cache);
+    this.#lostIds = new LostIdWait(registry, options.now);
   }
 
   read(bytes: Uint8Array): Data | Promise<Data> {
@@ -87,9 +91,10 @@ export class RegistryConverter implements Converter {
         `The record does not start with the magic byte 0 and a schema id. Check that "${this.#options.part}.converter" matches the producer's serializer.`,
       );
     const { schemaId: id, body } = readFrame(bytes);
-    const codec = this.#readers.getOrLoad(id, async () =>
-      this.#createCodec(id, await this.#ask(this.#registry.resolveId(id))),
-    );
+    const codec = this.#readers.getOrLoad(id, async (cached) => {
+      const resolver = cached === undefined ? this.#lostIds : this.#registry;
+      return this.#createCodec(id, await this.#ask(resolver.resolveId(id)));
+    });
     return codec instanceof Promise ? codec.then((loaded) => loaded.read(body)) : codec.read(body);
   }
 
