@@ -36,7 +36,7 @@ type Call = CallOptions & { readonly timeout: number };
 interface SwitchOptions {
   readonly name: string;
   readonly dryRun?: boolean | undefined;
-  /** The address at which the primary reaches the standby. Default: the one that the standby advertises. */
+  /** The advertised address at which the primary reaches the standby. Default: that of `connection`. */
   readonly address?: string | undefined;
 }
 
@@ -72,7 +72,7 @@ export async function switchToStandby(
   if (!hasTakenOver) {
     if (mirror.state !== 'following')
       throw invalidRequest(`The mirror ${name} is ${mirror.state}. Send the command to a standby.`);
-    const { permit } = await alterMirror(primary.cluster, { name, operation: 'permit' }, call).catch(
+    const { permit } = await alterMirror(primary.cluster, { name, operation: 'permit', dryRun }, call).catch(
       (error: unknown) => {
         if (!(error instanceof KafkaError && UNREACHABLE.has(error.code))) throw error;
         throw invalidRequest(

@@ -202,7 +202,7 @@ test('fences the primary only with a permit, and then rejects changes at its add
     await target.kafka.admin.acls.create(allow('guest', 'alter', 'cluster'));
     const guest = new Side(world, 'guest', target.brokers, logIn('guest'));
     await assert.rejects(guest.switch(), { code: 'CLUSTER_AUTHORIZATION_FAILED' });
-    const forged = { source: { brokers: ['target:9092'], tls: null, sasl: null }, permit: '' };
+    const forged = { source: { brokers: ['target-broker:9092'], tls: null, sasl: null }, permit: '' };
     await assert.rejects(guest.alter('switch', forged), /No administrator/);
     await target.switch();
     assert.deepEqual([source.mirrorState, target.mirrorState], ['following', 'promoted']);
@@ -281,4 +281,14 @@ test('delivers a scheduled record once, and on the standby only after its promot
     assert.equal((await target.alter('promote')).isApplied, true);
     await world.sleep(MINUTE);
     assert.deepEqual(await readValues(target), ['early', 'late']);
+  }));
+
+test('audits a new standby, and ignores the impossible time of its point', () =>
+  simulatePair({}, async ({ source }) => {
+    const { audit, mirrors } = localCluster(source).running.brokers[0]!.context;
+    const api = { request: fetchPointRequest, response: fetchPointResponse };
+    const held = { heldProcessId: mirrors.host!.processId, heldMonotonicMs: Number.MIN_SAFE_INTEGER };
+    for (let i = 0; i < 2; i++) await source.cluster.request('any', api, newFetchPointRequest(held));
+    assert.deepEqual(mirrors.standbys.listAges(), [undefined]);
+    assert.equal(audit.recent.filter(({ action }) => action === 'standby.register').length, 1);
   }));

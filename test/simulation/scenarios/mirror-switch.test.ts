@@ -3,6 +3,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ZERO_UUID } from '@moldau/protocol';
+import { newMirrorSource } from '@moldau/protocol/messages/alter-mirror';
+import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
+import { formatAddress } from '@moldau/runtime';
 import { toText } from '../mirror/logs.ts';
 import {
   backUp,
@@ -170,6 +174,41 @@ test('stays fenced across a restart while the standby is lost, until a failover'
     await assert.rejects(source.alter('delete'), /while it is fenced/);
     await source.alter('failover');
     await sending;
+  }));
+
+const toSource = ({ brokers }: Side) => newMirrorSource({ brokers: brokers.addresses.map(formatAddress) });
+
+test("does not send the mirror's stored credentials to another address than the standby's", () =>
+  simulatePair({}, async ({ source, target }) => {
+    await target.follow(source, { standby: true });
+    const { permit } = await source.alter('permit');
+    const thief = newMirrorSource({ brokers: ['thief:9092'] });
+    await assert.rejects(target.alter('switch', { permit, source: thief }), /does not advertise thief:9092/);
+  }));
+
+test('does not fence with the permit of a dry run or of another mirror', () =>
+  simulatePair({}, async ({ source, target }) => {
+    await target.follow(source, { standby: true });
+    for (const request of [{ dryRun: true }, { name: 'other' }]) {
+      const { permit } = await source.alter('permit', request);
+      await assert.rejects(target.alter('switch', { permit, source: toSource(target) }), /has permitted/);
+    }
+  }));
+
+test("creates no topic on a fenced or former primary for a client with the CLI's client id", () =>
+  simulatePair({}, async ({ source, target }) => {
+    const assertNoCreation = async (): Promise<void> => {
+      const topics = [{ name: 'new', topicId: ZERO_UUID }];
+      const api = { request: metadataRequest, response: metadataResponse };
+      await source.cluster.request('any', api, newMetadataRequest({ topics, allowAutoTopicCreation: true }));
+      assert.deepEqual(await source.listPartitions(), [ORDERS]);
+    };
+    await target.follow(source, { standby: true });
+    await target.alter('failover');
+    await assert.rejects(source.failBack(target, () => assert.fail('the disk is full')));
+    await assertNoCreation();
+    await failBack(source, target);
+    await assertNoCreation();
   }));
 
 test('ends the fence of a switch that has timed out', () =>

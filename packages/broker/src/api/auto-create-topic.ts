@@ -28,7 +28,8 @@ export async function autoCreateTopics(
   const topics: TopicToCreate[] = [];
   for (const name of names) {
     if (validateTopicName(name) !== undefined) errors.set(name, ErrorCode.INVALID_TOPIC_EXCEPTION);
-    else if (!mayCreate(name)) errors.set(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+    else if (!mayCreate(name) || !broker.fence.allowsAutoCreation)
+      errors.set(name, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
     else if (INTERNAL_TOPICS.has(name)) errors.set(name, await ensureInternalTopic(broker, name));
     else topics.push({ name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] });
   }

@@ -133,10 +133,7 @@ async function redirect(
   request: MetadataRequest,
   { id, host, port, clusterId }: Primary,
 ): Promise<MetadataResponse> {
-  const topics = await describeRequestedTopics(broker, context, {
-    ...request,
-    allowAutoTopicCreation: false,
-  });
+  const topics = await describeRequestedTopics(broker, context, request);
   const { mirroredTopics } = broker.metadata.image;
   for (const topic of topics) {
     // Only the primary knows whether the topic exists.

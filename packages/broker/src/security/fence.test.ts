@@ -55,9 +55,10 @@ test('lets no request overtake a refused one when the fence ends', () => {
 
 test('accepts a permit once, and not after its expiry', () => {
   const { fence } = createFence();
-  const permit = fence.issuePermit(1000);
-  assert.deepEqual([fence.usePermit(permit), fence.usePermit(permit)], [true, false]);
-  assert.equal(fence.usePermit(fence.issuePermit(0)), false);
-  fence.issuePermit(1000);
-  assert.equal(fence.usePermit(permit), false);
+  const scope = { name: 'm', dryRun: false };
+  const permit = fence.issuePermit(scope, 1000);
+  assert.deepEqual([fence.usePermit(scope, permit), fence.usePermit(scope, permit)], [true, false]);
+  assert.equal(fence.usePermit(scope, fence.issuePermit(scope, 0)), false);
+  fence.issuePermit(scope, 1000);
+  assert.equal(fence.usePermit(scope, permit), false);
 });

@@ -51,6 +51,12 @@ interface Client {
   readonly connection: { readonly listener: string };
 }
 
+/** What a permit is for: the switch of one mirror, or only its dry run. */
+interface PermitScope {
+  readonly name: string;
+  readonly dryRun: boolean;
+}
+
 /** The broker to which a former primary sends its clients. */
 export interface Primary extends Endpoint {
   readonly id: number;
@@ -66,7 +72,7 @@ export class Fence {
   #runningWrites = 0;
   #drains = 0;
   #acquisitionPauses = 0;
-  #permit: { readonly secret: string; readonly expiresMs: number } | undefined;
+  #permit: (PermitScope & { readonly secret: string; readonly expiresMs: number }) | undefined;
 
   constructor(image: () => MetadataImage, clock: Clock, random: Random) {
     this.#image = image;
@@ -77,6 +83,11 @@ export class Fence {
   /** Whether this node sends applications to another one. */
   get isFormerPrimary(): boolean {
     return this.#reverseMirror !== undefined;
+  }
+
+  /** Whether a Metadata request may create a topic. The fence otherwise treats that request as a read. */
+  get allowsAutoCreation(): boolean {
+    return !this.#isClosed && !this.isFormerPrimary;
   }
 
   /** Decides on a request that has not started. */
@@ -138,17 +149,18 @@ export class Fence {
   }
 
   /** Returns a secret with which a standby may fence this node. It replaces the previous one. */
-  issuePermit(validMs: number): string {
+  issuePermit({ name, dryRun }: PermitScope, validMs: number): string {
     const secret = Buffer.from(this.#random.bytes(PERMIT_BYTES)).toString('base64url');
-    this.#permit = { secret, expiresMs: this.#clock.monotonic() + validMs };
+    this.#permit = { name, dryRun, secret, expiresMs: this.#clock.monotonic() + validMs };
     return secret;
   }
 
   /** Returns true if the permit is valid. Any attempt ends it, so that it cannot be guessed. */
-  usePermit(secret: string): boolean {
+  usePermit({ name, dryRun }: PermitScope, secret: string): boolean {
     const permit = this.#permit;
     this.#permit = undefined;
-    return permit?.secret === secret && this.#clock.monotonic() < permit.expiresMs;
+    if (permit?.name !== name || permit.dryRun !== dryRun) return false;
+    return permit.secret === secret && this.#clock.monotonic() < permit.expiresMs;
   }
 
   readonly #onWriteEnded = (): void => {

@@ -26,7 +26,7 @@ export function addMirrorSwitch(parent: Command): void {
       'Make this standby the primary without loss, while clients run. The former primary becomes the standby, ' +
         'and sends its clients here. The command connects to both nodes with the same credentials.',
     )
-    .option('--address <host:port>', 'where the primary reaches this node (default: its advertised address)')
+    .option('--address <host:port>', 'the advertised address at which the primary reaches this node')
     .option('--dry-run', 'check both nodes, without fencing the primary')
     .action(commandAction<SwitchOptions>(runSwitch));
 }

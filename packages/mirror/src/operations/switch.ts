@@ -14,6 +14,7 @@ import { forEachConcurrent, invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { type CoordinatorReader, type CoordinatorTopic, MirrorError } from '@moldau/protocol/mirror';
 import { batchNextOffset } from '@moldau/protocol/records';
+import { formatAddress } from '@moldau/runtime';
 import { alterMirror } from '../admin.ts';
 import { describeError, finding, type Finding, invalidRequest, isBlocked } from '../finding.ts';
 import { copyEntries } from '../follow/entries.ts';
@@ -161,7 +162,7 @@ async function readStarts({ source, call }: FollowContext) {
   });
 }
 
-/** The primary gets the mirror's own credentials for the reverse direction. */
+/** The primary gets the mirror's own credentials for the reverse direction, which must lead here. */
 async function fencePrimary(
   { request }: CutOver,
   { source, target, mirror, call }: FollowContext,
@@ -170,8 +171,15 @@ async function fencePrimary(
   const { name, definition, encryptedSource } = mirror;
   const { permit, dryRun } = request;
   if (request.source === null) throw invalidRequest("The request needs the standby's address.");
+  const advertised = target.endpoints.map(formatAddress);
+  const brokers = request.source.brokers.filter((address) => advertised.includes(address));
+  if (brokers.length === 0)
+    throw invalidRequest(
+      `The standby does not advertise ${request.source.brokers.join(',')}. ` +
+        `Pass ${advertised.join(' or ')} to --address.`,
+    );
   const config = await decryptSourceConfig(target, name, encryptedSource);
-  const reverse = toReverseSource(config, request.source.brokers);
+  const reverse = toReverseSource(config, brokers);
   await alterMirror(
     source.cluster,
     { name, operation: 'fence', definition, source: reverse, permit, switchId, dryRun },

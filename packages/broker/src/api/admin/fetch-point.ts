@@ -39,14 +39,18 @@ export const fetchPoint = defineApi<FetchPointRequest, FetchPointResponse>({
       ? { allowed: request }
       : { denied: newFetchPointResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }) },
   async handle(broker, context, request) {
-    const { access, clock, logs, metadata, mirrors } = broker;
+    const { access, audit, clock, logs, metadata, mirrors } = broker;
     const { host } = mirrors;
     const errorMessage = findUnsupportedReason(broker);
     if (errorMessage !== undefined)
       return newFetchPointResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION, errorMessage });
     if (host === undefined) return newFetchPointResponse(NOT_READY);
     const isOwnPoint =
-      request.heldProcessId === host.processId && request.heldMonotonicMs <= clock.monotonic();
+      request.heldProcessId === host.processId &&
+      request.heldMonotonicMs >= 0 &&
+      request.heldMonotonicMs <= clock.monotonic();
+    if (!mirrors.standbys.has(request.standbyId))
+      audit.recordRateLimited(context, 'standby.register', [request.standbyId]);
     mirrors.standbys.record(request.standbyId, isOwnPoint ? request.heldMonotonicMs : undefined);
     const response = newFetchPointResponse({
       processId: host.processId,

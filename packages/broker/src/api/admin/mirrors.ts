@@ -69,8 +69,11 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
   onArrayTooLong: (error) => newAlterMirrorResponse(error),
   async handle({ mirrors, fence }, context, request) {
     if (request.operation === 'permit')
-      return newAlterMirrorResponse({ isApplied: true, permit: fence.issuePermit(request.timeoutMs) });
-    if (request.operation === 'fence' && !fence.usePermit(request.permit))
+      return newAlterMirrorResponse({
+        isApplied: true,
+        permit: fence.issuePermit(request, request.timeoutMs),
+      });
+    if (request.operation === 'fence' && !fence.usePermit(request, request.permit))
       return newAlterMirrorResponse(NOT_PERMITTED);
     const disconnected = new AbortController();
     const unsubscribe = context.onClosed(() => disconnected.abort());

@@ -16,6 +16,10 @@ export class Standbys {
     this.#clock = clock;
   }
 
+  has(id: string): boolean {
+    return this.#byId.has(id);
+  }
+
   /**
    * @param id stays the same when the standby restarts
    * @param heldMs when its newest durable point was taken, or undefined if this process did not take it

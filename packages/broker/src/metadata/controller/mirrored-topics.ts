@@ -22,7 +22,7 @@ import { addPartitions, createTopics } from './topics.ts';
 
 /** How far the leader epochs of a copy are set above the source's, so that they seldom have to change. */
 export const EPOCH_MARGIN = 10_000;
-const MAX_SOURCE_EPOCH = MAX_INT32 - 100 * EPOCH_MARGIN;
+export const MAX_SOURCE_EPOCH = MAX_INT32 - 100 * EPOCH_MARGIN;
 
 /** These configs describe Kafka's replication and tiered storage. They would not mean the same here. */
 const STORAGE_CONFIGS =

@@ -12,7 +12,7 @@ import { type CoordinatorReader, type CoordinatorTopic, MirrorError } from '@mol
 import { buildBatch, setBatchBaseOffset, setBatchLeaderEpoch } from '@moldau/protocol/records';
 import { internalTopicSpec } from '../../api/auto-create-topic.ts';
 import type { ProcessContext } from '../../api/context.ts';
-import { SHARE_STATE_TOPIC } from '../../config/internal-topics.ts';
+import { INTERNAL_TOPICS, SHARE_STATE_TOPIC } from '../../config/internal-topics.ts';
 import type { CoordinatorRecord, TransactionalProducer } from '../../coordinator/runtime/coordinator-log.ts';
 import { coordinatorPartition } from '../../coordinator/runtime/coordinator-partition.ts';
 import { visitBatches } from '../../coordinator/runtime/partition-coordinator-log.ts';
@@ -21,6 +21,7 @@ import { applyChanges } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { isFrozen } from '../../metadata-image/mirrored-topic.ts';
+import { MAX_SOURCE_EPOCH } from '../../metadata/controller/mirrored-topics.ts';
 import { deleteInternalTopics } from '../../metadata/controller/mirrors.ts';
 import { createTopics } from '../../metadata/controller/topics.ts';
 
@@ -59,6 +60,7 @@ export class CoordinatorCopy implements CoordinatorReader {
   }
 
   finish(name: string, leaderEpochs: readonly number[]): CoordinatorTopic {
+    this.#checkTopic(name, leaderEpochs);
     const replaceIds = createIdReplacer(this.#image());
     const records: CoordinatorTopic['records'][number][] = [];
     for (const [sourcePartition, log] of this.#topics.get(name) ?? [])
@@ -78,6 +80,18 @@ export class CoordinatorCopy implements CoordinatorReader {
         });
       }
     return { name, leaderEpochs, records };
+  }
+
+  /** After the decision to switch, a topic that cannot be restored would keep both nodes frozen. */
+  #checkTopic(name: string, leaderEpochs: readonly number[]): void {
+    const invalid = (problem: string): MirrorError =>
+      new MirrorError(ErrorCode.INVALID_REQUEST, `The primary's internal topic ${name} ${problem}.`);
+    if (!INTERNAL_TOPICS.has(name)) throw invalid('is unknown. Run the same release on both nodes');
+    const partitions = [...(this.#topics.get(name)?.keys() ?? [])];
+    if (partitions.some((partition) => partition >= leaderEpochs.length))
+      throw invalid('has lost partitions during the switch. Run the command again');
+    const epoch = leaderEpochs.find((each) => each < 0 || each > MAX_SOURCE_EPOCH);
+    if (epoch !== undefined) throw invalid(`has the invalid leader epoch ${epoch}`);
   }
 }
 
