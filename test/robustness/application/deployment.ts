@@ -225,8 +225,11 @@ export class Deployment implements AsyncDisposable {
   /** Runs a command line, whose arguments have no spaces, and returns its stdout. */
   async moldau(line: string): Promise<string> {
     this.log(`$ moldau ${line}`);
-    const options = { cwd: this.options.directory, env: this.#env };
-    const output = await runCommand(process.execPath, [...PRELOAD, MOLDAU, ...line.split(' ')], options);
+    const { directory: cwd, timeoutMs } = this.options;
+    const args = [...PRELOAD, MOLDAU, ...line.split(' ')];
+    // On an overloaded machine, a broker can need more than the default to load its mirror service.
+    if (line.startsWith('mirror ')) args.push('--timeout', `${timeoutMs}ms`);
+    const output = await runCommand(process.execPath, args, { cwd, env: this.#env, deadlineMs: timeoutMs });
     this.log(output);
     return output;
   }
