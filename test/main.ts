@@ -29,7 +29,7 @@ const CLIENT_ON_OLDEST_KAFKA =
   '--only connection/requests --only producer/producer --only consumer/group-consumer ' +
   '--only transactions/transactions --only admin/topics --only group/membership --only share/';
 const APPLICATION_ON_ALL_SINKS =
-  '--sinks table,files,bucket,search,hdfs --events 100 --operations ' +
+  '--sinks table,files,bucket,search,hdfs --events 500 --operations ' +
   'kill-worker,kill-services,kill-primary,failover,failback,switch,recreate-topic,idle,restore,migrate';
 
 const SUITES: Readonly<Record<string, SuiteEntry>> = {

@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 import { ADMIN_CLIENT_ID } from '@moldau/protocol';
 import type { SeededRandom } from '@moldau/runtime/simulated';
@@ -22,7 +23,7 @@ import { TopicReader } from './topic-reader.ts';
 export interface DeploymentOptions extends Storage {
   readonly sinks: readonly string[];
   readonly random: SeededRandom;
-  readonly eventsPerTick: number;
+  readonly eventsPerBurst: number;
   readonly clockShiftMs: number;
   readonly timeoutMs: number;
 }
@@ -39,7 +40,10 @@ export interface Host {
 
 export const PARTITIONS = 3;
 const LOOPBACK = '127.0.0.1';
-const TICK_MS = 400;
+/** Each burst costs several transactions, so frequent ones would need much more CPU time. */
+const BURST_INTERVAL_MS = 1500;
+const INPUTS_PER_BURST = 3;
+const MAX_BURST_AGE_MS = 300;
 const MOLDAU = join(root, 'packages/cli/src/main.ts');
 const PRELOAD = ['--import', import.meta.resolve('./shifted-clock.ts')];
 
@@ -262,11 +266,14 @@ export class Deployment implements AsyncDisposable {
     for (const program of this.#processes.values()) program.signal('SIGUSR2');
   }
 
-  /** Starts the load if it is stopped, and waits until some more inputs of each kind are acknowledged. */
+  /**
+   * Starts the load if it is stopped, and waits until a new input of each kind is acknowledged. It resolves
+   * shortly after a further burst, so that a kill interrupts work.
+   */
   async runLoad(): Promise<void> {
-    this.#load ??= setInterval(() => this.#sendInputs(), TICK_MS);
-    const count = 1 + this.options.random.integer(4);
-    const goals = KINDS.map((kind) => ({ kind, goal: this.ledger.nextId(kind) + count }));
+    this.#load ??= setInterval(() => this.#sendInputs(), BURST_INTERVAL_MS);
+    const goals = KINDS.map((kind) => ({ kind, goal: this.ledger.nextId(kind) }));
+    this.#sendInputs();
     await this.eventually('the load', () => {
       for (const { kind, goal } of goals)
         assert(
@@ -274,6 +281,8 @@ export class Deployment implements AsyncDisposable {
           `no new ${kind} are acknowledged`,
         );
     });
+    this.#sendInputs();
+    await delay(this.options.random.integer(MAX_BURST_AGE_MS));
   }
 
   async stopLoad(): Promise<void> {
@@ -288,7 +297,7 @@ export class Deployment implements AsyncDisposable {
     const shop = this.process('shop');
     if (shop.exit !== undefined) return;
     for (const kind of KINDS)
-      for (let left = kind === 'events' ? this.options.eventsPerTick : 1; left > 0; left--) {
+      for (let left = kind === 'events' ? this.options.eventsPerBurst : INPUTS_PER_BURST; left > 0; left--) {
         const request: Request = { kind, id: this.ledger.add(kind), version: this.schemaVersion };
         shop.writeLine(JSON.stringify(request));
       }

@@ -18,7 +18,7 @@ const suite = new Suite('application', {
   length: flag.integer('the number of operations in a generated sequence', 6),
   operations: flag.choices('a sequence to run instead of a generated one', Object.keys(OPERATIONS), []),
   sinks: flag.choices('the sinks of the events', Object.keys(SINKS), ['table', 'files']),
-  events: flag.integer('the number of events for each other input', 4),
+  events: flag.integer('the number of events in each burst of the load', 12),
   timeout: flag.integer('the seconds after which a wait fails', 180),
   rewinds: flag.boolean('also runs each sink alone across rewinds that keep the leader epoch'),
 });
@@ -61,7 +61,7 @@ async function runSequence(
     ...storage,
     sinks: flags.sinks,
     random: new SeededRandom(seed).fork(),
-    eventsPerTick: flags.events,
+    eventsPerBurst: flags.events,
     clockShiftMs: sequence.includes('idle') ? -IDLE_MS : 0,
     timeoutMs: 1000 * flags.timeout,
   });

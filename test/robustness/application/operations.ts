@@ -191,6 +191,7 @@ async function losePrimary(deployment: Deployment, recover: () => Promise<number
       const rows = await SINKS[sink]!.read(options, 'events');
       assert(rows.some((row) => row['version'] === version));
     });
+  await deployment.runLoad();
   await deployment.process(deployment.primary.name).kill();
   // The clients can fail with the primary, or keep running.
   const restartsShop = options.random.chance(0.5);

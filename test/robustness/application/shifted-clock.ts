@@ -4,6 +4,7 @@
 // Invariant: the wall clock, the monotonic clock and the timers move together. A broker therefore sees time
 // that has passed, and not a clock that is wrong.
 import { readFileSync } from 'node:fs';
+import { flushCompileCache } from 'node:module';
 import { NodeClock } from '@moldau/runtime/node';
 
 const readShiftMs = (): number => Number(readFileSync(process.env['CLOCK_SHIFT_FILE']!, 'utf8'));
@@ -43,3 +44,6 @@ process.on('SIGUSR2', () => {
   shiftMs = readShiftMs();
   for (const reset of pending) reset();
 });
+
+// Node.js writes its compile cache at the exit, but the suite kills its processes.
+setInterval(flushCompileCache, 2000).unref();

@@ -1,6 +1,5 @@
 // The application under test: producers, database transactions, a job worker and a stream application. It
 // reads a `Request` from each line of stdin, and prints a `Notice` on each line of stdout.
-import { flushCompileCache } from 'node:module';
 import { createInterface } from 'node:readline';
 import { connect, json, sendToOutbox, string, topic } from '@moldau/client';
 import { createLogger, formatLogEvent } from '@moldau/client/logger';
@@ -114,8 +113,6 @@ app
   .to(jsonTopic<number[]>('totals'));
 
 createInterface({ input: process.stdin }).on('line', (line) => void send(JSON.parse(line) as Request));
-// Node.js would write the cache at the exit, but this process is killed.
-flushCompileCache();
 console.error('READY shop');
 try {
   await Promise.all([working, app.stopped, app.start()]);
