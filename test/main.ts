@@ -28,6 +28,7 @@ const CLIENT_ON_CLUSTER =
 const CLIENT_ON_OLDEST_KAFKA =
   '--only connection/requests --only producer/producer --only consumer/group-consumer ' +
   '--only transactions/transactions --only admin/topics --only group/membership --only share/';
+const APPLICATION_IN_CI = 'kill-services,kill-worker,failover,failback,switch';
 const APPLICATION_ON_ALL_SINKS =
   '--sinks table,files,bucket,search,hdfs --events 500 --operations ' +
   'kill-worker,kill-services,kill-primary,failover,failback,switch,recreate-topic,idle,restore,migrate';
@@ -274,9 +275,9 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description:
       'A whole application stays exact through kills, switches, failovers, restores and migrations',
     needs: 'micromamba, S3; for --sinks search,hdfs: OpenSearch, HDFS',
-    short: '--operations kill-primary,kill-worker',
+    short: '--operations failover,failback,switch',
     runs: [
-      ['ci', 100, '--seed 1 --sinks table,bucket --operations kill-primary,kill-services,kill-worker'],
+      ['ci', 100, `--seed 1 --sinks table,bucket --operations ${APPLICATION_IN_CI}`],
       ['nightly', 3000, '--sequences 20'],
       ['nightly', 900, `${APPLICATION_ON_ALL_SINKS} --rewinds`],
     ],
