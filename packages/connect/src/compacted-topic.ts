@@ -220,8 +220,8 @@ export class CompactedTopic {
     const error =
       cause instanceof StaleStateError
         ? new ConnectorFailure(
-            `The topic ${this.topic} no longer matches what this worker has read: ${cause.message}. ` +
-              'Restart the worker to load the topic again.',
+            `The topic ${this.topic} was deleted, or the brokers were restored to before it existed. ` +
+              'Restart the worker process. Restarting a connector or a task does not load the topic again.',
             { cause },
           )
         : cause;

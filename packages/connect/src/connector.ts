@@ -376,6 +376,29 @@ export interface SourceTopics {
   describe(topics: readonly string[]): Promise<TopicExtents>;
   /** Yields the keys of the committed records, one partition after the other. A batch can be empty. */
   readKeys(topic: string): AsyncIterator<readonly StoredKey[], void>;
+  /** Checks records that the source has committed. It fetches only those whose leader epoch has changed. */
+  checkRecords(records: readonly WrittenRecord[]): Promise<readonly RecordCheck[]>;
+}
+
+export interface WrittenRecord {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly producerId: number;
+  /** The partition's leader epoch when it was known to have the record, or -1 if that is unknown. */
+  readonly leaderEpoch: number;
+}
+
+export interface RecordCheck {
+  /**
+   * - `cleaned`: retention or compaction has removed the offset.
+   * - `lost`: the record is missing or aborted, or another record has its offset.
+   * - `denied`: a failover can have happened, and the source may not read the topic.
+   * - `undecided`: an open transaction hides the record.
+   */
+  readonly state: 'present' | 'cleaned' | 'lost' | 'no-topic' | 'denied' | 'undecided';
+  /** The partition's current leader epoch, or -1 if it is unknown. */
+  readonly leaderEpoch: number;
 }
 
 export interface TopicExtents {
@@ -415,6 +438,8 @@ export interface SourceTransaction {
     records: readonly SourceRecord[],
     reject?: (record: SourceRecord, error: Error) => void,
   ): Promise<void>;
+  /** Waits for the brokers to acknowledge the records, and returns the last one in each partition. */
+  flush(): Promise<readonly WrittenRecord[]>;
   /** Stores an offset when the transaction commits, or deletes it if `offset` is null. */
   setOffset(sourcePartition: SourcePartition, offset: SourceOffset | null): void;
 }

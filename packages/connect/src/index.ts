@@ -46,6 +46,7 @@ export {
   type SourceRecord,
   type SourceTransaction,
   type SourceTransactions,
+  type RecordCheck,
   type RecoveryPoint,
   type SourceTopics,
   type StoredKey,
@@ -56,6 +57,7 @@ export {
   uniqueOffset,
   type WriteContext,
   type WriterStart,
+  type WrittenRecord,
 } from './connector.ts';
 export { conform } from '@moldau/schemas/data/conform';
 export { DataError } from '@moldau/schemas/data/data-error';

@@ -27,6 +27,44 @@ export const CASES: CaseTable = {
     });
   },
 
+  async 'a failover that keeps the offset but not the records repairs the table, and reports the events'(f) {
+    const { primary, standby, data } = await startPair(f);
+    const table = `${f.name}.public.t`;
+    const config = { 'outbox.topics': 'events' };
+    await f.kafka.admin.topics.create({ topic: 'events', partitions: 1 });
+    await f.sql(`${TABLE}; insert into t select generate_series(1, 10), 0`);
+    const client = await f.connect();
+    await f.start(config);
+    await sendToOutbox(client, 'events', { value: '1' });
+    await insertAndConfirm(f, 11);
+    const failOver = (...flags: readonly string[]) =>
+      moldau('mirror', 'failover', 'standby', '--yes', '-b', standby.bootstrap, ...flags);
+    await failOver('--topics', `events|${table}`);
+
+    await f.sql('delete from t where id = 1; update t set v = 1');
+    const [before] = await f.sql('select pg_current_wal_insert_lsn() as lsn');
+    await sendToOutbox(client, 'events', { value: '2' });
+    await insertAndConfirm(f, 12);
+    await f.stopAndRelease();
+    await primary.kill();
+    await failOver('--keep-newer');
+    await standby.stop();
+    await f.startBroker(data, [], primary.port);
+    // Another writer takes the offset of the lost event.
+    await using producer = f.kafka.producer();
+    await producer.sendMany('events', [{ value: '7' }, { value: '8' }, { value: '9' }]);
+
+    await f.start(config);
+    await waitUntilTopicIsEqual(f);
+    assert.ok(f.logged.every(({ event }) => event !== 'postgres.gap_accepted'));
+    const [, from, to] = /may be lost .* LSN (\S+) and (\S+),/.exec(f.status.warning!)!;
+    assert.notEqual(from, '0/0');
+    assert.equal(
+      (await f.sql(`select where '${before!.lsn}'::pg_lsn between '${from}' and '${to}'`)).length,
+      1,
+    );
+  },
+
   async 'a running source resumes exactly after a restore from a backup that was behind'(f) {
     const directory = f.options.scratch();
     const backup = join(directory, 'backup');

@@ -146,6 +146,23 @@ test('a running worker continues from the offsets and the configs of a restored 
   });
 });
 
+test('a source asks for a restart after a restore to before its offsets topic existed', async () => {
+  await SimulatedConnect.run(async (simulation) => {
+    await simulation.createTopic('numbers');
+    const restore = await simulation.backUp();
+    const connectors = { count: { 'connector.class': 'numbers', topic: 'numbers' } };
+    const start = () => startConnectors({ kafka: simulation.connect('a'), connectors, plugins: [numbers] });
+    const running = await start();
+    running.stopped.catch(() => {});
+    await simulation.sleep(10 * SECOND);
+    await restore();
+    await simulation.sleep(90 * SECOND);
+    assert.match(running.status.reason!, /connect-offsets .* restored .* Restart the worker process/);
+    await start();
+    await assertEachOnce(simulation);
+  });
+});
+
 test('no transaction commits after one whose commit a restore has lost', async () => {
   await SimulatedConnect.run(async (simulation) => {
     await simulation.createTopic('numbers');

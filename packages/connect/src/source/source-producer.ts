@@ -19,6 +19,7 @@ import {
   type TransactionalProducer,
 } from '@moldau/client';
 import { createTopicIfMissing } from '@moldau/client/service';
+import { partitionKey } from '@moldau/primitives';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { toTopicRecord } from '../compacted-topic.ts';
 import {
@@ -28,6 +29,7 @@ import {
   type SourceTopics,
   type SourceTransaction,
   type SourceTransactions,
+  type WrittenRecord,
 } from '../connector.ts';
 import type { Conversion } from '../conversion.ts';
 import { errorMessage, isRejection } from '../sink/retry.ts';
@@ -37,7 +39,7 @@ import { findRecoveryPoints } from './recovery-points.ts';
 import type { SourceConfig } from './source-config.ts';
 import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
 import { classifyRecordError, type SerializedRecord, serializeRecord } from './source-record.ts';
-import { describeExtents, readKeys } from './source-topics.ts';
+import { checkRecords, describeExtents, readKeys } from './source-topics.ts';
 import type { SourceWrites } from './source-writes.ts';
 
 /** The topic's `max.message.bytes` is the effective limit. The producer allocates on demand. */
@@ -91,8 +93,10 @@ export class SourceProducer {
         maxBlock: SEND_TIMEOUT_MS,
         deliveryTimeout: SEND_TIMEOUT_MS,
       }));
+      const producerId = await this.#explainFailure(() =>
+        producer.transaction((tx) => tx.producerId, { signal: scope.signal }),
+      );
       const offsets = await this.#explainFailure(async () => {
-        await producer.transaction(() => {}, { signal: scope.signal });
         const opened = await this.#options.offsets();
         await opened.topic.readToEnd().catch((cause: unknown) => {
           throw isRejection(cause) ? cause : new RetriableError(errorMessage(cause), { cause });
@@ -110,7 +114,7 @@ export class SourceProducer {
             await committed.verify();
             return points;
           }),
-        topics: this.#openTopics(),
+        topics: this.#openTopics(producerId),
         createTopic: (topic) =>
           writes.run(async () => {
             if (conversion.transform === undefined)
@@ -128,11 +132,12 @@ export class SourceProducer {
     await producer?.close();
   }
 
-  #openTopics(): SourceTopics {
+  #openTopics(producerId: number): SourceTopics {
     const { kafka, conversion, scope } = this.#options;
     return {
       findTransformEffect: (topic) => conversion.transform?.findEffect(topic) ?? 'keeps-keys',
       describe: (topics) => this.#read(() => describeExtents(kafka, topics, scope.signal)),
+      checkRecords: (records) => this.#read(() => checkRecords(kafka, records, producerId, scope.signal)),
       readKeys: (topic) => {
         const keys = readKeys(kafka, topic, conversion.key, scope.signal);
         return { next: () => this.#read(() => keys.next()) };
@@ -156,7 +161,7 @@ export class SourceProducer {
     committed: CommittedOffsets,
     body: (transaction: SourceTransaction) => Promise<T> | T,
   ): Promise<T> {
-    const { connector, scope, onCommitted } = this.#options;
+    const { kafka, connector, scope, onCommitted } = this.#options;
     if (producer !== this.#producer)
       throw new RetriableError('An earlier transaction has failed. Call transactions() again.');
     const counts = new Map<string, number>();
@@ -164,10 +169,25 @@ export class SourceProducer {
     let stored: StoredRecord[] = [];
     const write = async (tx: Transaction): Promise<T> => {
       let sent: Promise<unknown> = Promise.resolve();
+      const written = new Map<string, WrittenRecord>();
+      const sendBatch = async (name: string, batch: readonly SerializedRecord['record'][]): Promise<void> => {
+        const { partitions } = await tx.sendMany(name, batch);
+        for (const { partition, lastOffset: offset } of partitions) {
+          const leaderEpoch = kafka.cluster.image.topics.get(name)?.partitions[partition]?.leaderEpoch ?? -1;
+          const record = { topic: name, partition, offset, producerId: tx.producerId, leaderEpoch };
+          written.set(partitionKey(record), record);
+        }
+      };
+      const flush = async (): Promise<WrittenRecord[]> => {
+        await sent;
+        const records = [...written.values()];
+        if (records.every(({ offset }) => offset >= 0)) return records;
+        throw new RetriableError('A broker has acknowledged a repeated batch without its offset.');
+      };
       const send: SourceTransaction['send'] = async (records, reject) => {
         const byTopic = await this.#serialize(records, reject);
         await sent;
-        sent = Promise.all(Array.from(byTopic, ([name, batch]) => tx.sendMany(name, batch)));
+        sent = Promise.all(Array.from(byTopic, ([name, batch]) => sendBatch(name, batch)));
         // The next call or the commit reports the failure.
         sent.catch(() => {});
         for (const [name, batch] of byTopic) counts.set(name, (counts.get(name) ?? 0) + batch.length);
@@ -175,6 +195,7 @@ export class SourceProducer {
       const value = await scope.call('A transaction', () =>
         body({
           send: (records, reject) => scope.callRuntime(() => send(records, reject)),
+          flush: () => scope.callRuntime(flush),
           setOffset: (partition, offset) => void changed.set(canonicalJson(partition), [partition, offset]),
         }),
       );

@@ -1,13 +1,29 @@
-// Reads back the topics that a source has written, so that the source can repair them.
+// Reads back the topics that a source has written, so that the source can check and repair them.
 //
 // Invariant: memory is bounded by one fetch, whatever the size of a topic.
 
 import type { Kafka } from '@moldau/client';
 import type { TopicDescription } from '@moldau/client/admin';
+import { fetchPartition } from '@moldau/client/cluster';
 import { recordsOf, StateReader } from '@moldau/client/service';
+import { ErrorCode } from '@moldau/protocol';
+import {
+  batchBaseOffset,
+  batchIsControl,
+  batchProducerId,
+  batchRecordCount,
+  RECORD_BATCH_OVERHEAD,
+} from '@moldau/protocol/records';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { parseJsonBytes } from '@moldau/schemas/data/json';
-import type { StoredKey, TopicExtent, TopicExtents } from '../connector.ts';
+import {
+  type RecordCheck,
+  RetriableError,
+  type StoredKey,
+  type TopicExtent,
+  type TopicExtents,
+  type WrittenRecord,
+} from '../connector.ts';
 import type { Converter } from '../converters/converter.ts';
 
 const ABSENT_TOPIC_ERRORS = ['UNKNOWN_TOPIC_OR_PARTITION', 'TOPIC_AUTHORIZATION_FAILED'];
@@ -55,6 +71,64 @@ export async function* readKeys(
       yield keys;
     }
   }
+}
+
+/**
+ * @param producerId the current one of the source
+ * @throws KafkaError or RetriableError
+ */
+export async function checkRecords(
+  kafka: Kafka,
+  records: readonly WrittenRecord[],
+  producerId: number,
+  signal: AbortSignal,
+): Promise<RecordCheck[]> {
+  const described = await describeExisting(
+    kafka,
+    records.map(({ topic }) => topic),
+    signal,
+  );
+  const topics = new Map(described.map(({ name, partitions }) => [name, partitions]));
+  const ends = await listOffsets(kafka, described, 'latest', signal);
+  // A failover always gives the source another producer id.
+  const canHaveFailedOver = records.every((record) => record.producerId !== producerId);
+  const check = async (record: WrittenRecord): Promise<RecordCheck> => {
+    const { topic, partition, offset } = record;
+    const current = topics.get(topic)?.[partition];
+    if (current === undefined) return { state: topics.has(topic) ? 'lost' : 'no-topic', leaderEpoch: -1 };
+    const { leader, leaderEpoch } = current;
+    if (offset >= ends.get(topic)![partition]!) return { state: 'lost', leaderEpoch };
+    if (leaderEpoch >= 0 && leaderEpoch === record.leaderEpoch) return { state: 'present', leaderEpoch };
+    const state = await fetchState(kafka, { ...record, leaderEpoch }, leader, signal);
+    return { state: state === 'denied' && !canHaveFailedOver ? 'present' : state, leaderEpoch };
+  };
+  const checks: RecordCheck[] = [];
+  for (const record of records) checks.push(await check(record));
+  return checks;
+}
+
+/** Requires that the log ends after the record's offset. */
+async function fetchState(
+  kafka: Kafka,
+  { producerId, ...place }: WrittenRecord,
+  leader: number,
+  signal: AbortSignal,
+): Promise<RecordCheck['state']> {
+  const { topic, partition, offset } = place;
+  const oneCommittedBatch = { ...place, leader, maxBytes: 1, isolationLevel: 1 };
+  const result = await fetchPartition(kafka.cluster, oneCommittedBatch, { signal });
+  if (!result.ok) {
+    if (result.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE) return 'cleaned';
+    if (result.errorCode === ErrorCode.TOPIC_AUTHORIZATION_FAILED) return 'denied';
+    throw new RetriableError(
+      `The source cannot read its last record in ${topic}-${partition}: Kafka error ${result.errorCode}.`,
+    );
+  }
+  const { bytes, aborted } = result;
+  if (bytes.length < RECORD_BATCH_OVERHEAD) return 'undecided';
+  if (aborted.some((each) => each.producerId === producerId && each.firstOffset <= offset)) return 'lost';
+  if (batchBaseOffset(bytes, 0) > offset || batchRecordCount(bytes, 0) === 0) return 'cleaned';
+  return batchProducerId(bytes, 0) === producerId && !batchIsControl(bytes, 0) ? 'present' : 'lost';
 }
 
 async function decodeKey(

@@ -29,6 +29,7 @@ import {
   type StoredRecord,
 } from '../../record.ts';
 import type { AnyTopic } from '../../topic.ts';
+import type { SendManyResult } from '../batch/record-group.ts';
 import type { ProducerStatus } from '../producer-api.ts';
 import type { ProducerOptions } from '../producer-options.ts';
 import { createProducer } from '../producer.ts';
@@ -56,7 +57,7 @@ export interface Transaction {
   sendMany<T extends AnyTopic | string>(
     topic: T,
     records: Iterable<RecordInTransaction<T>> | AsyncIterable<RecordInTransaction<T>>,
-  ): Promise<unknown>;
+  ): Promise<SendManyResult>;
   /** Cancels the pending schedule with this id if the transaction commits. */
   cancelSchedule(topic: AnyTopic | string, scheduleId: string): Promise<void>;
   /**
@@ -72,6 +73,8 @@ export interface Transaction {
    * commit starts, because no more records can be sent from then on.
    */
   readonly signal: AbortSignal;
+  /** The producer id in the batches of this transaction. */
+  readonly producerId: number;
 }
 
 export interface TransactionOptions {
@@ -186,7 +189,7 @@ export function createTransactionalProducer(
 /** The underlying producer that sends a transaction's records. */
 interface TransactionSender {
   send(topic: never, record: never): Promise<StoredRecord>;
-  sendMany(topic: never, records: never): Promise<unknown>;
+  sendMany(topic: never, records: never): Promise<SendManyResult>;
   cancelSchedule(topic: AnyTopic | string, scheduleId: string): Promise<void>;
   /** Resolves when all earlier records have been acknowledged or have failed. */
   flush(): Promise<unknown>;
@@ -352,6 +355,7 @@ class TransactionRunner {
 }
 
 class OpenTransaction implements Transaction {
+  readonly producerId: number;
   readonly #manager: TransactionManager;
   readonly #producer: TransactionSender;
   readonly #endController = new AbortController();
@@ -361,6 +365,7 @@ class OpenTransaction implements Transaction {
   #failure: { readonly error: unknown } | undefined;
 
   constructor(manager: TransactionManager, producer: TransactionSender) {
+    this.producerId = manager.current?.producerId ?? -1;
     this.#manager = manager;
     this.#producer = producer;
   }
@@ -376,7 +381,7 @@ class OpenTransaction implements Transaction {
     });
   }
 
-  sendMany(topic: AnyTopic | string, records: unknown, options?: object): Promise<unknown> {
+  sendMany(topic: AnyTopic | string, records: unknown, options?: object): Promise<SendManyResult> {
     return this.#tracked(() => {
       checkOptions('sendMany() of a transaction', options, {});
       return this.#producer.sendMany(topic as never, records as never);

@@ -28,6 +28,7 @@ import type { CONFIG_DEF } from './postgres-source-configs.ts';
 import { inspectDatabase } from './preflight.ts';
 import { Repairs } from './repair/repairs.ts';
 import { findSlotGap } from './repair/slot-gap.ts';
+import { WrittenPartitions } from './repair/written-partitions.ts';
 import type { CurrentTable } from './server/catalog.ts';
 import { type Connection, Server, stateOf } from './server/connection.ts';
 import { extendPublication, inspectPublication, type PublicationState } from './server/publication.ts';
@@ -39,6 +40,7 @@ import { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
 import { initialSnapshot } from './snapshot/initial-snapshot.ts';
 import type { SnapshotContext } from './snapshot/snapshot-context.ts';
 import { SnapshotPlan } from './snapshot/snapshot-plan.ts';
+import { StoredStates } from './stored-states.ts';
 import { parseOffset } from './stream-position.ts';
 import { type SlotUsage, WalRetention } from './wal-retention.ts';
 
@@ -78,6 +80,8 @@ export class CaptureSession {
   readonly #server: Server;
   #catalog!: Connection;
   #transactions!: SourceTransactions;
+  #states!: StoredStates;
+  #written!: WrittenPartitions;
   #work!: SnapshotContext;
   #retention!: WalRetention;
   #monitor: SlotMonitor | undefined;
@@ -154,7 +158,8 @@ export class CaptureSession {
         `The slot ${config.slot} is in use by the PostgreSQL process ${slot.activePid}.`,
       );
     this.#transactions = await this.#context.transactions();
-    const offset = this.#transactions.get(this.#positionKey);
+    this.#states = new StoredStates(this.#transactions, config.topicPrefix);
+    const offset = this.#states.position;
     const stored = offset && parseOffset(offset);
     // Later, one table must not stop the others.
     if (stored === undefined && publication.problems.length > 0)
@@ -186,9 +191,11 @@ export class CaptureSession {
     const extents = await topics.describe(repairs.topicNames);
     if (start.gap !== undefined) repairs.onGap(start.gap, start.isFresh);
     else if (stored === undefined && slot !== undefined)
-      repairs.onMissingOffsets(extents, start.position.lsn);
+      repairs.onMissingOffsets(extents, start.position.lsn, start.endLsn);
     else if (stored === undefined) repairs.onFirstStart(extents);
     repairs.checkTopics(extents);
+    // A transaction that was published in part commits after the position.
+    await this.#checkEarlierCommits(stored?.partial === undefined ? start.position.lsn : start.endLsn);
     const confirmedLsn = (await readSlot(this.#catalog, config.slot))?.confirmedLsn ?? start.position.lsn;
     this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
     await this.#updateRetention();
@@ -196,6 +203,15 @@ export class CaptureSession {
     await this.#commit();
     status.isFirstSession = false;
     return { replication, start };
+  }
+
+  async #checkEarlierCommits(toLsn: number): Promise<void> {
+    const { repairs, topics } = this.#work;
+    const states = this.#states;
+    const stored = { recent: states.position?.['moldau_partitions'], all: states.get('partitions') };
+    this.#written = new WrittenPartitions(topics, stored);
+    repairs.onLosses(await this.#written.findLosses('starting'), toLsn);
+    repairs.onMismatchedStates(states.findMismatched(), toLsn);
   }
 
   async #updateRetention(): Promise<void> {
@@ -215,15 +231,10 @@ export class CaptureSession {
 
   /** An offset of Debezium has no plan. */
   #loadPlan(publication: PublicationState): SnapshotPlan {
-    const read = (state: string) => this.#transactions.get({ ...this.#positionKey, state });
-    const snapshots = read('snapshots');
-    const plan = new SnapshotPlan(this.#config, snapshots && { ...snapshots, ...read('tables') });
+    const snapshots = this.#states.get('snapshots');
+    const plan = new SnapshotPlan(this.#config, snapshots && { ...snapshots, ...this.#states.get('tables') });
     if (snapshots === undefined) plan.adopt(publication);
     return plan;
-  }
-
-  get #positionKey() {
-    return { server: this.#config.topicPrefix };
   }
 
   #createWork(
@@ -243,7 +254,6 @@ export class CaptureSession {
         ),
     };
     const { topics } = this.#transactions;
-    const storedRepairs = this.#transactions.get({ ...this.#positionKey, state: 'repairs' });
     return {
       config,
       clock,
@@ -251,7 +261,7 @@ export class CaptureSession {
       signal,
       server: this.#server,
       plan,
-      repairs: new Repairs({ config, plan, topics, clock, logger }, storedRepairs),
+      repairs: new Repairs({ config, plan, topics, clock, logger }, this.#states.get('repairs')),
       topics,
       position,
       events: new EventWriter(config, database, toUuid(random.bytes(16))),
@@ -340,6 +350,7 @@ export class CaptureSession {
         events.records.length === 0 &&
         !plan.isChanged &&
         !repairs.isChanged &&
+        !this.#written.isChanged &&
         !(isMaintained && position.lsn > this.#committedLsn)
       )
         continue;
@@ -395,9 +406,14 @@ export class CaptureSession {
       await tx.send(events.drain());
       await sendMore?.(tx);
       const standby = this.#retention.hasStandby && { moldau_standby: true };
-      tx.setOffset(this.#positionKey, { ...position.toOffset(), ...standby });
-      for (const [state, offset] of Object.entries({ ...plan.toOffsets(), ...repairs.toOffsets() }))
-        tx.setOffset({ ...this.#positionKey, state }, offset);
+      for (const record of await tx.flush())
+        this.#written.add(record, position, repairs.canHaveEvents(record.topic));
+      const { recent, all } = this.#written.toOffsets();
+      this.#states.store(
+        tx,
+        { ...position.toOffset(), ...standby, moldau_partitions: recent },
+        { ...plan.toOffsets(), ...repairs.toOffsets(), partitions: all },
+      );
       return position.lsn;
     });
     // The commit at the start of a session does not show that the stream works.
@@ -406,7 +422,7 @@ export class CaptureSession {
 
   /** Checks the offsets and the topics, and adds the tables that can be captured since the last check. */
   async #maintain(): Promise<void> {
-    const { repairs, topics } = this.#work;
+    const { position, repairs, topics } = this.#work;
     await this.#updateRetention();
     this.#onProgress();
     try {
@@ -420,5 +436,6 @@ export class CaptureSession {
       this.#problems = [errorMessage(error)];
     }
     repairs.checkTopics(await topics.describe(repairs.topicNames));
+    repairs.onLosses(await this.#written.findLosses('running'), position.lsn);
   }
 }

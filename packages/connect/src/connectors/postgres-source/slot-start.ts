@@ -33,7 +33,11 @@ export interface SlotStart {
   /** True if the topics do not continue from an earlier position, so that every table must be copied. */
   readonly isFresh: boolean;
   readonly gap?: AcceptedGap;
+  /** The end of the WAL. No earlier session has published a change of a later transaction. */
+  readonly endLsn: number;
 }
+
+type OpenSlot = Omit<SlotStart, 'gap' | 'endLsn'>;
 
 export interface SlotStartOptions {
   /** A replication connection. */
@@ -54,16 +58,17 @@ export async function slotStart(options: SlotStartOptions): Promise<SlotStart> {
     'IDENTIFY_SYSTEM',
   );
   const history = { system: system!.systemid, timeline: Number(system!.timeline) };
+  const endLsn = parseLsn(system!.xlogpos);
   const isSlotUsable = slot !== undefined && slot.invalidation === undefined;
   if (isSlotUsable && slot.confirmedLsn === undefined)
     throw new RetriableError(`The slot ${config.slot} is being created.`);
-  if (stored === undefined) return await openSlot(options, history, undefined);
-  const divergence = await findDivergence(connection, stored, history, parseLsn(system!.xlogpos));
+  if (stored === undefined) return { ...(await openSlot(options, history, undefined)), endLsn };
+  const divergence = await findDivergence(connection, stored, history, endLsn);
   const gap: Gap | undefined =
     divergence === undefined
       ? findSlotGap(config.slot, slot, stored)
       : { kind: 'other-history', reason: divergence };
-  if (gap === undefined) return await openSlot(options, history, stored);
+  if (gap === undefined) return { ...(await openSlot(options, history, stored)), endLsn };
   const response = respondToGap(gap, config, { isSlotUsable, hasKnownTables });
   if (response === 'fail') {
     const accept = isSlotUsable
@@ -77,6 +82,7 @@ export async function slotStart(options: SlotStartOptions): Promise<SlotStart> {
   return {
     position,
     highestLsn,
+    endLsn,
     // The stored plan identifies tables by their OIDs, which mean nothing in another history.
     isFresh: stored.isInSnapshot || (gap.kind === 'other-history' && response === 'repair'),
     gap: { response, reason: gap.reason, fromLsn: stored.lsn ?? 0, toLsn: position.lsn, fromTimeMs },
@@ -88,7 +94,7 @@ async function openSlot(
   options: SlotStartOptions,
   history: Timeline,
   resumed: StoredPosition | undefined,
-): Promise<SlotStart> {
+): Promise<OpenSlot> {
   const { connection, config, slot } = options;
   const name = quoteIdentifier(config.slot);
   if (slot?.invalidation !== undefined) await connection.query(`DROP_REPLICATION_SLOT ${name}`);
@@ -132,7 +138,7 @@ async function findDivergence(
 async function createSlot(
   { connection, config, logger, server }: SlotStartOptions,
   history: Timeline,
-): Promise<SlotStart> {
+): Promise<OpenSlot> {
   // Without this, the server would finish creating a slot after the source has been stopped. Windows lacks
   // it.
   await connection.query('set client_connection_check_interval = 1000').catch(() => {});

@@ -8,6 +8,7 @@ import type { SourceOffset, TopicExtents } from '../../../connector.ts';
 import { CaptureConfig } from '../capture-config.ts';
 import type { SourceConfigs } from '../postgres-source-configs.ts';
 import { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
+import { StoredStates } from '../stored-states.ts';
 import { Repairs } from './repairs.ts';
 import { respondToGap } from './slot-gap.ts';
 
@@ -90,15 +91,14 @@ test('no row is deleted from a topic whose keys can belong to something else', a
   repairs.onFirstStart(extents('a', 'x', 5));
   assert.deepEqual(plan.namesInRepair, []);
   assert.match(repairs.warnings.join(), /had records before/);
-  repairs.onMissingOffsets(extents('a', 'x', 5), 16);
+  repairs.onMissingOffsets(extents('a', 'x', 5), 16, 32);
   assert.deepEqual(plan.namesInRepair, ['public.t']);
 });
 
-test('a deleted, recreated or shortened topic is repaired, but not its copy in another cluster', async () => {
+test('a deleted or recreated topic is repaired, but not its copy in another cluster', async () => {
   for (const [current, expected] of [
     [extents('a', 'x', 5), 0],
     [extents('b', 'y', 5), 0],
-    [extents('a', 'x', 4), 1],
     [extents('a', 'y', 9), 1],
     [{ clusterId: 'a', topics: new Map() }, 1],
   ] as const) {
@@ -108,6 +108,53 @@ test('a deleted, recreated or shortened topic is repaired, but not its copy in a
     repairs.checkTopics(current);
     assert.equal(plan.namesInRepair.length, expected);
   }
+});
+
+test('a partition that has lost records repairs its table, or reports its events', async () => {
+  const routed = {
+    transforms: 'a',
+    'transforms.a.type': 'RegexRouter',
+    'transforms.a.regex': '.*',
+    'transforms.a.replacement': 'all',
+  };
+  for (const [raw, topic, cause, warning] of [
+    [OUTBOX, 'shop.public.t', 'lost', /^The repair of public\.t/],
+    [OUTBOX, 'events', 'lost', /^Outbox events may be lost .* 0\/10 and 0\/20.*again\.$/],
+    [OUTBOX, 'events', 'denied', /may be lost.*may not read events/],
+    [OUTBOX, '__debezium-heartbeat.shop', 'lost', /^$/],
+    [routed, 'all', 'lost', /^The repair of public\.t/],
+  ] as const) {
+    const { repairs } = await open(raw);
+    repairs.onLosses([{ topic, cause, fromLsn: 16, fromTimeMs: 0 }], 32);
+    assert.match(repairs.warnings.join(), warning);
+  }
+});
+
+test('the tables are repaired if only some offsets of a transaction are left', async () => {
+  for (const [lost, warning] of [
+    ['nothing', /^$/],
+    ['snapshots', /^The repair/],
+    ['partitions', /may be lost.*The repair/],
+    ['position', /The repair/],
+  ] as const) {
+    const offsets = new Map<unknown, SourceOffset>();
+    const states = new StoredStates({ get: ({ state = 'position' }) => offsets.get(state) }, 'shop');
+    for (const omitted of ['nothing', lost]) {
+      const setOffset = ({ state = 'position' }: SourceOffset, offset: SourceOffset | null): void => {
+        if (state !== omitted) offsets.set(state, offset!);
+      };
+      states.store({ setOffset }, {}, { snapshots: {}, partitions: {} });
+    }
+    const { repairs } = await open(OUTBOX);
+    repairs.onMismatchedStates(states.findMismatched(), 32);
+    assert.match(repairs.warnings.join(), warning);
+  }
+});
+
+test('a reset of the offsets reports the outbox events that the slot sends again', async () => {
+  const { repairs } = await open(OUTBOX);
+  repairs.onMissingOffsets(extents('a', 'x', 5), 16, 32);
+  assert.match(repairs.warnings.join(), /published twice .* 0\/10 and 0\/20/);
 });
 
 function extents(clusterId: string, id: string, endOffset: number): TopicExtents {

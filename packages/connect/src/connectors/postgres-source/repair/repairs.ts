@@ -20,6 +20,8 @@ import { type CaptureConfig, qualify, type TableName } from '../capture-config.t
 import { formatLsn } from '../server/pgoutput.ts';
 import type { CapturedTable } from '../server/publication.ts';
 import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
+import type { StateName } from '../stored-states.ts';
+import type { PartitionLoss } from './written-partitions.ts';
 
 /** The status keeps a warning for this long, also across restarts. */
 const WARNING_MS = 7 * 24 * 60 * 60 * 1000;
@@ -63,7 +65,7 @@ interface Warning {
   readonly timeMs: number;
 }
 
-type KnownTopic = readonly [id: string | null, endOffset: number];
+type KnownTopic = readonly [id: string | null];
 
 interface StoredRepairs {
   readonly clusterId: string | null;
@@ -86,7 +88,7 @@ export class Repairs {
     try {
       const { clusterId, topics, warnings } = stored as unknown as StoredRepairs;
       this.#clusterId = clusterId;
-      this.#topics = new Map(Object.entries(topics).map(([name, [id, end]]) => [name, [id, end]]));
+      this.#topics = new Map(Object.entries(topics).map(([name, [id]]) => [name, [id]]));
       this.#warnings = warnings.map(({ table, text, timeMs }) => ({ table, text, timeMs }));
     } catch (cause) {
       throw new ConnectorFailure('The stored state of the repairs is malformed. Reset the offsets.', {
@@ -148,7 +150,8 @@ export class Repairs {
   }
 
   /** Called if the slot exists, but the offsets were reset or lost. */
-  onMissingOffsets(extents: TopicExtents, slotLsn: number): void {
+  onMissingOffsets(extents: TopicExtents, slotLsn: number, endLsn: number): void {
+    this.#reportRepeatedEvents(slotLsn, endLsn);
     if (!this.#options.config.repairsGaps) return this.onFirstStart(extents);
     this.#reportLostEvents({ fromLsn: 0, toLsn: slotLsn, fromTimeMs: undefined });
     this.repair(this.#findTablesWithRecords(extents), 'The source has a slot, but no stored offset.');
@@ -159,21 +162,57 @@ export class Repairs {
     for (const table of this.#findTablesWithRecords(extents)) this.reportMissingDeletes(table, 'foreign');
   }
 
-  /** Repairs the tables whose topics have lost records since the last check. */
+  /** Returns false for the topics of tables and heartbeats. A transform can send events to any other. */
+  canHaveEvents(topic: string): boolean {
+    const { config } = this.#options;
+    if (config.allowsOutboxTopic(topic) || topic === `${config.topicPrefix}.message`) return true;
+    return !topic.startsWith(`${config.topicPrefix}.`) && topic !== config.heartbeatTopic;
+  }
+
+  /** Called with the partitions that lack records of transactions before `toLsn`. */
+  onLosses(found: readonly PartitionLoss[], toLsn: number): void {
+    const { config, plan } = this.#options;
+    const losses = found.filter(({ topic }) => topic !== config.heartbeatTopic);
+    if (losses.length === 0) return;
+    const topics = new Set(losses.map(({ topic }) => topic));
+    const otherTopics = topics.difference(new Set(this.topicNames));
+    // The source does not know to which topic a transform has sent a table.
+    const damaged = plan.tables.filter((table) =>
+      this.#effectOn(table) === 'keeps-keys' ? topics.has(config.topicOf(table)) : otherTopics.size > 0,
+    );
+    const denied = losses.find(({ cause }) => cause === 'denied');
+    const doubt =
+      denied && `The source may not read ${denied.topic}, so it assumes that a failover has lost records.`;
+    if (doubt !== undefined) this.#addWarning(undefined, doubt);
+    this.repair(damaged, doubt ?? 'A partition has lost records that the source had committed.');
+    const [earliest] = losses
+      .filter(({ topic }) => otherTopics.has(topic) || this.canHaveEvents(topic))
+      .toSorted((a, b) => a.fromLsn - b.fromLsn);
+    if (earliest !== undefined) this.#reportLostEvents({ ...earliest, toLsn });
+  }
+
+  /** Called with the stored states that are not from the same moment as the position. */
+  onMismatchedStates(states: readonly StateName[], toLsn: number): void {
+    if (states.length === 0) return;
+    this.repair(this.#options.plan.tables, 'The brokers have lost some of the offsets of the source.');
+    if (states.includes('partitions')) this.#reportLostEvents({ fromLsn: 0, toLsn, fromTimeMs: undefined });
+  }
+
+  /** Repairs the tables whose topics were deleted since the last check. */
   checkTopics({ clusterId, topics }: TopicExtents): void {
     const damaged = this.#readableTables.filter((table) => {
       const name = this.#options.config.topicOf(table);
       const known = this.#topics.get(name);
       if (known === undefined) return false;
-      const [id, endOffset] = known;
+      const [id] = known;
       const extent = topics.get(name);
-      if (extent === undefined || extent.endOffset < endOffset) return true;
+      if (extent === undefined) return true;
       // A mirror's copy in another cluster has another id.
       return clusterId === this.#clusterId && id !== null && extent.id !== id;
     });
-    this.repair(damaged, 'The topic was deleted, or has lost its newest records.');
+    this.repair(damaged, 'The topic was deleted.');
     const current = new Map<string, KnownTopic>();
-    for (const [name, { id = null, endOffset }] of topics) current.set(name, [id, endOffset]);
+    for (const [name, { id = null }] of topics) current.set(name, [id]);
     if (clusterId !== this.#clusterId || [...current].join() !== [...this.#topics].join())
       this.isChanged = true;
     this.#clusterId = clusterId;
@@ -211,6 +250,13 @@ export class Repairs {
     return this.#options.plan.tables.filter((table) => this.#effectOn(table) === 'keeps-keys');
   }
 
+  get #hasOutbox(): boolean {
+    const { config, plan } = this.#options;
+    return (
+      config.outbox !== undefined || plan.tables.some((table) => this.#effectOn(table) === 'makes-events')
+    );
+  }
+
   #effectOn(table: TableName): TransformEffect {
     return this.#options.topics.findTransformEffect(this.#options.config.topicOf(table));
   }
@@ -222,9 +268,8 @@ export class Repairs {
 
   /** Reports the events of the range as possibly lost, if the source publishes any. */
   #reportLostEvents(range: LostRange): void {
-    const { config, plan, clock, logger } = this.#options;
-    const routesEvents = plan.tables.some((table) => this.#effectOn(table) === 'makes-events');
-    if (config.outbox === undefined && !config.readsMessages && !routesEvents) return;
+    const { config, clock, logger } = this.#options;
+    if (!this.#hasOutbox && !config.readsMessages) return;
     const fromLsn = formatLsn(range.fromLsn);
     const toLsn = formatLsn(range.toLsn);
     const fromTime = range.fromTimeMs === undefined ? undefined : new Date(range.fromTimeMs).toISOString();
@@ -238,6 +283,22 @@ export class Repairs {
       undefined,
       `Outbox events may be lost if their transactions committed between LSN ${fromLsn} and ${toLsn}, ` +
         `which was ${period}. The source does not publish them again.`,
+    );
+  }
+
+  /** The slot is behind what was published, above all while it keeps WAL for a standby or the backup. */
+  #reportRepeatedEvents(slotLsn: number, endLsn: number): void {
+    if (!this.#hasOutbox || slotLsn >= endLsn) return;
+    const fromLsn = formatLsn(slotLsn);
+    const toLsn = formatLsn(endLsn);
+    this.#options.logger.warn(
+      { event: 'postgres.events_repeated', fromLsn, toLsn },
+      'outbox events may be published twice',
+    );
+    this.#addWarning(
+      undefined,
+      `Outbox events may be published twice if their transactions committed between LSN ${fromLsn} and ` +
+        `${toLsn}, because the source has started from its slot without a stored offset.`,
     );
   }
 
