@@ -145,7 +145,18 @@ it('reads a table whose key serde has no schema to write with', () =>
       throw new SerdeNotReadyError('a schema', () => Promise.reject(new Error('there is none')));
     };
     const app = create();
-    app.table({ ...events, key: { ...events.key, serialize } });
+    app.table({ ...events, key: { ...events.key, name: 'custom', serialize } });
     await app.start();
     assert(await world.until(MINUTE, () => app.status.counters.processed === IDS.length));
+  }));
+
+it("accepts the producer's partition for empty, long and non-ASCII keys", () =>
+  simulate({}, async (world) => {
+    const { producer, create } = await setUp(world);
+    const records = IDS.flatMap((id) => ['k', 'é'].map((text) => ({ key: text.repeat(8 * id), value: id })));
+    await producer.sendMany(events, records);
+    const app = create();
+    app.table(events);
+    await app.start();
+    assert(await world.until(MINUTE, () => app.status.counters.processed === records.length));
   }));

@@ -7,6 +7,9 @@ import { encodeKey, sortProperties } from '../state/encoding.ts';
 import type { Source } from '../topology/node.ts';
 import type { PartitionCounts, Subtopology, Topology } from '../topology/topology.ts';
 
+/** A buffer for each length of a short key. Allocating one would cost more than the hash. */
+const SCRATCH = Array.from({ length: 128 }, (_, length) => new Uint8Array(length));
+
 export class Partitioning {
   readonly #counts: PartitionCounts;
   readonly #leaders: ReadonlyMap<string, Source | undefined>;
@@ -29,9 +32,24 @@ export class Partitioning {
     const count = this.count(topic);
     if (count === 1) return 0;
     const input = this.#leaders.get(topic);
+    const serde = input?.key.name ?? 'string';
+    if (typeof key === 'string' && (serde === 'string' || serde === 'nullable string'))
+      return partitionForKey(toUtf8(key), count);
     const bytes =
       input?.key.serialize(sortProperties(key), input.topic, 'key') ??
       Buffer.from(typeof key === 'string' ? key : encodeKey(key));
     return partitionForKey(bytes, count);
   }
+}
+
+/** The result is valid until the next call. */
+function toUtf8(text: string): Uint8Array {
+  const bytes = SCRATCH[text.length];
+  if (bytes === undefined) return Buffer.from(text);
+  for (let at = 0; at < text.length; at++) {
+    const unit = text.charCodeAt(at);
+    if (unit >= 0x80) return Buffer.from(text);
+    bytes[at] = unit;
+  }
+  return bytes;
 }
