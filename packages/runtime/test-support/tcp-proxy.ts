@@ -195,10 +195,13 @@ export class ProxyLink {
   #forward(from: Socket, to: Socket, filter: (bytes: Buffer) => Buffer | undefined): void {
     let held = 0;
     let lastDueMs = 0;
+    const actions: (() => void)[] = [];
     /** Schedules an action after all delayed bytes, to preserve the order. */
     const later = (action: () => void): void => {
       lastDueMs = Math.max(lastDueMs, performance.now() + this.delayMs);
-      this.after(Math.max(0, lastDueMs - performance.now()), action);
+      actions.push(action);
+      // Timers with different delays can fire in any order.
+      this.after(Math.max(0, lastDueMs - performance.now()), () => actions.shift()!());
     };
     const resume = (): void => {
       const isPaused = this.#isBlackHole || (from === this.#server && this.#pausesResponses);
