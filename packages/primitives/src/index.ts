@@ -17,4 +17,3 @@ export { checkOptions, describeInvalidOption, type OptionRules, type RuleFor } f
 export { closestName } from './closest-name.ts';
 export { days, hours, minutes, seconds } from './durations.ts';
 export { MoldauError } from './moldau-error.ts';
-export { processWide } from './process-wide.ts';

@@ -16,7 +16,7 @@ export interface Storage {
   readonly services: ReadonlyMap<ServiceName, KillableService>;
 }
 
-export type Row = Readonly<Record<string, number>>;
+type Row = Readonly<Record<string, number>>;
 
 interface Sink {
   readonly service?: ServiceName;

@@ -110,8 +110,7 @@ for (const autoCreate of [true, false])
   it(`writes each record to its chosen topic, or fails it, if auto.create.topics.enable is ${autoCreate}`, () =>
     simulate({ config: [`auto.create.topics.enable=${autoCreate}`] }, async (world) => {
       const { kafka, send, create } = await setUp(world);
-      for (const name of SITES.slice(1))
-        await kafka.admin.topics.create({ topic: name, partitions: 1 });
+      for (const name of SITES.slice(1)) await kafka.admin.topics.create({ topic: name, partitions: 1 });
       await kafka.admin.topics.create({
         topic: 'tiny',
         partitions: 1,

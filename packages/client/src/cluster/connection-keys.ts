@@ -7,8 +7,8 @@
 // - Released keys are reused, so the number of keys never exceeds the peak number of concurrent leases of
 //   each kind.
 
-import { processWide } from '@moldau/primitives';
 import type { Cluster, DedicatedConnectionKey } from './cluster.ts';
+import { processWide } from './process-wide.ts';
 
 const keysInUse = processWide('connection-keys', () => new WeakMap<Cluster, Set<DedicatedConnectionKey>>());
 

@@ -10,9 +10,9 @@
 //
 // Invariant: nothing is stored for a group that has no listener.
 
-import { processWide } from '@moldau/primitives';
 import type { TopicPartition } from '../record.ts';
 import type { Cluster } from './cluster.ts';
+import { processWide } from './process-wide.ts';
 
 /** Returns a promise if the transaction must wait for a renewal. The promise never rejects. */
 type Listener = (partitions: readonly TopicPartition[]) => Promise<unknown> | undefined;

@@ -162,7 +162,7 @@ export class Committer {
       })
       .map(async ({ replica: { topic, partition }, sealed, inputs }) => {
         const result = await tx.sendMany(topic, toChangelogRecords(sealed, partition, inputs));
-        return (result as { partitions: { lastOffset: number }[] }).partitions[0]!.lastOffset + 1;
+        return result.partitions[0]!.lastOffset + 1;
       });
     void tx.sendOffsets(
       group,

@@ -32,7 +32,8 @@ class LogFixture {
     };
     const transactions: Pick<SourceTransactions, 'get' | 'run'> = {
       get: (partition) => this.stored.get(JSON.stringify(partition)),
-      run: async (body) => body({ setOffset, send: () => assert.fail('only `store` sends lines') }),
+      run: async (body) =>
+        body({ setOffset, flush: async () => [], send: () => assert.fail('only `store` sends lines') }),
     };
     const { disk } = this;
     const reader = {
