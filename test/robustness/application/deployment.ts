@@ -55,6 +55,8 @@ export class Deployment implements AsyncDisposable {
   primary: Host;
   standby: Host;
   schemaVersion = 0;
+  /** The events that a running shop had in flight when the primary was last lost. */
+  retriedEvents: readonly number[] = [];
   /** The acknowledged jobs that the last failover has reported as possibly lost. */
   jobsAtRisk: readonly number[] = [];
   /** Whether the current operation handles an exit of the shop. */

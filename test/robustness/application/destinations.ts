@@ -116,15 +116,23 @@ async function readSink(deployment: Deployment, sink: string): Promise<Contents>
   const sourceIds = records.map(({ key }) => Number(key));
   const indexes = new Map(sourceIds.map((id, index) => [id, index]));
   const lastIndexes = new Map<number, number>();
+  // Only the last copy of a retried event is the one in the topic.
+  const lastCopies = new Map(rows.map((row) => [row['id'], row]));
   for (const row of rows) {
     const { id, version, partition } = row;
     assert(row[`v${version}`] === id, `an event was decoded with another schema: ${JSON.stringify(row)}`);
     const index = indexes.get(id!);
-    if (partition === undefined || index === undefined) continue;
+    if (partition === undefined || index === undefined || lastCopies.get(id) !== row) continue;
     const isInOrder = records[index]!.partition === partition && index >= (lastIndexes.get(partition) ?? 0);
     assert(isInOrder, `the event ${id} is out of order in the files of partition ${partition}`);
     lastIndexes.set(partition, index);
   }
   const rewinds = deployment.findReports(new RegExp(`^worker: ${sink}: the log was rewound`));
-  return { kind: 'events', ids: rows.map(({ id }) => id!), sourceIds, mayKeepLost: rewinds.length > 0 };
+  return {
+    kind: 'events',
+    ids: rows.map(({ id }) => id!),
+    sourceIds,
+    mayKeepLost: rewinds.length > 0,
+    retriedIds: deployment.retriedEvents,
+  };
 }

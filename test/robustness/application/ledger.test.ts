@@ -48,3 +48,11 @@ it('requires a report from a destination that keeps what its source has lost', (
   assert.deepEqual(judge([0, 1, 2, 4], { sourceIds }).violations, ['silently keeps the lost events 2']);
   assert.deepEqual(judge([0, 1, 2, 4], { sourceIds, mayKeepLost: true }).violations, []);
 });
+
+it('accepts a second copy only of a retried input, after a reported rewind', () => {
+  const ids = [0, 1, 1, 4, 4];
+  assert.deepEqual(createJudge()(ids, { retriedIds: [4] }).violations, ['repeats events 1, 4']);
+  assert.deepEqual(createJudge()(ids, { retriedIds: [4], mayKeepLost: true }).violations, [
+    'repeats events 1',
+  ]);
+});

@@ -24,6 +24,8 @@ export interface Contents {
   readonly sourceIds?: readonly number[];
   /** Whether the destination may keep inputs that its source has lost since the last check. */
   readonly mayKeepLost?: boolean;
+  /** The inputs that a producer may have retried after the source lost them. */
+  readonly retriedIds?: readonly number[];
   /** Whether the inputs since the last check may be repeated. */
   readonly isAtLeastOnce?: boolean;
 }
@@ -83,7 +85,9 @@ export class Ledger {
 
     const present = [...counts.keys()];
     const absent = [...inputs.keys()].filter((id) => !counts.has(id));
-    const maxCount = (id: number): number => verified.get(id) ?? (isAtLeastOnce ? Infinity : 1);
+    const keptAndRetried = new Set(mayKeepLost ? contents.retriedIds : []);
+    const maxCopies = (id: number): number => (keptAndRetried.has(id) ? 2 : 1);
+    const maxCount = (id: number): number => verified.get(id) ?? (isAtLeastOnce ? Infinity : maxCopies(id));
     const problems = {
       lacks: absent.filter(
         (id) => inputs[id]!.state === 'acknowledged' || source.has(id) || verified.has(id),

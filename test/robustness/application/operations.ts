@@ -196,6 +196,7 @@ async function losePrimary(deployment: Deployment, recover: () => Promise<number
   // The clients can fail with the primary, or keep running.
   const restartsShop = options.random.chance(0.5);
   if (restartsShop) await deployment.process('shop').kill();
+  deployment.retriedEvents = restartsShop ? [] : ledger.list('events', 'pending');
   const restartsWorker = options.random.chance(0.5);
   if (restartsWorker) await deployment.process('worker').kill();
   const lostAfterMs = await recover();
