@@ -233,7 +233,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     description: '@moldau/streams matches Kafka Streams, and is exactly-once while it is killed',
     needs: JAVA,
     short: '--cases 200 --kills 3',
-    runs: [['nightly', 900, '']],
+    runs: [['nightly', 1100, '']],
   },
   'kafka-connect': {
     program: 'compatibility/kafka-connect/main.ts',

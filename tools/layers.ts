@@ -132,6 +132,7 @@ const modules: Record<string, readonly string[]> = {
     'config.ts',
     'dsl',
     'task',
+    'time',
     'operators',
     'topology',
     'state',

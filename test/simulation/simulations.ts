@@ -213,6 +213,16 @@ export const SIMULATIONS = {
       return [];
     },
   },
+  'streams-sql': {
+    description: 'Generated stream topologies with crashes and rebalances, compared with SQL',
+    weight: 1,
+    regressions: [],
+    sample: 1,
+    async run(swarm) {
+      await (await import('./streams/sql-simulation.ts')).runSqlSimulation(swarm);
+      return [];
+    },
+  },
   mirror: {
     description: 'Two clusters that mirror each other in turn, with promotions, failovers and faults',
     weight: 2,

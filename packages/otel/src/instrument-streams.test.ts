@@ -7,13 +7,15 @@ import { instrumentStreams, type ObservedApplication } from './instrument-stream
 const STATUS: ObservedApplication['status'] = {
   state: 'restoring',
   tasks: [
-    { id: 'clicks-0', state: 'running', lag: 11, entries: { counts: 12 } },
+    { id: 'clicks-0', state: 'running', lag: 11, watermark: 16_000, entries: { counts: 12 } },
     { id: 'clicks-1', state: 'restoring', lag: 13, entries: {} },
   ],
   counters: {
     processed: 1,
     late: 2,
     dropped: 3,
+    joinMisses: 14,
+    unsorted: 15,
     failed: 4,
     restored: 5,
     commits: 6,
@@ -52,6 +54,8 @@ test('reports the status of an application until it is stopped', async () => {
     'records.processed stats 1',
     'records.late stats 2',
     'records.dropped stats 3',
+    'records.unmatched stats 14',
+    'records.unsorted stats 15',
     'records.failed stats 4',
     'records.restored stats 5',
     'commits stats 6',
@@ -62,6 +66,7 @@ test('reports the status of an application until it is stopped', async () => {
     'tasks stats running 1',
     'task.lag stats clicks-0 running 11',
     'task.lag stats clicks-1 restoring 13',
+    'task.watermark stats clicks-0 16',
     'store.entries stats clicks-0 counts 12',
     'cache.size stats 9',
   ]);
@@ -76,7 +81,7 @@ test('reports 0 for a task that has moved to another instance', async () => {
   app.status = { ...STATUS, tasks: STATUS.tasks.slice(0, 1) };
   assert.deepEqual(
     (await listSeries()).filter((series) => series.startsWith('task')),
-    ['tasks stats running 1', 'task.lag stats clicks-0 running 11'],
+    ['tasks stats running 1', 'task.lag stats clicks-0 running 11', 'task.watermark stats clicks-0 16'],
   );
 });
 

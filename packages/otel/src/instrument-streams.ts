@@ -11,6 +11,12 @@ const COUNTERS = {
   processed: ['records.processed', '{record}', 'Input records, including those of repartition topics.'],
   late: ['records.late', '{record}', 'Records that missed a window because it had closed.'],
   dropped: ['records.dropped', '{record}', 'Records that an operator ignored for a null key or value.'],
+  joinMisses: ['records.unmatched', '{record}', 'Records that found no row in an inner join with a table.'],
+  unsorted: [
+    'records.unsorted',
+    '{record}',
+    'Records that were processed early because a sort buffer was full.',
+  ],
   failed: ['records.failed', '{record}', 'Records that were skipped or sent to the dead-letter topic.'],
   restored: ['records.restored', '{record}', 'Records that were read from changelogs and global tables.'],
   commits: ['commits', '{commit}', 'Transactions that were committed.'],
@@ -45,6 +51,7 @@ export interface ObservedApplication {
       readonly id: string;
       readonly state: string;
       readonly lag: number;
+      readonly watermark?: number;
       readonly entries: Readonly<Record<string, number>>;
     }[];
     readonly counters: Readonly<Record<keyof typeof COUNTERS, number>>;
@@ -74,6 +81,7 @@ export function instrumentStreams(
     instances: gauge('instances', '{instance}', '1 for the state of the instance, and 0 for the others.'),
     tasks: gauge('tasks', '{task}', 'The tasks of the instance in each state.'),
     lag: gauge('task.lag', '{record}', 'The input or changelog offsets that a task has yet to read.'),
+    watermark: gauge('task.watermark', 's', 'The event time of a running task, since the Unix epoch.'),
     entries: gauge('store.entries', '{entry}', 'The committed entries of a store in one task.'),
     cache: gauge('cache.size', 'By', "The memory that the stores' caches use."),
   };
@@ -95,7 +103,8 @@ export function instrumentStreams(
       result.observe(gauges.tasks, length, { ...common, [TASK_STATE]: state });
     }
     for (const series of taskSeries.values()) series.value = 0;
-    for (const { id, state, lag, entries } of status.tasks) {
+    for (const { id, state, lag, watermark, entries } of status.tasks) {
+      if (watermark !== undefined) setSeries(gauges.watermark, { ...common, [TASK]: id }, watermark / 1000);
       setSeries(gauges.lag, { ...common, [TASK]: id, [TASK_STATE]: state }, lag);
       for (const [store, count] of Object.entries(entries))
         setSeries(gauges.entries, { ...common, [TASK]: id, [STORE]: store }, count);

@@ -16,6 +16,7 @@ const DEFAULTS = {
   stateDirectory: '.moldau-state',
   from: 'earliest',
   onFailure: 'stop',
+  ordering: 'time',
   standbys: 0,
   commitInterval: 100,
   cacheBytes: 32 * 1024 * 1024,
@@ -29,6 +30,7 @@ const RULES: OptionRules<StreamsOptions> = {
   stateDirectory: true,
   from: true,
   onFailure: 'opaque',
+  ordering: true,
   endpoint: true,
   sendQuery: true,
   standbys: true,
@@ -69,6 +71,8 @@ export function resolveConfig(options: StreamsOptions): Config {
   const { from, endpoint = '', stateDirectory } = config;
   if (from !== 'earliest' && from !== 'latest')
     throw invalidArgument("`from` must be 'earliest' or 'latest'.");
+  if (config.ordering !== 'time' && config.ordering !== 'arrival')
+    throw invalidArgument("`ordering` must be 'time' or 'arrival'.");
   if (typeof endpoint !== 'string' || endpoint.length > MAX_ENDPOINT_LENGTH)
     throw invalidArgument(`\`endpoint\` must be a string of at most ${MAX_ENDPOINT_LENGTH} characters.`);
   if (config.sendQuery !== undefined) {

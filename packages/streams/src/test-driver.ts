@@ -1,6 +1,10 @@
-// Runs a topology without a broker, like Kafka Streams' TopologyTestDriver. Every topic has one partition,
-// each call commits, and time passes only when the test says so. The operators and stores are the real ones.
+// Runs a topology without a broker, like Kafka Streams' TopologyTestDriver. Each step commits, and time
+// passes only when the test says so. The operators, the stores and the watermarks are the real ones.
+//
+// The order is unfavorable, so that a test does not pass by luck: topics have several partitions, the last
+// task goes first, and each task runs as far ahead of the others as it may.
 
+import { isDeepStrictEqual } from 'node:util';
 import {
   type AnyTopic,
   type Headers,
@@ -10,6 +14,7 @@ import {
 } from '@moldau/client';
 import {
   LazyHeaders,
+  partitionForKey,
   type RawRecord,
   RETRY_RULES,
   RetryPolicy,
@@ -30,13 +35,17 @@ import { StateDatabase } from './state/state-database.ts';
 import { createCounters } from './task/counters.ts';
 import { Partitioning } from './task/partitioning.ts';
 import { Task } from './task/task.ts';
+import { findLinks, type Links } from './topology/links.ts';
+import { Survey, type SurveyedPartition } from './time/survey.ts';
 import type { Output } from './topology/node.ts';
 import type { Topology } from './topology/topology.ts';
 
 export interface TestDriverOptions extends Pick<
   StreamsOptions,
-  'retry' | 'onFailure' | 'maxRecordBytes' | 'cacheBytes'
+  'retry' | 'onFailure' | 'maxRecordBytes' | 'cacheBytes' | 'ordering'
 > {
+  /** The number of partitions of every topic. Default: 4. */
+  readonly partitions?: number;
   /** The wall clock at the start, as a Date or in ms since the Unix epoch. Default: 0. */
   readonly now?: number | Date;
 }
@@ -52,7 +61,8 @@ export interface TestRecord<K, V> {
 
 export interface TestDriver extends TopologyBuilder {
   /**
-   * Processes records in order, and resolves when all their effects are complete.
+   * Adds records to their partitions, and resolves when all their effects are complete. The records of one
+   * call, and of concurrent calls, are processed as a backlog: only those of one partition keep their order.
    *
    * @throws StreamsError RECORD_FAILED if a record fails and `onFailure` is `stop`
    */
@@ -69,6 +79,15 @@ export interface TestDriver extends TopologyBuilder {
   readonly counters: StreamsCounters;
 }
 
+interface Running {
+  readonly topology: Topology;
+  readonly links: Links;
+  readonly partitioning: Partitioning;
+  readonly tasks: readonly Task[];
+}
+
+const DEFAULT_PARTITIONS = 4;
+
 /**
  * Creates a driver. Define the topology on it as on an application, and then send records. Unlike an
  * application, it lets event time pass its wall clock, so that a test can use any timestamps.
@@ -81,13 +100,19 @@ export interface TestDriver extends TopologyBuilder {
 export function testDriver(options: TestDriverOptions = {}): TestDriver {
   checkOptions('testDriver()', options, {
     now: true,
+    partitions: true,
+    ordering: true,
     retry: RETRY_RULES,
     onFailure: 'opaque',
     maxRecordBytes: true,
     cacheBytes: true,
   });
-  const { now = 0, ...rest } = options;
-  const driver = new Driver(resolveConfig({ id: 'test', ...rest }), toTimestamp(now));
+  const { now = 0, partitions = DEFAULT_PARTITIONS, ...rest } = options;
+  const driver = new Driver(
+    resolveConfig({ id: 'test', ...rest }),
+    toTimestamp(now),
+    checkInteger('partitions', partitions, 1),
+  );
   return Object.assign(new Builder(driver.graph), {
     send: driver.send.bind(driver),
     read: driver.read.bind(driver) as TestDriver['read'],
@@ -102,19 +127,32 @@ class Driver {
   readonly #config: Config;
   readonly #state: LocalState;
   readonly #unread = new Map<string, RawRecord[]>();
-  #running: { readonly topology: Topology; readonly tasks: readonly Task[] } | undefined;
+  readonly #partitions: number;
+  /** The calls of `send()` that are adding their records. */
+  #adding: Promise<unknown> = Promise.resolve();
+  #settling: Promise<unknown> = Promise.resolve();
+  #running: Running | undefined;
   #now: number;
   #offset = 0;
   #wake = (): void => {};
 
-  constructor(config: Config, now: number) {
+  constructor(config: Config, now: number, partitions: number) {
+    this.#partitions = partitions;
     this.#config = config;
     this.#now = now;
     const state = (this.#state = new LocalState(new StateDatabase(), config.cacheBytes));
     this.graph = new Graph(config.id, {
-      locate: async () => ({ partition: 0, isLocal: true, endpoint: undefined, hasStandby: false }),
-      readKey: async (name, _key, _options, read) => read(state.open(name, 0)),
-      readPages: async (name, _options, request) => readPages([state.open(name, 0)], request),
+      locate: async (name, key) => {
+        const partition = await this.#partitionOf(name, key);
+        return { partition, isLocal: true, endpoint: undefined, hasStandby: false };
+      },
+      readKey: async (name, key, _options, read) =>
+        read(state.open(name, await this.#partitionOf(name, key))),
+      readPages: async (name, _options, request) =>
+        readPages(
+          Array.from({ length: partitions }, (_, partition) => state.open(name, partition)),
+          request,
+        ),
     });
   }
 
@@ -123,17 +161,11 @@ class Driver {
     const { name } = topic;
     if (!this.#start().topology.nodes.some(({ source }) => source?.topic === name))
       throw invalidArgument(`the topology does not read the topic ${name}.`);
-    for (const record of records) {
-      checkOptions('a record', record, { key: true, value: true, timestamp: true, headers: 'opaque' });
-      const { key = null, value, timestamp = this.#now, headers } = record;
-      await this.#deliver(name, {
-        key: key === null ? null : await whenReady(() => topic.key.serialize(key, name, 'key')),
-        value: value === null ? null : await whenReady(() => topic.value.serialize(value, name, 'value')),
-        timestamp: toTimestamp(timestamp),
-        headers: serializeHeaders(name, headers)?.map((header) => [header.key, header.value]) ?? [],
-      });
-      await this.#settle();
-    }
+    const added = this.#adding.then(() => this.#add(topic, records));
+    this.#adding = added.catch(() => {});
+    await added;
+    await this.#adding;
+    await this.#settle();
   }
 
   async read(topic: AnyTopic): Promise<(Row<unknown, unknown> & { readonly headers: Headers })[]> {
@@ -159,20 +191,44 @@ class Driver {
     await this.#settle();
   }
 
-  #start(): { readonly topology: Topology; readonly tasks: readonly Task[] } {
+  async #add(topic: AnyTopic, records: readonly TestRecord<unknown, unknown>[]): Promise<void> {
+    const { name } = topic;
+    for (const record of records) {
+      checkOptions('a record', record, { key: true, value: true, timestamp: true, headers: 'opaque' });
+      const { key = null, value, timestamp = this.#now, headers } = record;
+      await this.#deliver(name, {
+        key: key === null ? null : await whenReady(() => topic.key.serialize(key, name, 'key')),
+        value: value === null ? null : await whenReady(() => topic.value.serialize(value, name, 'value')),
+        timestamp: toTimestamp(timestamp),
+        headers: serializeHeaders(name, headers)?.map((header) => [header.key, header.value]) ?? [],
+      });
+    }
+  }
+
+  async #partitionOf(store: string, key: unknown): Promise<number> {
+    const { topology, partitioning } = this.#start();
+    // A global table has one store.
+    if (!topology.stores.some(({ name }) => name === store)) return 0;
+    return await whenReady(() => partitioning.partitionOf(topology.sourcesOfStore(store)[0]!.topic, key));
+  }
+
+  #start(): Running {
     if (this.#running !== undefined) return this.#running;
     const topology = this.graph.build();
     const retries = new RetryPolicy(this.#config.retry ?? {}, { integer: () => 0 });
+    const links = findLinks(topology, this.#config.ordering);
+    const counts = new Map(topology.sources.map(({ topic }) => [topic, this.#partitions]));
+    const partitioning = new Partitioning(topology, counts);
     const host = {
       ...this.#config,
       topology,
-      partitioning: new Partitioning(topology, new Map(topology.sources.map(({ topic }) => [topic, 1]))),
+      partitioning,
       counters: this.counters,
       // A test may use any timestamps.
       maxTimestampLead: Infinity,
       topicLimits: new Map(),
-      reordersRecords: false,
-      openStore: (name: string) => this.#state.open(name, 0),
+      links,
+      openStore: (name: string, partition: number) => this.#state.open(name, partition),
       // An asynchronous call is real work, so its timeout is in real time.
       setTimer(delayMs: number, callback: () => void) {
         const timer = setTimeout(callback, delayMs);
@@ -184,16 +240,24 @@ class Driver {
       wake: () => this.#wake(),
       onFailed: () => {},
     };
-    const tasks = topology.subtopologies.map((each) => new Task(host, each, 0, this.#now, this.#now));
-    return (this.#running = { topology, tasks });
+    const tasks = topology.subtopologies.flatMap((subtopology) =>
+      Array.from(
+        { length: this.#partitions },
+        (_, partition) => new Task(host, subtopology, partition, this.#now, this.#now),
+      ),
+    );
+    return (this.#running = { topology, links, partitioning, tasks });
   }
 
   async #deliver(topic: string, output: Output): Promise<RawRecord> {
     const { topology, tasks } = this.#start();
     const { key, value, timestamp = this.#now, headers = [] } = output;
+    const partition =
+      output.partition ??
+      (key === null ? this.#offset % this.#partitions : partitionForKey(toBytes(key)!, this.#partitions));
     const record: RawRecord = {
       topic,
-      partition: 0,
+      partition,
       offset: this.#offset++,
       leaderEpoch: -1,
       timestamp,
@@ -201,8 +265,11 @@ class Driver {
       value: toBytes(value),
       headers: LazyHeaders.of(Array.from(headers, ([name, bytes]) => [name, toBytes(bytes)])),
     };
-    for (const input of tasks.flatMap(({ inputs }) => inputs))
-      if (input.source.topic === topic) input.add([record], this.#offset);
+    const input = tasks
+      .flatMap((task) => (task.partition === partition ? task.inputs : []))
+      .find(({ source }) => source.topic === topic);
+    input?.add([record], this.#offset);
+    input?.observeLogEnd(this.#offset, this.#now);
     for (const { source, stores } of topology.globals)
       if (source!.topic === topic)
         applyGlobalRecord(
@@ -212,23 +279,44 @@ class Driver {
     return record;
   }
 
+  #settle(): Promise<void> {
+    const settled = this.#settling.then(() => this.#runTasks());
+    this.#settling = settled.catch(() => {});
+    return settled;
+  }
+
   /** Runs the tasks until none has work. */
-  async #settle(): Promise<void> {
+  async #runTasks(): Promise<void> {
     const { tasks } = this.#start();
     for (const task of tasks) task.setTime(this.#now, this.#now);
     for (;;) {
       const woken = new Promise<void>((resolve) => (this.#wake = resolve));
-      const task = tasks.find((each) => each.step());
-      if (task !== undefined) await this.#commit(task);
-      else if (tasks.some(({ waitingRecords }) => waitingRecords > 0)) await woken;
-      else if (!this.#advanceIdleClocks(tasks)) return;
+      const before = this.#survey();
+      let hasWorked = false;
+      for (const task of tasks.toReversed())
+        while (task.step()) {
+          hasWorked = true;
+          await this.#commit(task);
+        }
+      if (hasWorked || !isDeepStrictEqual(before, this.#survey())) continue;
+      if (tasks.every(({ waitingRecords }) => waitingRecords === 0)) return;
+      await woken;
     }
   }
 
-  #advanceIdleClocks(tasks: readonly Task[]): boolean {
-    const clock = tasks.flatMap(({ clocks }) => clocks).find((each) => each.wanted() !== undefined);
-    clock?.advance(clock.wanted()!);
-    return clock !== undefined;
+  /** Tells each task how far the others are, and returns that. */
+  #survey(): Map<string, SurveyedPartition[]> {
+    const { topology, tasks, links } = this.#start();
+    const topics = new Map<string, SurveyedPartition[]>(topology.sources.map(({ topic }) => [topic, []]));
+    if (links.size === 0) return topics;
+    for (const task of tasks)
+      for (const input of task.inputs)
+        topics
+          .get(input.source.topic)!
+          .push({ offset: input.position, end: input.end, progress: task.progressOf(input) });
+    const survey = new Survey(links, topics, this.#now);
+    for (const { timeline } of tasks) timeline.applySurvey(survey);
+    return topics;
   }
 
   async #commit(task: Task): Promise<void> {

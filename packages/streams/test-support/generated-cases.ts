@@ -96,7 +96,7 @@ const remove = (aggregate: string, value: string): string => `${aggregate}-${dig
 
 /** Returns the outputs, and the number of late records after each input. */
 export async function runCase({ nodes, inputs }: Case, cacheBytes?: number): Promise<Outputs> {
-  const driver = testDriver(cacheBytes === undefined ? {} : { cacheBytes });
+  const driver = testDriver({ partitions: 1, ordering: 'arrival', ...(cacheBytes && { cacheBytes }) });
   const built: unknown[] = [];
   for (const [index, node] of nodes.entries()) {
     const source = textTopic(`in-${index}`);

@@ -6,3 +6,4 @@ export { collect } from './collect.ts';
 export { compareWithKafka, RECORDED_CASES } from './compare-with-kafka.ts';
 export { generateCase, type Outputs, runCase } from './generated-cases.ts';
 export { defineWorkload, USERS, Workload } from './workload.ts';
+export { ARRIVALS, SqlCase, sqlTopic } from './sql-cases.ts';

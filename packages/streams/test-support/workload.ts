@@ -123,10 +123,7 @@ export class Workload {
       const [user, time] = [USERS[int(USERS.length)]!, this.#time + int(GRACE_MS)];
       const kind = int(10);
       if (kind < 6) return this.#click(user, PAGES[int(PAGES.length)]!, time, int(25) === 0);
-      if (kind < 8) {
-        const id = this.#payments.push({ user, id: this.#payments.length, time }) - 1;
-        return this.#producer.send(payments, { key: user, value: id, timestamp: time });
-      }
+      if (kind < 8) return this.#pay(user, time);
       const category = CATEGORIES[int(CATEGORIES.length)]!;
       const [table, key, value] =
         kind === 8 ? [products, `product-${int(12)}`, category] : [categories, category, `title-${int(100)}`];
@@ -144,6 +141,7 @@ export class Workload {
     await Promise.all(
       USERS.map((user, index) => this.#click(user, PAGES[index % PAGES.length]!, this.#time, false)),
     );
+    await Promise.all(USERS.map((user) => this.#pay(user, this.#time)));
   }
 
   countClicks(user: string): number {
@@ -179,6 +177,12 @@ export class Workload {
     const value = { id: this.#clicks.length, page, isPoison };
     this.#clicks.push({ ...value, user, time });
     return this.#producer.send(clicks, { key: user, value, timestamp: time });
+  }
+
+  #pay(user: string, time: number): Promise<unknown> {
+    const id = this.#payments.length;
+    this.#payments.push({ user, id, time });
+    return this.#producer.send(payments, { key: user, value: id, timestamp: time });
   }
 
   #addLine(line: string): void {

@@ -1,6 +1,8 @@
 // `npm run suite -- streams`: compares @moldau/streams with Kafka Streams, and kills its instances
 // while they run against Moldau and Apache Kafka. See README.md.
+import assert from 'node:assert/strict';
 import { join } from 'node:path';
+import { ARRIVALS, SqlCase } from '@moldau/streams/test-support';
 import { startBrokerUnderTest } from '../../harness/broker-under-test.ts';
 import { flag } from '../../harness/flags.ts';
 import { KafkaProcess } from '../../harness/kafka-process.ts';
@@ -10,8 +12,11 @@ import { compareCases, recordCases } from './differential.ts';
 import { runGuide } from './guide.ts';
 import { runWithKills } from './kills.ts';
 
+/** Each topology runs six times, so the default gives 6,000 comparisons with SQL. */
+const CASES_PER_SQL_TOPOLOGY = 20;
+
 const suite = new Suite('streams', {
-  only: flag.choices('the parts', ['differential', 'moldau', 'kafka', 'guide']),
+  only: flag.choices('the parts', ['differential', 'sql', 'moldau', 'kafka', 'guide']),
   cases: flag.integer('generated cases', 20_000),
   kills: flag.integer('how often an instance is killed', 12, 0),
   seed: flag.seed(),
@@ -21,6 +26,16 @@ const { only, cases, kills, seed, record } = suite.flags;
 
 const parts = {
   differential: () => compareCases(seed, cases, suite.scratchDirectory()),
+  async sql() {
+    for (let index = 0; index < cases / CASES_PER_SQL_TOPOLOGY; index++) {
+      const generated = new SqlCase(seed + index);
+      for (const arrival of ARRIVALS)
+        for (const partitions of [1, 4]) {
+          const subject = `seed ${seed + index}: ${generated.description}, ${arrival}, ${partitions}`;
+          assert.deepEqual(await generated.runInDriver(arrival, partitions), generated.expected(), subject);
+        }
+    }
+  },
   guide: () => runGuide(suite.scratchDirectory()),
   async moldau() {
     const broker = await startBrokerUnderTest({ brokers: 3 });

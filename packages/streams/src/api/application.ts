@@ -66,6 +66,12 @@ export interface StreamsOptions {
    * `message.timestamp.after.max.ms`.
    */
   readonly maxTimestampLead?: number;
+  /**
+   * With `time`, records are sorted after a repartition, and watermarks close windows. With `arrival`, a task
+   * never waits for another task, and each operator's highest timestamp closes its windows, as in Kafka
+   * Streams. That lowers the latency, but the results then depend on the speed of the tasks. Default: `time`.
+   */
+  readonly ordering?: 'time' | 'arrival';
   /** Receives the application's log events. Default: the client's logger. */
   readonly logger?: Logger;
   /** Closes the application when it is aborted. */
@@ -123,6 +129,10 @@ export interface TaskStatus {
   readonly state: 'restoring' | 'running' | 'standby';
   /** The offsets that are yet to be read: of the inputs if the task is running, or else of the changelogs. */
   readonly lag: number;
+  /** The event time that a running task has reached, in ms since the Unix epoch. Absent until it has one. */
+  readonly watermark?: number;
+  /** The partition, such as `payments-2`, or the topic for which the task's records or windows wait. */
+  readonly heldBy?: string;
   /** The number of committed entries in each store. */
   readonly entries: Readonly<Record<string, number>>;
 }
@@ -134,6 +144,10 @@ export interface StreamsCounters {
   readonly late: number;
   /** Records that an operator ignored because their key or value was null. */
   readonly dropped: number;
+  /** Records of a stream that found no row in an inner join with a table, and so had no result. */
+  readonly joinMisses: number;
+  /** Records that were processed without waiting for earlier ones, because a sort buffer was full. */
+  readonly unsorted: number;
   /** Records that were skipped or sent to the dead-letter topic. */
   readonly failed: number;
   /** Records that were read from changelogs and global tables. */

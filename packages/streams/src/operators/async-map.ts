@@ -13,9 +13,11 @@ import { Fifo, InternalLimit, KeyedMutex, sleep } from '@moldau/primitives';
 import { decodeValue, type Encoded, encodeKey, encodeTime, encodeValue } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
 import { StreamsError } from '../streams-error.ts';
+import { capAtOrder, formatTimes, parseTimes, type Times, UNLIMITED_TIMES } from '../topology/times.ts';
 import {
   type Backlog,
   CallFailure,
+  type Flow,
   type Forward,
   type Node,
   type Operator,
@@ -33,23 +35,30 @@ export interface AsyncConfig {
   readonly map: (value: unknown, key: unknown, signal: AbortSignal) => unknown;
 }
 
+interface OperatorConfig extends AsyncConfig {
+  readonly permits: Permits;
+  readonly node: Node;
+}
+
 /** A task reads ahead this many records for each permitted call. */
 const BACKLOG_PER_CALL = new InternalLimit('streams.backlog-per-call', 10, [1]);
 /** The failed attempts after which a call that is retried makes the instance `stalled`. */
 const STALL_THRESHOLD = 3;
 
-type Waiting = [key: unknown, value: unknown, headers: [string, Uint8Array | null][] | null, origin: number];
+/** `times` is from formatTimes(). Older versions have stored a number there. */
+type Waiting = [key: unknown, value: unknown, headers: [string, Uint8Array | null][] | null, times: unknown];
 type Outcome = { readonly result: unknown } | { readonly failure: CallFailure };
 
 export function asyncMapNode(parent: Node, definition: StoreDefinition, config: AsyncConfig): Node {
   const permits = new Permits(config.concurrency);
-  return {
+  const node: Node = {
     label: 'mapAsync',
     parents: [parent],
     stores: [definition],
     create: (context, forward = discard) =>
-      new AsyncMap(context, context.store(definition.name), { ...config, permits }, forward),
+      new AsyncMap(context, context.store(definition.name), { ...config, permits, node }, forward),
   };
+  return node;
 }
 
 class AsyncMap implements Operator, Backlog {
@@ -58,7 +67,7 @@ class AsyncMap implements Operator, Backlog {
   readonly inputs: readonly Forward[] = [(key, value, timestamp) => this.#enqueue(key, value, timestamp)];
   readonly #context: TaskContext;
   readonly #store: Store;
-  readonly #config: AsyncConfig & { readonly permits: Permits };
+  readonly #config: OperatorConfig;
   readonly #forward: Forward;
   readonly #keys = new KeyedMutex<string | number>();
   readonly #outcomes = new Map<number, Outcome>();
@@ -67,13 +76,11 @@ class AsyncMap implements Operator, Backlog {
   readonly #stalls = new Map<number, string>();
   /** The sequence number of the first record whose call has not been queued. */
   #started = 0;
+  #flow: Flow | undefined;
+  /** The times of the oldest record, which saves decoding it for each call of `hold()`. */
+  #held: { readonly stored: Encoded; readonly times: Times } | undefined;
 
-  constructor(
-    context: TaskContext,
-    store: Store,
-    config: AsyncConfig & { permits: Permits },
-    forward: Forward,
-  ) {
+  constructor(context: TaskContext, store: Store, config: OperatorConfig, forward: Forward) {
     this.#context = context;
     this.#store = store;
     this.#config = config;
@@ -86,12 +93,16 @@ class AsyncMap implements Operator, Backlog {
     return this.#store.progress.sequence - this.#store.progress.head;
   }
 
-  get origin(): number {
-    return this.size === 0 ? Infinity : this.#read(this.#store.progress.head)[3];
-  }
-
   get stallReason(): string | undefined {
     return this.#stalls.values().next().value;
+  }
+
+  hold(): Times {
+    if (this.size === 0) return UNLIMITED_TIMES;
+    const { head } = this.#store.progress;
+    const stored = this.#store.get(queueKey(head))!.value;
+    if (this.#held?.stored !== stored) this.#held = { stored, times: parseTimes(this.#read(head)[3]) };
+    return this.#held.times;
   }
 
   resume(): void {
@@ -103,16 +114,15 @@ class AsyncMap implements Operator, Backlog {
       if (budget === 0 || context.isStepFull) return context.requestResume();
       const { head } = store.progress;
       const outcome = this.#outcomes.get(head)!;
-      const [key, value, headers, origin] = this.#read(head);
+      const [key, value, headers] = this.#read(head);
       const { timestamp } = store.get(queueKey(head))!;
-      context.delete(store, queueKey(head));
-      store.setProgress({ ...store.progress, head: head + 1 }, context);
-      context.origin = origin;
       context.isolate(store, key, value, timestamp, () => {
         context.headers = headers ?? undefined;
         if ('failure' in outcome) throw outcome.failure;
         this.#forward(key, copy(outcome.result ?? null), timestamp);
       });
+      context.delete(store, queueKey(head));
+      store.setProgress({ ...store.progress, head: head + 1 }, context);
     }
     const { head, sequence } = store.progress;
     this.#started = Math.max(this.#started, head);
@@ -126,12 +136,9 @@ class AsyncMap implements Operator, Backlog {
     // Rejects an invalid key now, while the failure can be attributed to this record.
     encodeKey(key);
     const headers = context.headers && Array.from(context.headers, (pair) => [...pair]);
-    context.put(
-      store,
-      queueKey(sequence),
-      encodeValue([key, value, headers ?? null, context.origin]),
-      timestamp,
-    );
+    this.#flow ??= context.flowInto(this.#config.node);
+    const times = formatTimes(capAtOrder(this.#flow.times()));
+    context.put(store, queueKey(sequence), encodeValue([key, value, headers ?? null, times]), timestamp);
     store.setProgress({ ...store.progress, sequence: sequence + 1 }, context);
     context.requestResume();
   }

@@ -1,27 +1,33 @@
 // The event time of one operator, by which it closes windows. It is kept in the operator's store.
 //
-// Normally the time is the highest timestamp so far, like Kafka Streams' stream time. In three cases, the
-// operator only states which time it wants. The runtime grants it once the operator has received everything
-// that was in the input topics at that moment (see runtime/time-barrier.ts):
+// The time is the watermark of the operator's records (see task/timeline.ts), with these exceptions:
 //
-// - After a repartition, one upstream task can be far ahead of another. Its timestamps alone would make the
-//   records of the other task late.
-// - After `idleTimeout` without a record, the time follows the wall clock.
+// - After `idleTimeout` without a higher watermark, quiet inputs stop counting. After that time without a
+//   record too, the time follows the wall clock. It never passes a record or a result that is on its way.
+// - After a processor, which can choose any timestamps, the time does not pass the highest of them.
+// - With `ordering: 'arrival'`, the time is the highest timestamp so far, like Kafka Streams' stream time.
 // - A timestamp in the future takes effect only as the wall clock passes. One producer with a wrong clock
 //   would otherwise make the records of all others late.
 //
-// Invariant: the time never decreases.
+// Invariants:
+// - The time never decreases.
+// - Without a record, the time moves only if something is due, so an idle operator writes nothing.
 
 import type { Store } from '../state/store.ts';
-import type { Node, OperatorClock, TaskContext } from '../topology/node.ts';
+import { NO_TIME } from '../topology/times.ts';
+import type { ClockRule, Flow, Node, OperatorClock, TaskContext } from '../topology/node.ts';
 
 export class EventClock implements OperatorClock {
   readonly #context: TaskContext;
   readonly #store: Store;
-  readonly #isRepartitioned: boolean;
-  readonly #idleTimeout: number;
+  readonly #node: Node;
+  readonly #rule: ClockRule;
+  readonly #idleTimeout: number | undefined;
   readonly #nextDue: () => number;
+  #cachedFlow: Flow | undefined;
   #lastRecordAtMs: number;
+  #watermark = NO_TIME;
+  #watermarkMovedAtMs: number;
 
   /** @param nextDue returns the time at which the operator closes its next window, or Infinity */
   constructor(
@@ -32,41 +38,74 @@ export class EventClock implements OperatorClock {
   ) {
     this.#context = context;
     this.#store = store;
-    this.#isRepartitioned = context.isRepartitioned(node);
-    this.#idleTimeout = idleTimeout ?? Infinity;
+    this.#node = node;
+    this.#rule = context.clockRuleOf(node);
+    this.#idleTimeout = idleTimeout;
     this.#nextDue = nextDue;
-    this.#lastRecordAtMs = context.monotonic;
+    this.#lastRecordAtMs = this.#watermarkMovedAtMs = context.monotonic;
   }
 
   get time(): number {
     return this.#store.progress.time;
   }
 
+  get nextDue(): number {
+    return this.#nextDue();
+  }
+
   observe(timestamp: number): void {
     this.#lastRecordAtMs = this.#context.monotonic;
-    const { observed, time, sequence, head } = this.#store.progress;
-    if (timestamp <= observed) return;
-    const next = this.#isRepartitioned
-      ? time
-      : Math.max(time, Math.min(timestamp, this.#context.latestEventTime));
-    this.#store.setProgress({ observed: timestamp, time: next, sequence, head }, this.#context);
+    const observed = Math.max(timestamp, this.#store.progress.observed);
+    this.#update(observed, this.#findTime(observed));
   }
 
-  wanted(): number | undefined {
+  /** Moves the time to the latest record without waiting for quiet inputs, as that record has not either. */
+  passQuietInputs(): void {
+    const { observed } = this.#store.progress;
+    this.#update(observed, Math.min(observed, this.#flow.times().ceiling, this.#context.latestEventTime));
+  }
+
+  poll(order: number): boolean {
     const { observed, time } = this.#store.progress;
-    const idleMs = Math.floor(this.#context.monotonic - this.#lastRecordAtMs);
-    const { latestEventTime } = this.#context;
-    // A time that follows the wall clock is worth a barrier only if it closes a window.
-    if (idleMs >= this.#idleTimeout || observed > latestEventTime) {
-      const moving = Math.min(observed + idleMs, latestEventTime);
-      if (moving > time && moving >= this.#nextDue()) return moving;
-    }
-    return observed > time && observed <= latestEventTime ? observed : undefined;
+    const due = this.#nextDue();
+    if (this.#idleTimeout === undefined && due > order && due > observed) return false;
+    const next = this.#findTime(observed);
+    if (next <= time || next < due) return false;
+    this.#update(observed, next);
+    this.#context.requestResume();
+    return true;
   }
 
-  advance(time: number): void {
-    if (time <= this.time) return;
-    this.#store.setProgress({ ...this.#store.progress, time }, this.#context);
-    this.#context.requestResume();
+  get #flow(): Flow {
+    return (this.#cachedFlow ??= this.#context.flowInto(this.#node));
+  }
+
+  #update(observed: number, time: number): void {
+    const { progress } = this.#store;
+    if (observed === progress.observed && time <= progress.time) return;
+    const { sequence, head } = progress;
+    this.#store.setProgress({ observed, time: Math.max(time, progress.time), sequence, head }, this.#context);
+  }
+
+  #findTime(observed: number): number {
+    const { monotonic, latestEventTime } = this.#context;
+    const times = this.#flow.times();
+    const watermark = Math.min(
+      this.#rule === 'timestamps' ? Infinity : times.watermark,
+      this.#rule === 'watermark' ? Infinity : observed,
+      latestEventTime,
+    );
+    if (this.#idleTimeout === undefined) return watermark;
+    if (watermark > this.#watermark) {
+      this.#watermark = watermark;
+      this.#watermarkMovedAtMs = monotonic;
+      return watermark;
+    }
+    const nowMs = Math.min(monotonic, this.#flow.confirmedAt());
+    const heldMs = nowMs - this.#watermarkMovedAtMs;
+    if (heldMs < this.#idleTimeout) return watermark;
+    const quietMs = Math.floor(Math.min(heldMs, nowMs - this.#lastRecordAtMs));
+    const idleTime = Math.max(observed, watermark) + (quietMs < this.#idleTimeout ? 0 : quietMs);
+    return Math.max(watermark, Math.min(idleTime, times.ceiling, latestEventTime));
   }
 }

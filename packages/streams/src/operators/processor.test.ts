@@ -7,7 +7,7 @@ const clicks = topic('clicks', { key: string(), value: json<number>() });
 const results = topic('results', { key: string(), value: json() });
 
 function createDriver(clock: 'event' | 'wall') {
-  const driver = testDriver();
+  const driver = testDriver({ partitions: 1 });
   driver
     .stream(clicks)
     .process<string, number>({

@@ -3,12 +3,15 @@
 //   e TIME KEY, w TIME KEY   --> a timer in event time or wall-clock time
 //   E KEY, W KEY             --> the time of the key's timer
 //
-// Invariant: a key has at most one timer of each kind. A timer is removed in the transaction of its results.
+// Invariants:
+// - A key has at most one timer of each kind. A timer is removed in the transaction of its results.
+// - The event-time timers that are due at a record's time fire before that record.
 
 import { InternalLimit, MoldauError } from '@moldau/primitives';
 import type { ProcessorContext, Processor, StateStore, Timer } from '../api/processor.ts';
 import { decodeKey, decodeValue, encodeKey, encodeValue, toKeyRange } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
+import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition, TaskContext } from '../topology/node.ts';
 import { rejectPromise, toTimestamp } from './callbacks.ts';
 import { copy } from './copies.ts';
@@ -28,6 +31,7 @@ export function processorNode(
     label: `process ${processor.name}`,
     parents: [parent],
     stores,
+    choosesTimestamps: true,
     create(context, forward = discard) {
       const store = context.store(stores[0]!.name);
       const queues = { event: new TimeQueue(context, store, 'e'), wall: new TimeQueue(context, store, 'w') };
@@ -105,14 +109,26 @@ export function processorNode(
       const resume = (): void => {
         queues.event.drain(clock.time, onEventTime);
         queues.wall.drain(context.now, onWallTime);
+        queues.event.findEarliest();
+      };
+      /** If more timers are due than fit into a step, the key's own must still precede its record. */
+      const fireTimersBefore = (key: unknown): void => {
+        if (queues.event.drain(clock.time, onEventTime)) return;
+        const id = encodeKey(key);
+        const time = store.get(timeKey(id, 'event'))?.timestamp ?? Infinity;
+        if (time > clock.time) return;
+        queues.event.delete(time, id);
+        onEventTime(time, id);
       };
       const input: Forward = (key, value, timestamp) => {
         clock.observe(timestamp);
+        clock.passQuietInputs();
+        fireTimersBefore(key);
         const headers = context.headers ?? [];
         call(timestamp, () => processor.onRecord({ key: copy(key), value, timestamp, headers }, api));
         queues.event.drain(clock.time, onEventTime);
       };
-      return { inputs: [input], resume, clock };
+      return { inputs: [input], resume, clock, hold: () => holdAt(queues.event.earliest) };
     },
   };
   return node;

@@ -13,6 +13,7 @@
 // entry, so most records change only one entry.
 
 import { decodeKey, decodeValue, encodeKey, encodeTime, encodeValue, SEPARATOR } from '../state/encoding.ts';
+import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { EventClock } from './event-clock.ts';
 import type { Combine } from './tables.ts';
@@ -119,7 +120,8 @@ export function sessionWindowNode(
         if (!isFinal) forward({ key, start, end }, aggregate, end);
         resume();
       };
-      return { inputs: [input], resume, clock };
+      // The end of an open session is the timestamp of its final result, or of its tombstone.
+      return { inputs: [input], resume, clock, hold: () => holdAt(timers.earliest) };
     },
   };
   return node;

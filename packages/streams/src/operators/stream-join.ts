@@ -8,6 +8,7 @@
 // Invariants:
 // - A record without a match is emitted only after its window and the grace period have ended (KIP-633).
 // - A record is kept as long as a record that is not late can match it.
+// - A late record is reported. It still matches the records whose own windows are open.
 
 import type { AnyTopic } from '@moldau/client';
 import { InternalLimit } from '@moldau/primitives';
@@ -20,6 +21,7 @@ import {
   SEPARATOR,
   TIME_LENGTH,
 } from '../state/encoding.ts';
+import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { copy } from './copies.ts';
 import { EventClock } from './event-clock.ts';
@@ -78,6 +80,15 @@ export function streamJoinNode(
         if (unmatched.drain(clock.time - grace - 1, onUnmatched))
           expiries.drain(clock.time - before - after - grace - 1, (_, key) => context.delete(store, key));
       };
+      /** Stores a record, and returns its key. */
+      const keep = (prefix: string, value: unknown, timestamp: number): string => {
+        const { observed, time, sequence, head } = store.progress;
+        store.setProgress({ observed, time, sequence: sequence + 1, head }, context);
+        const recordKey = prefix + encodeTime(timestamp) + encodeTime(sequence);
+        context.put(store, recordKey, encodeValue(value), timestamp);
+        expiries.add(timestamp, recordKey);
+        return recordKey;
+      };
       const side = (isLeft: boolean): Forward => {
         const [own, other] = isLeft ? ['l', 'r'] : ['r', 'l'];
         const [back, ahead] = isLeft ? [before, after] : [after, before];
@@ -89,22 +100,19 @@ export function streamJoinNode(
             return (isLeft ? emitLeft : emitRight)(key, value, timestamp);
           if (key === null || value === null) return context.count('dropped');
           resume();
-          if (timestamp + ahead + grace < clock.time) {
-            context.count('late');
-            return onLate(key, value, timestamp);
-          }
           const id = encodeKey(key) + SEPARATOR;
-          const { observed, time, sequence, head } = store.progress;
-          store.setProgress({ observed, time, sequence: sequence + 1, head }, context);
-          const recordKey = own + id + encodeTime(timestamp) + encodeTime(sequence);
-          const encoded = encodeValue(value);
-          context.put(store, recordKey, encoded, timestamp);
-          expiries.add(timestamp, recordKey);
-          const from = encodeTime(timestamp - back);
+          const isLate = timestamp + ahead + grace < clock.time;
+          if (isLate) {
+            context.count('late');
+            onLate(key, value, timestamp);
+          }
+          const recordKey = isLate ? undefined : keep(own + id, value, timestamp);
+          const from = encodeTime((isLate ? clock.time - grace : timestamp) - back);
           const to = encodeTime(timestamp + ahead + 1);
           const scan = (start: string) => store.scan(start, other + id + to, MATCHES_PER_SCAN.value);
           let matches = scan(other + id + from);
-          if (matches.length === 0 && isKept) unmatched.add(timestamp + ahead, recordKey);
+          if (matches.length === 0 && isKept && recordKey !== undefined)
+            unmatched.add(timestamp + ahead, recordKey);
           while (matches.length > 0) {
             for (const [matchKey, match] of matches) {
               if (isOtherKept) unmatched.delete(match.timestamp + back, matchKey);
@@ -116,7 +124,16 @@ export function streamJoinNode(
           }
         };
       };
-      return { inputs: [side(true), side(false)], resume, clock };
+      const longestWait = kind === 'outer' ? Math.max(before, after) : after;
+      return {
+        inputs: [side(true), side(false)],
+        resume() {
+          resume();
+          unmatched.findEarliest();
+        },
+        clock,
+        hold: () => holdAt(unmatched.earliest - longestWait),
+      };
     },
   };
   return node;

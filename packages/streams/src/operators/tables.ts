@@ -187,7 +187,7 @@ export function lookupJoinNode(
         const row = tableKey === null ? undefined : lookup(tableKey);
         if (row !== undefined) forward(key, joiner(value, row.value, key), timestamp);
         else if (kind === 'left') forward(key, joiner(value, null, key), timestamp);
-        else if (tableKey === null) context.count('dropped');
+        else context.count(tableKey === null ? 'dropped' : 'joinMisses');
       };
       return { inputs: [input] };
     },

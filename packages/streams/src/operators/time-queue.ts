@@ -74,16 +74,14 @@ export class TimeQueue {
    * delete entries. Returns false, and requests a resume, if some remain.
    */
   drain(upTo: number, visit?: (time: number, id: string, entry: Entry) => void): boolean {
+    if (this.earliest === 0) this.findEarliest();
     for (let budget = RESULTS_PER_STEP.value; this.earliest <= upTo;) {
       if (budget === 0 || this.#context.isStepFull) {
         this.#context.requestResume();
         return false;
       }
-      if (this.#ahead.length === 0)
-        this.#ahead = this.#store.prefetch(this.#from, this.#prefix + AFTER_ALL, KEYS_AHEAD.value);
-      const key = this.#ahead[0];
-      this.#from = key ?? this.#prefix + AFTER_ALL;
-      const time = (this.#earliest = key === undefined ? Infinity : decodeTime(key, 1));
+      const key = this.#peek();
+      const time = this.#earliest;
       if (key === undefined || time > upTo) break;
       this.#ahead.shift();
       const entry = this.#store.get(key);
@@ -93,6 +91,25 @@ export class TimeQueue {
       visit?.(time, key.slice(1 + TIME_LENGTH), entry);
     }
     return true;
+  }
+
+  /** Makes `earliest` exact, so that a deleted entry does not hold a watermark back. */
+  findEarliest(): void {
+    while (this.earliest < Infinity) {
+      const key = this.#peek();
+      if (key === undefined || this.#store.get(key) !== undefined) return;
+      this.#ahead.shift();
+    }
+  }
+
+  /** Moves the lower bounds to the first key of `#ahead`, and returns that key. */
+  #peek(): string | undefined {
+    if (this.#ahead.length === 0)
+      this.#ahead = this.#store.prefetch(this.#from, this.#prefix + AFTER_ALL, KEYS_AHEAD.value);
+    const key = this.#ahead[0];
+    this.#from = key ?? this.#prefix + AFTER_ALL;
+    this.#earliest = key === undefined ? Infinity : decodeTime(key, 1);
+    return key;
   }
 
   #insertAhead(key: string): void {

@@ -79,7 +79,7 @@ it('queries the windows that overlap a period, until their retention ends', asyn
 });
 
 it('emits every final result after a jump in time that closes many windows', async () => {
-  const driver = testDriver();
+  const driver = testDriver({ partitions: 1 });
   driver
     .stream(clicks)
     .groupByKey()
@@ -95,7 +95,7 @@ it('emits every final result after a jump in time that closes many windows', asy
 });
 
 it('spreads the expiry of many large windows over transactions, which keep them in memory', async (t) => {
-  const driver = testDriver({ cacheBytes: 1_000_000 });
+  const driver = testDriver({ partitions: 1, cacheBytes: 1_000_000 });
   const texts = driver
     .stream(clicks)
     .groupByKey()

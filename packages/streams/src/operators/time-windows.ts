@@ -13,6 +13,7 @@
 import type { AnyTopic } from '@moldau/client';
 import { decodeKey, decodeValue, encodeValue } from '../state/encoding.ts';
 import type { Entry } from '../state/state-database.ts';
+import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { copy } from './copies.ts';
 import { EventClock } from './event-clock.ts';
@@ -95,7 +96,7 @@ export function timeWindowNode(
         }
         resume();
       };
-      return { inputs: [input], resume, clock };
+      return { inputs: [input], resume, clock, ...(isFinal && { hold: () => holdAt(open.earliest) }) };
     },
   };
   return node;

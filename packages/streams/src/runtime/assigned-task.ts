@@ -9,11 +9,11 @@ import type { Consumer, ConsumerRecord, FetchedRecords, OwnedPartition, Partitio
 import { InternalLimit } from '@moldau/primitives';
 import { formatShortPosition, type LogHistory, type RawRecord } from '@moldau/client/service';
 import type { SealedChanges } from '../state/store.ts';
-import type { Input } from '../task/input.ts';
+import { type Input, LinkInput } from '../task/input.ts';
 import type { Task } from '../task/task.ts';
+import type { InputProgress } from '../time/survey.ts';
 import { ASYNC_STORE_KIND, type Output } from '../topology/node.ts';
 import type { Subtopology } from '../topology/topology.ts';
-import { BATCH_RECORDS } from './feed.ts';
 import type { CommittedInput } from './metadata-topic.ts';
 import type { InputPartition, StartOffset, TaskToRecover } from './recovery.ts';
 import type { Replica } from './restorer.ts';
@@ -28,6 +28,11 @@ export interface TaskCommit {
   readonly onCommitted: () => void;
 }
 
+interface Sealed {
+  readonly offset: number;
+  readonly progress: InputProgress;
+}
+
 interface Channel {
   readonly place: InputPartition;
   readonly input: Input;
@@ -35,8 +40,8 @@ interface Channel {
   /** The history of the input at the start, or at the last transaction. */
   history: LogHistory;
   lag: number;
-  /** The offsets in the last transaction, or -1 if there has been none. */
-  sealed: { readonly offset: number; readonly settled: number };
+  /** What the last transaction had. Undefined if the group lacks it. */
+  sealed: Sealed | undefined;
 }
 
 export class AssignedTask implements TaskToRecover {
@@ -73,14 +78,15 @@ export class AssignedTask implements TaskToRecover {
     this.task = task;
     this.hasTentativeStart = offsets.some(({ isTentative }) => isTentative === true);
     this.#channels = this.inputs.map((place, index) => {
-      const { offset, marks = [], isInGroup } = offsets[index]!;
+      const { offset, marks = [], isInGroup, progress } = offsets[index]!;
       const input = task.inputs.find(({ source }) => source === place.source)!;
+      if (progress !== undefined) task.timeline.restore(input, progress);
       input.add([], offset);
       input.isBehind = true;
       const history = { topicId: place.topicId, marks };
       this.#consumer.seek(place, offset);
       this.#consumer.source.seekToStored(place, { ...history, offset });
-      const sealed = isInGroup ? { offset, settled: task.settledOffset(input) } : { offset: -1, settled: -1 };
+      const sealed = isInGroup && progress !== undefined ? { offset, progress } : undefined;
       return { place, input, handle: undefined, history, lag: 0, sealed };
     });
     this.#consumer.resume(this.inputs);
@@ -91,7 +97,7 @@ export class AssignedTask implements TaskToRecover {
     if (channel === undefined) return;
     channel.handle = partition;
     channel.input.add(records, nextOffset);
-    if (channel.input.size >= BATCH_RECORDS.value) this.#consumer.source.hold(partition);
+    if (channel.input.isFull) this.#consumer.source.hold(partition);
   }
 
   /**
@@ -111,8 +117,7 @@ export class AssignedTask implements TaskToRecover {
 
   /** Stops the delivery to the inputs that have enough records. */
   holdFullInputs(): void {
-    for (const { handle, input } of this.#channels)
-      if (input.size >= BATCH_RECORDS.value) this.#consumer.source.hold(handle!);
+    for (const { handle, input } of this.#channels) if (input.isFull) this.#consumer.source.hold(handle!);
   }
 
   /**
@@ -134,14 +139,10 @@ export class AssignedTask implements TaskToRecover {
     const { source } = this.#consumer;
     for (const { handle, input } of this.#channels) {
       if (handle === undefined) continue;
-      source.done(handle, input.position);
-      if (!this.#isBlocked || input.size < BATCH_RECORDS.value) source.release(handle);
+      // A sort buffer has its own limit. It may need more records than the consumer's memory allows.
+      source.done(handle, input instanceof LinkInput ? input.end : input.position);
+      if (!this.#isBlocked || !input.isFull) source.release(handle);
     }
-  }
-
-  /** Returns whether each input has been processed up to its offset in `ends`. */
-  hasReached(ends: readonly number[]): boolean {
-    return this.#channels.every(({ input }, index) => this.task!.settledOffset(input) >= ends[index]!);
   }
 
   /** Takes what has changed since the previous call. Returns undefined if nothing has. */
@@ -159,27 +160,27 @@ export class AssignedTask implements TaskToRecover {
       stores[name] = header.version;
       checksums[name] = header.checksum;
     }
-    let hasMoved = false;
-    for (const channel of this.#channels) {
-      const next = { offset: channel.input.position, settled: task.settledOffset(channel.input) };
-      hasMoved ||= next.offset !== channel.sealed.offset || next.settled !== channel.sealed.settled;
-      channel.sealed = next;
+    const next = this.#channels.map(({ input }) => ({
+      offset: input.position,
+      progress: task.progressOf(input),
+    }));
+    const isAwaited = this.lag > 0 || task.timeline.isPaused || next[0]!.progress.isBusy === true;
+    const hasMoved = this.#channels.some(({ sealed }, index) => hasNews(sealed, next[index]!, isAwaited));
+    for (const channel of this.#channels)
       if (channel.handle?.signal.aborted === false)
         channel.history = channel.handle.history ?? channel.history;
-    }
     if (!hasMoved && outputs.size === 0 && changes.length === 0) return undefined;
+    for (const [index, channel] of this.#channels.entries()) channel.sealed = next[index];
     const waiting = this.subtopology.stores.flatMap(({ name, kind }) => {
       const progress = kind === ASYNC_STORE_KIND ? task.stores.get(name)?.progress : undefined;
       return progress !== undefined && progress.head < progress.sequence ? name : [];
     });
     const metadata = { stores, checksums, ...(waiting.length > 0 && { waiting }) };
-    const offsets = this.#channels.map(({ place, history, sealed: { offset, settled } }) => {
+    const offsets = this.#channels.map(({ place, history }, index) => {
+      const { offset, progress } = next[index]!;
       const { topicId, leaderEpoch } = place;
-      const position = formatShortPosition({ ...history, offset });
-      return [
-        place,
-        { offset, topicId, leaderEpoch, position, ...metadata, ...(settled < offset && { settled }) },
-      ] as const;
+      const position = formatShortPosition({ ...history, offset: progress.cursor?.end ?? offset });
+      return [place, { offset, topicId, leaderEpoch, position, ...metadata, progress }] as const;
     });
     const onCommitted = (): void => {
       this.hasTentativeStart = false;
@@ -190,6 +191,13 @@ export class AssignedTask implements TaskToRecover {
   #channelOf(topic: string): Channel | undefined {
     return this.#channels.find(({ place }) => place.topic === topic);
   }
+}
+
+/** @param isAwaited whether the task's times matter. The other tasks disregard those of an idle one. */
+function hasNews(sealed: Sealed | undefined, next: Sealed, isAwaited: boolean): boolean {
+  const describe = ({ offset, progress: { time, times, holds, due, isBusy, cursor } }: Sealed): string =>
+    JSON.stringify([offset, holds, due, isBusy, cursor, isAwaited && [time, times]]);
+  return sealed === undefined || describe(sealed) !== describe(next);
 }
 
 /** Reading the clock costs as much as a simple step. */

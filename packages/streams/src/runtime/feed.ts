@@ -3,11 +3,8 @@
 // Invariant: a polled batch is delivered before `pull()` or `wait()` ends. Between those calls, every record
 // before the consumer's position has therefore been delivered.
 
-import { InternalLimit } from '@moldau/primitives';
-
 import type { Consumer, ConsumerRecord, FetchedRecords } from '@moldau/client';
-
-export const BATCH_RECORDS = new InternalLimit('streams.batch-records', 1000);
+import { BATCH_RECORDS } from '../task/input.ts';
 
 export class Feed<R extends ConsumerRecord> {
   readonly consumer: Consumer<R>;

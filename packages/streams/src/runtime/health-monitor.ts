@@ -1,17 +1,31 @@
 // Logs the delays and the dropped records of an instance. It stops an instance that waits for a deleted
 // internal topic.
 //
-// Invariant: a stall is logged once while it lasts, and dropped records are logged once.
+// Invariants:
+// - A stall and a held watermark are logged once while they last, and dropped records are logged once.
+// - Late and unsorted records are logged at most once a minute, and when the instance closes.
 
 import type { Status } from '@moldau/client';
+import type { StreamsProgress, TaskStatus } from '../api/application.ts';
 import { describeTopics, type Environment } from './environment.ts';
 import { requireInternalTopics } from './internal-topics.ts';
+
+interface HeldTask {
+  readonly watermark: number | undefined;
+  /** The monotonic time of the warning, or Infinity once it is logged. */
+  warnAtMs: number;
+}
+
+const HELD_WARNING_MS = 60_000;
+const REPORT_INTERVAL_MS = 60_000;
 
 export class HealthMonitor {
   readonly #env: Environment;
   readonly #signal: AbortSignal;
   #wasStalled = false;
   #hasReportedDrops = false;
+  #reported = { late: 0, unsorted: 0, atMs: -Infinity };
+  #held = new Map<string, HeldTask>();
 
   constructor(env: Environment, signal: AbortSignal) {
     this.#env = env;
@@ -19,7 +33,7 @@ export class HealthMonitor {
   }
 
   /** @param loading the topics of the global tables that are not ready */
-  check({ state, reason }: Status, loading: Iterable<string>): void {
+  check({ state, reason, tasks }: Status & Pick<StreamsProgress, 'tasks'>, loading: Iterable<string>): void {
     const env = this.#env;
     for (const topic of loading)
       env.logger.info(
@@ -33,10 +47,51 @@ export class HealthMonitor {
         'join or aggregate has ignored a record with a null key or value',
       );
     }
+    if (env.clock.monotonic() >= this.#reported.atMs + REPORT_INTERVAL_MS) this.reportDisorder();
+    this.#checkWatermarks(tasks);
     if (reason !== undefined && !this.#wasStalled)
       env.logger.warn({ event: 'streams.stalled', reason }, 'application makes no progress');
     this.#wasStalled = reason !== undefined;
     if (state === 'stalled' || state === 'restoring') this.#checkInternalTopics();
+  }
+
+  /** Logs the late and the unsorted records since the previous report. */
+  reportDisorder(): void {
+    const { counters, logger, clock } = this.#env;
+    const late = counters.late - this.#reported.late;
+    const unsorted = counters.unsorted - this.#reported.unsorted;
+    if (late + unsorted === 0) return;
+    this.#reported = { late: counters.late, unsorted: counters.unsorted, atMs: clock.monotonic() };
+    if (late > 0)
+      logger.warn(
+        { event: 'streams.records_late', count: late },
+        'records have arrived after their windows closed',
+      );
+    if (unsorted > 0)
+      logger.warn(
+        { event: 'streams.records_unsorted', count: unsorted },
+        'sort buffer is full, so records were not sorted',
+      );
+  }
+
+  #checkWatermarks(tasks: readonly TaskStatus[]): void {
+    const { clock, logger } = this.#env;
+    const nowMs = clock.monotonic();
+    const previous = this.#held;
+    this.#held = new Map();
+    for (const { id, watermark, heldBy } of tasks) {
+      if (heldBy === undefined) continue;
+      let held = previous.get(id);
+      if (held === undefined || held.watermark !== watermark)
+        held = { watermark, warnAtMs: nowMs + HELD_WARNING_MS };
+      this.#held.set(id, held);
+      if (nowMs < held.warnAtMs) continue;
+      held.warnAtMs = Infinity;
+      logger.warn(
+        { event: 'streams.event_time_held', task: id, input: heldBy },
+        'watermark does not advance',
+      );
+    }
   }
 
   /** A client waits for a missing topic, but a deleted internal topic does not come back. */

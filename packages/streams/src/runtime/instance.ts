@@ -442,6 +442,7 @@ export class Instance {
     const { state, clock } = this.env;
     const { leave, deadlineMs } = this.#closeRequest!;
     await this.#closeTasks();
+    this.#monitor.reportDisorder();
     const timeout = Math.max(0, deadlineMs - clock.monotonic());
     this.globals?.close();
     await Promise.all([

@@ -11,6 +11,7 @@ import type { Kafka } from '@moldau/client';
 import { recordsOf, StaleStateError, StateReader, withAbort } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { StreamsError } from '../streams-error.ts';
+import { type InputProgress, isValidProgress } from '../time/survey.ts';
 import { type Description, parseDescription } from '../topology/description.ts';
 
 /** What a task commits with the offset of each input. */
@@ -24,8 +25,8 @@ export interface OffsetMetadata {
   readonly checksums?: Readonly<Record<string, number>> | undefined;
   /** The version of each of the task's stores. */
   readonly stores: Readonly<Record<string, number>>;
-  /** Set if records before the offset still wait for a call: the offset of the first one. */
-  readonly settled?: number;
+  /** The event time of the task and the input. Older commits lack it. */
+  readonly progress?: InputProgress | undefined;
   /** The task's `mapAsync()` stores in which records wait for a call. Omitted if there are none. */
   readonly waiting?: readonly string[] | undefined;
 }
@@ -134,9 +135,11 @@ export function parseCommittedInput(text: string): CommittedInput | undefined {
 export function parseOffsetMetadata(text: string): OffsetMetadata | undefined {
   try {
     const parsed = JSON.parse(text) as OffsetMetadata;
-    const { stores, waiting = [] } = parsed;
+    const { stores, waiting = [], progress } = parsed;
     const isValid =
-      Object.values(stores).every(Number.isSafeInteger) && waiting.every((name) => typeof name === 'string');
+      Object.values(stores).every(Number.isSafeInteger) &&
+      waiting.every((name) => typeof name === 'string') &&
+      (progress === undefined || isValidProgress(progress));
     return isValid ? parsed : undefined;
   } catch {
     return undefined;

@@ -19,6 +19,7 @@ import type { Consumer, TopicPartition } from '@moldau/client';
 import { checkPosition, type LogHistory, openLogReader, parsePosition } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { StreamsError } from '../streams-error.ts';
+import type { InputProgress } from '../time/survey.ts';
 import type { Description } from '../topology/description.ts';
 import type { Source } from '../topology/node.ts';
 import { hasState, returnToCommonCommit, type StoreState, toStoreStates } from './common-commit.ts';
@@ -61,6 +62,7 @@ export interface StartOffset {
   readonly isInGroup: boolean;
   /** True for the current end of an input. Until it is committed, another recovery would start later. */
   readonly isTentative?: boolean;
+  readonly progress?: InputProgress | undefined;
 }
 
 export interface RecoveredTask {
@@ -80,7 +82,7 @@ export async function recoverTask(recovery: Recovery, task: TaskToRecover): Prom
   const { committed, rollBack = () => {} } = await restoreToCommit(recovery, task);
   checkVersions(env, task, committed);
   const findOffset = (input: InputPartition, known: Committed): Promise<StartOffset> =>
-    known === undefined ? findStart(recovery, input) : checkInput(recovery, input, known);
+    known === undefined ? findStart(recovery, input) : continueInput(recovery, input, known);
   const offsets = await retry(env, signal, () =>
     Promise.all(task.inputs.map((input, index) => findOffset(input, committed[index]))),
   );
@@ -172,6 +174,7 @@ async function readCommitted(
         stores: known?.stores ?? {},
         checksums: known?.checksums,
         waiting: known?.waiting,
+        progress: known !== undefined && known.offset <= found.offset ? known.progress : undefined,
         offset: found.offset,
         isInGroup: false,
       });
@@ -225,6 +228,23 @@ async function restoreStore(
   else setPosition(replica, end);
   signal.throwIfAborted();
   return isIntact();
+}
+
+/** A task that sorts an input has also processed records after its offset, so the check must cover those. */
+async function continueInput(
+  recovery: Recovery,
+  input: InputPartition,
+  committed: NonNullable<Committed>,
+): Promise<StartOffset> {
+  const { offset, progress } = committed;
+  if (progress?.cursor === undefined) return { ...(await checkInput(recovery, input, committed)), progress };
+  const checked = await checkInput(recovery, input, {
+    ...committed,
+    offset: Math.max(offset, progress.cursor.end),
+  });
+  const end = Math.min(progress.cursor.end, checked.offset);
+  const cursor = { ...progress.cursor, offset: Math.min(progress.cursor.offset, end - 1), end };
+  return { ...checked, offset: Math.min(offset, checked.offset), progress: { ...progress, cursor } };
 }
 
 /**

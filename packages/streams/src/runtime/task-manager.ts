@@ -12,6 +12,7 @@ import type { TaskStatus } from '../api/application.ts';
 import type { Store } from '../state/store.ts';
 import { Partitioning } from '../task/partitioning.ts';
 import { Task, type TaskHost } from '../task/task.ts';
+import { findLinks, type Links } from '../topology/links.ts';
 import { type Description, describeTopology } from '../topology/description.ts';
 import { changelogTopic, type Subtopology } from '../topology/topology.ts';
 import { reportAbandonedRecords } from './abandoned-records.ts';
@@ -22,7 +23,7 @@ import { requireInternalTopics, requireTopics, toCounts } from './internal-topic
 import type { MetadataTopic } from './metadata-topic.ts';
 import { recoverTask } from './recovery.ts';
 import { type Replica, Restorer } from './restorer.ts';
-import { TimeBarrier } from './time-barrier.ts';
+import { Surveyor } from './surveyor.ts';
 
 /** An assignment, and the generation of the group for which it holds. */
 export interface Generation extends Assignment {
@@ -61,7 +62,8 @@ export class TaskManager {
   readonly #byInput = new Map<string, AssignedTask>();
   readonly #standbys = new Map<string, ReadonlyMap<string, Replica>>();
   readonly #loading = new Set<Task>();
-  #barriers: readonly TimeBarrier[] = [];
+  readonly #links: Links;
+  #surveyor: Surveyor | undefined;
   #nextTask = 0;
   #progressAtMs: number;
 
@@ -69,6 +71,7 @@ export class TaskManager {
     this.#env = env;
     this.#options = options;
     this.generation = options.generation;
+    this.#links = findLinks(env.topology, env.config.ordering);
     this.restorer = new Restorer(env);
     this.#progressAtMs = env.clock.monotonic() + PROGRESS_INTERVAL_MS;
     this.#inBackground(this.#open());
@@ -122,7 +125,7 @@ export class TaskManager {
       ...this.#tasks.map(({ id, task, replicas, lag }) =>
         task === undefined
           ? describe(id, 'restoring', replicas)
-          : { ...describe(id, 'running', replicas), lag },
+          : { ...describe(id, 'running', replicas), lag, ...task.timeline.status },
       ),
       ...[...this.#standbys].map(([id, replicas]) => describe(id, 'standby', replicas)),
     ];
@@ -172,7 +175,8 @@ export class TaskManager {
       if (worked && !hasTime()) break;
     }
     for (const assigned of running) assigned.releaseInputs();
-    for (const barrier of this.#barriers) barrier.turn(startedAt);
+    const timelines = running.map(({ task }) => task!.timeline);
+    this.#surveyor?.turn(timelines, startedAt);
     return hasWorked;
   }
 
@@ -221,9 +225,7 @@ export class TaskManager {
     for (const subtopology of topology.subtopologies)
       for (let partition = 0; partition < partitioning.countTasks(subtopology); partition++)
         this.#openTask(subtopology, partition, topics, owners);
-    this.#barriers = [...Map.groupBy(this.#tasks, ({ subtopology }) => subtopology)].map(
-      ([subtopology, tasks]) => new TimeBarrier(env, { subtopology, partitioning }, tasks, signal),
-    );
+    this.#surveyor = new Surveyor(env, this.#links, partitioning, signal);
     const unassigned = [...this.#options.knownTopics].filter((topic) => !owners.has(topic));
     this.#inBackground(reportAbandonedRecords(env, this.#options, unassigned, signal));
     env.wake();
@@ -291,7 +293,7 @@ export class TaskManager {
       counters,
       topicLimits: env.topicLimits,
       partitioning: this.partitioning!,
-      reordersRecords: true,
+      links: this.#links,
       openStore: (name, partition) => state.open(name, partition),
       setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
       retryDelay: (error, attempt) => retries.nextDelay(error, attempt),

@@ -9,6 +9,8 @@ export function createCounters(): Counters {
     processed: 0,
     late: 0,
     dropped: 0,
+    joinMisses: 0,
+    unsorted: 0,
     failed: 0,
     restored: 0,
     commits: 0,

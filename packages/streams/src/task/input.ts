@@ -1,10 +1,21 @@
-// The unprocessed records of one input partition of a task.
+// The unprocessed records of one input partition of a task, and what is known about those yet to come.
 //
-// Invariant: every record before `position` has been processed.
+//   PlainInput   a topic of other producers; its records keep their order
+//   LinkInput    a topic that the application's tasks write; its records are sorted by their order time
+//
+// Invariants:
+// - Every record before `position` has been processed.
+// - An empty input lets a record of another input pass only if it was confirmed as empty at about the time
+//   when that record was first seen. An unreachable broker therefore stops the task.
 
 import type { RawRecord } from '@moldau/client/service';
-import { Fifo } from '@moldau/primitives';
-import type { Forward, Source } from '../topology/node.ts';
+import { Fifo, InternalLimit } from '@moldau/primitives';
+import type { Link } from '../topology/links.ts';
+import { isProcessed, SortBuffer, type SortCursor } from '../time/sort-buffer.ts';
+import type { InputProgress, Outlook } from '../time/survey.ts';
+import { NO_TIME, parseTimes, TIME_HEADER, type Times, UNKNOWN_TIMES } from '../topology/times.ts';
+import type { Forward, Source, TaskContext } from '../topology/node.ts';
+import { RECORD_BYTES } from './record-limits.ts';
 
 /** Every record before `offset` was in the partition at the monotonic time `seenAt`. */
 interface LogEnd {
@@ -12,20 +23,38 @@ interface LogEnd {
   readonly seenAt: number;
 }
 
-export class Input {
+/** Describes the records of a link's partition from the offset `end` on, as of a monotonic time. */
+interface Bound extends Outlook {
+  readonly end: number;
+  readonly takenAt: number;
+}
+
+export const BATCH_RECORDS = new InternalLimit('streams.batch-records', 1000);
+/**
+ * How long before a record was first seen another input may have been confirmed as empty. An idle fetch takes
+ * 500 ms, so records do not wait while the brokers respond promptly.
+ */
+const MAX_CONFIRMATION_AGE_MS = 1000;
+/** The send windows keep a buffer far below this size, unless its writers restart many times. */
+const MAX_SORT_BYTES = 256 * 1024 * 1024;
+const MAX_PENDING_BOUNDS = 16;
+const NO_BOUND: Bound = { ...UNKNOWN_TIMES, highest: NO_TIME, heldBy: undefined, end: 0, takenAt: -Infinity };
+
+export abstract class Input {
   readonly source: Source;
   readonly forward: Forward;
   /** Whether the partition can have records that were not added yet. The task then waits for them. */
   isBehind = false;
   /** The monotonic time at which a broker last confirmed the end of the partition. */
   endConfirmedAt = Infinity;
-  /** The decoded parts of the first record. `timestamp` is -1 until it is decoded. */
+  /** The decoded parts of the first record. `timestamp` is NO_TIME until it is decoded. */
   key: unknown;
   value: unknown;
-  timestamp = -1;
-  readonly #records = new Fifo<RawRecord>();
+  timestamp = NO_TIME;
   /** The offset after the added records, and after the transaction markers that follow them. */
-  #end = 0;
+  end = 0;
+  /** The highest timestamp that has been processed: by this task, or for a link by its writers. */
+  highest = NO_TIME;
   #latestLogEnd: LogEnd = { offset: 0, seenAt: 0 };
   /** Kept until its records are processed, so that newer records do not prolong their wait. */
   #earlierLogEnd = this.#latestLogEnd;
@@ -35,6 +64,66 @@ export class Input {
     this.forward = forward;
   }
 
+  /** The next record, once it is certain. */
+  abstract get first(): RawRecord | undefined;
+  abstract get size(): number;
+  /** The offset to commit. */
+  abstract get position(): number;
+  /** Set if records after `position` have been processed. */
+  abstract get cursor(): SortCursor | undefined;
+  /** The order time of the first record, which must be decoded. */
+  abstract get order(): number;
+  /** The watermark and the ceiling of the unprocessed records. */
+  abstract get watermark(): number;
+  abstract get ceiling(): number;
+  /** The monotonic time as of which the watermark and the ceiling hold. */
+  abstract get confirmedAt(): number;
+  /**
+   * For an input without a first record, returns the lowest order time that its next record can have.
+   *
+   * @param seenAt the monotonic time as of which the result must hold
+   */
+  abstract earliestOrder(seenAt: number): number;
+  /** Continues from a commit. */
+  abstract restore(progress: InputProgress): void;
+  abstract add(records: readonly RawRecord[], end: number): void;
+  /** Removes the first record. */
+  abstract shift(): void;
+
+  /** The headers that the first record passes on, if it has any. */
+  get headers(): TaskContext['headers'] {
+    const { headers } = this.first!;
+    return headers.size === 0 ? undefined : headers;
+  }
+
+  /** Whether the task needs no further records for now. */
+  get isFull(): boolean {
+    return this.size >= BATCH_RECORDS.value && this.first !== undefined;
+  }
+
+  /** A monotonic time at which the first record was already in the partition, or Infinity if unknown. */
+  get firstSeenAt(): number {
+    const { offset } = this.first!;
+    if (offset >= this.#earlierLogEnd.offset) this.#earlierLogEnd = this.#latestLogEnd;
+    return offset < this.#earlierLogEnd.offset ? this.#earlierLogEnd.seenAt : Infinity;
+  }
+
+  /** Notes that the partition has every record before `offset` at the monotonic time `nowMs`. */
+  observeLogEnd(offset: number, nowMs: number): void {
+    if (offset > this.#latestLogEnd.offset) this.#latestLogEnd = { offset, seenAt: nowMs };
+  }
+
+  forgetDecoded(): void {
+    this.key = this.value = undefined;
+    this.timestamp = NO_TIME;
+  }
+}
+
+export class PlainInput extends Input {
+  readonly #records = new Fifo<RawRecord>();
+  /** Set if an earlier deployment has sorted the topic. */
+  #cursor: SortCursor | undefined;
+
   get first(): RawRecord | undefined {
     return this.#records.first();
   }
@@ -43,31 +132,187 @@ export class Input {
     return this.#records.length;
   }
 
-  /** The offset to commit. */
   get position(): number {
-    return this.first?.offset ?? this.#end;
+    return this.first?.offset ?? this.end;
   }
 
-  /** A monotonic time at which the first record was already in the partition, or Infinity if unknown. */
-  get firstSeenAt(): number {
-    const { position } = this;
-    if (position >= this.#earlierLogEnd.offset) this.#earlierLogEnd = this.#latestLogEnd;
-    return position < this.#earlierLogEnd.offset ? this.#earlierLogEnd.seenAt : Infinity;
+  get cursor(): SortCursor | undefined {
+    return (this.#cursor?.end ?? 0) > this.position ? this.#cursor : undefined;
   }
 
-  /** Notes that the partition has every record before `offset` at the monotonic time `nowMs`. */
-  observeLogEnd(offset: number, nowMs: number): void {
-    if (offset > this.#latestLogEnd.offset) this.#latestLogEnd = { offset, seenAt: nowMs };
+  get order(): number {
+    return Math.max(this.highest, this.timestamp);
+  }
+
+  get watermark(): number {
+    return this.source.kind === 'table' ? this.ceiling : this.order;
+  }
+
+  get ceiling(): number {
+    return this.size > 0 || this.isBehind ? this.order : Infinity;
+  }
+
+  get confirmedAt(): number {
+    return this.size > 0 ? Infinity : this.endConfirmedAt;
+  }
+
+  earliestOrder(seenAt: number): number {
+    return this.isBehind || seenAt > this.endConfirmedAt + MAX_CONFIRMATION_AGE_MS ? -Infinity : Infinity;
+  }
+
+  restore({ highest, cursor }: InputProgress): void {
+    this.highest = highest;
+    this.#cursor = cursor;
   }
 
   add(records: readonly RawRecord[], end: number): void {
-    for (const record of records) this.#records.push(record);
-    this.#end = end;
+    const { cursor } = this;
+    for (const record of records)
+      if (cursor === undefined || !isProcessed(cursor, record.offset, timesOf(record)))
+        this.#records.push(record);
+    this.end = end;
   }
 
   shift(): void {
+    this.highest = this.order;
     this.#records.shift();
-    this.key = this.value = undefined;
-    this.timestamp = -1;
+    this.forgetDecoded();
   }
+}
+
+export class LinkInput extends Input {
+  /** False if the task processes the records as they arrive, and does not wait for the writers. */
+  readonly #isAwaited: boolean;
+  readonly #onUnsorted: () => void;
+  #buffer = new SortBuffer<RawRecord>();
+  #bytes = 0;
+  #bound = NO_BOUND;
+  /** The bounds whose ends have not been read yet, oldest first. */
+  readonly #pending: Bound[] = [];
+
+  /** @param onUnsorted called for a record that is processed too early, because the buffer is full */
+  constructor(source: Source, forward: Forward, link: Link, onUnsorted: () => void) {
+    super(source, forward);
+    this.#isAwaited = !link.isFeedback;
+    this.#onUnsorted = onUnsorted;
+  }
+
+  get first(): RawRecord | undefined {
+    const { first, cursor } = this.#buffer;
+    if (first === undefined || this.end < cursor.end) return undefined;
+    return this.#isFirstCertain() || this.#bytes > MAX_SORT_BYTES ? first.record : undefined;
+  }
+
+  get size(): number {
+    return this.#buffer.size;
+  }
+
+  get position(): number {
+    return Math.min(this.#buffer.oldestOffset, this.end);
+  }
+
+  get cursor(): SortCursor | undefined {
+    const { cursor } = this.#buffer;
+    return cursor.end > this.position ? cursor : undefined;
+  }
+
+  get order(): number {
+    const { times } = this.#buffer.first!;
+    return times === UNKNOWN_TIMES ? this.timestamp : times.order;
+  }
+
+  get watermark(): number {
+    const known = this.#isAwaited && this.#isEmpty() ? Infinity : this.highest;
+    return Math.min(this.#bound.watermark, this.#buffer.watermark, known);
+  }
+
+  get ceiling(): number {
+    return Math.min(this.#bound.ceiling, this.#buffer.ceiling, this.#isEmpty() ? Infinity : this.highest);
+  }
+
+  get confirmedAt(): number {
+    return this.#bound.takenAt;
+  }
+
+  override get headers(): TaskContext['headers'] {
+    const { record, times } = this.#buffer.first!;
+    if (times === UNKNOWN_TIMES) return super.headers;
+    return record.headers.size === 1
+      ? undefined
+      : [...record.headers].filter(([name]) => name !== TIME_HEADER);
+  }
+
+  /** Names the upstream partition that has the lowest watermark, unless this partition's records have it. */
+  get heldBy(): string | undefined {
+    return this.#bound.watermark <= this.#buffer.watermark ? this.#bound.heldBy : undefined;
+  }
+
+  /** Whether records have arrived that no survey has covered. */
+  get hasNews(): boolean {
+    return this.end > this.#bound.end;
+  }
+
+  earliestOrder(seenAt: number): number {
+    if (!this.#isAwaited) return Infinity;
+    if (seenAt > this.#bound.takenAt) return -Infinity;
+    return Math.min(this.#bound.order, this.#buffer.first?.sortKey ?? Infinity);
+  }
+
+  restore({ cursor }: InputProgress): void {
+    this.#buffer = new SortBuffer(cursor);
+  }
+
+  add(records: readonly RawRecord[], end: number): void {
+    const buffer = this.#buffer;
+    const { first } = buffer;
+    // The last record of a key in a table's topic is its row, whatever its time.
+    const sorts = this.#isAwaited && this.source.kind !== 'table';
+    for (const record of records)
+      if (buffer.add(record, timesOf(record), sorts)) this.#bytes += sizeOf(record);
+    if (buffer.first !== first) this.forgetDecoded();
+    this.end = end;
+    this.#applyBounds();
+  }
+
+  addBound(bound: Bound): void {
+    if (this.#pending.length === MAX_PENDING_BOUNDS) this.#pending.pop();
+    this.#pending.push(bound);
+    this.#applyBounds();
+  }
+
+  shift(): void {
+    if (!this.#isFirstCertain()) this.#onUnsorted();
+    this.#bytes -= sizeOf(this.#buffer.first!.record);
+    this.#buffer.shift();
+    this.forgetDecoded();
+  }
+
+  #isEmpty(): boolean {
+    return this.size === 0 && !this.isBehind;
+  }
+
+  /** A writer that had no lag in a survey can have written earlier records after the surveyed end. */
+  #isFirstCertain(): boolean {
+    const { record, sortKey } = this.#buffer.first!;
+    return this.#buffer.isFirstOverdue || (record.offset < this.#bound.end && sortKey <= this.#bound.order);
+  }
+
+  #applyBounds(): void {
+    const reached = this.#pending.findLastIndex(({ end }) => end <= this.end);
+    this.#bound = this.#pending.splice(0, reached + 1).at(-1) ?? this.#bound;
+    this.highest = this.#bound.highest;
+  }
+}
+
+function timesOf({ headers }: RawRecord): Times {
+  try {
+    return parseTimes(headers.text(TIME_HEADER));
+  } catch {
+    // Another program has written more headers than the client decodes.
+    return UNKNOWN_TIMES;
+  }
+}
+
+function sizeOf({ key, value }: RawRecord): number {
+  return 2 * RECORD_BYTES + (key?.length ?? 0) + (value?.length ?? 0);
 }

@@ -7,9 +7,7 @@
 //
 // Invariants:
 // - A step takes effect completely or not at all.
-// - Inputs are merged by timestamp. The task waits for an input that is behind (KIP-695).
-// - A record waits until each empty input is confirmed to have been empty at about the time when the record
-//   was first seen. An unreachable broker therefore stops the task, and a slow one only delays it.
+// - Inputs are merged by time (see timeline.ts). The task waits for an input that is behind (KIP-695).
 // - While records wait for asynchronous calls, only the input that they came from continues. The other inputs
 //   would otherwise get ahead of them.
 
@@ -21,19 +19,23 @@ import { MisplacedKey, misplacedKeyError } from '../operators/key-placement.ts';
 import { type Encoded, encodeValue } from '../state/encoding.ts';
 import type { Store, Undoable } from '../state/store.ts';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
+import { hasChosenTimestamps, type Links } from '../topology/links.ts';
+import type { InputProgress } from '../time/survey.ts';
+import { NO_TIME } from '../topology/times.ts';
 import {
   type Backlog,
   CallFailure,
+  type ClockRule,
+  type Flow,
   type Forward,
   type Node,
   type Operator,
-  type OperatorClock,
   type Output,
   type TaskContext,
 } from '../topology/node.ts';
 import { changelogTopic, type Subtopology, type Topology } from '../topology/topology.ts';
 import type { Counters } from './counters.ts';
-import { Input } from './input.ts';
+import { type Input, LinkInput, PlainInput } from './input.ts';
 import type { Partitioning } from './partitioning.ts';
 import {
   checkOutput,
@@ -43,6 +45,7 @@ import {
   type RecordLimits,
   toRecordLimits,
 } from './record-limits.ts';
+import { Timeline } from './timeline.ts';
 
 export interface TaskHost {
   readonly topology: Topology;
@@ -53,8 +56,9 @@ export interface TaskHost {
   /** The limits of the topics whose configs are known. */
   readonly topicLimits: ReadonlyMap<string, RecordLimits>;
   readonly maxTimestampLead: number;
-  /** False if all partitions are in one place, so that a repartition keeps the order of records. */
-  readonly reordersRecords: boolean;
+  readonly ordering: 'time' | 'arrival';
+  /** Empty if the ordering is `arrival`. */
+  readonly links: Links;
   openStore(name: string, partition: number): Store;
   setTimer(delayMs: number, callback: () => void): { cancel(): void };
   retryDelay(error: unknown, attempt: number): number | undefined;
@@ -66,11 +70,6 @@ export interface TaskHost {
 
 /** An operator that emits by itself yields after the first size. A record fails at the second. */
 const STEP_BYTES = { yields: 2 * 1024 * 1024, fails: 64 * 1024 * 1024 };
-/**
- * How long before a record was first seen another input may have been confirmed as empty. An idle fetch takes
- * 500 ms, so records do not wait while the brokers respond promptly.
- */
-const MAX_CONFIRMATION_AGE_MS = 1000;
 
 export class Task implements TaskContext {
   readonly subtopology: Subtopology;
@@ -78,11 +77,10 @@ export class Task implements TaskContext {
   readonly inputs: readonly Input[];
   /** The task's own stores by name. Global tables are not among them. */
   readonly stores = new Map<string, Store>();
-  readonly clocks: readonly OperatorClock[];
+  readonly timeline: Timeline;
   now: number;
   monotonic: number;
   headers: TaskContext['headers'];
-  origin = -1;
   undoCount = 0;
   /** The size of the outputs and changes since `takeOutputs()`, and of the entries that they replace. */
   uncommittedBytes = 0;
@@ -104,6 +102,8 @@ export class Task implements TaskContext {
   /** The size of the committed entries that this step has replaced. They never make a record fail. */
   #replacedBytes = 0;
   #isResumeDue = true;
+  /** Whether an operator may have work left. A new turn does not set it. */
+  #hasDueWork = true;
   #lastInput: Input | undefined;
 
   constructor(host: TaskHost, subtopology: Subtopology, partition: number, now: number, monotonic: number) {
@@ -128,14 +128,24 @@ export class Task implements TaskContext {
       );
       operators.set(node, node.create(this, fanOut(targets)));
     }
-    this.inputs = subtopology.sources.flatMap((source) => {
+    this.inputs = subtopology.sources.flatMap((source): Input | [] => {
       const operator = operators.get(nodes.find((node) => node.source === source)!);
-      return operator === undefined ? [] : new Input(source, operator.inputs[0]!);
+      if (operator === undefined) return [];
+      const link = host.links.get(source.topic);
+      const forward = operator.inputs[0]!;
+      if (link === undefined) return new PlainInput(source, forward);
+      return new LinkInput(source, forward, link, () => host.counters.unsorted++);
     });
     const all = [...operators.values()].reverse();
     this.#resumable = all.filter((operator) => operator.resume !== undefined);
     this.#backlogs = all.flatMap(({ backlog }) => backlog ?? []);
-    this.clocks = all.flatMap(({ clock }) => clock ?? []);
+    this.timeline = new Timeline({
+      links: host.links,
+      partition,
+      taskCount: partitioning.countTasks(subtopology),
+      inputs: this.inputs,
+      operators: new Map([...operators].reverse()),
+    });
   }
 
   get signal(): AbortSignal {
@@ -161,10 +171,9 @@ export class Task implements TaskContext {
     return this.#backlogs.map(({ stallReason }) => stallReason).find((reason) => reason !== undefined);
   }
 
-  /** Returns an offset before which every record of the input has produced all its immediate outputs. */
-  settledOffset(input: Input): number {
-    if (this.#lastInput !== undefined && this.#lastInput !== input) return input.position;
-    return Math.min(input.position, ...this.#backlogs.map(({ origin }) => origin));
+  /** Returns what the task commits about event time with the offset of an input. */
+  progressOf(input: Input): InputProgress {
+    return this.timeline.progressOf(input, this.#hasDueWork || this.waitingRecords > 0);
   }
 
   /** Starts a turn of steps. Timers that are due by the wall clock fire in its first step. */
@@ -182,21 +191,13 @@ export class Task implements TaskContext {
   step(): boolean {
     if (this.notReady !== undefined) return false;
     if (this.#isResumeDue) {
-      this.#isResumeDue = false;
+      this.#isResumeDue = this.#hasDueWork = false;
       if (this.#resume()) return true;
     }
-    let next: Input | undefined;
-    let emptyAt = Infinity;
-    for (const input of this.inputs) {
-      if (input.size === 0) {
-        if (input.isBehind) return false;
-        emptyAt = Math.min(emptyAt, input.endConfirmedAt);
-        continue;
-      }
-      if (input.timestamp < 0 && !this.#decode(input)) return true;
-      if (next === undefined || input.timestamp < next.timestamp) next = input;
-    }
-    if (next === undefined || next.firstSeenAt > emptyAt + MAX_CONFIRMATION_AGE_MS) return false;
+    for (const input of this.inputs)
+      if (input.timestamp === NO_TIME && input.first !== undefined && !this.#decode(input)) return true;
+    const next = this.timeline.advance(this.latestEventTime);
+    if (next === 'due' || next === 'waiting') return next === 'due';
     for (const { size, limit } of this.#backlogs)
       if (size >= limit || (size > 0 && next !== this.#lastInput)) return false;
     this.#process(next);
@@ -234,8 +235,11 @@ export class Task implements TaskContext {
     this.#countReplaced(store.put(key, undefined, this));
   }
 
-  emit(topic: string, output: Output): void {
-    this.uncommittedBytes += checkOutput(topic, output, this.#limitsOf(topic), this.now);
+  emit(topic: string, record: Output): void {
+    const output = this.timeline.stamp(topic, record);
+    const bytes = checkOutput(topic, output, this.#limitsOf(topic), this.now);
+    this.timeline.countOutput(topic, bytes);
+    this.uncommittedBytes += bytes;
     if (this.uncommittedBytes - this.#bytesBeforeStep - this.#replacedBytes > STEP_BYTES.fails)
       throw new RangeError(`the outputs of one record need more than ${STEP_BYTES.fails} bytes of memory`);
     this.#append(topic, output);
@@ -246,9 +250,13 @@ export class Task implements TaskContext {
     return key === null ? this.partition % partitioning.count(topic) : partitioning.partitionOf(topic, key);
   }
 
-  isRepartitioned(node: Node): boolean {
-    const { reordersRecords, topology } = this.#host;
-    return reordersRecords && topology.feeds(node).some(({ kind }) => kind === 'repartition');
+  clockRuleOf(node: Node): ClockRule {
+    if (this.#host.ordering === 'arrival') return 'timestamps';
+    return hasChosenTimestamps(node, this.#host.links) ? 'both' : 'watermark';
+  }
+
+  flowInto(node: Node): Flow {
+    return this.timeline.flowInto(node);
   }
 
   isolate(store: Store, key: unknown, value: unknown, timestamp: number, work: Forward): void {
@@ -286,11 +294,11 @@ export class Task implements TaskContext {
   }
 
   requestResume(): void {
-    this.#isResumeDue = true;
+    this.#isResumeDue = this.#hasDueWork = true;
     this.#host.wake();
   }
 
-  count(counter: 'late' | 'dropped'): void {
+  count(counter: 'late' | 'dropped' | 'joinMisses'): void {
     this.#host.counters[counter]++;
   }
 
@@ -319,7 +327,6 @@ export class Task implements TaskContext {
       const outputs = this.#outputs.length;
       this.#beginStep();
       this.headers = undefined;
-      this.origin = -1;
       try {
         operator.resume!();
       } catch (error) {
@@ -336,7 +343,7 @@ export class Task implements TaskContext {
   /** Returns false if the first record has failed, or must wait for its serde. */
   #decode(input: Input): boolean {
     const record = input.first!;
-    const { topic, kind, key, value, timestamp } = input.source;
+    const { topic, kind, key, value } = input.source;
     try {
       // A table needs no serde that accepts null.
       const isTable = kind === 'table';
@@ -346,12 +353,7 @@ export class Task implements TaskContext {
         isTable && record.value === null
           ? null
           : value.deserialize(record.value, topic, 'value', record.headers);
-      const isTombstone = isTable && input.value === null;
-      const time =
-        timestamp === undefined || isTombstone
-          ? record.timestamp
-          : timestamp(input.value as never, input.key as never, record.timestamp);
-      const ms = toTimestamp(time);
+      const ms = eventTimeOf(input, record);
       if (ms > this.now + this.#host.maxTimestampLead && kind !== 'repartition')
         throw new RangeError(`the timestamp ${ms} is more than \`maxTimestampLead\` in the future`);
       input.timestamp = ms;
@@ -363,12 +365,10 @@ export class Task implements TaskContext {
   }
 
   #process(input: Input): void {
-    const { headers, offset } = input.first!;
     const outputs = this.#outputs.length;
     this.#beginStep();
     this.#lastInput = input;
-    this.headers = headers.size === 0 ? undefined : headers;
-    this.origin = offset;
+    this.headers = input.headers;
     try {
       input.forward(input.key ?? null, input.value ?? null, input.timestamp);
     } catch (error) {
@@ -384,7 +384,7 @@ export class Task implements TaskContext {
     if (error instanceof SerdeNotReadyError) {
       this.notReady = error;
       // An operator may have modified the decoded value.
-      input.timestamp = -1;
+      input.forgetDecoded();
       return;
     }
     const record = input.first!;
@@ -421,7 +421,7 @@ export class Task implements TaskContext {
       (this.#undoLog[this.#undoLength - 2] as Undoable).undo(this.#undoLog[this.#undoLength - 1]);
     this.#outputs.length = this.#outputTopics.length = outputs;
     this.undoCount++;
-    this.#isResumeDue = true;
+    this.#isResumeDue = this.#hasDueWork = true;
   }
 
   #append(topic: string, output: Output): void {
@@ -432,6 +432,14 @@ export class Task implements TaskContext {
   #limitsOf(topic: string): RecordLimits {
     return this.#host.topicLimits.get(topic) ?? this.#limits;
   }
+}
+
+/** The key and the value must be decoded. */
+function eventTimeOf({ source, key, value, highest }: Input, { timestamp }: RawRecord): number {
+  if (source.timestamp === undefined) return toTimestamp(timestamp);
+  // A tombstone has no value to take a time from. It must not delay a table whose rows all have the time 0.
+  if (source.kind === 'table' && value === null) return highest <= 0 ? 0 : toTimestamp(timestamp);
+  return toTimestamp(source.timestamp(value as never, key as never, timestamp));
 }
 
 /** Whether the error concerns the task, and not the current record. */

@@ -5,6 +5,7 @@
 import type { Headers, Serde } from '@moldau/client';
 import type { Encoded } from '../state/encoding.ts';
 import type { Store, UndoLog } from '../state/store.ts';
+import type { Times } from './times.ts';
 
 /**
  * Passes a record to an operator. A null key or value is missing. The change of a table also has the key's
@@ -21,21 +22,32 @@ export interface Operator {
    */
   resume?(): void;
   readonly clock?: OperatorClock;
+  /** Returns the times of the oldest result that the operator is emitting, or has yet to emit. */
+  hold?(): Times;
   /** The records that wait for an asynchronous call. */
   readonly backlog?: Backlog;
 }
 
 export interface OperatorClock {
-  /** Returns the event time that the operator reaches once it has all earlier input, if that is news. */
-  wanted(): number | undefined;
-  advance(time: number): void;
+  /** The event time at which the operator closes its next window, or Infinity. */
+  readonly nextDue: number;
+  /** Moves the clock if that makes something due by the task's order time. Returns whether it has. */
+  poll(order: number): boolean;
+}
+
+/** What a clock follows: the watermark, the highest timestamp of its records, or the lower of both. */
+export type ClockRule = 'watermark' | 'timestamps' | 'both';
+
+/** The records that are on their way to an operator, including the current one. */
+export interface Flow {
+  times(): Times;
+  /** Returns the monotonic time as of which the quiet inputs are known to be empty. */
+  confirmedAt(): number;
 }
 
 export interface Backlog {
   readonly size: number;
   readonly limit: number;
-  /** The `origin` of the oldest record. */
-  readonly origin: number;
   /** Describes a call that keeps failing, if there is one. */
   readonly stallReason: string | undefined;
 }
@@ -60,8 +72,6 @@ export interface TaskContext extends UndoLog {
   readonly isStepFull: boolean;
   /** The headers of the current record, if it has any. */
   headers: Headers | readonly (readonly [string, Uint8Array | null])[] | undefined;
-  /** The offset of the input record from which the current record stems, or -1. */
-  origin: number;
   /** Counts the undone records. An operator must discard what it has cached when this changes. */
   readonly undoCount: number;
   /** Aborted when the task stops. */
@@ -77,8 +87,9 @@ export interface TaskContext extends UndoLog {
   emit(topic: string, output: Output): void;
   /** Returns the partition of a repartition topic that has `key`. */
   partitionFor(topic: string, key: unknown): number;
-  /** Whether records can reach the node in another order than they had in their partitions. */
-  isRepartitioned(node: Node): boolean;
+  clockRuleOf(node: Node): ClockRule;
+  /** Available once all operators have been created. */
+  flowInto(node: Node): Flow;
   /**
    * Runs `work` for a result that an operator emits by itself, such as a closed window. A failure is handled
    * like that of an input record, and undoes only `work`.
@@ -87,7 +98,7 @@ export interface TaskContext extends UndoLog {
   /** Returns the delay in ms before the next attempt of an asynchronous call, or undefined to give up. */
   retryDelay(error: unknown, attempt: number): number | undefined;
   requestResume(): void;
-  count(counter: 'late' | 'dropped'): void;
+  count(counter: 'late' | 'dropped' | 'joinMisses'): void;
   setTimer(delayMs: number, callback: () => void): { cancel(): void };
 }
 
@@ -137,6 +148,8 @@ export interface Node {
   readonly sinks?: readonly string[];
   /** Whether it writes topics that are known only when a record arrives. */
   readonly choosesTopics?: boolean;
+  /** Set if the operator can forward records with any timestamp. */
+  readonly choosesTimestamps?: true;
   /** @param forward undefined if no operator receives the node's records */
   create(context: TaskContext, forward: Forward | undefined): Operator;
 }

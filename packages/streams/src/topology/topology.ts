@@ -10,6 +10,7 @@
 
 import { invalidArgument } from '../arguments.ts';
 import { StreamsError } from '../streams-error.ts';
+import { ancestorsOf } from './ancestors.ts';
 import { ASYNC_STORE_KIND, type Node, type Source, type StoreDefinition } from './node.ts';
 
 export interface Subtopology {
@@ -23,8 +24,9 @@ export interface Subtopology {
 export type PartitionCounts = ReadonlyMap<string, number>;
 
 /** The names of a task's stores must fit into the 4,096 bytes of `offset.metadata.max.bytes`. */
-const MAX_STORE_NAME_BYTES = 3900;
+const MAX_STORE_NAME_BYTES = 3400;
 const BYTES_PER_STORE_VERSION = 16;
+const BYTES_PER_HOLD = 34;
 
 export const ADDED_PARTITIONS =
   'If partitions were added, the records of a key are now in two of them. A reset alone would therefore give wrong ' +
@@ -63,7 +65,9 @@ export class Topology {
       if (linked.length > node.parents.length) this.#sets.join(feeds.map(({ topic }) => topic));
     }
     for (const sources of this.#storeSources.values()) this.#sets.join(sources.map(({ topic }) => topic));
-    this.subtopologies = [...Map.groupBy(local, (node) => connected.find(node)).values()].map(toSubtopology);
+    this.subtopologies = [...Map.groupBy(local, (node) => connected.find(node)).values()].map((members) =>
+      toSubtopology(members, this.#sources),
+    );
     const sinks = new Set(nodes.flatMap((node) => node.sinks ?? []));
     this.outputs = [...sinks].filter((topic) => this.#sources.get(topic)?.kind !== 'repartition');
     for (const topic of this.#sources.keys()) this.#checkKeySerdes(topic);
@@ -99,20 +103,6 @@ export class Topology {
 
   coPartitioned(topic: string): Source[] {
     return this.sources.filter((source) => this.#sets.find(source.topic) === this.#sets.find(topic));
-  }
-
-  /** Returns the topics through which records flow into `sources`, with each topic before those it feeds. */
-  upstreamOf(sources: readonly Source[]): Source[] {
-    const found = new Set<Source>();
-    const add = ({ writer }: Source): void => {
-      for (const source of writer === undefined ? [] : this.feeds(writer))
-        if (!found.has(source)) {
-          found.add(source);
-          add(source);
-        }
-    };
-    sources.forEach(add);
-    return this.sources.filter((source) => found.has(source));
   }
 
   /**
@@ -174,17 +164,23 @@ export const isInternalTopic = (id: string, topic: string): boolean =>
 
 const isGlobal = (node: Node): boolean => node.source?.kind === 'global';
 
-function toSubtopology(nodes: readonly Node[]): Subtopology {
+/** @param read the sources of the whole topology, by topic */
+function toSubtopology(nodes: readonly Node[], read: ReadonlyMap<string, Source>): Subtopology {
   const sources = nodes.flatMap(({ source }) => source ?? []);
   const stores = [...new Set(nodes.flatMap((node) => node.stores ?? []))];
-  // The metadata names a `mapAsync()` store a second time while records wait in it.
-  const named = [...stores, ...stores.filter(({ kind }) => kind === ASYNC_STORE_KIND)];
-  if (named.reduce((sum, { name }) => sum + name.length + BYTES_PER_STORE_VERSION, 0) > MAX_STORE_NAME_BYTES)
+  // The metadata has a version and a checksum of each store, and names a `mapAsync()` that has records.
+  const named = [...stores, ...stores, ...stores.filter(({ kind }) => kind === ASYNC_STORE_KIND)];
+  const storeBytes = named.reduce((sum, { name }) => sum + name.length + BYTES_PER_STORE_VERSION, 0);
+  const links =
+    stores.length === 0 ? [] : nodes.flatMap(({ sinks = [] }) => sinks.filter((topic) => read.has(topic)));
+  if (links.reduce((sum, topic) => sum + topic.length + BYTES_PER_HOLD, storeBytes) > MAX_STORE_NAME_BYTES)
     throw invalidArgument(
       `the ${stores.length} stores that read ${sources[0]!.topic} do not fit into the metadata of an ` +
         'offset. Shorten their names, or move some of them behind a repartition().',
     );
-  const isTable = ({ kind }: Source): number => Number(kind === 'table');
+  // The rows of a table can also come from a stream or a repartition topic.
+  const lookedUp = ancestorsOf(nodes.flatMap(({ lookups }) => lookups ?? [])).map(({ source }) => source);
+  const isTable = (source: Source): number => Number(source.kind === 'table' || lookedUp.includes(source));
   return { nodes, sources: sources.sort((a, b) => isTable(b) - isTable(a)), stores };
 }
 

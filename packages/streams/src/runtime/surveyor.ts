@@ -1,0 +1,91 @@
+// Tells the tasks of an instance how far all other tasks are (see time/survey.ts).
+//
+//   read the group's commits --> list the ends of the partitions --> pass the survey to each task
+//
+// Invariant: it sends requests only while a record, a window or a timer waits. It writes nothing.
+
+import type { TopicPartition } from '@moldau/client';
+import { partitionKey } from '@moldau/primitives';
+import type { Partitioning } from '../task/partitioning.ts';
+import type { Timeline } from '../task/timeline.ts';
+import type { Links } from '../topology/links.ts';
+import { Survey, type SurveyedPartition } from '../time/survey.ts';
+import { type Environment, listEnds, retry } from './environment.ts';
+import { parseOffsetMetadata } from './metadata-topic.ts';
+
+/** The time between the starts of two surveys. */
+const INTERVALS_MS = { now: 25, periodic: 1000, none: Infinity } as const;
+
+export class Surveyor {
+  readonly #env: Environment;
+  readonly #links: Links;
+  readonly #signal: AbortSignal;
+  readonly #partitions: readonly TopicPartition[];
+  /** Earlier ends of the partitions whose records all have the time 0. */
+  #pinned: { readonly ends: readonly number[]; readonly takenAt: number } | undefined;
+  #isRunning = false;
+  #startedAtMs = -Infinity;
+
+  constructor(env: Environment, links: Links, partitioning: Partitioning, signal: AbortSignal) {
+    this.#env = env;
+    this.#links = links;
+    this.#signal = signal;
+    const feeds = [...links.values()].flatMap((link) => link.feeds.map(({ topic }) => topic));
+    this.#partitions = [...new Set([...feeds, ...links.keys()])].flatMap((topic) =>
+      Array.from({ length: partitioning.count(topic) }, (_, partition) => ({ topic, partition })),
+    );
+  }
+
+  /** Starts a survey if one of the running tasks needs it. */
+  turn(timelines: readonly Timeline[], nowMs: number): void {
+    const elapsedMs = nowMs - this.#startedAtMs;
+    if (this.#isRunning || !timelines.some(({ surveyNeed }) => elapsedMs > INTERVALS_MS[surveyNeed])) return;
+    this.#isRunning = true;
+    this.#startedAtMs = nowMs;
+    retry(this.#env, this.#signal, () => this.#survey())
+      .then((survey) => {
+        for (const timeline of timelines) timeline.applySurvey(survey);
+        this.#isRunning = false;
+        this.#env.wake();
+      })
+      .catch((error: unknown) => this.#signal.aborted || this.#env.fail(error));
+  }
+
+  async #survey(): Promise<Survey> {
+    const { kafka, topology, clock } = this.#env;
+    const partitions = this.#partitions;
+    const signal = this.#signal;
+    const takenAt = clock.monotonic();
+    const found = await kafka.admin.groups.committed(topology.id, { partitions, signal });
+    const ends = await listEnds(kafka, partitions, signal);
+    const commits = new Map(found.map((each) => [partitionKey(each), each]));
+    const surveyed = partitions.map((place, index): SurveyedPartition => {
+      const { offset = 0, metadata = '' } = commits.get(partitionKey(place)) ?? {};
+      return { offset, end: ends[index]!, progress: parseOffsetMetadata(metadata)?.progress };
+    });
+    const pinned = this.#pinEnds(surveyed, takenAt);
+    const topics = Map.groupBy(pinned.surveyed, (_, index) => partitions[index]!.topic);
+    return new Survey(this.#links, topics, pinned.takenAt);
+  }
+
+  /**
+   * A busy input whose records all have the time 0 always has some lag, and its time never advances. So that
+   * it does not block the other inputs forever, it only has to reach the ends of an earlier survey.
+   */
+  #pinEnds(surveyed: readonly SurveyedPartition[], takenAt: number) {
+    const pinned = this.#pinned ?? { ends: surveyed.map(({ end }) => end), takenAt };
+    const isTimeless = ({ offset, end, progress }: SurveyedPartition, index: number): boolean =>
+      offset < end && progress?.highest === 0 && !this.#links.has(this.#partitions[index]!.topic);
+    const isPending = surveyed.some(
+      (each, index) => isTimeless(each, index) && each.offset < pinned.ends[index]!,
+    );
+    this.#pinned = isPending ? pinned : undefined;
+    if (isPending || !surveyed.some(isTimeless)) return { surveyed, takenAt };
+    return {
+      surveyed: surveyed.map((each, index) =>
+        isTimeless(each, index) ? { ...each, end: each.offset } : each,
+      ),
+      takenAt: pinned.takenAt,
+    };
+  }
+}

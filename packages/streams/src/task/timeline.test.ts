@@ -1,0 +1,106 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { json, string, topic } from '@moldau/client';
+import { ARRIVALS, SqlCase } from '../../test-support/sql-cases.ts';
+import { testDriver } from '../test-driver.ts';
+
+const orders = topic('orders', { key: string(), value: json<number>() });
+const payments = topic('payments', { key: string(), value: json<number>() });
+const at = (...times: number[]) => times.map((timestamp) => ({ key: 'a', value: timestamp, timestamp }));
+
+it('gives the results of SQL for generated topologies', async () => {
+  for (let seed = 0; seed < 12; seed++) {
+    const generated = new SqlCase(seed);
+    const results = await generated.runInDriver(ARRIVALS[seed % ARRIVALS.length]!, 4);
+    assert.deepEqual(results, generated.expected(), `seed ${seed}: ${generated.description}`);
+  }
+});
+
+it('sorts the records after a repartition, unless the ordering is `arrival`', async () => {
+  const records = Array.from({ length: 20 }, (_, value) => ({ key: `${value}`, value, timestamp: value }));
+  for (const ordering of ['time', 'arrival'] as const) {
+    const driver = testDriver({ ordering });
+    const seen: number[] = [];
+    driver
+      .stream(orders)
+      .selectKey(() => 'all')
+      .repartition({ name: 'all' })
+      .peek((value) => seen.push(value));
+    await driver.send(orders, ...records);
+    assert.equal(seen.length, records.length);
+    assert.equal(
+      seen.every((value, index) => value === index),
+      ordering === 'time',
+    );
+  }
+});
+
+it("keeps the last row of a table's key, although its timestamp is older", async () => {
+  const driver = testDriver();
+  const rows = driver
+    .stream(orders)
+    .selectKey(() => 'all')
+    .toTable({ name: 'rows' });
+  await driver.send(orders, ...at(20, 10));
+  assert.equal(await rows.get('all'), 10);
+});
+
+it('pauses a task that is far ahead of another', async () => {
+  const driver = testDriver({ partitions: 16 });
+  let waiting = 0;
+  let peak = 0;
+  driver
+    .stream(orders)
+    .mapValues(() => 'x'.repeat(500_000))
+    .peek(() => (peak = Math.max(peak, ++waiting)))
+    .repartition({ name: 'large' })
+    .peek(() => waiting--);
+  await driver.send(orders, ...at(...Array.from({ length: 20 }, (_, time) => time)));
+  assert.deepEqual({ waiting, peak }, { waiting: 0, peak: 5 });
+});
+
+it('matches a late record with one that still waits, after the idle timeout of a join', async () => {
+  const driver = testDriver();
+  const results: unknown[] = [];
+  const options = { name: 'paid', within: { before: 0, after: 60 }, grace: 1, idleTimeout: 5 };
+  driver
+    .stream(orders)
+    .leftJoinStream(driver.stream(payments), (order, payment) => results.push([order, payment]), options);
+  await driver.send(orders, ...at(0));
+  await driver.advance(10);
+  await driver.send(orders, ...at(10));
+  await driver.send(payments, ...at(1));
+  await driver.advance(100);
+  assert.deepEqual(results, [
+    [0, 1],
+    [10, null],
+  ]);
+  assert.equal(driver.counters.late, 1);
+});
+
+it('does not make the records late that a processor has given an earlier timestamp', async () => {
+  const driver = testDriver();
+  const counts = driver
+    .stream(orders)
+    .process<string, number>({
+      name: 'earlier',
+      onRecord: ({ key, value }, context) => context.forward(key, value, value - 100),
+    })
+    .groupByKey()
+    .window({ size: 10, grace: 0 })
+    .count({ name: 'counts' });
+  await driver.send(orders, ...at(101, 102));
+  assert.equal((await counts.get('a'))[0]?.value, 2);
+});
+
+it('reads a table with the time 0 first, also after a tombstone, and counts a join miss', async () => {
+  const driver = testDriver({ partitions: 1 });
+  const joined: number[] = [];
+  driver.stream(orders).join(driver.table(payments, { timestamp: () => 0 }), (_, row) => joined.push(row));
+  await Promise.all([
+    driver.send(orders, ...at(1), { key: 'b', value: 1, timestamp: 2 }),
+    driver.send(payments, ...at(7), { key: 'b', value: null, timestamp: 8 }, ...at(9)),
+  ]);
+  assert.deepEqual(joined, [9]);
+  assert.equal(driver.counters.joinMisses, 1);
+});

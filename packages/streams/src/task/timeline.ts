@@ -1,0 +1,256 @@
+// The event time of one task. It merges the inputs, and moves the operators' clocks between their records.
+//
+//   inputs --> the earliest record --> may no input have an earlier one? --> windows and timers that are
+//                                                                            due before it --> the record
+//
+// Invariants:
+// - The order time never decreases, and stops at each time at which a window or a timer is due. Results
+//   therefore have the same order time, whichever other keys the task has.
+// - At the same order time, windows and timers come first, then tables, and then streams.
+
+import { InternalLimit } from '@moldau/primitives';
+import type { Links } from '../topology/links.ts';
+import { SendWindow } from '../time/send-window.ts';
+import type { InputProgress, Survey } from '../time/survey.ts';
+import {
+  capAtOrder,
+  earliestOf,
+  formatTimes,
+  NO_TIME,
+  TIME_HEADER,
+  type Times,
+  UNLIMITED_TIMES,
+} from '../topology/times.ts';
+import { ancestorsOf } from '../topology/ancestors.ts';
+import type { Flow, Node, Operator, OperatorClock, Output } from '../topology/node.ts';
+import { type Input, LinkInput } from './input.ts';
+
+interface TimelineOptions {
+  readonly links: Links;
+  readonly partition: number;
+  /** The number of tasks of the subtopology. */
+  readonly taskCount: number;
+  readonly inputs: readonly Input[];
+  /** Each operator comes after those that feed it. */
+  readonly operators: ReadonlyMap<Node, Operator>;
+}
+
+/** The operators and inputs from which records flow into some nodes. */
+interface Upstream {
+  readonly inputs: readonly Input[];
+  readonly holders: readonly Operator[];
+}
+
+interface WrittenLink extends Upstream {
+  /** Undefined if the readers do not sort the link. */
+  readonly window: SendWindow | undefined;
+}
+
+/** `now` if records wait for a survey, and `periodic` if only windows and timers do. */
+export type SurveyNeed = 'now' | 'periodic' | 'none';
+
+/** How far all writers of a link together may be ahead of its readers, in bytes of memory. */
+const SEND_WINDOW_BYTES = new InternalLimit('streams.send-window-bytes', 32 * 1024 * 1024, [20_000]);
+
+export class Timeline {
+  /** The order time of the current record or result. */
+  time = NO_TIME;
+  readonly #options: TimelineOptions;
+  readonly #inputs: readonly Input[];
+  readonly #linkInputs: readonly LinkInput[];
+  readonly #clocks: readonly OperatorClock[];
+  /** The inputs that move a clock. */
+  readonly #timedInputs: readonly Input[];
+  readonly #written = new Map<string, WrittenLink>();
+  readonly #windows: readonly SendWindow[];
+  /** The input for which the earliest record waits. */
+  #awaited: Input | undefined;
+
+  constructor(options: TimelineOptions) {
+    const { links, inputs, operators, taskCount } = options;
+    this.#options = options;
+    this.#inputs = inputs;
+    this.#linkInputs = inputs.filter((input) => input instanceof LinkInput);
+    const timed = [...operators.keys()].filter((node) => operators.get(node)!.clock !== undefined);
+    this.#clocks = timed.map((node) => operators.get(node)!.clock!);
+    this.#timedInputs = this.#upstreamOf(timed).inputs;
+    for (const [topic, { writers, isFeedback }] of links) {
+      const upstream = this.#upstreamOf(writers);
+      const window = isFeedback ? undefined : new SendWindow(SEND_WINDOW_BYTES.value / taskCount);
+      if (upstream.inputs.length > 0) this.#written.set(topic, { ...upstream, window });
+    }
+    this.#windows = [...this.#written.values()].flatMap(({ window }) => window ?? []);
+  }
+
+  /** Whether the task is too far ahead of the readers of a link. */
+  get isPaused(): boolean {
+    for (const window of this.#windows) if (window.isFull) return true;
+    return false;
+  }
+
+  get surveyNeed(): SurveyNeed {
+    if (this.#windows.some((window) => window.needsAcknowledgment)) return 'now';
+    if (this.#linkInputs.length === 0) return 'none';
+    if (this.#inputs.some(({ size }) => size > 0) || this.#linkInputs.some(({ hasNews }) => hasNews))
+      return 'now';
+    return this.#clocks.some(({ nextDue }) => nextDue < Infinity) ? 'periodic' : 'none';
+  }
+
+  /** The task's watermark, and the partition that keeps it behind the records that have arrived. */
+  get status(): { readonly watermark?: number; readonly heldBy?: string } {
+    const slowest = this.#timedInputs.toSorted((a, b) => a.watermark - b.watermark)[0];
+    const watermark = Math.min(this.time, slowest?.watermark ?? Infinity);
+    const isBehindOthers = this.#timedInputs.some(({ highest }) => watermark < Math.min(highest, this.time));
+    const holder =
+      this.#awaited ??
+      this.#linkInputs.find(({ size, first }) => size > 0 && first === undefined) ??
+      (isBehindOthers ? slowest : undefined);
+    const upstream = holder instanceof LinkInput ? holder.heldBy : undefined;
+    const own = holder && `${holder.source.topic}-${this.#options.partition}`;
+    const [fullLink] = [...this.#written].find(([, { window }]) => window?.isFull) ?? [];
+    const heldBy = fullLink ?? upstream ?? own;
+    return { ...(watermark > NO_TIME && { watermark }), ...(heldBy !== undefined && { heldBy }) };
+  }
+
+  flowInto(node: Node): Flow {
+    const upstream = this.#upstreamOf([node]);
+    return {
+      times: () => this.#timesOf(upstream),
+      confirmedAt: () => Math.min(...upstream.inputs.map(({ confirmedAt }) => confirmedAt)),
+    };
+  }
+
+  /**
+   * Moves the time as far as the inputs allow. Their first records must be decoded. Returns the input whose
+   * record is next, or `due` if an operator has work to do before it.
+   *
+   * @param latest the time that the task does not pass
+   */
+  advance(latest: number): Input | 'due' | 'waiting' {
+    if (this.#pollClocks()) return 'due';
+    if (this.isPaused) return 'waiting';
+    this.#awaited = undefined;
+    let next: Input | undefined;
+    for (const input of this.#inputs)
+      if (input.first !== undefined && (next === undefined || input.order < next.order)) next = input;
+    if (next === undefined)
+      return this.#moveTo(Math.min(this.#timeWithoutRecords(), latest)) ? 'due' : 'waiting';
+    // The order time of a link's record has passed the wall clock of its writer.
+    const order = next instanceof LinkInput ? next.order : Math.min(next.order, latest);
+    let limit = order;
+    let winsTies = true;
+    for (const input of this.#inputs) {
+      if (input === next) winsTies = false;
+      if (input === next || input.first !== undefined) continue;
+      const earliest = input.earliestOrder(next.firstSeenAt);
+      if (earliest < order || (winsTies && earliest === order)) this.#awaited = input;
+      limit = Math.min(limit, earliest);
+    }
+    if (this.#moveTo(Math.min(limit, latest))) return 'due';
+    return this.#awaited === undefined ? next : 'waiting';
+  }
+
+  /** Adds the times to a record for a link. */
+  stamp(topic: string, output: Output): Output {
+    const link = this.#written.get(topic);
+    if (link === undefined) return output;
+    const header = [TIME_HEADER, formatTimes(capAtOrder(this.#timesOf(link)))] as const;
+    return { ...output, headers: output.headers === undefined ? [header] : [...output.headers, header] };
+  }
+
+  countOutput(topic: string, bytes: number): void {
+    this.#written.get(topic)?.window?.add(this.time, bytes);
+  }
+
+  applySurvey(survey: Survey): void {
+    const { partition } = this.#options;
+    for (const input of this.#linkInputs) {
+      const { topic } = input.source;
+      input.addBound({
+        ...survey.outlookOf(topic),
+        end: survey.endOf(topic, partition),
+        takenAt: survey.takenAt,
+      });
+    }
+    for (const [topic, { window }] of this.#written)
+      window?.acknowledge(survey.processedTimeOf(topic, partition));
+  }
+
+  restore(input: Input, progress: InputProgress): void {
+    this.time = Math.max(this.time, progress.time);
+    input.restore(progress);
+  }
+
+  /** @param isBusy whether an operator has yet to finish the work for a processed record */
+  progressOf(input: Input, isBusy: boolean): InputProgress {
+    const holds: [string, [number, number]][] = [];
+    let order = this.time;
+    for (const [topic, { inputs, holders }] of this.#written) {
+      if (!inputs.includes(input)) continue;
+      const held = holders.map((holder) => holder.hold!()).reduce(earliestOf, UNLIMITED_TIMES);
+      order = Math.min(order, held.order);
+      if (held.ceiling < Infinity) holds.push([topic, [held.watermark, held.ceiling]]);
+    }
+    const isWriter = this.#written.size > 0;
+    const due = this.#nextDue();
+    const { cursor } = input;
+    return {
+      time: this.time,
+      highest: input.highest,
+      times: formatTimes(capAtOrder({ order, watermark: input.watermark, ceiling: input.ceiling })),
+      ...(holds.length > 0 && { holds: Object.fromEntries(holds) }),
+      ...(isWriter && due < Infinity && { due }),
+      ...(isWriter && isBusy && { isBusy }),
+      ...(cursor && { cursor }),
+    };
+  }
+
+  #upstreamOf(nodes: readonly Node[]): Upstream {
+    const ancestors = ancestorsOf(nodes);
+    const operators = ancestors.flatMap((node) => this.#options.operators.get(node) ?? []);
+    return {
+      inputs: this.#inputs.filter((input) => ancestors.some(({ source }) => source === input.source)),
+      holders: operators.filter((operator) => operator.hold !== undefined),
+    };
+  }
+
+  #timesOf({ inputs, holders }: Upstream): Times {
+    let watermark = this.time;
+    let ceiling = Infinity;
+    for (const input of inputs) {
+      watermark = Math.min(watermark, input.watermark);
+      ceiling = Math.min(ceiling, input.ceiling);
+    }
+    let times: Times = { order: this.time, watermark, ceiling };
+    for (const holder of holders) times = earliestOf(times, holder.hold!());
+    return times;
+  }
+
+  /** Returns the time that the writers of the links have reached, or that of a record from the future. */
+  #timeWithoutRecords(): number {
+    // A survey is only comparable with what is known about the other inputs at the same moment.
+    const seenAt = Math.max(-Infinity, ...this.#linkInputs.map(({ confirmedAt }) => confirmedAt));
+    const earliest = Math.min(...this.#inputs.map((input) => input.earliestOrder(seenAt)));
+    return earliest < Infinity ? earliest : Math.max(...this.#inputs.map(({ highest }) => highest));
+  }
+
+  /** Returns true if the time has stopped early, or at `limit`, because an operator has work to do. */
+  #moveTo(limit: number): boolean {
+    while (this.time < limit) {
+      this.time = Math.min(limit, this.#nextDue());
+      if (this.#pollClocks()) return true;
+    }
+    return false;
+  }
+
+  #nextDue(): number {
+    let due = Infinity;
+    for (const { nextDue } of this.#clocks) if (nextDue > this.time) due = Math.min(due, nextDue);
+    return due;
+  }
+
+  #pollClocks(): boolean {
+    for (const clock of this.#clocks) if (clock.poll(this.time)) return true;
+    return false;
+  }
+}

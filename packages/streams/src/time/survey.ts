@@ -1,0 +1,131 @@
+// Derives the watermark of each link from what all tasks have committed, and from the ends of their inputs.
+//
+//   a partition with lag               counts with the times that its task has committed
+//   a partition without lag            does not count, but the results that its task holds back do
+//   a stream without lag anywhere      counts with its highest timestamp
+//   a table without lag anywhere       does not count
+//
+// Invariant: the ends are listed after the commits are read. Whatever the writers had committed is therefore
+// before the ends of their links.
+
+import type { Source } from '../topology/node.ts';
+import type { Links } from '../topology/links.ts';
+import type { SortCursor } from './sort-buffer.ts';
+import { earliestOf, NO_TIME, parseTimes, type Times, UNLIMITED_TIMES } from '../topology/times.ts';
+
+/** What a task commits about event time with the offset of an input. */
+export interface InputProgress {
+  /** The order time of the task. */
+  readonly time: number;
+  /** The highest timestamp of the input. */
+  readonly highest: number;
+  /** The times of the unprocessed records, from formatTimes(). */
+  readonly times: string;
+  /** The watermark and the ceiling of the results that the task holds back, by link. */
+  readonly holds?: Readonly<Record<string, readonly [watermark: number, ceiling: number]>>;
+  /** The next order time at which the task emits a result by itself. */
+  readonly due?: number;
+  /** Set while the processed records have yet to produce some of their immediate results. */
+  readonly isBusy?: true;
+  readonly cursor?: SortCursor;
+}
+
+export interface SurveyedPartition {
+  readonly offset: number;
+  readonly end: number;
+  /** Undefined before the first commit, and in the commits of older versions. */
+  readonly progress: InputProgress | undefined;
+}
+
+/** The lowest times of the records that are yet to come. */
+export interface Outlook extends Times {
+  /** The highest timestamp that a task has read. */
+  readonly highest: number;
+  /** The partition that has the lowest watermark, or its topic if none has lag. */
+  readonly heldBy: string | undefined;
+}
+
+const UNLIMITED: Outlook = { ...UNLIMITED_TIMES, highest: NO_TIME, heldBy: undefined };
+
+export class Survey {
+  /** The monotonic time at which the survey began. */
+  readonly takenAt: number;
+  readonly #links: Links;
+  readonly #topics: ReadonlyMap<string, readonly SurveyedPartition[]>;
+  readonly #outlooks = new Map<string, Outlook>();
+
+  /** @param topics the partitions of the links and of their feeds */
+  constructor(links: Links, topics: ReadonlyMap<string, readonly SurveyedPartition[]>, takenAt: number) {
+    this.#links = links;
+    this.#topics = topics;
+    this.takenAt = takenAt;
+  }
+
+  endOf(link: string, partition: number): number {
+    return this.#topics.get(link)![partition]!.end;
+  }
+
+  /** Describes the records that are written to a link after its surveyed ends. */
+  outlookOf(link: string): Outlook {
+    let outlook = this.#outlooks.get(link);
+    if (outlook !== undefined) return outlook;
+    outlook = UNLIMITED;
+    for (const feed of this.#links.get(link)!.feeds) {
+      outlook = combine(outlook, this.#outlookOfFeed(feed));
+      for (const [partition, { progress }] of this.#topics.get(feed.topic)!.entries()) {
+        const holds = progress?.holds ?? {};
+        if (!Object.hasOwn(holds, link)) continue;
+        const [watermark, ceiling] = holds[link]!;
+        outlook = combine(outlook, {
+          ...UNLIMITED,
+          watermark,
+          ceiling,
+          heldBy: `${feed.topic}-${partition}`,
+        });
+      }
+    }
+    this.#outlooks.set(link, outlook);
+    return outlook;
+  }
+
+  /** Returns the order time up to which the readers of a link have processed one writer's commits. */
+  processedTimeOf(link: string, writerPartition: number): number {
+    const readers = this.#topics.get(link)!.filter(({ offset, end }) => offset < end);
+    const own = this.#links
+      .get(link)!
+      .feeds.flatMap(({ topic }) => this.#topics.get(topic)![writerPartition] ?? []);
+    const timeOf = ({ progress }: SurveyedPartition): number => progress?.time ?? NO_TIME;
+    return Math.min(Math.max(...own.map(timeOf)), ...readers.map(timeOf));
+  }
+
+  /** Describes the records of a topic that its tasks have yet to process. */
+  #outlookOfFeed({ topic, kind }: Source): Outlook {
+    const partitions = this.#topics.get(topic)!;
+    const isLink = this.#links.has(topic);
+    const highest = Math.max(...partitions.map(({ progress }) => progress?.highest ?? NO_TIME));
+    const watermark = kind === 'table' ? Infinity : highest;
+    let outlook = isLink ? this.outlookOf(topic) : { ...UNLIMITED, watermark, highest, heldBy: topic };
+    for (const [partition, { offset, end, progress }] of partitions.entries()) {
+      if (offset < end || progress?.isBusy === true) {
+        const times = parseTimes(progress?.times);
+        outlook = combine({ ...times, highest: NO_TIME, heldBy: `${topic}-${partition}` }, outlook);
+      } else if (isLink && progress?.due !== undefined && progress.due <= outlook.highest) {
+        // The task emits a result as soon as it has learned how far its writers are.
+        outlook = combine(outlook, { ...UNLIMITED, order: progress.due });
+      }
+    }
+    return outlook;
+  }
+}
+
+/** Checks the progress in the metadata of an offset, which any program can have written. */
+export function isValidProgress({ time, highest, due = 0, holds = {}, cursor }: InputProgress): boolean {
+  const held = Object.values(holds).flatMap(([watermark, ceiling]) => [watermark, ceiling]);
+  const sorted = cursor === undefined ? [] : [cursor.order, cursor.offset, cursor.end];
+  return [time, highest, due, ...held, ...sorted].every(Number.isFinite);
+}
+
+function combine(a: Outlook, b: Outlook): Outlook {
+  const { heldBy } = a.watermark <= b.watermark ? a : b;
+  return { ...earliestOf(a, b), highest: Math.max(a.highest, b.highest), heldBy };
+}

@@ -1,0 +1,53 @@
+// Finds the links of a topology: the topics through which its tasks pass records and watermarks to each
+// other. These are the repartition topics, and the topics that the application both writes and reads.
+//
+// Invariant: no link feeds itself. A topic that does so counts as an ordinary input.
+
+import { ancestorsOf, reach } from './ancestors.ts';
+import type { Node, Source } from './node.ts';
+import type { Subtopology, Topology } from './topology.ts';
+
+export interface Link {
+  readonly writers: readonly Node[];
+  /** The topics whose records become the records of the link. */
+  readonly feeds: readonly Source[];
+  /**
+   * Whether the readers of the link also feed its writers, as in a foreign-key join. A task that waited for
+   * such a link would wait for itself.
+   */
+  readonly isFeedback: boolean;
+}
+
+/** By topic. */
+export type Links = ReadonlyMap<string, Link>;
+
+export function findLinks({ nodes, sources, subtopologies }: Topology, ordering: 'time' | 'arrival'): Links {
+  if (ordering === 'arrival') return new Map();
+  const writersOf = ({ topic }: Source): Node[] => nodes.filter(({ sinks }) => sinks?.includes(topic));
+  const feedsOf = (source: Source): Source[] =>
+    ancestorsOf(writersOf(source)).flatMap((node) => node.source ?? []);
+  const linked = sources.filter((source) => {
+    if (source.kind === 'repartition') return true;
+    // The writers' watermarks say nothing about a time that the reader extracts.
+    if (source.timestamp !== undefined || writersOf(source).length === 0) return false;
+    return !reach(feedsOf(source), feedsOf).includes(source);
+  });
+  const readerOf = (source: Source): Subtopology =>
+    subtopologies.find((each) => each.sources.includes(source))!;
+  const upstreamOf = (source: Source): Subtopology[] =>
+    linked.includes(source) ? feedsOf(source).map(readerOf) : [];
+  return new Map(
+    linked.map((source) => {
+      const upstream = reach(upstreamOf(source), (each) => each.sources.flatMap(upstreamOf));
+      const isFeedback = upstream.includes(readerOf(source));
+      return [source.topic, { writers: writersOf(source), feeds: feedsOf(source), isFeedback }];
+    }),
+  );
+}
+
+/** Whether the records of a node can have timestamps that an operator has chosen. */
+export function hasChosenTimestamps(node: Node, links: Links): boolean {
+  const before = ({ parents, source }: Node): readonly Node[] =>
+    source === undefined ? parents : (links.get(source.topic)?.writers ?? []);
+  return reach(node.parents, before).some(({ choosesTimestamps }) => choosesTimestamps === true);
+}

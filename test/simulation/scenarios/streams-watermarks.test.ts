@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { json, string, topic } from '@moldau/client';
+import { createLogger } from '@moldau/client/logger';
+import { Application, StateDatabase } from '@moldau/streams/test-support';
+import { MINUTE, SECOND, simulate, type World } from '../world.ts';
+
+const orders = topic('orders', { key: string(), value: json<number>() });
+const payments = topic('payments', { key: string(), value: json<number>() });
+
+async function setUp(world: World) {
+  const kafka = world.connect();
+  const topics = [orders, payments].map(({ name }) => ({ topic: name, partitions: 2 }));
+  (await kafka.admin.topics.create(topics)).orThrow();
+  const warnings: string[] = [];
+  const logger = createLogger((level, { event }) => level === 'warn' && warnings.push(event));
+  const app = new Application(world.connect(), { id: 'shop', logger }, () => new StateDatabase());
+  return { app, warnings, producer: kafka.producer() };
+}
+
+it('reports a held watermark and a late record, and commits nothing while it is idle', () =>
+  simulate({}, async (world) => {
+    const { app, warnings, producer } = await setUp(world);
+    const options = { name: 'paid', within: 10, grace: 0 };
+    app
+      .stream(orders)
+      .selectKey(() => 'a')
+      .leftJoinStream(app.stream(payments), () => 0, options);
+    await world.within(MINUTE, app.start());
+    const time = Math.floor(world.clock.now()) - MINUTE;
+    await producer.send(payments, { key: 'a', value: 0, timestamp: time });
+    await producer.send(orders, { key: 'a', value: 0, timestamp: time + SECOND });
+    await world.sleep(3 * SECOND);
+    const { tasks, counters } = app.status;
+    assert.equal(tasks.find(({ heldBy }) => heldBy === 'payments-0')?.watermark, time);
+    await world.skip(4 * MINUTE, 2 * MINUTE);
+    assert.equal(app.status.counters.commits, counters.commits);
+    assert(warnings.includes('streams.event_time_held'));
+    await producer.send(payments, { key: 'a', value: 0, timestamp: time - SECOND });
+    assert(await world.until(MINUTE, () => warnings.includes('streams.records_late')));
+  }));
+
+it('does not wait forever for a repartitioned table that has the time 0 and keeps changing', () =>
+  simulate({}, async (world) => {
+    const { app, producer } = await setUp(world);
+    const rows = app
+      .stream(payments, { timestamp: () => 0 })
+      .selectKey(() => 'a')
+      .toTable({ name: 'rows' });
+    const joined: number[] = [];
+    app.stream(orders).join(rows, (_, row) => joined.push(row));
+    await world.within(MINUTE, app.start());
+    for (let value = 0; value < 2000 && joined.length === 0; value++) {
+      void producer.send(payments, { key: `${value}`, value });
+      if (value === 200) void producer.send(orders, { key: 'a', value });
+      await world.sleep(1);
+    }
+    assert(joined[0]! >= 200, `the order has met the row ${joined[0]}`);
+  }));

@@ -1,0 +1,81 @@
+// Runs a generated topology on instances that crash, join and leave. See docs/internals/simulation.md.
+//
+// Invariant: the results equal those of SQL over the same input, and no record is late.
+import assert from 'node:assert/strict';
+import type { Swarm } from '@moldau/broker/test-support/swarm';
+import { Application, ARRIVALS, SqlCase, sqlTopic, StateDatabase } from '@moldau/streams/test-support';
+import { loadAdminModules } from '../admin-modules.ts';
+import type { ApplicationProcess } from '../application-process.ts';
+import { formatError, type Journal, runWithJournal } from '../applications/journal.ts';
+import { pick } from '../applications/plan.ts';
+import { HOUR, MINUTE, SECOND, type World } from '../world.ts';
+
+const ID = 'generated';
+const FAULTS = 3;
+const PROGRESS_BOUND_MS = 4 * MINUTE;
+
+interface Instance {
+  readonly process: ApplicationProcess;
+  readonly app: Application;
+}
+
+/** Runs one seed, and throws the first violated guarantee. */
+export async function runSqlSimulation(swarm: Swarm): Promise<void> {
+  await loadAdminModules();
+  await runWithJournal(swarm, { seed: swarm.seed, engine: 'local', brokers: 1 }, (world, journal) =>
+    runCase(world, swarm, journal),
+  );
+}
+
+async function runCase(world: World, swarm: Swarm, journal: Journal): Promise<void> {
+  const { random } = world;
+  const generated = new SqlCase(swarm.seed, Math.floor(world.clock.now()) - HOUR);
+  const arrival = pick(random, ARRIVALS);
+  const partitions = pick(random, [1, 4, 4]);
+  const subject = `${generated.description}, ${arrival}, ${partitions} partitions`;
+  const kafka = world.connect();
+  const topics = generated.topics.map((topic) => ({ topic, partitions }));
+  (await kafka.admin.topics.create([...topics, { topic: SqlCase.results.name, partitions: 1 }])).orThrow();
+  const results: { key: string; value: number; timestamp: number }[] = [];
+  const read = async (): Promise<void> => {
+    const assign = [{ topic: SqlCase.results, partition: 0 }];
+    for await (const record of kafka.consumer({ assign, from: 'earliest' })) results.push(record);
+  };
+  read().catch((error: unknown) => journal.fail(`reader: ${formatError(error)}`, error));
+
+  const instances: Instance[] = [];
+  const start = async (): Promise<Instance> => {
+    const process = world.spawn('instance');
+    const app = new Application(process.connect(), { id: ID }, () => new StateDatabase());
+    generated.define(app);
+    app.stopped.catch((error: unknown) => journal.fail(`instance failed: ${formatError(error)}`, error));
+    instances.push({ process, app });
+    await world.within(PROGRESS_BOUND_MS, app.start());
+    return { process, app };
+  };
+  const injectFaults = async (instance: Instance): Promise<void> => {
+    for (let fault = 0; fault < FAULTS; fault++) {
+      if (!swarm.runs(`${fault}`)) continue;
+      await world.sleep(random.integer(arrival === 'live' ? 3 * SECOND : 400));
+      const kind = pick(random, ['kill', 'close', 'join']);
+      journal.note(kind);
+      if (kind === 'kill') instance.process.kill();
+      if (kind === 'close') await instance.app.close();
+      instance = await start();
+    }
+  };
+  const producer = kafka.producer();
+  let faults: Promise<void> | undefined;
+  for (const portion of generated.portions(arrival)) {
+    await Promise.all(Array.from(portion, ([name, rows]) => producer.sendMany(sqlTopic(name), rows)));
+    faults ??= injectFaults(await start());
+    await world.sleep(arrival === 'live' ? 20 + random.integer(60) : 10 * SECOND);
+  }
+  await faults;
+  const expected = generated.expected();
+  await world.until(PROGRESS_BOUND_MS, () => generated.format(results).length >= expected.length);
+  await world.sleep(5 * SECOND);
+  journal.note(JSON.stringify(instances.at(-1)!.app.status));
+  assert.deepEqual(generated.format(results), expected, `results differ from SQL: ${subject}`);
+  for (const { app } of instances) assert.equal(app.status.counters.late, 0, `late records: ${subject}`);
+}
