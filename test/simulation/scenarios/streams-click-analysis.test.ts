@@ -139,3 +139,25 @@ for (const autoCreate of [true, false])
         assert.deepEqual(actual, expected);
       }
     }));
+
+it('expires the rows that were restored from a changelog', () =>
+  simulate({}, async (world) => {
+    const { send, create } = await setUp(world);
+    const run = async (batch: readonly Click[]) => {
+      await send(batch);
+      await using app = create({});
+      const counts = app
+        .stream(clicks, { timestamp: ({ time }) => time })
+        .groupBy(({ user }) => user)
+        .count({ name: 'counts', retention: DAY });
+      await app.start();
+      await world.sleep(20 * SECOND);
+      return await collect(counts.range(), ({ key }) => key);
+    };
+    const early = CLICKS.slice(0, 5);
+    assert.deepEqual(
+      await run(early),
+      early.map(({ user }) => user),
+    );
+    assert.deepEqual(await run(CLICKS.slice(-SITES.length).map((click) => ({ ...click, user: 99 }))), [99]);
+  }));

@@ -29,6 +29,14 @@ export interface Named {
   readonly name: string;
 }
 
+export interface Expiring {
+  /**
+   * Deletes a row this long after its timestamp, in event time, and emits the deletion. It cannot be added to
+   * an existing store. Default: never.
+   */
+  readonly retention?: number;
+}
+
 export interface AggregateOptions<K, V, A> extends Named {
   /** Returns the aggregate of no records. Give an empty array its type: `(): string[] => []`. */
   readonly initial: () => A;

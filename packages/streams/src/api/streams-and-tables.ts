@@ -8,6 +8,7 @@ import type {
   AggregateOptions,
   AsyncOptions,
   CdcOptions,
+  Expiring,
   Named,
   OutputTopic,
   RepartitionOptions,
@@ -32,7 +33,7 @@ export interface TopologyBuilder {
    */
   table<K, V>(
     topic: Topic<string, K, V>,
-    options?: SourceOptions<K, NonNullable<V>> & Partial<Named>,
+    options?: SourceOptions<K, NonNullable<V>> & Partial<Named> & Expiring,
   ): StoredTable<NonNullable<K>, NonNullable<V>>;
   /**
    * Like `table()`, but every instance has all partitions. A stream can join it by any key, without a
@@ -96,7 +97,7 @@ export interface Stream<K, V> {
   groupByKey(): GroupedStream<NonNullable<K>, V>;
   groupBy<L>(select: (value: V, key: K) => L): GroupedStream<NonNullable<L>, V>;
   /** Keeps the latest value of each key. A null value deletes the key. */
-  toTable(options: Named): StoredTable<NonNullable<K>, NonNullable<V>>;
+  toTable(options: Named & Expiring): StoredTable<NonNullable<K>, NonNullable<V>>;
 
   /**
    * Joins each record with its key's current row, and omits it if there is none. `name` is needed only to
@@ -154,12 +155,12 @@ export interface Stream<K, V> {
 
 /** Aggregates without windows ignore and count a record whose value is null. */
 export interface GroupedStream<K, V> {
-  count(options: Named): StoredTable<K, number>;
+  count(options: Named & Expiring): StoredTable<K, number>;
   reduce(
     reducer: (aggregate: NonNullable<V>, value: NonNullable<V>, key: K) => NonNullable<V> | null,
-    options: Named,
+    options: Named & Expiring,
   ): StoredTable<K, NonNullable<V>>;
-  aggregate<A>(options: AggregateOptions<K, NonNullable<V>, A>): StoredTable<K, A>;
+  aggregate<A>(options: AggregateOptions<K, NonNullable<V>, A> & Expiring): StoredTable<K, A>;
   /** Counts the different results of `select` exactly. They are compared like keys, and null is ignored. */
   countDistinct(select: (value: NonNullable<V>, key: K) => unknown, options: Named): StoredTable<K, number>;
   /** Lists the most frequent results of `select`, apart from null. Ties are sorted like keys. */

@@ -1,7 +1,7 @@
 // Builds `count()`, `reduce()` and `aggregate()` for grouped streams, windows and tables, and
 // `countDistinct()` and `top()` for grouped streams and time windows.
 
-import type { AggregateOptions, Named, TopOptions } from '../api/options.ts';
+import type { AggregateOptions, Expiring, Named, TopOptions } from '../api/options.ts';
 import { checkFunction, checkInteger, checkName, checkOptions, invalidArgument } from '../arguments.ts';
 import { checkAggregate, rejectPromise } from '../operators/callbacks.ts';
 import { copy } from '../operators/copies.ts';
@@ -12,6 +12,7 @@ import type { Graph } from './graph.ts';
 export interface Aggregation {
   readonly label: 'count' | 'reduce' | 'aggregate';
   readonly name: string;
+  readonly retention: number | undefined;
   readonly add: Combine;
   /** Merges two sessions, or subtracts a row from its group. Only those aggregations have it. */
   readonly other: Combine;
@@ -19,6 +20,8 @@ export interface Aggregation {
 
 type Callback = (...parameters: unknown[]) => unknown;
 type AnyAggregateOptions = AggregateOptions<unknown, unknown, unknown>;
+/** Empty for the aggregates whose rows cannot expire. */
+type ExpiryRules = { readonly retention?: 'duration' };
 
 /** Each record rewrites its top list. */
 const MAX_TOP_LIMIT = 1000;
@@ -32,13 +35,15 @@ const AGGREGATE_RULES = { name: true, initial: true, add: true } as const;
 export function aggregateMethods<T>(
   other: 'merge' | 'subtract' | undefined,
   build: (aggregation: Aggregation) => T,
+  expiry: ExpiryRules = {},
 ) {
   return {
-    count(options: Named): T {
-      checkOptions('count()', options, { name: true });
+    count(options: Named & Expiring): T {
+      checkOptions<Named>('count()', options, { ...expiry, name: true });
       const combine: Combine = (a, b) => (a as number) + (other === 'merge' ? (b as number) : -1);
       return build({
         label: 'count',
+        retention: options.retention,
         name: options.name,
         add: (count) => (count as number) + 1,
         other: combine,
@@ -46,19 +51,21 @@ export function aggregateMethods<T>(
     },
     reduce(reducer: Callback, ...rest: unknown[]): T {
       const [second, options] = other === 'subtract' ? rest : [reducer, ...rest];
-      checkOptions('reduce()', options as Named, { name: true });
+      checkOptions('reduce()', options as Named, { ...expiry, name: true });
       const reduce = checked('the reducer', reducer);
       const add: Combine = (old, value, key) => (old === null ? value : reduce(old, value, key));
       return build({
         label: 'reduce',
+        retention: (options as Expiring).retention,
         name: (options as Named).name,
         add,
         other: checked('`subtract`', second),
       });
     },
-    aggregate(options: AnyAggregateOptions & { merge?: unknown; subtract?: unknown }): T {
+    aggregate(options: AnyAggregateOptions & Expiring & { merge?: unknown; subtract?: unknown }): T {
       checkOptions<AnyAggregateOptions>('aggregate()', options, {
         ...AGGREGATE_RULES,
+        ...expiry,
         ...(other && { [other]: true }),
       });
       const { name, initial } = options;
@@ -67,6 +74,7 @@ export function aggregateMethods<T>(
       const add: Combine = (old, value, key) => combine(old ?? copy(initial()), value, key);
       return build({
         label: 'aggregate',
+        retention: options.retention,
         name,
         add,
         other: other ? checked(`\`${other}\``, options[other]) : add,
@@ -78,7 +86,8 @@ export function aggregateMethods<T>(
 /** Returns the methods of a group whose records are never subtracted or merged. */
 export function appendOnlyMethods<T>(
   graph: Graph,
-  build: (label: string, name: string, aggregator: Aggregator) => T,
+  build: (label: string, name: string, aggregator: Aggregator, retention?: number) => T,
+  expiry?: ExpiryRules,
 ) {
   const summarize = (label: string, select: Callback, name: string, summary: Summary): T => {
     checkFunction(`the first argument of ${label}()`, select);
@@ -92,7 +101,11 @@ export function appendOnlyMethods<T>(
     );
   };
   return {
-    ...aggregateMethods(undefined, ({ label, name, add }) => build(label, name, toAggregator(add))),
+    ...aggregateMethods(
+      undefined,
+      ({ label, name, add, retention }) => build(label, name, toAggregator(add), retention),
+      expiry,
+    ),
     countDistinct(select: Callback, options: Named): T {
       checkOptions('countDistinct()', options, { name: true });
       return summarize('countDistinct', select, options.name, { kind: 'distinct' });

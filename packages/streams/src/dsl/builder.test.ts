@@ -21,6 +21,8 @@ it('rejects a mistake in the topology where it is made', async () => {
     [() => grouped.window({ size: 'day', timeZone: 'UTC', advance: 1, grace: 0 }), /Remove `advance`/],
     [() => grouped.window({ size: 10, timeZone: 'UTC', grace: 0 }), /'day', 'week'/],
     [() => grouped.top(String, { name: 'top', limit: 1001 }), /at most 1000/],
+    [() => grouped.count({ name: 'brief', retention: 0 }), /`retention`/],
+    [() => grouped.window({ size: 1, grace: 0 }).count({ retention: 1 } as never), /no option `retention`/],
     [() => driver.stream('clicks' as never), /needs a typed topic/],
   ];
   for (const [mistake, message] of mistakes) assert.throws(mistake, { code: 'INVALID_ARGUMENT', message });

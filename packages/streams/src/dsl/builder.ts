@@ -1,7 +1,7 @@
 // The methods with which a topology begins. The application and the test driver inherit them.
 
 import { type AnyTopic, bytes, json, nullable, type Topic } from '@moldau/client';
-import type { CdcOptions, Named, SourceOptions } from '../api/options.ts';
+import type { CdcOptions, Expiring, Named, SourceOptions } from '../api/options.ts';
 import type { KeyValueStore } from '../api/processor.ts';
 import type { GlobalTable, StoredTable, Stream, TopologyBuilder } from '../api/streams-and-tables.ts';
 import { checkFunction, checkOptions, checkTopic } from '../arguments.ts';
@@ -35,15 +35,20 @@ export class Builder implements TopologyBuilder {
 
   table<K, V>(
     topic: Topic<string, K, V>,
-    options: SourceOptions<K, NonNullable<V>> & Partial<Named> = {},
+    options: SourceOptions<K, NonNullable<V>> & Partial<Named> & Expiring = {},
   ): StoredTable<NonNullable<K>, NonNullable<V>> {
-    checkOptions('table()', options, { name: true, timestamp: true, repartition: 'boolean' });
+    checkOptions('table()', options, {
+      name: true,
+      retention: 'duration',
+      timestamp: true,
+      repartition: 'boolean',
+    });
     const graph = this.#graph;
     const source = graph.add(sourceNode(graph, 'table', topic, options.timestamp));
     const store = graph.defineStore(storeName(topic, options), 'a table', [topic.name]);
     const isRepartitioned = options.repartition ?? isAmbiguousFormat(topic.key.name);
     const rows = isRepartitioned ? graph.repartition(source, store.name) : graph.requirePlacement(source);
-    return storedTable(graph, storedTableNode(rows, store)) as never;
+    return storedTable(graph, storedTableNode(rows, store), options.retention) as never;
   }
 
   globalTable<K, V>(

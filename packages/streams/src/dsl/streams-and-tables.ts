@@ -6,6 +6,7 @@
 import type { AnyTopic } from '@moldau/client';
 import type {
   AsyncOptions,
+  Expiring,
   Named,
   RepartitionOptions,
   SessionOptions,
@@ -26,6 +27,7 @@ import { rejectPromise } from '../operators/callbacks.ts';
 import { copy } from '../operators/copies.ts';
 import { foreignKeyJoin } from '../operators/foreign-key-join.ts';
 import { processorNode } from '../operators/processor.ts';
+import { withRowExpiry } from '../operators/row-expiry.ts';
 import { sessionWindowNode } from '../operators/session-windows.ts';
 import { streamJoinNode } from '../operators/stream-join.ts';
 import {
@@ -205,11 +207,15 @@ export class DslStream {
       };
     };
     return {
-      ...appendOnlyMethods(graph, (label, name, aggregator) =>
-        storedTable(
-          graph,
-          aggregateNode(label, ...defineStore(name, `the result of ${label}()`), aggregator),
-        ),
+      ...appendOnlyMethods(
+        graph,
+        (label, name, aggregator, retention) =>
+          storedTable(
+            graph,
+            aggregateNode(label, ...defineStore(name, `the result of ${label}()`), aggregator),
+            retention,
+          ),
+        { retention: 'duration' },
       ),
       window(options: TimeWindowOptions<unknown, unknown>) {
         const config = resolveTimeWindows(options);
@@ -234,10 +240,10 @@ export class DslStream {
     };
   }
 
-  toTable(options: Named): DslTable {
-    checkOptions('toTable()', options, { name: true });
+  toTable(options: Named & Expiring): DslTable {
+    checkOptions('toTable()', options, { name: true, retention: 'duration' });
     const store = this.#graph.defineStore(options.name, 'a table');
-    return storedTable(this.#graph, storedTableNode(this.#keyed(store.name), store));
+    return storedTable(this.#graph, storedTableNode(this.#keyed(store.name), store), options.retention);
   }
 
   join(table: DslTable, joiner: Callback, options?: Partial<Named>): DslStream {
@@ -496,7 +502,13 @@ export class DslTable {
 }
 
 /** Returns a table with the queries of its store. */
-export function storedTable(graph: Graph, node: TableNode): DslTable {
+export function storedTable(graph: Graph, table: TableNode, retention?: number): DslTable {
+  let node = table;
+  if (retention !== undefined) {
+    checkInteger('retention', retention, 1);
+    const index = graph.defineStore(`${table.roots[0]}-expiries`, 'the expiries of rows', table.roots);
+    node = withRowExpiry(table, index, retention);
+  }
   return Object.assign(new DslTable(graph, node), tableQueries(graph.reader, node.roots[0]!));
 }
 
