@@ -7,7 +7,7 @@
 // - A store learns of a commit only after the coordinator has confirmed it.
 // - A failed transaction is never repeated. Its outcome can be unknown, so the tasks are recovered instead.
 
-import { seconds, type Transaction, type TransactionalProducer } from '@moldau/client';
+import { type Admin, seconds, type Transaction, type TransactionalProducer } from '@moldau/client';
 import { type GroupMetadata, messageOf } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { toChangelogRecords } from '../state/changelog.ts';
@@ -21,6 +21,8 @@ import { setPosition } from './restorer.ts';
 /** After a crash, the open transaction blocks its partitions for this long. */
 const TRANSACTION_TIMEOUT_MS = seconds(15);
 const PURGE_INTERVAL_MS = seconds(30);
+/** Short, so that the client does not retry the request on the next primary. */
+const PURGE_TIMEOUT_MS = seconds(2);
 const BUFFER_BYTES = 16 * 1024 * 1024;
 
 /** The errors that a rebalance, a timeout or another process causes. */
@@ -55,13 +57,19 @@ interface Identity {
   readonly memberId?: string;
 }
 
+interface PurgeTarget {
+  readonly topic: string;
+  readonly partition: number;
+  readonly before: number;
+}
+
 export class Committer {
   readonly #env: Environment;
   readonly #metadata: MetadataTopic;
   #identity: Identity;
   #producer: TransactionalProducer;
   /** The committed offsets of the repartition topics since the last purge. */
-  readonly #purgeable = new Map<string, { topic: string; partition: number; before: number }>();
+  readonly #purgeable = new Map<string, PurgeTarget>();
   #purgeAtMs = 0;
 
   constructor(env: Environment, metadata: MetadataTopic) {
@@ -123,23 +131,20 @@ export class Committer {
   purge(nowMs: number, signal: AbortSignal): void {
     if (nowMs < this.#purgeAtMs || this.#purgeable.size === 0) return;
     this.#purgeAtMs = nowMs + PURGE_INTERVAL_MS;
-    const targets = [...this.#purgeable];
+    const targets = [...this.#purgeable.values()];
     this.#purgeable.clear();
     const env = this.#env;
-    env.kafka.admin.topics
-      .deleteRecords(
-        targets.map(([, target]) => target),
-        { signal },
-      )
-      .then((results) => results.orThrow())
-      .catch((error: unknown) => {
-        if (signal.aborted) return;
-        for (const [key, target] of targets) if (!this.#purgeable.has(key)) this.#purgeable.set(key, target);
-        env.logger.warn(
-          { event: 'streams.purge_failed', err: error },
-          'cannot delete the processed records of a repartition topic',
-        );
-      });
+    deleteProcessed(env.kafka.admin, env.topology.id, targets, signal).catch((error: unknown) => {
+      if (signal.aborted) return;
+      for (const target of targets) {
+        const key = partitionKey(target);
+        if (!this.#purgeable.has(key)) this.#purgeable.set(key, target);
+      }
+      env.logger.warn(
+        { event: 'streams.purge_failed', err: error },
+        'cannot delete the processed records of a repartition topic',
+      );
+    });
   }
 
   close(timeout: number): Promise<void> {
@@ -223,4 +228,21 @@ function outputRejected(parts: readonly TaskCommit[], cause: unknown): StreamsEr
       'application. With the permission describe-configs, the application applies `onFailure` to most such records.',
     cause,
   );
+}
+
+/**
+ * Deletes records only where the group's committed offset confirms that they are processed. A failover or a
+ * restore can lose a commit, and give its offsets to new records.
+ */
+export async function deleteProcessed(
+  admin: Admin,
+  group: string,
+  targets: readonly PurgeTarget[],
+  signal: AbortSignal,
+): Promise<void> {
+  const committed = await admin.groups.committed(group, { signal });
+  const offsets = new Map(committed.map((each) => [partitionKey(each), each.offset]));
+  const confirmed = targets.filter((target) => target.before <= (offsets.get(partitionKey(target)) ?? 0));
+  if (confirmed.length === 0) return;
+  (await admin.topics.deleteRecords(confirmed, { signal, timeout: PURGE_TIMEOUT_MS })).orThrow();
 }
