@@ -74,8 +74,8 @@ export class Application extends Builder implements StreamsApplication {
     return { ...instance.status, counters, cacheBytes: instance.env.state.bytes };
   }
 
-  answerQuery(query: string): string {
-    return JSON.stringify(this.#reader.answer(parseQuery(query)));
+  handleQuery(query: string): string {
+    return JSON.stringify(this.#reader.respond(parseQuery(query)));
   }
 
   start(): Promise<void> {

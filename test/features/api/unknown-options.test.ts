@@ -322,7 +322,7 @@ void describe('@moldau/streams', () => {
       StreamsError: NO_OPTIONS,
     });
     await using app = streams.streams(kafka, { id: 'contract' });
-    await assertRejects(app, { ...BUILDER, close: [[BAD]], ...withoutOptions('start', 'answerQuery') });
+    await assertRejects(app, { ...BUILDER, close: [[BAD]], ...withoutOptions('start', 'handleQuery') });
     const other = streams.testDriver();
     other.stream(events).peek(noop);
     await assertRejects(other, { ...BUILDER, send: [[events, BAD]], ...withoutOptions('read', 'advance') });

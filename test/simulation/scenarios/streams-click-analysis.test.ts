@@ -47,7 +47,7 @@ it('gathers the distinct counts and top lists of SQL from two instances, after a
   simulate({}, async (world) => {
     const { send, create } = await setUp(world);
     const apps = new Map<string, Application>();
-    const deliver = async (endpoint: string, query: string) => apps.get(endpoint)!.answerQuery(query);
+    const deliver = async (endpoint: string, query: string) => apps.get(endpoint)!.handleQuery(query);
     let transport = deliver;
     const start = async (endpoint: string) => {
       const app = create({ endpoint, sendQuery: (to, query) => transport(to, query) });
@@ -97,7 +97,7 @@ it('gathers the distinct counts and top lists of SQL from two instances, after a
       'only the open windows have members',
     );
 
-    assert.throws(() => apps.get('first')!.answerQuery('{}'), { code: 'INVALID_ARGUMENT' });
+    assert.throws(() => apps.get('first')!.handleQuery('{}'), { code: 'INVALID_ARGUMENT' });
     transport = (_, query) => deliver('first', query);
     await assert.rejects(totals({ timeout: 0 }), { code: 'TIMED_OUT', message: /second: it is not running/ });
     transport = () => new Promise(() => {});

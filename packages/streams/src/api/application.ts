@@ -42,7 +42,7 @@ export interface StreamsOptions {
   /** The address at which other instances reach this one. `locate()` returns it. Default: none. */
   readonly endpoint?: string;
   /**
-   * Lets `range()` gather the rows of all instances. It passes `query` to `answerQuery()` of the instance at
+   * Lets `range()` gather the rows of all instances. It passes `query` to `handleQuery()` of the instance at
    * `endpoint`, and returns the result. A failed call is retried until the query's timeout. Default: none.
    */
   readonly sendQuery?: (endpoint: string, query: string, signal: AbortSignal) => Promise<string>;
@@ -98,11 +98,11 @@ export interface StreamsApplication extends TopologyBuilder, Service {
   /** A snapshot of the instance's tasks and counters. */
   readonly status: StreamsStatus;
   /**
-   * Answers the `sendQuery` of another instance. A query can read every store, so authenticate the caller.
+   * Responds to the `sendQuery` of another instance. A query can read every store, so authenticate the caller.
    *
    * @throws StreamsError INVALID_ARGUMENT if the text is not a query, or names an unknown store
    */
-  answerQuery(query: string): string;
+  handleQuery(query: string): string;
   /**
    * Commits, leaves the group and releases the state directory. The client stays open. Safe to call more than
    * once. Never rejects.

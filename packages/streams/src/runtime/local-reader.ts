@@ -56,16 +56,16 @@ export class LocalReader implements StateReader {
         const query = { ...request, application: env.config.id, store: name, partitions };
         return askInstance(env, endpoint, query, Math.max(timeoutMs, MIN_CALL_MS));
       });
-      for (const answer of await Promise.all(calls)) {
-        if (!answer.ok) return answer;
-        local.value.push(...answer.value);
+      for (const response of await Promise.all(calls)) {
+        if (!response.ok) return response;
+        local.value.push(...response.value);
       }
       return local;
     });
   }
 
   /** Reads the pages that another instance has asked for. It does not wait, because that instance retries. */
-  answer(query: RemoteQuery): Attempt<Page[]> {
+  respond(query: RemoteQuery): Attempt<Page[]> {
     const { instance } = this;
     if (instance?.env.config.id !== query.application) return { ok: false };
     const placements = findPlacements(instance, query.store, []);

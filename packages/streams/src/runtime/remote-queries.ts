@@ -1,7 +1,7 @@
 // The messages with which `range()` reads the partitions of other instances. They are JSON. The application
 // transports them, so it also decides on the protocol and the authentication.
 //
-// Invariant: a query names its partitions, and an answer has all of them or none. A task that moves during a
+// Invariant: a query names its partitions, and a response has all of them or none. A task that moves during a
 // query is therefore neither missed nor read twice.
 
 import { invalidArgument } from '../arguments.ts';
@@ -34,7 +34,7 @@ export async function askInstance(
   const call = new AbortController();
   const timedOut = Promise.withResolvers<never>();
   const timer = clock.setTimer(Math.min(timeoutMs, MAX_CALL_MS), () => {
-    timedOut.reject(new Error('it has not answered'));
+    timedOut.reject(new Error('it has not responded'));
     call.abort();
   });
   try {
@@ -42,11 +42,11 @@ export async function askInstance(
       timedOut.promise,
       config.sendQuery!(endpoint, JSON.stringify(query), call.signal),
     ]);
-    const answer = JSON.parse(text) as Attempt<Page[]>;
-    if (!answer.ok) throw new Error('it is not running those tasks');
-    if (!answer.value.every(({ rows, end }) => Array.isArray(rows) && end > query.from))
-      throw new Error('its response is not a result of answerQuery()');
-    return answer;
+    const response = JSON.parse(text) as Attempt<Page[]>;
+    if (!response.ok) throw new Error('it is not running those tasks');
+    if (!response.value.every(({ rows, end }) => Array.isArray(rows) && end > query.from))
+      throw new Error('its response is not a result of handleQuery()');
+    return response;
   } catch (error) {
     return { ok: false, reason: `cannot query ${endpoint}: ${quoteFailure(error)}` };
   } finally {
@@ -69,5 +69,5 @@ export function parseQuery(text: string): RemoteQuery {
   } catch {
     // Reported below.
   }
-  throw invalidArgument('answerQuery() needs the text that another instance has passed to `sendQuery`.');
+  throw invalidArgument('handleQuery() needs the text that another instance has passed to `sendQuery`.');
 }
