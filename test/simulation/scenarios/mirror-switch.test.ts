@@ -265,3 +265,18 @@ test('keeps the id of a topic whose divergent records are compacted', () =>
     const { id } = await source.kafka.admin.topics.describe('state');
     assert.equal(id, (await target.kafka.admin.topics.describe('state')).id);
   }));
+
+for (const before of [3, 4])
+  test(`copies all records in a failback if the former primary has deleted ${before} of its 4`, () =>
+    simulatePair({}, async ({ source, target, world, expectSoon }) => {
+      await send(source, ['a']);
+      await target.follow(source, { standby: true });
+      await world.sleep(5 * SECOND);
+      await target.alter('failover');
+      for (const value of ['x', 'y', 'z']) await send(source, [value]);
+      (await source.kafka.admin.topics.deleteRecords([{ ...ORDERS, before }])).orThrow();
+      for (const value of ['b', 'c', 'd', 'e']) await send(target, [value]);
+      assert.deepEqual(await failBack(source, target), before === 3 ? ['z'] : []);
+      await source.switch();
+      await expectSoon(() => readValues(source), ['a', 'b', 'c', 'd', 'e']);
+    }));

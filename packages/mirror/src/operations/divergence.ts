@@ -47,6 +47,8 @@ interface Tail {
   readonly topic: string;
   readonly partition: number;
   readonly from: number;
+  /** `from`, or 0 if no record would remain. An empty log must not start after the source's. */
+  readonly truncateAt: number;
   /** The source's partition, if it has the offset `from`. */
   readonly sourceLeader: PartitionLeader | undefined;
 }
@@ -100,12 +102,14 @@ export async function findDivergence(
     if (search.isSameTopic || commonEnd > targetLog.start) relatedTopics.add(topic);
     if (sourceLog !== undefined && commonEnd >= targetLog.end) {
       common.add(key);
+      if (targetLog.start === targetLog.end && targetLog.start > sourceLog.start)
+        tails.push({ topic, partition, from: targetLog.end, truncateAt: 0, sourceLeader: undefined });
       return;
     }
     const from = Math.max(commonEnd, targetLog.start);
     const isInSource = sourceLog !== undefined && from >= sourceLog.start && from < sourceLog.end;
     const sourceLeader = isInSource ? sourceLog.at : undefined;
-    tails.push({ topic, partition, from, sourceLeader });
+    tails.push({ topic, partition, from, truncateAt: from > targetLog.start ? from : 0, sourceLeader });
     findings.push(describeDivergence(targetLog, from));
   });
   const divergent = new Set(findings.map(({ topic }) => topic));

@@ -27,6 +27,8 @@ import { compareClusters, type Comparison, withNewSource } from './define-mirror
 const OUTCOME_POLL_MS = 25;
 /** Concurrent truncations share a checkpoint. */
 const CONCURRENT_TRUNCATIONS = 64;
+/** The primary can delete the common records of a partition between two comparisons. */
+const MAX_TRUNCATION_ROUNDS = 3;
 
 /** Handles the request `fence` of a standby, after checking that the reverse mirror can connect. */
 export async function fence(
@@ -139,10 +141,14 @@ async function reverse(running: RunningMirror, context: FollowContext): Promise<
   const { target, targetSite, mirror, call } = context;
   invariant(mirror.state === 'reversing', 'logs are truncated before their records are safe');
   let comparison = await compareWithPrimary(context);
-  // An unrelated topic of the same name is replaced instead, so that it gets the primary's id.
-  const tails = comparison.tails.filter(({ topic }) => comparison.relatedTopics.has(topic));
-  await forEachConcurrent(tails, CONCURRENT_TRUNCATIONS, (tail) => truncate(context, tail));
-  if (tails.length > 0) comparison = await compareWithPrimary(context);
+  for (let round = 0; round < MAX_TRUNCATION_ROUNDS; round++) {
+    const { relatedTopics } = comparison;
+    // An unrelated topic of the same name is replaced instead, so that it gets the primary's id.
+    const tails = comparison.tails.filter(({ topic }) => relatedTopics.has(topic));
+    if (tails.length === 0) break;
+    await forEachConcurrent(tails, CONCURRENT_TRUNCATIONS, (tail) => truncate(context, tail));
+    comparison = await compareWithPrimary(context);
+  }
   // Only a failback has saved the records of these topics.
   if (mirror.switchId === undefined)
     (await targetSite.admin.topics.delete(comparison.targetOnlyTopics, call)).orThrow();
@@ -160,10 +166,10 @@ async function reverse(running: RunningMirror, context: FollowContext): Promise<
 /** Compaction can have mixed the tail with older records. The whole partition is then copied again. */
 async function truncate(
   { target }: TargetContext,
-  { topic, partition, from }: Comparison['tails'][number],
+  { topic, partition, truncateAt }: Comparison['tails'][number],
 ): Promise<void> {
   try {
-    await target.truncate(topic, partition, from);
+    await target.truncate(topic, partition, truncateAt);
   } catch (error) {
     if (!(error instanceof MirrorError && error.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE)) throw error;
     await target.truncate(topic, partition, 0);
