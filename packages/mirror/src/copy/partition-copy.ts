@@ -35,7 +35,7 @@ import type { Comparison, Difference } from '../compare/log-comparer.ts';
 import { LagTracker } from './lag-tracker.ts';
 
 /** Stream processors delete the records of these topics as soon as they have processed them. */
-const REPARTITION_TOPIC = /[.-]repartition$/;
+export const REPARTITION_TOPIC = /[.-]repartition$/;
 /** Offsets count as compacted after this many responses without records, although there are later offsets. */
 const MAX_EMPTY_RESPONSES = 3;
 const RECOPY = 'To copy the topic again, delete it on this cluster.';

@@ -14,6 +14,7 @@ import { ErrorCode, errorName } from '@moldau/protocol';
 import { MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
 import { batchLeaderEpoch, batchMaxTimestamp } from '@moldau/protocol/records';
 import { LogComparer, type LogPair } from '../compare/log-comparer.ts';
+import { REPARTITION_TOPIC } from '../copy/partition-copy.ts';
 import { finding, type Finding } from '../finding.ts';
 import type { FollowContext } from '../follow/follow-context.ts';
 import type { PartitionLeader, Site, TopicMetadata } from '../site/site.ts';
@@ -102,8 +103,6 @@ export async function findDivergence(
     if (search.isSameTopic || commonEnd > targetLog.start) relatedTopics.add(topic);
     if (sourceLog !== undefined && commonEnd >= targetLog.end) {
       common.add(key);
-      if (targetLog.start === targetLog.end && targetLog.start > sourceLog.start)
-        tails.push({ topic, partition, from: targetLog.end, truncateAt: 0, sourceLeader: undefined });
       return;
     }
     const from = Math.max(commonEnd, targetLog.start);
@@ -134,7 +133,7 @@ function describeDivergence({ at, end }: Log, from: number): Finding {
   const message =
     from < end
       ? `The offsets ${from} to ${end - 1} of this cluster are not in the source.`
-      : 'The partition has no records, but the source lacks the partition or its offsets.';
+      : 'The partition has no records, but the source lacks the partition or has other offsets.';
   return finding('divergent-records', message, at);
 }
 
@@ -189,6 +188,10 @@ async function readLastBatch(
 /** Returns the offset before which both logs are the same. */
 async function findCommonEnd(target: Log, source: Log, search: Search): Promise<number> {
   const { isSameTopic, tombstonesSinceMs, comparer, call } = search;
+  // The source can have new records at the offsets that an empty log has deleted. It can also still need
+  // the records of a repartition topic that the lost history has processed.
+  const needsStart = target.start === target.end || REPARTITION_TOPIC.test(target.at.topic);
+  if (needsStart && target.start > source.start) return NOTHING_IN_COMMON;
   if (target.start === target.end) return Math.min(target.end, source.end);
   const epochsEnd = await findCommonEpochsEnd(target, source, search);
   if (epochsEnd <= target.start) return NOTHING_IN_COMMON;
