@@ -98,7 +98,8 @@ export interface StreamsApplication extends TopologyBuilder, Service {
   /** A snapshot of the instance's tasks and counters. */
   readonly status: StreamsStatus;
   /**
-   * Responds to the `sendQuery` of another instance. A query can read every store, so authenticate the caller.
+   * Responds to the `sendQuery` of another instance. A query can read every store, so authenticate the
+   * caller.
    *
    * @throws StreamsError INVALID_ARGUMENT if the text is not a query, or names an unknown store
    */
