@@ -232,7 +232,7 @@ export interface MirrorTarget {
     /** Producer ids below this one were allocated before the first mirror, and can equal a source's. */
     readonly sharedProducerIdsBelow: number;
   };
-  /** Tells the standbys of one source apart, although they share its cluster id. It survives a restart. */
+  /** Distinguishes the standbys of one source, which share its cluster id. It survives a restart. */
   readonly standbyId: string;
   readonly brokerIds: readonly number[];
   /** True in the one process that follows the source's metadata and runs the operations. */

@@ -304,7 +304,7 @@ class Driver {
     }
   }
 
-  /** Tells each task how far the others are, and returns that. */
+  /** Reports the progress of the other tasks to each task, and returns it. */
   #survey(): Map<string, SurveyedPartition[]> {
     const { topology, tasks, links } = this.#start();
     const topics = new Map<string, SurveyedPartition[]>(topology.sources.map(({ topic }) => [topic, []]));

@@ -1,5 +1,5 @@
 // The table of operations, and the generator of sequences. An operation does what the guide or the error
-// message tells an operator to do, and nothing else. It begins under load.
+// message advises, and nothing else. It begins under load.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

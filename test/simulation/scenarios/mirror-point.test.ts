@@ -188,7 +188,7 @@ test('keeps the only copy of a deleted topic, and of records that a restored sou
       assert.deepEqual(await readValues(target, topic), ['a']);
   }));
 
-test('tells the source only about a point that is stored', () =>
+test('reports only a stored point to the source', () =>
   simulateStandby(async ({ source, target, world }) => {
     const readAge = (): number => contextOf(source).mirrors.standbys.listAges()[0]!;
     await world.sleep(3 * SECOND);

@@ -128,7 +128,8 @@ export class MirroredPartition implements MirroredLog {
       );
     const baseOffset = batchBaseOffset(bytes, 0);
     assert(baseOffset >= this.endOffset, 'a mirror must not append a batch twice');
-    const [lastOffset, maxTimestamp] = [batchLastOffset(bytes, 0), batchMaxTimestamp(bytes, 0)];
+    const lastOffset = batchLastOffset(bytes, 0);
+    const maxTimestamp = batchMaxTimestamp(bytes, 0);
     this.#checkSpan(lastOffset + 1);
     if (baseOffset > this.endOffset) this.extendTo(baseOffset);
     // The log holds the batch in memory. A view would keep the whole response there, without accounting.

@@ -101,11 +101,9 @@ export const schemaRoutes: readonly Route[] = [
     resource: 'results',
     handle(call) {
       const { registry, query } = call;
-      const [deleted, latestOnly, ruleType] = [
-        query.flag('deleted'),
-        query.flag('latestOnly'),
-        query.text('ruleType'),
-      ];
+      const deleted = query.flag('deleted');
+      const latestOnly = query.flag('latestOnly');
+      const ruleType = query.text('ruleType');
       const entries = listSubjects(call, '')
         .flatMap((subject) => {
           const versions = deleted ? registry.state.versions(subject) : registry.state.liveVersions(subject);

@@ -22,7 +22,8 @@ export const subjectRoutes: readonly Route[] = [
     resource: 'results',
     handle(call) {
       const { registry, query } = call;
-      const [deleted, deletedOnly] = [query.flag('deleted'), query.flag('deletedOnly')];
+      const deleted = query.flag('deleted');
+      const deletedOnly = query.flag('deletedOnly');
       const subjects = listSubjects(call, ALL_CONTEXTS).filter((subject) =>
         registry.state.versions(subject).some(isLive) ? !deletedOnly : deleted || deletedOnly,
       );
@@ -198,7 +199,8 @@ function requireVersion({ registry, subject, params, query }: Call): SubjectVers
 }
 
 function visibleVersions({ registry, subject, query }: Call): SubjectVersion[] {
-  const [deleted, deletedOnly] = [query.flag('deleted'), query.flag('deletedOnly')];
+  const deleted = query.flag('deleted');
+  const deletedOnly = query.flag('deletedOnly');
   const all = registry.state.versions(subject);
   if (deleted || deletedOnly ? all.length === 0 : !all.some(isLive)) throw subjectNotFound(subject);
   return all.filter((entry) => (isLive(entry) ? !deletedOnly : deleted || deletedOnly));

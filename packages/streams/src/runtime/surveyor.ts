@@ -1,4 +1,4 @@
-// Tells the tasks of an instance how far all other tasks are (see time/survey.ts).
+// Reports the progress of all other tasks to the tasks of an instance (see time/survey.ts).
 //
 //   read the group's commits --> list the ends of the partitions --> pass the survey to each task
 //

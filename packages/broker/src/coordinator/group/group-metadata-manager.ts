@@ -102,7 +102,8 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     this.offsets = new CommittedOffsets(undo);
     this.pendingOffsets = new TransactionalOffsets(undo);
     this.#classicGroups = new UndoMap(undo, (before, after) => {
-      const [oldMemory, newMemory] = [classicGroupMemory(before), classicGroupMemory(after)];
+      const oldMemory = classicGroupMemory(before);
+      const newMemory = classicGroupMemory(after);
       this.#classicMemberBytes += newMemory.bytes - oldMemory.bytes;
       this.#classicMemberCount += newMemory.members - oldMemory.members;
       this.#idBytes += idBytes(after) - idBytes(before);

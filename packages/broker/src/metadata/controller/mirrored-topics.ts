@@ -95,7 +95,8 @@ class FollowPlan {
 
   /** Adds all changes for one topic, or none of them and a notice. */
   follow(source: SourceTopic): void {
-    const [image, changeCount] = [this.#image, this.changes.length];
+    const image = this.#image;
+    const changeCount = this.changes.length;
     const problem = this.#findConflict(source) ?? this.#follow(source);
     if (problem === undefined) return;
     this.#image = image;
@@ -104,7 +105,8 @@ class FollowPlan {
   }
 
   #findConflict({ name, id, leaderEpochs, existing }: SourceTopic): string | undefined {
-    const [local, mirrored] = [this.#image.topics.get(name), this.#image.mirroredTopics.get(name)];
+    const local = this.#image.topics.get(name);
+    const mirrored = this.#image.mirroredTopics.get(name);
     if (INTERNAL_TOPICS.has(name)) return 'An internal topic cannot be mirrored.';
     if (leaderEpochs.some((epoch) => epoch > MAX_SOURCE_EPOCH))
       return `The source has a leader epoch above ${MAX_SOURCE_EPOCH}.`;

@@ -67,7 +67,8 @@ export async function loadCertificates(config: TlsConfig, files: StoreFiles): Pr
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_CIPHER_SERVER_PREFERENCE,
     });
     const own = findOwnCertificate(context, keys.cert);
-    const [chain, trusted] = [parseCertificates(keys.cert), parseCertificates(ca)];
+    const chain = parseCertificates(keys.cert);
+    const trusted = parseCertificates(ca);
     return {
       context,
       own,

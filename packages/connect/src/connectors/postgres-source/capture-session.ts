@@ -272,7 +272,8 @@ export class CaptureSession {
   }
 
   #reportCopy(table: CurrentTable, rows: number, isLast: boolean): void {
-    const [status, subject] = [this.#status, qualify(table)];
+    const status = this.#status;
+    const subject = qualify(table);
     const earlier =
       status.progress?.subject === subject ? status.progress.done : this.#resumedRows.get(table.oid);
     const done = (earlier ?? 0) + rows;

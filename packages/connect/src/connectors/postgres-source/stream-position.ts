@@ -119,12 +119,10 @@ export function parseOffset(offset: SourceOffset): StoredPosition {
       `The field ${name} of the stored offset is not an integer. Correct or reset the offsets.`,
     );
   };
-  const [lsn, processed, xid, timeline] = [
-    read('lsn_commit'),
-    read('lsn_proc') ?? read('lsn'),
-    read('txId'),
-    read('moldau_timeline'),
-  ];
+  const lsn = read('lsn_commit');
+  const processed = read('lsn_proc') ?? read('lsn');
+  const xid = read('txId');
+  const timeline = read('moldau_timeline');
   if (lsn === undefined && processed === undefined)
     throw new ConnectorFailure('The stored offset has no LSN. Correct or reset the offsets.');
   const { messageType, snapshot, moldau_system: system } = offset;

@@ -115,7 +115,8 @@ export class EventWriter {
     const before = old === undefined ? null : format.toOldRow(old);
     if (row !== undefined && (old === undefined || format.hasSameKey(old, row)))
       return this.#add(format, op, format.toKey(row), before, format.toRow(row), source, block());
-    const [oldKey, newKey] = [format.toKey(old!), row && format.toKey(row)];
+    const oldKey = format.toKey(old!);
+    const newKey = row && format.toKey(row);
     const keyHeader = (name: string, key: Row | null): Header => [
       `__debezium.${name}`,
       stringifyJson(key, format.keySchema, PHYSICAL),
