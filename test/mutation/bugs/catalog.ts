@@ -34,9 +34,14 @@ export interface Bug {
 
 export const ROOT = join(import.meta.dirname, '../../..');
 
-/** Runs `git apply`. With -C0, a patch still applies if only its context has changed. */
+/**
+ * Runs `git apply`. With -C0, a patch still applies if only its context has changed. A hunk that removes no
+ * line needs its context, because git would otherwise insert it at its old line number.
+ */
 export function applyPatch({ text }: Bug, cwd: string, ...flags: string[]): void {
-  execFileSync('git', ['apply', '-C0', ...flags], { cwd, input: text, stdio: 'pipe' });
+  const [, ...hunks] = text.split(/^@@ .*$/m);
+  const context = hunks.every((hunk) => /^-(?!-- )/m.test(hunk)) ? '-C0' : '-C1';
+  execFileSync('git', ['apply', context, ...flags], { cwd, input: text, stdio: 'pipe' });
 }
 
 /** Returns the commands of a detector, each as a program and its arguments. */
