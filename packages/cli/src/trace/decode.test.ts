@@ -15,6 +15,15 @@ test('has codecs for every API that a Kafka broker serves', async () => {
   assert.equal(await loadCodecs(12_345), undefined);
 });
 
+test('names a request to a controller, and says why it is not decoded', async () => {
+  const writer = new Writer();
+  const header = { requestApiKey: ApiKey.Vote, requestApiVersion: 0, correlationId: 7, clientId: 'raft' };
+  requestHeader.encode(writer, header, requestHeaderVersion(ApiKey.Vote, 0));
+  const decoded = await decodeRequest(writer.toBytes());
+  assert.partialDeepStrictEqual(decoded, { api: 'Vote', clientId: 'raft', message: undefined });
+  assert.match(decoded!.problem!, /only a KRaft controller serves this API/);
+});
+
 test('decodes a Metadata request', async () => {
   const writer = new Writer();
   const header = {

@@ -35,6 +35,8 @@ interface ApiMessages {
   readonly response: Codec<Record<string, unknown>>;
 }
 
+const NO_CODEC = 'only a KRaft controller serves this API, or Kafka has removed it';
+
 /** Loads the codecs of an API on first use. */
 export function loadCodecs(apiKey: number): Promise<ApiMessages | undefined> {
   return (API_CODECS[apiKey]?.() ?? Promise.resolve(undefined)) as Promise<ApiMessages | undefined>;
@@ -56,7 +58,7 @@ export async function decodeRequest(frame: Uint8Array): Promise<DecodedMessage |
   let header: RequestHeader | undefined;
   try {
     header = requestHeader.decode(reader, requestHeaderVersion(apiKey, version));
-    if (codecs === undefined) throw new Error('no codec for this API');
+    if (codecs === undefined) throw new Error(NO_CODEC);
     const message = codecs.request.decode(reader, version);
     return {
       ...getHeaderFields(header),
@@ -100,7 +102,7 @@ export async function decodeResponse(frame: Uint8Array, request: DecodedMessage)
   const version = unsupported ? 0 : request.version;
   const fields = { apiKey, api, version, correlationId, clientId, bytes: frame.length + 4 };
   try {
-    if (codecs === undefined) throw new Error('no codec for this API');
+    if (codecs === undefined) throw new Error(NO_CODEC);
     const reader = new Reader(frame);
     responseHeader.decode(reader, responseHeaderVersion(apiKey, version));
     return { ...fields, message: codecs.response.decode(reader, version), problem: undefined };
