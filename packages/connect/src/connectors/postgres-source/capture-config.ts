@@ -25,6 +25,16 @@ const MAX_TOPIC_LENGTH = 249;
 const TLS_CONFIGS = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey', 'sslpassword'] as const;
 const DATABASE_CONFIGS = ['hostname', 'port', 'dbname', ...TLS_CONFIGS] as const;
 
+/** A name or a pattern in a config that selects no table. */
+export interface UnmatchedName {
+  readonly config:
+    | 'table.include.list'
+    | 'snapshot.request.tables'
+    | 'outbox.table'
+    | 'signal.data.collection';
+  readonly message: string;
+}
+
 export class CaptureConfig {
   readonly configs: SourceConfigs;
   readonly url: PostgresUrl;
@@ -129,21 +139,24 @@ export class CaptureConfig {
     );
   }
 
-  /** Returns a message for each name or pattern of the config that matches none of the tables. */
-  findUnmatched(tables: readonly TableName[]): string[] {
+  /** Returns each name or pattern of the config that matches none of the tables. */
+  findUnmatched(tables: readonly TableName[]): UnmatchedName[] {
     const names = tables.map(qualify);
     const patterns = (['table.include.list', 'snapshot.request.tables'] as const).flatMap((config) =>
       (this.configs[config] ?? [])
         .filter((pattern) => !names.some((name) => pattern.test(name)))
         .map(textOf)
-        .map(
-          (text) =>
-            `No table matches ${text} of "${config}".${text.includes('.') ? '' : ` Add its schema, as in public.${text}.`}`,
-        ),
+        .map((text) => {
+          const advice = text.includes('.') ? '' : ` Add its schema, as in public.${text}.`;
+          return { config, message: `No table matches ${text} of "${config}".${advice}` };
+        }),
     );
     const missing = (['outbox.table', 'signal.data.collection'] as const)
       .filter((config) => this.configs[config] !== undefined && !names.includes(this.configs[config]))
-      .map((config) => `The table ${this.configs[config]} of "${config}" does not exist.`);
+      .map((config) => ({
+        config,
+        message: `The table ${this.configs[config]} of "${config}" does not exist.`,
+      }));
     return [...patterns, ...missing];
   }
 

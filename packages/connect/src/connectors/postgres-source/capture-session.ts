@@ -314,7 +314,7 @@ export class CaptureSession {
     const warnings = new Set([
       ...this.#serverWarnings,
       ...publication.warnings,
-      ...publication.unmatched,
+      ...publication.unmatched.map(({ message }) => message),
       ...this.#problems,
     ]);
     for (const reason of warnings.difference(status.warnings))

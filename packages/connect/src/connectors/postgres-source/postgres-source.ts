@@ -116,7 +116,8 @@ function translate(raw: RawConfig, errors: string[]): RawConfig {
 function verify(context: Context): Promise<readonly string[]> {
   return withConnection(context, async (connection, config) => {
     const { problems, publication } = await inspectDatabase(connection, config);
-    return [...new Set([...problems, ...publication.problems, ...publication.unmatched])];
+    const unmatched = publication.unmatched.map(({ message }) => message);
+    return [...new Set([...problems, ...publication.problems, ...unmatched])];
   });
 }
 

@@ -32,7 +32,7 @@ export async function inspectDatabase(connection: Connection, config: CaptureCon
     problems: [
       ...findServerProblems(server, slot, publication.exists, config),
       // No snapshot could recover the events that are written until the table is added.
-      ...publication.unmatched.filter((message) => message.includes('"outbox.table"')),
+      ...publication.unmatched.filter((name) => name.config === 'outbox.table').map(({ message }) => message),
     ],
     warnings: findServerWarnings(server, config),
   };

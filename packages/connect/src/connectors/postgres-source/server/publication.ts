@@ -12,7 +12,7 @@
 
 import { errorMessage } from '../../../sink/retry.ts';
 import { quoteIdentifier } from '../../postgres/table-definition.ts';
-import type { CaptureConfig } from '../capture-config.ts';
+import type { CaptureConfig, UnmatchedName } from '../capture-config.ts';
 import { type Connection, quoteLiteral, stateOf } from './connection.ts';
 import { listSlots } from './server-state.ts';
 
@@ -39,8 +39,7 @@ export interface PublicationState {
   /** Why a table that the config selects cannot be captured. */
   readonly problems: readonly string[];
   readonly warnings: readonly string[];
-  /** One message for each pattern that selects no table. */
-  readonly unmatched: readonly string[];
+  readonly unmatched: readonly UnmatchedName[];
   /** The highest OID of any table. A table with a higher OID was created later. */
   readonly newestOid: number;
 }
