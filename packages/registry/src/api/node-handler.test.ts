@@ -46,9 +46,10 @@ test('rejects large responses while the unread ones of a client have not timed o
   await once(responses[0]!, 'close');
   assert.equal((await open('eve')).statusCode, 200);
 
-  // The timer is inside Node.js, so the test shortens it.
+  // The timer is inside Node.js, so the test emits its event.
   const stalled = responses.at(-1)!;
   assert.equal(stalled.socket!.timeout, 30_000);
-  await once(stalled.setTimeout(1), 'close');
+  stalled.socket!.emit('timeout');
+  await once(stalled, 'close');
   assert.equal((await open('eve')).statusCode, 200);
 });

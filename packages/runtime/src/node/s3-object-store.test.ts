@@ -1,5 +1,6 @@
 // Tests response handling against a scripted server. open-bucket.test.ts uses a real S3 server.
 import assert from 'node:assert/strict';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { inspect } from 'node:util';
 import { crc32 } from 'node:zlib';
@@ -91,12 +92,16 @@ describe('S3ObjectStore', () => {
     }
   });
 
-  it('times out if the server sends no response or an incomplete one', async () => {
+  it('times out if the server sends no response or an incomplete one', async (t) => {
+    // Node.js publishes this event when the client has the response's headers.
+    const expire = (): void => void setImmediate(() => clock.expire());
+    subscribe('http.client.response.finish', expire);
+    t.after(() => unsubscribe('http.client.response.finish', expire));
     const half: ScriptedResponse = (response) =>
       response.writeHead(200, { 'content-length': 10 }).write('half');
     for (const response of [undefined, half]) {
       server.respond = () => {
-        setImmediate(() => setTimeout(() => clock.expire()));
+        if (response === undefined) expire();
         return response;
       };
       await assert.rejects(store.get('a'), {

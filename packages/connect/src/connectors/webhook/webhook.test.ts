@@ -79,10 +79,8 @@ void test('posts records one by one, or in batches with the configured framing',
     ['{"n":1}', '{"n":2}', '{"n":3}', '{"n":4}'],
   );
   const { headers } = received[0]!;
-  assert.deepEqual(
-    [headers.authorization, headers['x-shop'], String(headers['webhook-id']).replace(/\+[\da-f]{12}$/, '')],
-    ['Bearer x', 'moonjar', 'clicks+0+1+1'],
-  );
+  assert.deepEqual([headers.authorization, headers['x-shop']], ['Bearer x', 'moonjar']);
+  assert.match(String(headers['webhook-id']), /^clicks\+0\+1\+1\+[\da-f]{12}$/);
   received.length = 0;
   const list = { 'batching.enabled': true, 'batch.prefix': '[', 'batch.separator': ',', 'batch.suffix': ']' };
   await post(url, { ...list, 'signature.secret': SECRET });
