@@ -2,9 +2,10 @@
 // built on it. A call must have the form
 // `logger.warn({ event: 'area.what_happened', …fields }, 'constant message')`.
 import assert from 'node:assert/strict';
-import { globSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { findFiles } from './find-files.ts';
 
 const root = join(import.meta.dirname, '..');
 
@@ -28,12 +29,8 @@ function findLogCalls(source: string): { level: string; text: string; event?: st
   });
 }
 
-const calls = globSync(
-  'packages/{broker,storage-tools,cli,client,connect,registry,scheduler,mirror,streams}/src/**/*.ts',
-  {
-    cwd: root,
-  },
-)
+const PACKAGES = 'broker,storage-tools,cli,client,connect,registry,scheduler,mirror,streams';
+const calls = findFiles(root, `packages/{${PACKAGES}}/src/**/*.ts`)
   .filter((file) => !file.endsWith('.test.ts'))
   .flatMap((file) => findLogCalls(readFileSync(join(root, file), 'utf8')).map((call) => ({ file, ...call })));
 

@@ -5,14 +5,12 @@ import { basename, dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { findMissingFiles } from './doc-checks.ts';
+import { findFiles } from './find-files.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 test('every source file mentioned in the documentation exists', () => {
-  const pages = globSync(
-    ['*.md', 'docs/**/*.md', 'bench/*.md', 'test/*.md', 'test/*/*.md', 'test/*/*/*.md'],
-    { cwd: root },
-  );
+  const pages = findFiles(root, '*.md', '{docs,test}/**/*.md', 'bench/*.md');
   assert.ok(pages.length > 20, 'the documents were found');
   assert.deepEqual(findMissingFiles(root, pages), []);
 });

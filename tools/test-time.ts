@@ -45,6 +45,7 @@ function now(realMs = real.monotonic()): number {
 }
 
 function tick(): void {
+  // A pending file system request means that the process waits for a disk.
   if (process.getActiveResourcesInfo().some((kind) => kind.startsWith('FSReq'))) return;
   const realMs = real.monotonic();
   lastTick = { realMs, testMs: now(realMs) };

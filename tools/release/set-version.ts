@@ -4,6 +4,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { findFiles } from '../find-files.ts';
 import {
   readChangelogSection,
   releaseChangelog,
@@ -11,7 +12,6 @@ import {
   VERSION_PATTERN,
   VERSIONED_FILES,
 } from './versions.ts';
-import { findFiles } from '../find-files.ts';
 
 const USAGE = `usage: npm run release:version -- COMMAND
 

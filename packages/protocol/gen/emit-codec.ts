@@ -19,7 +19,7 @@ import {
   type VersionRange,
 } from './schema.ts';
 
-/** These get a loop for each struct. The shared `readArray` and `writeArray` are about 4% slower. */
+/** These messages get their own loop for each array of structs. The shared loops are about 4% slower. */
 const HOT_MESSAGES = /^(Produce|Fetch)(Request|Response)$/;
 
 /** The wire sizes of the fixed-size primitives. */

@@ -119,7 +119,7 @@ class Parser {
     const listeners = /, on ([a-z ]+)/.exec(head.text)?.[1]?.split(' ') ?? [];
     const { versions, flexibleFrom } = this.#versions(head);
     const messages: MessageSchema[] = [];
-    // Only Kafka's own nodes call an API of the controller alone, so it is listed without messages.
+    // No client calls an API that only a KRaft controller serves, so such an API gets no messages.
     const isControllerOnly = listeners.includes('controller') && !listeners.includes('broker');
     if (!isEmptyRange(versions) && !isControllerOnly) {
       for (const part of ['Request', 'Response']) {

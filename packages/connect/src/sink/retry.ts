@@ -97,6 +97,7 @@ export function errorMessage(error: unknown): string {
   let { cause } = error;
   while (cause instanceof Error && cause.cause instanceof Error) cause = cause.cause;
   const causeMessage = cause instanceof Error ? cause.message : '';
+  // The comparison only avoids repeated text. The type of the error decides whether it is retried.
   return error.message.includes(causeMessage) ? error.message : `${error.message}: ${causeMessage}`;
 }
 
