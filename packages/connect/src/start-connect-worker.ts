@@ -291,7 +291,11 @@ function workerOptions(
     kafka,
     worker,
     group: options.group ?? 'connect-cluster',
-    topics: { configs: 'connect-configs', offsets: 'connect-offsets', states: 'connect-status', ...topics },
+    topics: {
+      configs: topics?.configs ?? 'connect-configs',
+      offsets: topics?.offsets ?? 'connect-offsets',
+      states: topics?.states ?? 'connect-status',
+    },
     replicationFactor: options.replicationFactor,
     sessionTimeout: options.sessionTimeout ?? 10_000,
     plugins: options.plugins ?? [],

@@ -307,7 +307,8 @@ export function resolveClient(options: Pick<ConnectorsOptions, 'kafka' | 'logger
     );
   const logger = resolveLogger(options);
   if ('cluster' in options.kafka) return { kafka: options.kafka, ownsClient: false, logger };
-  return { kafka: connect({ logger, ...options.kafka }), ownsClient: true, logger };
+  const kafka = connect({ ...options.kafka, logger: options.kafka.logger ?? logger });
+  return { kafka, ownsClient: true, logger };
 }
 
 /** Returns the `logger` option, or else the client's logger. */

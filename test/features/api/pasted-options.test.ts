@@ -119,3 +119,10 @@ void it('explains why connectors cannot start', async () => {
   for (const options of [{}, { tls: { cert: 'cert.pem', key: 'key.pem' } }])
     await assert.rejects(startConnectWorker({ kafka, listen, ...options }), { code: 'LISTEN_FAILED' });
 });
+
+void it("gives a worker's internal topic its default name when its variable is not set", async () => {
+  const topics = { configs: untyped(undefined), states: 'worker-states' };
+  await using worker = await startConnectWorker({ kafka, listen: { host: '127.0.0.1', port: 0 }, topics });
+  assert.equal(worker.status.reason, undefined);
+  (await kafka.admin.topics.describe(['connect-configs', 'connect-offsets', 'worker-states'])).orThrow();
+});
