@@ -87,7 +87,30 @@ export function json(schema?: StandardSchema, options: JsonOptions = {}): Serde<
       return Buffer.from(text, 'utf8');
     },
     deserialize: (bytes) => validateValue(schema, parse(bytes)),
+    applyDefaults: (value) => addMissing(value, revalidate(schema, value)),
   };
+}
+
+/** Returns the schema's output for one of its earlier outputs, or undefined if the schema rejects it. */
+function revalidate(schema: StandardSchema, value: unknown): unknown {
+  for (const toInput of [() => value, () => JSON.parse(stringify(value)) as unknown])
+    try {
+      return validateValue(schema, toInput());
+    } catch {
+      // A schema that transforms values may accept only their JSON form.
+    }
+  return undefined;
+}
+
+/** Copies only the missing properties, because a transformation must not be applied twice. */
+function addMissing(value: unknown, complete: unknown): unknown {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
+  if (typeof complete !== 'object' || complete === null || complete === value) return value;
+  const target = value as Record<string, unknown>;
+  for (const [name, item] of Object.entries(complete))
+    if (target[name] === undefined) target[name] = item;
+    else if (Object.hasOwn(target, name)) addMissing(target[name], item);
+  return value;
 }
 
 const plainJsonSerde: Serde<unknown> = {

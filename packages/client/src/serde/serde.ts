@@ -25,6 +25,11 @@ export interface Serde<T> {
     part?: 'key' | 'value',
     headers?: { get(name: string): Uint8Array | null | undefined },
   ): T;
+  /**
+   * Adds the schema's defaults to a value that an older schema has decoded, such as a row that a stream
+   * application has stored. It may modify the value, and may throw SerdeNotReadyError.
+   */
+  applyDefaults?(value: T): T;
 }
 
 /**
@@ -65,6 +70,9 @@ export function nullable<T>(inner: Serde<T>): Serde<T | null> {
       value === null || value === undefined ? null : inner.serialize(value, topic, part),
     deserialize: (bytes, topic, part, headers) =>
       bytes === null ? null : inner.deserialize(bytes, topic, part, headers),
+    ...(inner.applyDefaults && {
+      applyDefaults: (value) => (value === null ? null : inner.applyDefaults!(value)),
+    }),
   };
 }
 

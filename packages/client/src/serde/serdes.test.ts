@@ -186,3 +186,13 @@ test('json rejects a document with too many values or levels, but not brackets i
 test('json does not quote a value that it cannot parse', () => {
   assert.throws(() => json().deserialize(Buffer.from('hidden')), { message: "Unexpected token 'h'" });
 });
+
+test('json() adds the defaults of its schema to an older value, and transforms nothing twice', () => {
+  const validate = (input: unknown) => {
+    const { cents, lines } = input as { cents: number; lines: object[] };
+    return { value: { cents: 100 * cents, lines: lines.map((line) => ({ tip: 0, ...line })) } };
+  };
+  const serde = nullable(json({ '~standard': { version: 1, vendor: 'test', validate } } as StandardSchema));
+  assert.deepEqual(serde.applyDefaults!({ cents: 100, lines: [{}] }), { cents: 100, lines: [{ tip: 0 }] });
+  assert.deepEqual(serde.applyDefaults!({ invalid: true }), { invalid: true });
+});

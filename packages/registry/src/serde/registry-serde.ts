@@ -126,6 +126,13 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     return decode(body) as T;
   }
 
+  applyDefaults(value: T): T {
+    if (this.#options.schema === undefined) return value;
+    if (this.#own === undefined)
+      throw new SerdeNotReadyError(`the ${this.name} schema`, () => this.#loadOwn());
+    return (this.#own.applyDefaults?.(value) ?? value) as T;
+  }
+
   async encode(value: T, topic: string, part: RecordPart = 'value'): Promise<Buffer> {
     const writer = this.#writers[part].get(topic) ?? (await this.#writer(topic, part));
     return write(writer, value);

@@ -207,3 +207,18 @@ test('throws only DataError for arbitrary bytes, and bounds what they expand to'
   assert.throws(() => codec(record({ a: 'R' })).decoder()(new Uint8Array()), /nested/);
   assert.throws(() => codec('string').decoder()(Uint8Array.of(2, 0xff)), /UTF-8/);
 });
+
+test('completes a value of an older schema as schema resolution would', () => {
+  const nest = (line: object) =>
+    record({
+      first: ['null', line],
+      all: { type: 'array', items: 'Line' },
+      byId: { type: 'map', values: 'Line' },
+    });
+  const older = nest(record({ count: 'int', cost: 'int' }, 'Line'));
+  const additions = { price: { aliases: ['cost'], default: 0 }, tip: { default: 7 } };
+  const newer = nest(record({ count: 'long', price: 'int', tip: 'long' }, 'Line', additions));
+  const line = { count: 1, cost: 2 };
+  const value = { first: line, all: [line], byId: { a: line } };
+  assert.deepEqual(codec(newer).applyDefaults(resolve(older, older, value)), resolve(older, newer, value));
+});

@@ -14,6 +14,7 @@ import { checkDepth } from '../data/limits.ts';
 import { getField } from '../data/schema.ts';
 import type { SchemaSource } from '../language.ts';
 import { avroDecoder } from './avro-decoder.ts';
+import { applyAvroDefaults } from './avro-defaults.ts';
 import {
   branchName,
   defaultValue,
@@ -63,6 +64,10 @@ export class AvroNativeCodec implements NativeCodec {
       withLength.bytes(bytes);
       return decode(withLength.finish());
     };
+  }
+
+  applyDefaults(value: unknown): unknown {
+    return applyAvroDefaults(this.#root, value, this.#options);
   }
 
   #encoder(schema: Schema): Encode {

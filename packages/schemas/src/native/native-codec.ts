@@ -29,6 +29,8 @@ export interface NativeCodec {
    * @param reader a codec of the same format whose type the values get. Default: this codec.
    */
   decoder(reader?: this): (bytes: Uint8Array) => unknown;
+  /** Adds the fields that a value of an older schema lacks. It may modify the value. */
+  applyDefaults?(value: unknown): unknown;
 }
 
 /** Parses a schema. Throws if it is invalid. */

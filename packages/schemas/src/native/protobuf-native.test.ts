@@ -103,3 +103,13 @@ test("selects a message by name, and reads old data as the reader's message", ()
   assert.throws(() => writer.decoder(writer)(bytes), /has the message shop.B.C, not shop.A/);
   assert.throws(() => codec(file(''), { message: 'D' }), /no message D/);
 });
+
+test('completes a value of an older schema as the decoder would', () => {
+  const nest = (added: string) =>
+    codec(`message Order { Line first = 1; repeated Line all = 2; map<string, Line> ids = 3; }
+      message Line { int32 count = 1; ${added} }`);
+  const older = nest('');
+  const newer = nest('int64 tip = 2; repeated string tags = 3; optional bool gift = 4;');
+  const bytes = older.encode({ first: { count: 1 }, all: [{ count: 2 }], ids: { a: { count: 3 } } });
+  assert.deepEqual(newer.applyDefaults(older.decoder()(bytes)), older.decoder(newer)(bytes));
+});

@@ -17,6 +17,7 @@ import {
   isNumeric,
   shortestFloat32,
 } from '../data/exact-number.ts';
+import { getField, setField } from '../data/schema.ts';
 import { encodeUtf8 } from '../data/value-text.ts';
 import type { SchemaSource } from '../language.ts';
 import {
@@ -34,7 +35,7 @@ import {
 } from '../protobuf/protobuf-codec.ts';
 import type { KnownType } from '../protobuf/protobuf-known-types.ts';
 import { loadMessages } from '../protobuf/protobuf-messages.ts';
-import { type ProtoMessage, type ProtoScalar, toProtoMessage } from '../protobuf/protobuf-type.ts';
+import { getLayout, type ProtoMessage, type ProtoScalar, toProtoMessage } from '../protobuf/protobuf-type.ts';
 import {
   INT32,
   INT64,
@@ -110,6 +111,30 @@ export class ProtobufNativeCodec implements NativeCodec {
       if (!messages.has(type)) messages.set(type, select(type));
       return decodeMessage(messages.get(type)!, bytes.subarray(length), this.#mapping);
     };
+  }
+
+  applyDefaults(value: unknown): unknown {
+    this.#complete(this.#message, value);
+    return value;
+  }
+
+  /** Gives each missing field the value that the decoder gives to an absent one. */
+  #complete(message: ProtoMessage, value: unknown): void {
+    if (!isFieldHolder(value) || knownType(message) !== undefined) return;
+    const { fields } = getLayout(message.type);
+    // A message with a required field has no empty form, and cannot have gained that field.
+    const isEmptyValid = fields.every(({ required }) => !required);
+    for (const field of fields) {
+      const item = getField(value, field.name);
+      if (item === undefined) {
+        if (field.nullable || !isEmptyValid) continue;
+        const empty = decodeMessage(message, new Uint8Array(0), this.#mapping) as object;
+        setField(value as Record<string, unknown>, field.name, getField(empty, field.name));
+      } else if (field.value.kind === 'message') {
+        const items = field.repeated || field.key !== undefined ? Object.values(item as object) : [item];
+        for (const each of items) this.#complete(field.value, each);
+      }
+    }
   }
 }
 
