@@ -37,10 +37,27 @@ export interface Expiring {
   readonly retention?: number;
 }
 
-export interface AggregateOptions<K, V, A> extends Named {
-  /** Returns the aggregate of no records. Give an empty array its type: `(): string[] => []`. */
+export interface Versioned<A> {
+  /**
+   * Raise it when the fields or the meaning of the stored values change. An application with a lower version
+   * then stops with INCOMPATIBLE_CHANGE. Default: 1.
+   */
+  readonly version?: number;
+  /**
+   * Converts a value of any earlier `version`, each time that it is read until a record changes it. Required
+   * from version 2 on. If it throws, the application stops with INCOMPATIBLE_CHANGE.
+   */
+  // oxlint-disable-next-line typescript/no-explicit-any -- only the application knows its earlier types
+  readonly migrate?: (stored: any, version: number) => NoInfer<A>;
+}
+
+export interface AggregateOptions<K, V, A> extends Named, Versioned<A> {
+  /**
+   * Returns the aggregate of no records. Give an empty array its type: `(): string[] => []`. If its fields or
+   * their types change, `start()` requires a higher `version`.
+   */
   readonly initial: () => A;
-  /** Returns the new aggregate, or null to delete it. It may modify `aggregate`. */
+  /** Returns the new aggregate, or null to delete it. It may modify `aggregate`. NaN fails the record. */
   readonly add: (aggregate: A, value: V, key: K) => NoInfer<A> | null;
 }
 

@@ -19,6 +19,7 @@ import type {
   TableAggregateOptions,
   TimeWindowOptions,
   TopOptions,
+  Versioned,
 } from './options.ts';
 import type { KeyValueStore, Processor } from './processor.ts';
 import type { QueryableSessions, QueryableTable, QueryableWindows, Windowed } from './queries.ts';
@@ -54,7 +55,7 @@ export interface TopologyBuilder {
     options: CdcOptions<K, V>,
   ): StoredTable<K, V>;
   /** Defines a store for the processors of `stream.process()`. */
-  store<K, V>(name: string): KeyValueStore<K, V>;
+  store<K, V>(name: string, options?: Versioned<V>): KeyValueStore<K, V>;
   /** Returns the topology as a Mermaid flowchart. */
   toMermaid(): string;
 }
@@ -158,7 +159,7 @@ export interface GroupedStream<K, V> {
   count(options: Named & Expiring): StoredTable<K, number>;
   reduce(
     reducer: (aggregate: NonNullable<V>, value: NonNullable<V>, key: K) => NonNullable<V> | null,
-    options: Named & Expiring,
+    options: Named & Expiring & Versioned<NonNullable<V>>,
   ): StoredTable<K, NonNullable<V>>;
   aggregate<A>(options: AggregateOptions<K, NonNullable<V>, A> & Expiring): StoredTable<K, A>;
   /** Counts the different results of `select` exactly. They are compared like keys, and null is ignored. */
@@ -176,7 +177,7 @@ export interface GroupedStream<K, V> {
 
 export interface TimeWindowedStream<K, V> {
   count(options: Named): WindowedTable<K, number>;
-  reduce(reducer: (aggregate: V, value: V, key: K) => V, options: Named): WindowedTable<K, V>;
+  reduce(reducer: (aggregate: V, value: V, key: K) => V, options: Named & Versioned<V>): WindowedTable<K, V>;
   aggregate<A>(options: AggregateOptions<K, V, A>): WindowedTable<K, A>;
   /** Counts the different results of `select` exactly. They are compared like keys, and null is ignored. */
   countDistinct(select: (value: V, key: K) => unknown, options: Named): WindowedTable<K, number>;
@@ -193,7 +194,7 @@ export interface TopEntry<M> {
 export interface SessionStream<K, V> {
   count(options: Named): SessionTable<K, number>;
   /** `reducer` also merges two sessions. */
-  reduce(reducer: (aggregate: V, value: V, key: K) => V, options: Named): SessionTable<K, V>;
+  reduce(reducer: (aggregate: V, value: V, key: K) => V, options: Named & Versioned<V>): SessionTable<K, V>;
   aggregate<A>(options: SessionAggregateOptions<K, V, A>): SessionTable<K, A>;
 }
 
@@ -256,7 +257,7 @@ export interface GroupedTable<K, V> {
   reduce(
     add: (aggregate: V, value: V, key: K) => V,
     subtract: (aggregate: V, value: V, key: K) => V | null,
-    options: Named,
+    options: Named & Versioned<V>,
   ): StoredTable<K, V>;
   aggregate<A>(options: TableAggregateOptions<K, V, A>): StoredTable<K, A>;
 }

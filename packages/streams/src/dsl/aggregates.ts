@@ -1,18 +1,25 @@
 // Builds `count()`, `reduce()` and `aggregate()` for grouped streams, windows and tables, and
 // `countDistinct()` and `top()` for grouped streams and time windows.
 
-import type { AggregateOptions, Expiring, Named, TopOptions } from '../api/options.ts';
+import type { AggregateOptions, Expiring, Named, TopOptions, Versioned } from '../api/options.ts';
 import { checkFunction, checkInteger, checkName, checkOptions, invalidArgument } from '../arguments.ts';
 import { checkAggregate, rejectPromise } from '../operators/callbacks.ts';
 import { copy } from '../operators/copies.ts';
 import { memberCounts, type Summary } from '../operators/member-counts.ts';
 import { type Aggregator, type Combine, toAggregator } from '../operators/tables.ts';
-import type { Graph } from './graph.ts';
+import { shapeOf } from '../state/value-format.ts';
+import type { Graph, StoreTraits } from './graph.ts';
+import { resolveVersion, VERSION_RULES } from './versions.ts';
 
-export interface Aggregation {
-  readonly label: 'count' | 'reduce' | 'aggregate';
+/** The store of an aggregation's results. */
+export interface ResultStore {
+  readonly label: 'count' | 'reduce' | 'aggregate' | 'countDistinct' | 'top';
   readonly name: string;
-  readonly retention: number | undefined;
+  readonly retention?: number | undefined;
+  readonly traits?: StoreTraits;
+}
+
+export interface Aggregation extends ResultStore {
   readonly add: Combine;
   /** Merges two sessions, or subtracts a row from its group. Only those aggregations have it. */
   readonly other: Combine;
@@ -25,7 +32,7 @@ type ExpiryRules = { readonly retention?: 'duration' };
 
 /** Each record rewrites its top list. */
 const MAX_TOP_LIMIT = 1000;
-const AGGREGATE_RULES = { name: true, initial: true, add: true } as const;
+const AGGREGATE_RULES = { ...VERSION_RULES, name: true, initial: true, add: true } as const;
 
 /**
  * Returns the three methods, which pass their aggregation to `build`.
@@ -50,14 +57,16 @@ export function aggregateMethods<T>(
       });
     },
     reduce(reducer: Callback, ...rest: unknown[]): T {
-      const [second, options] = other === 'subtract' ? rest : [reducer, ...rest];
-      checkOptions('reduce()', options as Named, { ...expiry, name: true });
+      const [second, last] = other === 'subtract' ? rest : [reducer, ...rest];
+      const options = last as Named & Expiring & Versioned<unknown>;
+      checkOptions<Named>('reduce()', options, { ...VERSION_RULES, ...expiry, name: true });
       const reduce = checked('the reducer', reducer);
       const add: Combine = (old, value, key) => (old === null ? value : reduce(old, value, key));
       return build({
         label: 'reduce',
-        retention: (options as Expiring).retention,
-        name: (options as Named).name,
+        retention: options.retention,
+        name: options.name,
+        traits: { values: resolveVersion(options.name, options) },
         add,
         other: checked('`subtract`', second),
       });
@@ -70,12 +79,14 @@ export function aggregateMethods<T>(
       });
       const { name, initial } = options;
       checkFunction('`initial`', initial);
+      let shape: string | undefined;
       const combine = checked('`add`', options.add);
       const add: Combine = (old, value, key) => combine(old ?? copy(initial()), value, key);
       return build({
         label: 'aggregate',
         retention: options.retention,
         name,
+        traits: { values: resolveVersion(name, options), shape: () => (shape ??= shapeOf(initial())) },
         add,
         other: other ? checked(`\`${other}\``, options[other]) : add,
       });
@@ -86,24 +97,23 @@ export function aggregateMethods<T>(
 /** Returns the methods of a group whose records are never subtracted or merged. */
 export function appendOnlyMethods<T>(
   graph: Graph,
-  build: (label: string, name: string, aggregator: Aggregator, retention?: number) => T,
+  build: (store: ResultStore, aggregator: Aggregator) => T,
   expiry?: ExpiryRules,
 ) {
-  const summarize = (label: string, select: Callback, name: string, summary: Summary): T => {
+  const summarize = (label: ResultStore['label'], select: Callback, name: string, summary: Summary): T => {
     checkFunction(`the first argument of ${label}()`, select);
     // A longer list would lack the members that the shorter one has dropped.
     const kind = summary.kind === 'top' ? `the counts for a top list of ${summary.limit}` : 'distinct values';
     const members = graph.defineStore(`${checkName(name)}-members`, kind);
     return build(
-      label,
-      name,
+      { label, name },
       memberCounts(members, (value, key) => rejectPromise(select(value, copy(key))), summary),
     );
   };
   return {
     ...aggregateMethods(
       undefined,
-      ({ label, name, add, retention }) => build(label, name, toAggregator(add), retention),
+      (aggregation) => build(aggregation, toAggregator(aggregation.add)),
       expiry,
     ),
     countDistinct(select: Callback, options: Named): T {

@@ -1,20 +1,22 @@
 // The methods with which a topology begins. The application and the test driver inherit them.
 
 import { type AnyTopic, bytes, json, nullable, type Topic } from '@moldau/client';
-import type { CdcOptions, Expiring, Named, SourceOptions } from '../api/options.ts';
+import type { CdcOptions, Expiring, Named, SourceOptions, Versioned } from '../api/options.ts';
 import type { KeyValueStore } from '../api/processor.ts';
 import type { GlobalTable, StoredTable, Stream, TopologyBuilder } from '../api/streams-and-tables.ts';
 import { checkFunction, checkOptions, checkTopic } from '../arguments.ts';
 import { checkPlacement } from '../operators/key-placement.ts';
 import { storedTableNode, storeLookup, type TableNode } from '../operators/tables.ts';
 import { discard } from '../operators/topics.ts';
+import { inputFormat } from '../state/value-format.ts';
 import { toMermaid } from '../topology/mermaid.ts';
 import type { Node, Source } from '../topology/node.ts';
 import { isAmbiguousFormat } from '../topology/topology.ts';
-import { keepUnavailableColumns, readChangeEvents } from './change-events.ts';
+import { keepUnavailableColumns, readChangeEvents, rowDefaultsOf } from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { tableQueries } from './queries.ts';
 import { DslStream, PROCESSOR_STORE_KIND, statelessNode, storedTable } from './streams-and-tables.ts';
+import { resolveVersion, VERSION_RULES } from './versions.ts';
 
 export class Builder implements TopologyBuilder {
   readonly #graph: Graph;
@@ -45,7 +47,10 @@ export class Builder implements TopologyBuilder {
     });
     const graph = this.#graph;
     const source = graph.add(sourceNode(graph, 'table', topic, options.timestamp));
-    const store = graph.defineStore(storeName(topic, options), 'a table', [topic.name]);
+    const store = graph.defineStore(storeName(topic, options), 'a table', {
+      reflects: [topic.name],
+      values: source.values,
+    });
     const isRepartitioned = options.repartition ?? isAmbiguousFormat(topic.key.name);
     const rows = isRepartitioned ? graph.repartition(source, store.name) : graph.requirePlacement(source);
     return storedTable(graph, storedTableNode(rows, store), options.retention) as never;
@@ -58,15 +63,15 @@ export class Builder implements TopologyBuilder {
     checkOptions('globalTable()', options, { name: true });
     const graph = this.#graph;
     const source = sourceNode(graph, 'global', topic, undefined);
-    const store = graph.defineStore(storeName(topic, options), 'a global table');
+    const store = graph.defineStore(storeName(topic, options), 'a global table', { values: source.values });
     const node = graph.add<TableNode>({
       ...source,
       label: 'globalTable',
       stores: [store],
       roots: [store.name],
-      lookup: (context) => storeLookup(context, store.name),
+      lookup: (context) => storeLookup(context, store),
     });
-    return { isGlobal: true, graph, node, ...tableQueries(graph.reader, store.name) } as never;
+    return { isGlobal: true, graph, node, ...tableQueries(graph.reader, store) } as never;
   }
 
   cdcTable<K, V extends object>(
@@ -80,16 +85,22 @@ export class Builder implements TopologyBuilder {
     // The connector's keys are structs whose bytes depend on its converter, so the rows are repartitioned.
     const events = { ...typed, key: nullable(bytes()) } as AnyTopic;
     const source = graph.add(sourceNode(graph, 'table', events, undefined));
-    const store = graph.defineStore(storeName(typed, options), 'a table', [typed.name]);
+    const values = inputFormat(typed.name, rowDefaultsOf(events.value));
+    const store = graph.defineStore(storeName(typed, options), 'a table', { reflects: [typed.name], values });
     const keyOf = options.key as (row: object) => unknown;
-    const rows = graph.add(statelessNode('cdcTable', source, (next) => readChangeEvents(keyOf, next)));
+    const rows = graph.add({
+      ...statelessNode('cdcTable', source, (next) => readChangeEvents(keyOf, next)),
+      values,
+    });
     const node = storedTableNode(graph.repartition(rows, store.name), store, keepUnavailableColumns);
     return storedTable(graph, node) as never;
   }
 
-  store<K, V>(name: string): KeyValueStore<K, V> {
-    this.#graph.defineStore(name, PROCESSOR_STORE_KIND);
-    return { name, ...tableQueries(this.#graph.reader, name) } as never;
+  store<K, V>(name: string, options: Versioned<V> = {}): KeyValueStore<K, V> {
+    checkOptions('store()', options, VERSION_RULES);
+    const values = resolveVersion(name, options);
+    const store = this.#graph.defineStore(name, PROCESSOR_STORE_KIND, { values });
+    return { name, ...tableQueries(this.#graph.reader, store) } as never;
   }
 
   toMermaid(): string {
@@ -110,6 +121,7 @@ function sourceNode(
     label: 'stream',
     parents: [],
     source,
+    values: inputFormat(topic.name, topic.value.applyDefaults?.bind(topic.value)),
     create: (context, forward = discard) => ({
       inputs: [graph.needsPlacement(node) ? checkPlacement(context, topic.name, forward) : forward],
     }),

@@ -1,5 +1,6 @@
 // Converts the change events of `moldau cdc` and Debezium to the changes of a table.
 
+import type { Serde } from '@moldau/client';
 import { copy } from '../operators/copies.ts';
 import type { Combine } from '../operators/tables.ts';
 import type { Forward } from '../topology/node.ts';
@@ -35,6 +36,12 @@ export function readChangeEvents(keyOf: (row: object) => unknown, forward: Forwa
       throw new TypeError('`key` returned nothing; it must return the primary key of the row');
     forward(key, op === 'd' ? null : row, timestamp);
   };
+}
+
+/** Returns the function that applies the defaults of the events' schema to a row, if the serde has any. */
+export function rowDefaultsOf(serde: Serde<unknown>): ((row: unknown) => unknown) | undefined {
+  if (serde.applyDefaults === undefined) return undefined;
+  return (row) => (serde.applyDefaults!({ op: 'c', before: null, after: row }) as ChangeEvent).after;
 }
 
 /** Takes the columns that an update has omitted from the previous row. */

@@ -4,10 +4,16 @@
 
 import { checkName, invalidArgument } from '../arguments.ts';
 import { repartitionNodes } from '../operators/topics.ts';
+import { ValueFormat } from '../state/value-format.ts';
 import { StreamsError } from '../streams-error.ts';
 import type { Node, StoreDefinition } from '../topology/node.ts';
 import { repartitionTopic, Topology } from '../topology/topology.ts';
 import type { StateReader } from './queries.ts';
+
+/** The optional parts of a store's definition. */
+export interface StoreTraits extends Pick<StoreDefinition, 'reflects' | 'shape'> {
+  readonly values?: ValueFormat | undefined;
+}
 
 const MAX_ID_LENGTH = 100;
 const TOPIC_NAME = /^[\w.-]{1,249}$/;
@@ -73,8 +79,8 @@ export class Graph {
     return this.#placed.has(node);
   }
 
-  defineStore(name: unknown, kind: string, reflects?: readonly string[]): StoreDefinition {
-    const definition = { name: checkName(name), kind, ...(reflects && { reflects }) };
+  defineStore(name: unknown, kind: string, traits: StoreTraits = {}): StoreDefinition {
+    const definition = { ...traits, name: checkName(name), kind, values: traits.values ?? ValueFormat.PLAIN };
     if (this.#stores.has(definition.name))
       throw invalidArgument(
         `two stores have the name ${definition.name}. Give one of them another \`name\`.`,

@@ -14,7 +14,12 @@ import type {
   WindowRow,
 } from '../api/queries.ts';
 import { checkOptions, invalidArgument } from '../arguments.ts';
-import { closedSessionsPrefix, openSessionsKey, type Session } from '../operators/session-windows.ts';
+import {
+  closedSessionsPrefix,
+  openSessionsKey,
+  type Session,
+  sessionsFormat,
+} from '../operators/session-windows.ts';
 import { TIME_WINDOW_PREFIXES } from '../operators/time-windows.ts';
 import type { WindowLayout } from '../operators/window-layouts.ts';
 import {
@@ -22,7 +27,6 @@ import {
   type ArrayOrder,
   decodeKey,
   decodeTime,
-  decodeValue,
   encodeKey,
   encodeTime,
   TIME_LENGTH,
@@ -31,6 +35,7 @@ import {
 import type { Page, PageRequest } from '../state/pages.ts';
 import type { Row } from '../state/state-database.ts';
 import type { Store } from '../state/store.ts';
+import type { StoreDefinition } from '../topology/node.ts';
 
 /** Gives access to stores. Each method reads them at a moment when they hold committed state. */
 export interface StateReader {
@@ -39,13 +44,16 @@ export interface StateReader {
   readPages(name: string, options: ScanOptions, request: PageRequest): Promise<Page[]>;
 }
 
-export function tableQueries(reader: StateReader, name: string): QueryableTable<unknown, unknown> {
+export function tableQueries(
+  reader: StateReader,
+  { name, values }: StoreDefinition,
+): QueryableTable<unknown, unknown> {
   return {
     locate: (key, options = {}) => locate(reader, name, key, options),
     async get(key, options = {}) {
       checkOptions('get()', options, { timeout: 'duration' });
       const entry = await reader.readKey(name, key, options, (store) => store.getCommitted(store.keyOf(key)));
-      return entry && decodeValue(entry.value);
+      return entry && (await values.decodeWhenReady(entry.value));
     },
     async *range(options = {}) {
       checkOptions('range()', options, { from: true, to: true, local: 'boolean', timeout: 'duration' });
@@ -54,7 +62,7 @@ export function tableQueries(reader: StateReader, name: string): QueryableTable<
       for (const order of hasArrayBound ? (['elements', 'text'] as const) : [undefined]) {
         const bounds = toKeyRange(options, order ?? 'elements');
         for await (const [key, { value, timestamp }] of scanAll(reader, name, options, [''], bounds, order))
-          yield { key: decodeKey(key), value: decodeValue(value), timestamp };
+          yield { key: decodeKey(key), value: await values.decodeWhenReady(value), timestamp };
       }
     },
   };
@@ -62,7 +70,7 @@ export function tableQueries(reader: StateReader, name: string): QueryableTable<
 
 export function windowQueries(
   reader: StateReader,
-  name: string,
+  { name, values }: StoreDefinition,
   layout: WindowLayout,
 ): QueryableWindows<unknown, unknown> {
   const toStarts = (range: TimeRange): [string, string] => {
@@ -75,7 +83,7 @@ export function windowQueries(
       key: decodeKey(text.slice(TIME_LENGTH)),
       start,
       end: layout.endOf(start),
-      value: decodeValue(value),
+      value: values.decode(value),
     };
   };
   return {
@@ -114,7 +122,10 @@ export function windowQueries(
   };
 }
 
-export function sessionQueries(reader: StateReader, name: string): QueryableSessions<unknown, unknown> {
+export function sessionQueries(
+  reader: StateReader,
+  { name, values }: StoreDefinition,
+): QueryableSessions<unknown, unknown> {
   return {
     locate: (key, options = {}) => locate(reader, name, key, options),
     async get(key, options = {}) {
@@ -129,9 +140,9 @@ export function sessionQueries(reader: StateReader, name: string): QueryableSess
             .map(([text, entry]): Session => [
               decodeTime(text, prefix.length),
               entry.timestamp,
-              decodeValue(entry.value),
+              values.decode(entry.value),
             ]),
-          ...(open === undefined ? [] : (decodeValue(open.value) as Session[])),
+          ...(open === undefined ? [] : (sessionsFormat(values).decode(open.value) as Session[])),
         ];
       });
       return sessions

@@ -46,12 +46,13 @@ import { discard, passThrough, routerNode, sinkNode } from '../operators/topics.
 import { encodeKey } from '../state/encoding.ts';
 import { ASYNC_STORE_KIND, type Forward, type Node, type TaskContext } from '../topology/node.ts';
 import { repartitionTopic } from '../topology/topology.ts';
-import { aggregateMethods, appendOnlyMethods } from './aggregates.ts';
+import { aggregateMethods, appendOnlyMethods, type ResultStore } from './aggregates.ts';
 import type { Graph } from './graph.ts';
 import { sessionQueries, tableQueries, windowQueries } from './queries.ts';
 import { resolveSessions, resolveStreamJoin, resolveTimeWindows } from './window-options.ts';
 
 type Callback = (first: unknown, second: unknown, third?: unknown) => unknown;
+type CreateForward = (next: Forward, context: TaskContext) => Forward;
 /** Passes a record to `target` if it belongs to that branch. */
 type Offer = (branch: number, target: Forward) => void;
 interface KeyValue {
@@ -76,7 +77,7 @@ export class DslStream {
 
   filter(predicate: Callback): DslStream {
     const accepts = checked('filter()', predicate);
-    return this.#then(
+    return this.#pass(
       'filter',
       (next) => (key, value, time) => void (accepts(value, key) && next(key, value, time)),
     );
@@ -94,7 +95,7 @@ export class DslStream {
 
   selectKey(callback: Callback): DslStream {
     const select = checked('selectKey()', callback);
-    return this.#then(
+    return this.#pass(
       'selectKey',
       (next) => (key, value, time) => next(copy(select(value, key)), value, time),
       true,
@@ -130,7 +131,7 @@ export class DslStream {
 
   peek(callback: Callback): DslStream {
     const peek = checked('peek()', callback);
-    return this.#then('peek', (next) => (key, value, time) => {
+    return this.#pass('peek', (next) => (key, value, time) => {
       peek(value, key, time);
       next(key, value, time);
     });
@@ -197,8 +198,8 @@ export class DslStream {
 
   groupByKey() {
     const graph = this.#graph;
-    const defineStore = (name: string, kind: string) =>
-      [this.#keyed(checkName(name)), graph.defineStore(name, kind)] as const;
+    const defineStore = ({ name, traits }: ResultStore, kind: string) =>
+      [this.#keyed(checkName(name)), graph.defineStore(name, kind, traits)] as const;
     const windowed = (node: Node, omitsNull: boolean) => {
       const results = new DslStream(graph, node, true);
       return {
@@ -209,32 +210,36 @@ export class DslStream {
     return {
       ...appendOnlyMethods(
         graph,
-        (label, name, aggregator, retention) =>
-          storedTable(
-            graph,
-            aggregateNode(label, ...defineStore(name, `the result of ${label}()`), aggregator),
-            retention,
-          ),
+        (result, aggregator) => {
+          const { label, retention } = result;
+          const node = aggregateNode(label, ...defineStore(result, `the result of ${label}()`), aggregator);
+          return storedTable(graph, node, retention);
+        },
         { retention: 'duration' },
       ),
       window(options: TimeWindowOptions<unknown, unknown>) {
         const config = resolveTimeWindows(options);
         const { layout, isFinal } = config;
-        return appendOnlyMethods(graph, (label, name, aggregator) => {
+        return appendOnlyMethods(graph, (result, aggregator) => {
+          const { label } = result;
           const kind = `the ${isFinal ? 'final ' : ''}results of ${label}() for ${layout.description}`;
-          const node = timeWindowNode(`window ${label}`, ...defineStore(name, kind), config, aggregator);
-          return { ...windowed(node, label !== 'count'), ...windowQueries(graph.reader, name, layout) };
+          const node = timeWindowNode(`window ${label}`, ...defineStore(result, kind), config, aggregator);
+          return {
+            ...windowed(node, label !== 'count'),
+            ...windowQueries(graph.reader, node.stores![0]!, layout),
+          };
         });
       },
       session(options: SessionOptions<unknown, unknown>) {
         const config = resolveSessions(options);
-        return aggregateMethods('merge', ({ label, name, add, other: merge }) => {
+        return aggregateMethods('merge', (aggregation) => {
+          const { label, add, other: merge } = aggregation;
           const kind = `the results of ${label}() for sessions with a gap of ${config.gap} ms`;
-          const node = sessionWindowNode(`session ${label}`, ...defineStore(name, kind), config, {
+          const node = sessionWindowNode(`session ${label}`, ...defineStore(aggregation, kind), config, {
             add,
             merge,
           });
-          return { ...windowed(node, false), ...sessionQueries(graph.reader, name) };
+          return { ...windowed(node, false), ...sessionQueries(graph.reader, node.stores![0]!) };
         });
       },
     };
@@ -242,7 +247,7 @@ export class DslStream {
 
   toTable(options: Named & Expiring): DslTable {
     checkOptions('toTable()', options, { name: true, retention: 'duration' });
-    const store = this.#graph.defineStore(options.name, 'a table');
+    const store = this.#graph.defineStore(options.name, 'a table', { values: this.#node.values });
     return storedTable(this.#graph, storedTableNode(this.#keyed(store.name), store), options.retention);
   }
 
@@ -288,12 +293,14 @@ export class DslStream {
     graph.add(routerNode(this.#node, checked('to()', target), (topic) => graph.checkChosenTopic(topic)));
   }
 
-  #then(
-    label: string,
-    create: (next: Forward, context: TaskContext) => Forward,
-    isRekeyed = this.#isRekeyed,
-  ): DslStream {
+  #then(label: string, create: CreateForward, isRekeyed = this.#isRekeyed): DslStream {
     return new DslStream(this.#graph, statelessNode(label, this.#node, create), isRekeyed);
+  }
+
+  /** Like `#then()`, for an operator that leaves the values as they are. */
+  #pass(label: string, create: CreateForward, isRekeyed = this.#isRekeyed): DslStream {
+    const node = { ...statelessNode(label, this.#node, create), values: this.#node.values };
+    return new DslStream(this.#graph, node, isRekeyed);
   }
 
   /** Returns a node that has all records of a key in one partition. */
@@ -306,7 +313,7 @@ export class DslStream {
   /** Like `#partitioned()`, for an operator that ignores records without a key. */
   #keyed(name: string): Node {
     if (!this.#isRekeyed) return this.#partitioned(name);
-    const withKeys = this.#then(
+    const withKeys = this.#pass(
       'filter',
       (next, context) => (key, value, time) =>
         key === null ? context.count('dropped') : next(key, value, time),
@@ -409,9 +416,12 @@ export class DslTable {
         if (from !== null) next(from, [null, old], time);
         if (to !== null) next(to, [value, null], time);
       };
-    return aggregateMethods('subtract', ({ label, name, add, other: subtract }) => {
-      const store = graph.defineStore(name, `the result of ${label}() on a table`, this.node.roots);
-      const changes = graph.repartition(graph.add(statelessNode('groupBy', this.node, create)), store.name);
+    return aggregateMethods('subtract', ({ label, name, traits, add, other: subtract }) => {
+      const kind = `the result of ${label}() on a table`;
+      const store = graph.defineStore(name, kind, { ...traits, reflects: this.node.roots });
+      const values = this.node.values?.inside((rows: unknown[], convert) => rows.map(convert));
+      const grouped = graph.add({ ...statelessNode('groupBy', this.node, create), values });
+      const changes = graph.repartition(grouped, store.name);
       const apply: Combine = (aggregate, change, key) => {
         const [added, removed] = change as [unknown, unknown];
         const rest = removed === null || aggregate === null ? aggregate : subtract(aggregate, removed, key);
@@ -472,11 +482,9 @@ export class DslTable {
     const { graph } = this;
     const foreignKeyOf = checked('joinByForeignKey()', callbacks[0]);
     const joiner = checkedJoiner('joinByForeignKey()', callbacks[1]);
-    const result = graph.defineStore(
-      options.name,
-      `the result of a foreign-key join (${kind})`,
-      this.node.roots,
-    );
+    const result = graph.defineStore(options.name, `the result of a foreign-key join (${kind})`, {
+      reflects: this.node.roots,
+    });
     const nodes = foreignKeyJoin({
       kind,
       left: this.node,
@@ -506,17 +514,15 @@ export function storedTable(graph: Graph, table: TableNode, retention?: number):
   let node = table;
   if (retention !== undefined) {
     checkInteger('retention', retention, 1);
-    const index = graph.defineStore(`${table.roots[0]}-expiries`, 'the expiries of rows', table.roots);
+    const index = graph.defineStore(`${table.roots[0]}-expiries`, 'the expiries of rows', {
+      reflects: table.roots,
+    });
     node = withRowExpiry(table, index, retention);
   }
-  return Object.assign(new DslTable(graph, node), tableQueries(graph.reader, node.roots[0]!));
+  return Object.assign(new DslTable(graph, node), tableQueries(graph.reader, node.stores![0]!));
 }
 
-export function statelessNode(
-  label: string,
-  parent: Node,
-  create: (next: Forward, context: TaskContext) => Forward,
-): Node {
+export function statelessNode(label: string, parent: Node, create: CreateForward): Node {
   return {
     label,
     parents: [parent],

@@ -74,6 +74,11 @@ function respondNode({ right, subscriptions }: ForeignKeyJoin, requests: Node): 
     label: 'respond',
     parents: [requests, right],
     stores: [subscriptions],
+    values: right.values?.inside(([partition, expected, row]: Response, convert): Response => [
+      partition,
+      expected,
+      convert(row),
+    ]),
     create(context, forward = discard) {
       const store = context.store(subscriptions.name);
       const lookup = right.lookup(context);
@@ -125,7 +130,7 @@ function resolveNode(
     lookups: [left],
     stores: [result],
     roots: [result.name],
-    lookup: (context) => storeLookup(context, result.name),
+    lookup: (context) => storeLookup(context, result),
     create(context, forward) {
       const store = context.store(result.name);
       const lookup = left.lookup(context);

@@ -9,7 +9,7 @@
 
 import { InternalLimit, MoldauError } from '@moldau/primitives';
 import type { ProcessorContext, Processor, StateStore, Timer } from '../api/processor.ts';
-import { decodeKey, decodeValue, encodeKey, encodeValue, toKeyRange } from '../state/encoding.ts';
+import { decodeKey, encodeKey, toKeyRange } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
 import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition, TaskContext } from '../topology/node.ts';
@@ -37,9 +37,7 @@ export function processorNode(
       const queues = { event: new TimeQueue(context, store, 'e'), wall: new TimeQueue(context, store, 'w') };
       const { idleTimeout } = processor;
       const clock = new EventClock(context, store, { node, idleTimeout }, () => queues.event.earliest);
-      const views = new Map(
-        stores.slice(1).map(({ name }) => [name, storeView(context, name, () => current)]),
-      );
+      const views = new Map(stores.slice(1).map((own) => [own.name, storeView(context, own, () => current)]));
       /** The timestamp of the record or timer that is being processed. */
       let current: number | undefined;
       const checkActive = (): void => {
@@ -139,7 +137,7 @@ const PAGE_ROWS = new InternalLimit('streams.range-rows', 256);
 
 function storeView(
   context: TaskContext,
-  name: string,
+  { name, values }: StoreDefinition,
   timestamp: () => number | undefined,
 ): StateStore<unknown, unknown> {
   const store: Store = context.store(name);
@@ -148,12 +146,12 @@ function storeView(
     if (at === undefined)
       throw new MoldauError('INVALID_STATE', 'a store can be changed only during a call of the processor');
     if (value === null) context.delete(store, store.keyOf(key));
-    else context.put(store, store.keyOf(key), encodeValue(value), at);
+    else context.put(store, store.keyOf(key), values.encodeAggregate(value), at);
   };
   return {
     get(key) {
       const entry = store.get(store.keyOf(key));
-      return entry && decodeValue(entry.value);
+      return entry && values.decode(entry.value);
     },
     put,
     delete: (key) => put(key, null),
@@ -162,7 +160,7 @@ function storeView(
       let rows = store.scan(first, to, PAGE_ROWS.value);
       while (rows.length > 0) {
         for (const [key, { value, timestamp }] of rows)
-          yield { key: decodeKey(key), value: decodeValue(value), timestamp };
+          yield { key: decodeKey(key), value: values.decode(value), timestamp };
         rows = store.scan(`${rows.at(-1)![0]}\u0001`, to, PAGE_ROWS.value);
       }
     },

@@ -8,7 +8,7 @@
 //
 // Invariant: a row has at most one entry in `x`.
 
-import { decodeKey, decodeValue } from '../state/encoding.ts';
+import { decodeKey } from '../state/encoding.ts';
 import type { Forward, OperatorClock, StoreDefinition } from '../topology/node.ts';
 import { NO_TIME } from '../topology/times.ts';
 import type { TableNode } from './tables.ts';
@@ -43,7 +43,7 @@ export function withRowExpiry(table: TableNode, definition: StoreDefinition, ret
         if (row?.timestamp !== timestamp) return;
         context.isolate(rows, decodeKey(id), null, timestamp + retention, (key, _value, due) => {
           context.delete(rows, id);
-          forward(key, null, due, decodeValue(row.value));
+          forward(key, null, due, table.stores![0]!.values.decode(row.value));
         });
       };
       const clock: OperatorClock = {

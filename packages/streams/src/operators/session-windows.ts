@@ -12,7 +12,8 @@
 // Invariant: a key with open sessions has exactly one entry in `t`. Extending a session does not move that
 // entry, so most records change only one entry.
 
-import { decodeKey, decodeValue, encodeKey, encodeTime, encodeValue, SEPARATOR } from '../state/encoding.ts';
+import { decodeKey, encodeKey, encodeTime, SEPARATOR } from '../state/encoding.ts';
+import type { ValueFormat } from '../state/value-format.ts';
 import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { EventClock } from './event-clock.ts';
@@ -42,6 +43,7 @@ export function sessionWindowNode(
   { add, merge }: { readonly add: Combine; readonly merge: Combine },
 ): Node {
   const { gap, grace, retention, isFinal, idleTimeout, late } = config;
+  const lists = sessionsFormat(definition.values);
   const node: Node = {
     label,
     parents: [parent],
@@ -60,18 +62,18 @@ export function sessionWindowNode(
       const onLate = late ? writeTo(context, late) : discard;
       const onTimer = (time: number, id: string): void => {
         const storeKey = openSessionsKey(id);
-        const sessions = decodeValue(store.get(storeKey)!.value) as Session[];
+        const sessions = lists.decode(store.get(storeKey)!.value) as Session[];
         const closed = sessions[0]?.[1] === time ? sessions.shift() : undefined;
         if (sessions.length === 0) context.delete(store, storeKey);
         else {
-          context.put(store, storeKey, encodeValue(sessions), sessions[0]![1]);
+          context.put(store, storeKey, lists.encode(sessions), sessions[0]![1]);
           timers.add(sessions[0]![1], id);
         }
         if (closed === undefined) return;
         const [start, end, aggregate] = closed;
         if (end + retention >= clock.time) {
           const closedKey = closedSessionsPrefix(id) + encodeTime(start);
-          context.put(store, closedKey, encodeValue(aggregate), end);
+          context.put(store, closedKey, definition.values.encode(aggregate), end);
           expiries.add(end, closedKey);
         }
         if (isFinal) context.isolate(store, { key: decodeKey(id), start, end }, aggregate, end, forward);
@@ -90,7 +92,7 @@ export function sessionWindowNode(
         const id = encodeKey(key);
         const storeKey = openSessionsKey(id);
         const entry = store.get(storeKey);
-        const sessions = entry === undefined ? [] : (decodeValue(entry.value) as Session[]);
+        const sessions = entry === undefined ? [] : (lists.decode(entry.value) as Session[]);
         let from = sessions.length;
         while (from > 0 && sessions[from - 1]![1] >= timestamp - gap) from--;
         let [start, end, aggregate] = [timestamp, timestamp, null] as Session;
@@ -116,7 +118,7 @@ export function sessionWindowNode(
           if (entry !== undefined) timers.delete(entry.timestamp, id);
           timers.add(timer, id);
         }
-        context.put(store, storeKey, encodeValue(sessions), timer, CLOSING_GROWTH);
+        context.put(store, storeKey, lists.encodeAggregate(sessions), timer, CLOSING_GROWTH);
         if (!isFinal) forward({ key, start, end }, aggregate, end);
         resume();
       };
@@ -125,4 +127,11 @@ export function sessionWindowNode(
     },
   };
   return node;
+}
+
+/** Returns the format of a key's open sessions, given that of their aggregates. */
+export function sessionsFormat(values: ValueFormat): ValueFormat {
+  return values.inside((sessions: Session[], convert) =>
+    sessions.map(([start, end, aggregate]): Session => [start, end, convert(aggregate)]),
+  );
 }

@@ -12,15 +12,8 @@
 
 import type { AnyTopic } from '@moldau/client';
 import { InternalLimit } from '@moldau/primitives';
-import {
-  decodeKey,
-  decodeValue,
-  encodeKey,
-  encodeTime,
-  encodeValue,
-  SEPARATOR,
-  TIME_LENGTH,
-} from '../state/encoding.ts';
+import { decodeKey, encodeKey, encodeTime, SEPARATOR, TIME_LENGTH } from '../state/encoding.ts';
+import { ValueFormat } from '../state/value-format.ts';
 import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { copy } from './copies.ts';
@@ -47,6 +40,8 @@ export function streamJoinNode(
   { kind, before, after, grace, idleTimeout, late }: StreamJoinConfig,
   joiner: Joiner,
 ): Node {
+  const formatOf = (recordKey: string): ValueFormat =>
+    parents[recordKey[0] === 'l' ? 0 : 1].values ?? ValueFormat.PLAIN;
   const node: Node = {
     label: kind === 'inner' ? 'joinStream' : `${kind}JoinStream`,
     parents,
@@ -71,7 +66,7 @@ export function streamJoinNode(
         context.isolate(
           store,
           key,
-          decodeValue(value),
+          formatOf(recordKey).decode(value),
           timestamp,
           recordKey[0] === 'l' ? emitLeft : emitRight,
         );
@@ -85,7 +80,7 @@ export function streamJoinNode(
         const { observed, time, sequence, head } = store.progress;
         store.setProgress({ observed, time, sequence: sequence + 1, head }, context);
         const recordKey = prefix + encodeTime(timestamp) + encodeTime(sequence);
-        context.put(store, recordKey, encodeValue(value), timestamp);
+        context.put(store, recordKey, formatOf(recordKey).encode(value), timestamp);
         expiries.add(timestamp, recordKey);
         return recordKey;
       };
@@ -116,7 +111,7 @@ export function streamJoinNode(
           while (matches.length > 0) {
             for (const [matchKey, match] of matches) {
               if (isOtherKept) unmatched.delete(match.timestamp + back, matchKey);
-              const matched = decodeValue(match.value);
+              const matched = formatOf(matchKey).decode(match.value);
               const result = isLeft ? joiner(copy(value), matched, key) : joiner(matched, copy(value), key);
               forward(key, result, Math.max(timestamp, match.timestamp));
             }

@@ -6,7 +6,6 @@
 // Invariant: a table forwards each change with the key's previous value, which downstream aggregates
 // subtract.
 
-import { decodeValue, encodeValue } from '../state/encoding.ts';
 import type { Forward, Lookup, Node, Operator, StoreDefinition, TaskContext } from '../topology/node.ts';
 import { copy } from './copies.ts';
 import { checkStoredKeys } from './key-placement.ts';
@@ -38,16 +37,17 @@ export interface Aggregator {
 /** Keeps the latest value of each key. */
 export function storedTableNode(parent: Node, definition: StoreDefinition, combine?: Combine): TableNode {
   return withStore('table', parent, definition, (context, forward) => {
-    const store = context.store(definition.name);
+    const { name, values } = definition;
+    const store = context.store(name);
     const needsOld = forward !== undefined || combine !== undefined;
     const input: Forward = (key, received, timestamp) => {
       if (key === null) return context.count('dropped');
       const id = store.keyOf(key);
       const entry = needsOld ? store.get(id) : undefined;
-      const old = entry === undefined ? null : decodeValue(entry.value);
+      const old = entry === undefined ? null : values.decode(entry.value);
       const value = combine === undefined ? received : combine(old, received, key);
       if (value === null) context.delete(store, id);
-      else context.put(store, id, encodeValue(value), timestamp);
+      else context.put(store, id, values.encode(value), timestamp);
       forward?.(key, value, timestamp, old);
     };
     return { inputs: [input] };
@@ -63,17 +63,18 @@ export function aggregateNode(
 ): TableNode {
   const node = withStore(label, parent, definition, (context, forward) => {
     const { add } = aggregator.open(context);
-    const store = context.store(definition.name);
+    const { name, values } = definition;
+    const store = context.store(name);
     const input: Forward = (key, value, timestamp) => {
       if (key === null || value === null) return context.count('dropped');
       const id = store.keyOf(key);
       const entry = store.get(id);
-      const result = add(entry === undefined ? null : decodeValue(entry.value), value, key, 0);
+      const result = add(entry === undefined ? null : values.decode(entry.value), value, key, 0);
       const latest = Math.max(timestamp, entry?.timestamp ?? 0);
       if (result === null) context.delete(store, id);
-      else context.put(store, id, encodeValue(result), latest);
+      else context.put(store, id, values.encodeAggregate(result), latest);
       // `add` may have modified the previous value, so it is decoded again.
-      forward?.(key, result, latest, entry === undefined ? null : decodeValue(entry.value));
+      forward?.(key, result, latest, entry === undefined ? null : values.decode(entry.value));
     };
     return { inputs: [input] };
   });
@@ -99,6 +100,7 @@ export function viewNode(
     label,
     parents: [parent],
     roots: parent.roots,
+    values: label === 'filter' ? parent.values : undefined,
     create(_context, forward) {
       if (forward === undefined) return { inputs: [discard] };
       const input: Forward = (key, value, timestamp, old) => {
@@ -194,12 +196,12 @@ export function lookupJoinNode(
   };
 }
 
-/** Reads the rows of the store `name`. */
-export function storeLookup(context: TaskContext, name: string): Lookup {
+/** Reads the rows of a store. */
+export function storeLookup(context: TaskContext, { name, values }: StoreDefinition): Lookup {
   const store = context.store(name);
   return (key) => {
     const entry = store.get(store.keyOf(key));
-    return entry && { value: decodeValue(entry.value), timestamp: entry.timestamp };
+    return entry && { value: values.decode(entry.value), timestamp: entry.timestamp };
   };
 }
 
@@ -210,12 +212,13 @@ function withStore(
   create: (context: TaskContext, forward: Forward | undefined) => Operator,
 ): TableNode {
   const { name } = definition;
-  const lookup = (context: TaskContext): Lookup => storeLookup(context, name);
+  const lookup = (context: TaskContext): Lookup => storeLookup(context, definition);
   return {
     label,
     parents: [parent],
     stores: [definition],
     roots: [name],
+    values: definition.values,
     lookup,
     create(context, forward) {
       checkStoredKeys(context, context.store(name), parent);

@@ -11,7 +11,7 @@
 // Invariant: each final result is emitted exactly once, because it leaves `o` in the same transaction.
 
 import type { AnyTopic } from '@moldau/client';
-import { decodeKey, decodeValue, encodeValue } from '../state/encoding.ts';
+import { decodeKey } from '../state/encoding.ts';
 import type { Entry } from '../state/state-database.ts';
 import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
@@ -45,6 +45,7 @@ export function timeWindowNode(
   aggregator: Aggregator,
 ): Node {
   const { layout, grace, retention, isFinal, idleTimeout, late } = config;
+  const { values } = definition;
   const node: Node = {
     label,
     parents: [parent],
@@ -62,7 +63,7 @@ export function timeWindowNode(
       const close = (start: number, id: string, { value, timestamp }: Entry): void => {
         if (start + retention > clock.time) retained.add(start, id, value, timestamp);
         const key = { key: decodeKey(id), start, end: layout.endOf(start) };
-        context.isolate(store, key, decodeValue(value), timestamp, forward);
+        context.isolate(store, key, values.decode(value), timestamp, forward);
       };
       const resume = (): void => {
         const lastClosed = layout.firstStart(clock.time - grace) - 1;
@@ -80,14 +81,14 @@ export function timeWindowNode(
           const storeKey = open.keyOf(start, id);
           const entry = store.get(storeKey);
           const result = aggregation.add(
-            entry === undefined ? null : decodeValue(entry.value),
+            entry === undefined ? null : values.decode(entry.value),
             layout.overlaps ? copy(value) : value,
             key,
             start,
           );
           const latest = Math.max(timestamp, entry?.timestamp ?? 0);
           if (result === null) context.delete(store, storeKey);
-          else open.put(storeKey, start, encodeValue(result), latest);
+          else open.put(storeKey, start, values.encodeAggregate(result), latest);
           if (!isFinal) forward({ key, start, end: layout.endOf(start) }, result, latest);
         }
         if (layout.endOf(first) + grace <= clock.time) {

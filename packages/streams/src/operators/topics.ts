@@ -5,7 +5,8 @@
 
 import { type AnyTopic, type Serde, string } from '@moldau/client';
 import { checkTopic } from '../arguments.ts';
-import { decodeKey, decodeValue, encodeKey, encodeValue } from '../state/encoding.ts';
+import { decodeKey, encodeKey } from '../state/encoding.ts';
+import { ValueFormat } from '../state/value-format.ts';
 import type { Forward, Node, Operator, Output, TaskContext } from '../topology/node.ts';
 
 /** @param isTable whether null is a tombstone, even if the serde would write it as text */
@@ -60,12 +61,13 @@ export function repartitionNodes(
   options: { readonly partitions?: number | undefined; readonly partitionOf?: (value: never) => number } = {},
 ): [writer: Node, reader: Node] {
   const { partitions, partitionOf } = options;
+  const { values = ValueFormat.PLAIN } = parent;
   const write =
     (context: TaskContext): Forward =>
     (key, value, timestamp) => {
       const output = {
         key: key === null ? null : encodeKey(key),
-        value: String(encodeValue(value)),
+        value: String(values.encode(value)),
         timestamp,
         partition: partitionOf?.(value as never) ?? context.partitionFor(topic, key),
       };
@@ -77,8 +79,9 @@ export function repartitionNodes(
     sinks: [topic],
     create: (context) => ({ inputs: [write(context)] }),
   };
-  const source = { topic, kind: 'repartition', key: KEYS, value: VALUES, writer, partitions } as const;
-  return [writer, { label: 'stream', parents: [], source, create: passThrough }];
+  const value = readsOnly('repartition value', (text) => values.decode(text));
+  const source = { topic, kind: 'repartition', key: KEYS, value, writer, partitions } as const;
+  return [writer, { label: 'stream', parents: [], source, values, create: passThrough }];
 }
 
 /** Creates the operator of a source, or of a merge of at most two parents. */
@@ -100,4 +103,3 @@ const readsOnly = (name: string, decode: (text: string) => unknown): Serde<unkno
   deserialize: (bytes) => (bytes === null ? null : decode(string().deserialize(bytes))),
 });
 const KEYS = readsOnly('repartition key', decodeKey);
-const VALUES = readsOnly('repartition value', decodeValue);

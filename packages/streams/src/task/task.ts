@@ -444,7 +444,8 @@ function eventTimeOf({ source, key, value, highest }: Input, { timestamp }: RawR
 
 /** Whether the error concerns the task, and not the current record. */
 const isFatal = (error: unknown): boolean =>
-  error instanceof StreamsError && (error.code === 'STATE_FAILED' || error.code === 'RECORD_FAILED');
+  error instanceof StreamsError &&
+  ['STATE_FAILED', 'RECORD_FAILED', 'INCOMPATIBLE_CHANGE'].includes(error.code);
 
 /** Returns the bytes of a dead letter that has no input record: a string as it is, and the rest as JSON. */
 function toText(part: unknown): Uint8Array | null {

@@ -3,6 +3,7 @@
 // Invariant: a description keeps the stores and repartition topics of all earlier topologies, because their
 // topics exist until the application is reset.
 
+import { describeNewerVersion, FIRST_VERSION } from '../state/value-format.ts';
 import { StreamsError } from '../streams-error.ts';
 import { toMermaid } from './mermaid.ts';
 import {
@@ -19,6 +20,10 @@ interface StoreDescription {
   readonly inputs: readonly string[];
   readonly partitions: number;
   readonly keyFormat: string;
+  /** The version of the values. Omitted for the first. */
+  readonly version?: number;
+  /** The fields of the initial aggregate. Older descriptions lack it. */
+  readonly shape?: string;
 }
 
 export interface Description {
@@ -47,18 +52,26 @@ export function describeTopology(
   counts: PartitionCounts,
   previous: Description | undefined,
 ): Description {
-  const stores = topology.stores.map(({ name, kind }): StoreDescription => {
+  const stores = topology.stores.map(({ name, kind, values: { version }, shape }): StoreDescription => {
     const inputs = topology.sourcesOfStore(name).map(({ topic }) => topic);
     const format = keyFormat(topology.leadingInput(inputs[0]!));
-    return { name, kind, inputs, partitions: counts.get(inputs[0]!)!, keyFormat: format };
+    return {
+      name,
+      kind,
+      inputs,
+      partitions: counts.get(inputs[0]!)!,
+      keyFormat: format,
+      ...(version > FIRST_VERSION && { version }),
+      ...(shape && { shape: shape() }),
+    };
   });
   const problems = previous === undefined ? [] : findProblems(topology, stores, previous);
   if (problems.length > 0)
     throw new StreamsError(
       'INCOMPATIBLE_CHANGE',
       `the topology does not fit the existing state of ${topology.id}:\n- ${problems.join('\n- ')}\n` +
-        `To start from scratch, stop every instance and run "moldau streams reset ${topology.id}", ` +
-        'or use a new `id`.',
+        'To compute all state again from the retained input, use a new `id`, or stop every instance and run ' +
+        `"moldau streams reset ${topology.id}".`,
     );
   const topicsOf = (isInternal: boolean, earlier: readonly string[] = []): string[] => {
     const sources = topology.sources.filter(({ kind }) => (kind === 'repartition') === isInternal);
@@ -96,7 +109,10 @@ export function parseDescription(text: string): Description | undefined {
       Number.isSafeInteger(revision) &&
       [inputs, outputs, parsed.queues, repartitionTopics, [mermaid]].every(areStrings) &&
       parsed.initialPartitions.every(([, count]) => Number.isSafeInteger(count)) &&
-      stores.every((store) => areStrings([store.name, store.kind, store.keyFormat, ...store.inputs]));
+      stores.every((store) =>
+        areStrings([store.name, store.kind, store.keyFormat, store.shape ?? '', ...store.inputs]),
+      ) &&
+      stores.every(({ version = FIRST_VERSION }) => Number.isSafeInteger(version));
     return isValid ? parsed : undefined;
   } catch {
     return undefined;
@@ -109,23 +125,39 @@ function findProblems(
   previous: Description,
 ): string[] {
   const existing = new Map(previous.stores.map((store) => [store.name, store]));
-  const rename = 'Give the store a new name to start it empty.';
-  return stores.flatMap(({ name, kind, inputs, partitions, keyFormat: format }, index) => {
-    const old = existing.get(name);
-    if (old === undefined) {
-      const { reflects = [] } = topology.stores[index]!;
-      const missed = reflects.find((each) => existing.has(each) || previous.inputs.includes(each));
-      return missed === undefined ? [] : `The new store ${name} would lack the existing rows of ${missed}.`;
-    }
-    if (old.kind !== kind) return `The store ${name} holds ${old.kind}, and not ${kind}. ${rename}`;
-    if (old.keyFormat !== format && isAmbiguousFormat(old.keyFormat))
-      return `The store ${name} is partitioned by the ${old.keyFormat} keys of its input. To keep it, keep that key serde, and read the input with \`repartition: false\`.`;
-    if (!inputs.some((topic) => old.inputs.includes(topic)))
-      return `The store ${name} was computed from ${old.inputs.join()}, and not ${inputs.join()}. ${rename}`;
-    if (old.partitions !== partitions)
-      return `The store ${name} has ${old.partitions} partitions, but ${inputs[0]} has ${partitions}. ${ADDED_PARTITIONS}`;
-    if (old.keyFormat !== format)
-      return `The store ${name} is partitioned by ${old.keyFormat} keys, and not ${format} keys. ${rename}`;
-    return [];
+  return stores.flatMap((store, index) => {
+    const old = existing.get(store.name);
+    if (old !== undefined) return findLayoutProblem(old, store) ?? findValueProblem(old, store) ?? [];
+    const { reflects = [] } = topology.stores[index]!;
+    const missed = reflects.find((each) => existing.has(each) || previous.inputs.includes(each));
+    return missed === undefined
+      ? []
+      : `The new store ${store.name} would lack the existing rows of ${missed}.`;
   });
+}
+
+function findLayoutProblem(old: StoreDescription, store: StoreDescription): string | undefined {
+  const { name, kind, inputs, partitions, keyFormat: format } = store;
+  const rename = 'Give the store a new name to start it empty.';
+  if (old.kind !== kind) return `The store ${name} holds ${old.kind}, and not ${kind}. ${rename}`;
+  if (old.keyFormat !== format && isAmbiguousFormat(old.keyFormat))
+    return `The store ${name} is partitioned by the ${old.keyFormat} keys of its input. To keep it, keep that key serde, and read the input with \`repartition: false\`.`;
+  if (!inputs.some((topic) => old.inputs.includes(topic)))
+    return `The store ${name} was computed from ${old.inputs.join()}, and not ${inputs.join()}. ${rename}`;
+  if (old.partitions !== partitions)
+    return `The store ${name} has ${old.partitions} partitions, but ${inputs[0]} has ${partitions}. ${ADDED_PARTITIONS}`;
+  if (old.keyFormat !== format)
+    return `The store ${name} is partitioned by ${old.keyFormat} keys, and not ${format} keys. ${rename}`;
+  return undefined;
+}
+
+function findValueProblem(old: StoreDescription, store: StoreDescription): string | undefined {
+  const { name, shape, version = FIRST_VERSION } = store;
+  const { shape: oldShape = shape, version: oldVersion = FIRST_VERSION } = old;
+  if (version < oldVersion) return describeNewerVersion(`the store ${name}`, oldVersion, version);
+  if (version > oldVersion || shape === oldShape) return undefined;
+  return (
+    `The aggregates of the store ${name} have the shape ${oldShape}, and \`initial\` returns ${shape}. Give it ` +
+    `\`version: ${version + 1}\`, and a \`migrate\` that converts the stored aggregates.`
+  );
 }

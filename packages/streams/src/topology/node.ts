@@ -5,6 +5,7 @@
 import type { Headers, Serde } from '@moldau/client';
 import type { Encoded } from '../state/encoding.ts';
 import type { Store, UndoLog } from '../state/store.ts';
+import type { ValueFormat } from '../state/value-format.ts';
 import type { Times } from './times.ts';
 
 /**
@@ -120,6 +121,10 @@ export interface StoreDefinition {
   readonly kind: string;
   /** Set if the store must have seen every record of its input: the topic or the stores that it reflects. */
   readonly reflects?: readonly string[];
+  /** The format of the application's values in the entries. */
+  readonly values: ValueFormat;
+  /** Describes the fields of the initial aggregate, if the operator has one. */
+  readonly shape?: () => string;
 }
 
 export interface Source {
@@ -144,6 +149,8 @@ export interface Node {
   /** A node with stores or lookups needs all records of a key in one partition. */
   readonly stores?: readonly StoreDefinition[];
   readonly source?: Source;
+  /** Set if the operator forwards the unchanged values of an input or a store. */
+  readonly values?: ValueFormat | undefined;
   /** The topics that the operator writes. */
   readonly sinks?: readonly string[];
   /** Whether it writes topics that are known only when a record arrives. */
