@@ -36,7 +36,10 @@ export function* toChangelogRecords(
 
 /** A record that another program wrote never throws. The store then fails its check against the header. */
 export function applyChangelogRecord(store: Store, key: string, value: string | null): void {
-  if (key === HEADER_KEY) return store.restoreHeader(parseHeader(value) ?? { ...store.header, entries: -1 });
+  if (key === HEADER_KEY) {
+    const header = parseHeader(value);
+    return header === undefined ? store.invalidateHeader() : store.restoreHeader(header);
+  }
   if (value === null) return store.restore(key, undefined);
   const space = value.indexOf(' ');
   const text = value.slice(space + 1);

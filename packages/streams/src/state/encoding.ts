@@ -88,15 +88,9 @@ export function decodeKey(text: string): unknown {
 
 /** Converts inclusive bounds to the first key of a scan, and the key at which it stops. */
 export function toKeyRange(
-  {
-    from,
-    to,
-  }: {
-    readonly from?: unknown;
-    readonly to?: unknown;
-  },
+  { from, to }: { readonly from?: unknown; readonly to?: unknown },
   order: ArrayOrder,
-): [string, string] {
+): [first: string, end: string] {
   return [
     from === undefined ? '' : encodeRowKey(from, order),
     to === undefined ? AFTER_ALL : encodeRowKey(to, order) + SEPARATOR,

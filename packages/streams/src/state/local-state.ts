@@ -21,9 +21,11 @@ export class LocalState {
   readonly #cacheBytes: number;
   /** The memory that the last eviction could not free. */
   #pinnedBytes = 0;
+  /** The stores that the current round has yet to flush. */
   #flushing: Store[] = [];
   #flushAtMs = 0;
-  #hasDropped = true;
+  /** Whether SQLite can still have entries of dropped stores. Each round of flushes checks that again. */
+  #needsCleanUp = true;
 
   constructor(database: StateDatabase, cacheBytes: number) {
     this.database = database;
@@ -57,10 +59,14 @@ export class LocalState {
   /** Flushes, evicts and deletes a little. Returns whether it has more to do. */
   maintain(nowMs: number): boolean {
     if (this.#flushing.length === 0) {
-      if (nowMs < this.#flushAtMs && !this.isFull) return (this.#hasDropped &&= this.database.cleanUp());
+      const isFlushDue = nowMs >= this.#flushAtMs || this.isFull;
+      if (!isFlushDue) {
+        if (this.#needsCleanUp) this.#needsCleanUp = this.database.cleanUp();
+        return this.#needsCleanUp;
+      }
       this.#flushing = [...this.#stores.values()];
       this.#flushAtMs = nowMs + FLUSH_INTERVAL_MS;
-      this.#hasDropped = true;
+      this.#needsCleanUp = true;
     }
     while (this.#flushing.length > 0) {
       if (this.#flushing.at(-1)!.flush()) return true;

@@ -22,9 +22,11 @@ export interface Page {
 }
 
 const PAGE_ROWS = new InternalLimit('streams.query-rows', 1024);
+/** Keys are not spread evenly, so each partition returns more than its part of the rows. */
+const SPARE_ROWS = 16;
 
 export function readPages(stores: readonly Store[], { prefixes, from, to, only }: PageRequest): Page[] {
-  const limit = Math.ceil(PAGE_ROWS.value / stores.length) + Math.min(PAGE_ROWS.value, 16);
+  const limit = Math.ceil(PAGE_ROWS.value / stores.length) + Math.min(PAGE_ROWS.value, SPARE_ROWS);
   return stores
     .filter(({ arrayOrder }) => only === undefined || arrayOrder === only)
     .flatMap((store) =>

@@ -3,7 +3,7 @@
 //
 // Invariant: no chunk is empty, and each chunk's keys sort before those of the next.
 
-import { InternalLimit } from '@moldau/primitives';
+import { InternalLimit, invariant } from '@moldau/primitives';
 
 const MAX_CHUNK_KEYS = new InternalLimit('streams.chunk-keys', 256, [2, 4]);
 
@@ -33,7 +33,9 @@ export class SortedKeys {
   #insert(key: string): void {
     const index = this.#findChunk(key);
     const chunk = (this.#chunks[index] ??= []);
-    chunk.splice(lowerBound(chunk, key), 0, key);
+    const at = lowerBound(chunk, key);
+    invariant(chunk[at] !== key, 'key is added twice');
+    chunk.splice(at, 0, key);
     if (chunk.length > MAX_CHUNK_KEYS.value)
       this.#chunks.splice(index + 1, 0, chunk.splice(MAX_CHUNK_KEYS.value / 2));
   }
@@ -41,7 +43,8 @@ export class SortedKeys {
   /** Returns the index of the last chunk that starts at or before `key`, or 0. */
   #findChunk(key: string): number {
     let low = 0;
-    for (let high = this.#chunks.length - 1; low < high;) {
+    let high = this.#chunks.length - 1;
+    while (low < high) {
       const middle = (low + high + 1) >>> 1;
       if (this.#chunks[middle]![0]! <= key) low = middle;
       else high = middle - 1;
@@ -53,7 +56,8 @@ export class SortedKeys {
 /** Returns the index of the first of the sorted `keys` that is not before `key`. */
 export function lowerBound(keys: readonly string[], key: string): number {
   let low = 0;
-  for (let high = keys.length; low < high;) {
+  let high = keys.length;
+  while (low < high) {
     const middle = (low + high) >>> 1;
     if (keys[middle]! < key) low = middle + 1;
     else high = middle;

@@ -26,7 +26,10 @@ export interface Entry {
 
 export type Row = readonly [key: string, entry: Entry];
 
+type StoredRow = [key: string, value: Encoded, timestamp: number];
+
 const FORMAT_VERSION = 1;
+const COLUMNS_PER_ENTRY = 4;
 const MAX_INSTANCES_PER_DIRECTORY = 256;
 const PAGE_CACHE_KIB = 16 * 1024;
 /** A statement with many rows is three times as fast as one statement for each. */
@@ -72,13 +75,7 @@ export class StateDatabase {
       const path = join(directory, `state-${index}.db`);
       try {
         mkdirSync(directory, { recursive: true, mode: 0o700 });
-        try {
-          return openFile(path);
-        } catch (error) {
-          if (!isCorruption(error)) throw error;
-          removeFile(path);
-          return openFile(path);
-        }
+        return openOrReplaceFile(path);
       } catch (error) {
         if (resultCode(error) !== SQLITE_BUSY) throw stateError(path, error);
       }
@@ -144,15 +141,15 @@ export class StateDatabase {
     try {
       const statement = this.#prepare(sql);
       // `all()` is faster, but it cannot stop early.
-      const found = statement[maxBytes === Infinity ? 'all' : 'iterate'](store, from, to, limit);
+      const method = maxBytes === Infinity ? 'all' : 'iterate';
+      const found: Iterable<unknown> = statement[method](store, from, to, limit);
       const rows: Row[] = [];
       let bytes = 0;
-      for (const [key, value, timestamp] of found as Iterable<unknown> as Iterable<
-        [string, Encoded, number]
-      >) {
+      for (const [key, value, timestamp] of found as Iterable<StoredRow>) {
         const row: Row = [key, { value, timestamp }];
         rows.push(row);
-        if ((bytes += sizeOfRow(row)) >= maxBytes) break;
+        bytes += sizeOfRow(row);
+        if (bytes >= maxBytes) break;
       }
       return rows;
     } catch (error) {
@@ -171,12 +168,15 @@ export class StateDatabase {
       const deleteMany = deleteRows(count);
       for (const [key, entry] of changes) {
         if (entry === undefined) {
-          if (deleted.push(key) === count) this.#run(deleteMany, store, ...deleted.splice(0));
-        } else if (values.push(store, key, entry.value, entry.timestamp) === 4 * count)
-          this.#run(upsertMany, ...values.splice(0));
+          deleted.push(key);
+          if (deleted.length === count) this.#run(deleteMany, store, ...deleted.splice(0));
+        } else {
+          values.push(store, key, entry.value, entry.timestamp);
+          if (values.length === count * COLUMNS_PER_ENTRY) this.#run(upsertMany, ...values.splice(0));
+        }
       }
       for (const key of deleted) this.#run(DELETE_ONE, store, key);
-      while (values.length > 0) this.#run(UPSERT_ONE, ...values.splice(0, 4));
+      while (values.length > 0) this.#run(UPSERT_ONE, ...values.splice(0, COLUMNS_PER_ENTRY));
       this.#run('UPDATE stores SET checkpoint = ? WHERE id = ?', checkpoint, store);
       this.#run('COMMIT');
     } finally {
@@ -222,8 +222,18 @@ export class StateDatabase {
   }
 }
 
-export const sizeOfRow = ([key, { value }]: Row): number =>
-  key.length + (typeof value === 'number' ? 0 : value.length);
+export const sizeOfValue = (value: Encoded): number => (typeof value === 'number' ? 0 : value.length);
+export const sizeOfRow = ([key, { value }]: Row): number => key.length + sizeOfValue(value);
+
+function openOrReplaceFile(path: string): StateDatabase {
+  try {
+    return openFile(path);
+  } catch (error) {
+    if (!isCorruption(error)) throw error;
+    removeFile(path);
+    return openFile(path);
+  }
+}
 
 function openFile(path: string): StateDatabase {
   const database = new DatabaseSync(path);

@@ -13,11 +13,11 @@
 // - At most one transaction is sealed at a time.
 // - `digest` describes the committed entries. Each transaction writes it to the changelog in the header.
 
-import { InternalLimit } from '@moldau/primitives';
 import type { LogHistory } from '@moldau/client/service';
-import { type ArrayOrder, type Encoded, encodeRowKey } from './encoding.ts';
+import { InternalLimit, invariant } from '@moldau/primitives';
+import { type ArrayOrder, encodeRowKey, SEPARATOR } from './encoding.ts';
 import { SortedKeys } from './sorted-keys.ts';
-import { type Entry, type Row, sizeOfRow, type StateDatabase } from './state-database.ts';
+import { type Entry, type Row, sizeOfRow, sizeOfValue, type StateDatabase } from './state-database.ts';
 
 /** A summary of entries that detects missing, surplus and outdated ones. */
 export interface Digest {
@@ -83,6 +83,19 @@ interface Checkpoint {
   readonly stored: Digest;
 }
 
+/** The committed changes that are being written to SQLite, in slices. */
+interface Flush {
+  readonly slots: readonly Slot[];
+  /** The index of the first slot of the next slice. */
+  next: number;
+  /** The checkpoint moves to this position and header with the last slice. */
+  readonly position: Position;
+  readonly header: Header;
+}
+
+/** Operators read the current entries, and queries the committed ones. */
+type View = 'current' | 'committed';
+
 const EMPTY: Checkpoint = {
   position: { topicId: undefined, offsets: {} },
   header: {
@@ -97,6 +110,12 @@ const EMPTY: Checkpoint = {
   },
   stored: { entries: 0, checksum: 0 },
 };
+/** The hash of an entry that does not exist. */
+const NO_ENTRY = 0;
+/** No store has this number of entries, so a header with it describes no store. */
+const UNKNOWN_COUNT = -1;
+/** A scan reads this many extra rows from SQLite, because the cache can have deleted some. */
+const SPARE_ROWS = 16;
 /** The heap that a slot and its entry take, without their text. */
 const SLOT_BYTES = 200;
 const ROWS_PER_FLUSH = new InternalLimit('streams.rows-per-flush', 4096);
@@ -117,14 +136,20 @@ export class Store implements Undoable {
   #slots = new Map<string, Slot>();
   /** The keys whose slots may differ from SQLite. */
   #written = new SortedKeys();
+  /** The slots that were put since the last `seal()`. */
   #changed: Slot[] = [];
+  /** The transaction that waits for `commit()` or `rollBack()`. */
+  #sealed: SealedChanges | undefined;
+  /** The slots whose committed entry SQLite lacks, except those of `#flush`. */
   #unflushed: Slot[] = [];
-  #flush: { readonly slots: Slot[]; at: number; readonly position: Position; header: Header } | undefined;
+  #flush: Flush | undefined;
   #checkpoint: Checkpoint;
+  /** The digest of the committed entries. */
   #entries: number;
   #checksum: number;
   /** How many of the entries in SQLite have a slot. If all have, a missing key needs no query. */
   #cachedRows = 0;
+  /** The progress at the last `seal()`. */
   #sealedProgress: Progress;
 
   constructor(database: StateDatabase, id: string, stored?: { id: number; checkpoint: string | null }) {
@@ -132,9 +157,12 @@ export class Store implements Undoable {
     this.#database = database;
     this.#databaseId = stored?.id ?? database.createStore(id);
     this.#checkpoint = stored?.checkpoint ? (JSON.parse(stored.checkpoint) as Checkpoint) : EMPTY;
-    ({ position: this.position, header: this.header } = this.#checkpoint);
-    ({ entries: this.#entries, checksum: this.#checksum } = this.#checkpoint.stored);
-    this.#progress = this.#sealedProgress = this.header;
+    this.position = this.#checkpoint.position;
+    this.header = this.#checkpoint.header;
+    this.#entries = this.#checkpoint.stored.entries;
+    this.#checksum = this.#checkpoint.stored.checksum;
+    this.#progress = this.header;
+    this.#sealedProgress = this.header;
   }
 
   get progress(): Progress {
@@ -199,22 +227,20 @@ export class Store implements Undoable {
    *
    * @param maxBytes the scan ends early once it has read this much from SQLite and has found an entry
    */
-  scan(
-    from: string,
-    to: string,
-    limit: number,
-    view: 'current' | 'committed' = 'current',
-    maxBytes = Infinity,
-  ): Row[] {
+  scan(from: string, to: string, limit: number, view: View = 'current', maxBytes = Infinity): Row[] {
     const rows: Row[] = [];
-    for (let start = from, bytes = 0; rows.length < limit && start < to;) {
+    let start = from;
+    let bytes = 0;
+    while (rows.length < limit && start < to) {
       if (bytes >= maxBytes && rows.length > 0) break;
-      const pageSize = Math.min(ROWS_PER_SCAN.value, limit - rows.length + 16);
+      const pageSize = Math.min(ROWS_PER_SCAN.value, limit - rows.length + SPARE_ROWS);
       const isEmpty = this.#checkpoint.stored.entries === 0;
       const stored = isEmpty ? [] : this.#database.scan(this.#databaseId, start, to, pageSize, maxBytes);
       const pageBytes = stored.reduce((sum, row) => sum + sizeOfRow(row), 0);
       bytes += pageBytes;
-      const end = stored.length < pageSize && pageBytes < maxBytes ? to : `${stored.at(-1)![0]}\u0001`;
+      const isLastPage = stored.length < pageSize && pageBytes < maxBytes;
+      const end = isLastPage ? to : stored.at(-1)![0] + SEPARATOR;
+      // Merges the page with the written keys before `end`. A slot replaces the row that has its key.
       let next = 0;
       this.#written.visit(start, (key) => {
         if (key >= end) return false;
@@ -242,6 +268,7 @@ export class Store implements Undoable {
 
   /** Takes the changes since the previous call. Returns undefined if there are none. */
   seal(): SealedChanges | undefined {
+    invariant(this.#sealed === undefined, 'store is sealed while its previous transaction is open');
     const slots: Slot[] = [];
     const entries: (Entry | undefined)[] = [];
     let count = this.#entries;
@@ -256,20 +283,23 @@ export class Store implements Undoable {
     }
     this.#changed = [];
     if (slots.length === 0 && this.#progress === this.#sealedProgress) return undefined;
-    const { observed, time, sequence, head } = (this.#sealedProgress = this.#progress);
+    this.#sealedProgress = this.#progress;
+    const { observed, time, sequence, head } = this.#progress;
     const version = this.header.version + 1;
     const { arrayOrder } = this;
-    return {
-      slots,
-      entries,
-      header: { version, arrayOrder, entries: count, checksum, observed, time, sequence, head },
-    };
+    const header = { version, arrayOrder, entries: count, checksum, observed, time, sequence, head };
+    this.#sealed = { slots, entries, header };
+    return this.#sealed;
   }
 
   /** Marks sealed changes as committed. */
-  commit({ slots, entries, header }: SealedChanges): void {
+  commit(changes: SealedChanges): void {
+    invariant(changes === this.#sealed, 'store commits a transaction that is not the sealed one');
+    this.#sealed = undefined;
+    const { slots, entries, header } = changes;
     for (let index = 0; index < slots.length; index++) this.#setCommitted(slots[index]!, entries[index]);
     this.header = header;
+    invariant(this.isConsistent, 'committed header does not describe the committed entries');
   }
 
   /** Discards all changes that are not committed, including sealed ones. */
@@ -279,12 +309,14 @@ export class Store implements Undoable {
       slot.isChanged = false;
     }
     this.#changed = [];
-    this.#progress = this.#sealedProgress = this.header;
+    this.#sealed = undefined;
+    this.restoreHeader(this.header);
   }
 
   /** Applies a committed change from a topic. The store must have no uncommitted changes. */
   restore(key: string, entry: Entry | undefined): void {
     const slot = this.#slot(key);
+    invariant(slot.current === slot.committed, 'restoration overwrites an uncommitted change');
     this.bytes += sizeOf(entry) - sizeOf(slot.current);
     slot.current = entry;
     this.#index(slot);
@@ -292,7 +324,14 @@ export class Store implements Undoable {
   }
 
   restoreHeader(header: Header): void {
-    this.header = this.#progress = this.#sealedProgress = header;
+    this.header = header;
+    this.#progress = header;
+    this.#sealedProgress = header;
+  }
+
+  /** Makes `isConsistent` false, until a header is restored that describes the entries. */
+  invalidateHeader(): void {
+    this.restoreHeader({ ...this.header, entries: UNKNOWN_COUNT });
   }
 
   /**
@@ -305,24 +344,30 @@ export class Store implements Undoable {
       const isCurrent = position === this.#checkpoint.position && header === this.#checkpoint.header;
       if (isCurrent && this.#unflushed.length === 0) return false;
       // Sorted keys touch each page of the B-tree once.
-      this.#flush = { slots: this.#unflushed.sort(compareKeys), at: 0, position, header };
+      this.#flush = { slots: this.#unflushed.sort(compareKeys), next: 0, position, header };
       this.#unflushed = [];
     }
     const flush = this.#flush;
     const changes: [string, Entry | undefined][] = [];
     let { entries, checksum } = this.#checkpoint.stored;
-    for (const slot of flush.slots.slice(flush.at, (flush.at += ROWS_PER_FLUSH.value))) {
+    const slice = flush.slots.slice(flush.next, flush.next + ROWS_PER_FLUSH.value);
+    flush.next += slice.length;
+    for (const slot of slice) {
       const { key } = slot;
       const storedHash = hash(key, slot.committed);
-      const added = Number(storedHash !== 0) - Number(slot.storedHash !== 0);
-      if (storedHash !== 0 || added !== 0) changes.push([key, slot.committed]);
+      const exists = storedHash !== NO_ENTRY;
+      const existed = slot.storedHash !== NO_ENTRY;
+      const added = Number(exists) - Number(existed);
+      if (exists || existed) changes.push([key, slot.committed]);
       entries += added;
       this.#cachedRows += added;
       checksum = (checksum + storedHash - slot.storedHash) | 0;
       slot.storedHash = storedHash;
       slot.isUnflushed = false;
     }
-    const hasMore = flush.at < flush.slots.length;
+    const hasMore = flush.next < flush.slots.length;
+    if (!hasMore && this.#unflushed.length === 0)
+      invariant(entries === this.#entries && checksum === this.#checksum, 'SQLite lacks a committed change');
     const { position, header } = hasMore ? this.#checkpoint : flush;
     this.#checkpoint = { position, header, stored: { entries, checksum } };
     this.#database.write(this.#databaseId, changes, JSON.stringify(this.#checkpoint));
@@ -348,14 +393,18 @@ export class Store implements Undoable {
     this.#checkpoint = EMPTY;
     this.position = EMPTY.position;
     this.restoreHeader(EMPTY.header);
-    this.#entries = this.#checksum = 0;
+    this.#entries = 0;
+    this.#checksum = 0;
   }
 
   /** Deletes the store from SQLite. */
   drop(): void {
     this.#database.dropStore(this.#databaseId);
     this.#emptyCache();
-    [this.#changed, this.#unflushed, this.#flush] = [[], [], undefined];
+    this.#changed = [];
+    this.#sealed = undefined;
+    this.#unflushed = [];
+    this.#flush = undefined;
   }
 
   #slot(key: string): Slot {
@@ -370,14 +419,15 @@ export class Store implements Undoable {
   #cache(slot: Slot): Slot {
     this.#slots.set(slot.key, slot);
     this.bytes += SLOT_BYTES + slot.key.length + sizeOf(slot.current);
-    if (slot.storedHash !== 0) this.#cachedRows++;
+    if (slot.storedHash !== NO_ENTRY) this.#cachedRows++;
     return slot;
   }
 
   #emptyCache(): void {
     this.#slots = new Map();
     this.#written = new SortedKeys();
-    this.bytes = this.#cachedRows = 0;
+    this.bytes = 0;
+    this.#cachedRows = 0;
   }
 
   #index(slot: Slot): void {
@@ -398,15 +448,19 @@ class Slot implements Undoable {
   readonly key: string;
   current: Entry | undefined;
   committed: Entry | undefined;
-  /** The hash of the entry in SQLite, or 0 if there is none. */
+  /** The hash of the entry in SQLite, or NO_ENTRY. */
   storedHash: number;
+  /** Whether it was put since the last `seal()`. */
   isChanged = false;
+  /** Whether SQLite lacks the committed entry. */
   isUnflushed = false;
+  /** Whether the store's sorted keys have the key. */
   isIndexed = false;
 
   constructor(key: string, stored: Entry | undefined) {
     this.key = key;
-    this.current = this.committed = stored;
+    this.current = stored;
+    this.committed = stored;
     this.storedHash = hash(key, stored);
   }
 
@@ -416,15 +470,14 @@ class Slot implements Undoable {
 }
 
 const compareKeys = (a: Slot, b: Slot): number => (a.key < b.key ? -1 : 1);
-const sizeOfValue = (value: Encoded): number => (typeof value === 'number' ? 0 : value.length);
 const sizeOf = (entry: Entry | undefined): number => (entry === undefined ? 0 : sizeOfValue(entry.value));
 
 /**
- * Returns a positive integer for an entry, and 0 for none. It reads no text, so it costs almost nothing. Two
+ * Returns a positive integer for an entry, or NO_ENTRY. It reads no text, so it costs almost nothing. Two
  * versions of an entry nearly always differ in their timestamp, their number or their length.
  */
 function hash(key: string, entry: Entry | undefined): number {
-  if (entry === undefined) return 0;
+  if (entry === undefined) return NO_ENTRY;
   const { value, timestamp } = entry;
   const content = typeof value === 'number' ? value | 0 : value.length;
   const mixed = Math.imul(Math.imul(timestamp | 0, 0x9e3779b1) ^ content ^ (key.length << 20), 0x85ebca6b);
