@@ -33,8 +33,11 @@ export class Application extends Builder implements StreamsApplication {
   readonly #openDatabase: (directory: string) => StateDatabase;
   readonly #counters = createCounters();
   readonly #stopped = Promise.withResolvers<void>();
+  /** The result of `start()`. Undefined while the application is idle. */
   #started: Promise<void> | undefined;
+  /** The final status: `closed` or `failed`. */
   #ended: Status | undefined;
+  /** Resolves when the instance has released everything. Never rejects. */
   #running: Promise<unknown> = Promise.resolve();
 
   /** @param openDatabase the simulation replaces it, to keep a killed process's state in memory */
@@ -104,7 +107,8 @@ export class Application extends Builder implements StreamsApplication {
     const ready = Promise.withResolvers<void>();
     let hasStarted = false;
     const run = async (): Promise<void> => {
-      const instance = (this.#reader.instance = this.#createInstance());
+      const instance = this.#createInstance();
+      this.#reader.instance = instance;
       instance.onTurn = () => {
         if (instance.tasks?.isRunning !== true || instance.globals?.isReady !== true) return;
         hasStarted = true;
@@ -120,6 +124,7 @@ export class Application extends Builder implements StreamsApplication {
       },
       (error: unknown) => {
         ready.reject(error);
+        // `start()` has reported this error, so `stopped` must not end the process.
         if (!hasStarted) this.stopped.catch(() => {});
         this.#end({ error });
       },

@@ -63,8 +63,8 @@ async function findProblems(
     let lag = 0;
     for (const [index, end] of (await listEnds(kafka, places, signal)).entries()) {
       const place = places[index]!;
-      lag +=
-        end - (offsets.get(partitionKey(place)) ?? (await metadata.readOffset(place, signal))?.offset ?? 0);
+      const offset = offsets.get(partitionKey(place)) ?? (await metadata.readOffset(place, signal))?.offset;
+      lag += end - (offset ?? 0);
     }
     if (lag > 0)
       problems.push(

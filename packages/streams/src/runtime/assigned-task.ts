@@ -6,7 +6,7 @@
 // coordinator rejects those offsets from a former owner, which aborts the transaction.
 
 import type { Consumer, ConsumerRecord, FetchedRecords, OwnedPartition, PartitionLag } from '@moldau/client';
-import { InternalLimit } from '@moldau/primitives';
+import { InternalLimit, invariant } from '@moldau/primitives';
 import { formatShortPosition, type LogHistory, type RawRecord } from '@moldau/client/service';
 import type { SealedChanges } from '../state/store.ts';
 import { type Input, LinkInput } from '../task/input.ts';
@@ -28,6 +28,7 @@ export interface TaskCommit {
   readonly onCommitted: () => void;
 }
 
+/** An input's part of a transaction. */
 interface Sealed {
   readonly offset: number;
   readonly progress: InputProgress;
@@ -44,6 +45,9 @@ interface Channel {
   sealed: Sealed | undefined;
 }
 
+/** Reading the clock costs as much as a simple step. */
+const STEPS_PER_CHECK = new InternalLimit('streams.steps-per-check', 16);
+
 export class AssignedTask implements TaskToRecover {
   readonly id: string;
   readonly subtopology: Subtopology;
@@ -56,6 +60,7 @@ export class AssignedTask implements TaskToRecover {
   hasTentativeStart = false;
   readonly #consumer: InputConsumer;
   #channels: readonly Channel[] = [];
+  /** Whether the task had nothing to do at its last step. */
   #isBlocked = false;
 
   constructor(
@@ -75,6 +80,9 @@ export class AssignedTask implements TaskToRecover {
   }
 
   run(task: Task, offsets: readonly StartOffset[]): void {
+    invariant(this.task === undefined, 'task is started twice');
+    for (const { store } of this.replicas.values())
+      invariant(store.isConsistent, 'task starts with a store that differs from its header');
     this.task = task;
     this.hasTentativeStart = offsets.some(({ isTentative }) => isTentative === true);
     this.#channels = this.inputs.map((place, index) => {
@@ -126,8 +134,15 @@ export class AssignedTask implements TaskToRecover {
   work(maxBytes: number, hasTime: () => boolean): boolean {
     const task = this.task!;
     let steps = 0;
-    while (!(this.#isBlocked = !task.step()))
-      if ((++steps % STEPS_PER_CHECK.value === 0 && !hasTime()) || task.uncommittedBytes >= maxBytes) break;
+    while (task.step()) {
+      steps++;
+      const isTimeUp = steps % STEPS_PER_CHECK.value === 0 && !hasTime();
+      if (isTimeUp || task.uncommittedBytes >= maxBytes) {
+        this.#isBlocked = false;
+        return true;
+      }
+    }
+    this.#isBlocked = true;
     return steps > 0;
   }
 
@@ -199,6 +214,3 @@ function hasNews(sealed: Sealed | undefined, next: Sealed, isAwaited: boolean): 
     JSON.stringify([offset, holds, due, isBusy, cursor, isAwaited && [time, times]]);
   return sealed === undefined || describe(sealed) !== describe(next);
 }
-
-/** Reading the clock costs as much as a simple step. */
-const STEPS_PER_CHECK = new InternalLimit('streams.steps-per-check', 16);

@@ -9,7 +9,7 @@
 
 import { type Admin, seconds, type Transaction, type TransactionalProducer } from '@moldau/client';
 import { type GroupMetadata, messageOf } from '@moldau/client/service';
-import { partitionKey } from '@moldau/primitives';
+import { invariant, partitionKey } from '@moldau/primitives';
 import { toChangelogRecords } from '../state/changelog.ts';
 import { StreamsError } from '../streams-error.ts';
 import type { TaskCommit } from './assigned-task.ts';
@@ -51,6 +51,9 @@ const REJECTED: ReadonlySet<string | undefined> = new Set([
   'RECORD_TOO_LARGE',
 ]);
 
+/** After a failure, the transaction may or may not have been committed, so the tasks must be recovered. */
+export type CommitResult = { readonly ok: true } | { readonly ok: false; readonly error: unknown };
+
 /** Identifies the instance that has used a state directory last. */
 interface Identity {
   readonly transactionalId: string;
@@ -90,7 +93,7 @@ export class Committer {
   }
 
   set memberId(memberId: string) {
-    if (memberId !== this.#identity.memberId) this.#store({ ...this.#identity, memberId });
+    if (memberId !== this.#identity.memberId) this.#storeIdentity({ ...this.#identity, memberId });
   }
 
   /** Aborts the transaction that the previous process with this state directory has left open. */
@@ -98,12 +101,16 @@ export class Committer {
     await retry(this.#env, signal, () => this.#producer.transaction(() => {}, { signal }));
   }
 
-  /**
-   * Returns the error if the tasks must be recovered.
-   *
-   * @throws KafkaError if a later transaction would fail too
-   */
-  async commit(parts: readonly TaskCommit[], group: GroupMetadata, signal: AbortSignal): Promise<unknown> {
+  /** @throws KafkaError or StreamsError if a later transaction would fail too */
+  async commit(
+    parts: readonly TaskCommit[],
+    group: GroupMetadata,
+    signal: AbortSignal,
+  ): Promise<CommitResult> {
+    invariant(
+      parts.every(({ offsets }) => offsets.length > 0),
+      'task commits without offsets, so the group cannot fence it',
+    );
     const changes = parts.flatMap((part) => part.changes);
     let ends: number[];
     try {
@@ -113,18 +120,19 @@ export class Committer {
       if (REJECTED.has(codeOf(error))) throw outputRejected(parts, error);
       if (retriable !== true && !RECOVERABLE.has(codeOf(error))) throw error;
       if (fatal === true) this.#replaceProducer();
-      return error;
+      return { ok: false, error };
     }
     for (const { onCommitted } of parts) onCommitted();
     for (const [index, [replica, sealed]] of changes.entries()) {
       replica.store.commit(sealed);
+      const end = ends[index]!;
       // The broker does not always return the offset. The previous position is safe too.
-      if (ends[index]! > 0) setPosition(replica, ends[index]!, ends[index]! - 1);
+      if (end > 0) setPosition(replica, end, end - 1);
     }
     for (const [{ topic, partition, source }, { offset }] of parts.flatMap(({ offsets }) => offsets))
       if (source.kind === 'repartition' && offset > 0)
         this.#purgeable.set(partitionKey({ topic, partition }), { topic, partition, before: offset });
-    return undefined;
+    return { ok: true };
   }
 
   /** Deletes the processed records of the repartition topics from time to time. */
@@ -201,7 +209,7 @@ export class Committer {
 
   #createProducer(): TransactionalProducer {
     const { kafka, config } = this.#env;
-    this.#store(this.#identity);
+    this.#storeIdentity(this.#identity);
     const maxRequestSize = Math.max(1024 * 1024, config.maxRecordBytes + RECORD_OVERHEAD_BYTES);
     return kafka.producer({
       transactionalId: this.#identity.transactionalId,
@@ -212,7 +220,7 @@ export class Committer {
     });
   }
 
-  #store(identity: Identity): void {
+  #storeIdentity(identity: Identity): void {
     this.#identity = identity;
     this.#env.state.database.identity = JSON.stringify(identity);
   }

@@ -52,9 +52,10 @@ export async function returnToCommonCommit(
 ): Promise<CommonCommit | undefined> {
   const stores = Array.from(task.replicas.values(), ({ store }) => store);
   if (!stores.every((store) => store.isConsistent)) return undefined;
-  const inputs = [committed, ...stores.map((store) => commitOfHeader(store, task))]
-    .filter((commit) => commit.some(Boolean) && isReachable(commit, task))
-    .sort((a, b) => sumVersions(b) - sumVersions(a))[0];
+  const candidates = [committed, ...stores.map((store) => commitOfHeader(store, task))];
+  const reachable = candidates.filter((commit) => commit.some(Boolean) && isReachable(commit, task));
+  // Versions only grow, so the latest commit has the highest sum.
+  const [inputs] = reachable.sort((a, b) => sumVersions(b) - sumVersions(a));
   if (inputs === undefined) return undefined;
   const steps: (() => void)[] = [];
   for (const [name, state] of toStoreStates(inputs)) {
@@ -89,6 +90,7 @@ function commitOfHeader({ header }: Store, task: RestoredTask): Commit {
   return task.inputs.map(({ topic }) => parseCommittedInput(JSON.stringify(header.inputs?.[topic] ?? null)));
 }
 
+/** Whether each store has the commit's state, or a later one that can be taken back. */
 function isReachable(commit: Commit, task: RestoredTask): boolean {
   return [...toStoreStates(commit)].every(([name, state]) => {
     const store = task.replicas.get(name)?.store;

@@ -1,12 +1,16 @@
 // Keeps every partition of the global tables' topics in local stores.
 //
+//   looking-up --the ends are known--> loading --all ends are reached--> ready
+//        ^                                                                 |
+//        +-------- an offset reset, an added partition, or outdated -------+
+//
 // Invariants:
 // - No task runs until the tables have the records that existed at the start.
 // - A table is rebuilt if it may have missed a deletion: its position is gone, or it was out of date for so
 //   long that compaction could have removed a tombstone.
 
-import { type ConsumerRecord, hours, minutes, nullable, type TopicPartition } from '@moldau/client';
-import { InternalLimit } from '@moldau/primitives';
+import { type ConsumerRecord, hours, nullable, seconds, type TopicPartition } from '@moldau/client';
+import { InternalLimit, invariant } from '@moldau/primitives';
 import { applyGlobalRecord } from '../state/changelog.ts';
 import type { Store } from '../state/store.ts';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
@@ -14,10 +18,18 @@ import { codeOf, describeTopics, type Environment, listEnds, retry } from './env
 import { Feed } from './feed.ts';
 import { requireTopics } from './internal-topics.ts';
 
+type Phase =
+  | { readonly state: 'looking-up' }
+  /** `ends` has the partitions that have not reached the offset at which they ended in the lookup. */
+  | { readonly state: 'loading'; readonly ends: readonly (TopicPartition & { readonly end: number })[] }
+  | { readonly state: 'ready' }
+  /** A record has stopped the application. */
+  | { readonly state: 'failed' };
+
 /** Half the default of `delete.retention.ms`. */
 const MAX_OUTDATED_MS = hours(12);
 /** How often to look for new partitions, and to note that the tables are up to date. */
-const CHECK_INTERVAL_MS = minutes(0.5);
+const CHECK_INTERVAL_MS = seconds(30);
 const BATCHES_PER_TURN = new InternalLimit('streams.global-batches', 4, [1]);
 
 export class GlobalTables {
@@ -26,9 +38,9 @@ export class GlobalTables {
   feed: Feed<ConsumerRecord> | undefined;
   readonly #env: Environment;
   readonly #signal: AbortSignal;
+  /** The number of partitions of each topic, as of the last lookup. */
   #counts = new Map<string, number>();
-  /** The offsets that the tables must reach before they are used. Undefined until they are known. */
-  #ends: (TopicPartition & { readonly end: number })[] | undefined = [];
+  #phase: Phase = { state: 'ready' };
   #checkAtMs = 0;
 
   constructor(env: Environment, signal: AbortSignal) {
@@ -40,12 +52,15 @@ export class GlobalTables {
   }
 
   get isReady(): boolean {
-    return this.#ends?.length === 0;
+    return this.#phase.state === 'ready';
   }
 
   /** The topics that are still being loaded, as far as they are known. */
   get loading(): string[] {
-    return [...new Set(this.#ends?.map(({ topic }) => topic) ?? this.stores.keys())];
+    const phase = this.#phase;
+    if (phase.state === 'ready') return [];
+    if (phase.state === 'loading') return [...new Set(phase.ends.map(({ topic }) => topic))];
+    return [...this.stores.keys()];
   }
 
   /** Applies some records. Returns whether there were any. */
@@ -60,9 +75,16 @@ export class GlobalTables {
     const hasWorked = feed.pull(BATCHES_PER_TURN.value);
     // The pull can have started a rebuild.
     if (feed !== this.feed) return true;
-    const wasReady = this.isReady;
-    this.#ends = this.#ends!.filter((place) => (feed.consumer.position(place) ?? 0) < place.end);
-    if (this.isReady && (!wasReady || clock.monotonic() >= this.#checkAtMs)) this.#check(wasReady);
+    const phase = this.#phase;
+    if (phase.state === 'loading') {
+      const ends = phase.ends.filter((place) => (feed.consumer.position(place) ?? 0) < place.end);
+      this.#phase = ends.length === 0 ? { state: 'ready' } : { state: 'loading', ends };
+      if (ends.length === 0) this.#check({ isCaughtUp: true });
+    } else {
+      invariant(phase.state === 'ready', 'global tables are read before their ends are known');
+      if (clock.monotonic() >= this.#checkAtMs)
+        this.#check({ isCaughtUp: feed.consumer.status.state === 'running' });
+    }
     return hasWorked;
   }
 
@@ -74,7 +96,7 @@ export class GlobalTables {
   #open(): void {
     const env = this.#env;
     this.close();
-    this.#ends = undefined;
+    this.#phase = { state: 'looking-up' };
     const names = [...this.stores.keys()];
     const lookUp = async () => {
       const topics = await describeTopics(env.kafka, names, this.#signal);
@@ -94,7 +116,10 @@ export class GlobalTables {
         }
         this.#counts = new Map([...topics].map(([topic, { partitions }]) => [topic, partitions]));
         this.feed = this.#createFeed(places);
-        this.#ends = places.map((place, index) => ({ ...place, end: ends[index]! }));
+        this.#phase = {
+          state: 'loading',
+          ends: places.map((place, index) => ({ ...place, end: ends[index]! })),
+        };
         env.wake();
       })
       .catch((error: unknown) => this.#signal.aborted || env.fail(error));
@@ -104,12 +129,11 @@ export class GlobalTables {
     return this.#env.clock.now() - (position.caughtUpAt ?? -Infinity) > MAX_OUTDATED_MS;
   }
 
-  /** @param wasReady false at the end of a bootstrap */
-  #check(wasReady: boolean): void {
+  /** Notes when the tables were up to date, and looks for added partitions. */
+  #check({ isCaughtUp }: { readonly isCaughtUp: boolean }): void {
     const { clock, kafka } = this.#env;
-    const { consumer } = this.feed!;
     this.#checkAtMs = clock.monotonic() + CHECK_INTERVAL_MS;
-    if (!wasReady || consumer.status.state === 'running')
+    if (isCaughtUp)
       for (const store of this.stores.values())
         store.position = { ...store.position, caughtUpAt: clock.now() };
     const { topics } = kafka.cluster.image;
@@ -131,10 +155,7 @@ export class GlobalTables {
     const consumer = kafka.consumer({
       assign,
       from: 'earliest',
-      onDeserializationError: (error) => {
-        this.#onFailure(error.record, error.cause);
-        return this.#env.config.onFailure === 'stop' ? 'stop' : 'skip';
-      },
+      onDeserializationError: (error) => this.#onFailure(error.record, error.cause),
       onOffsetReset: ({ topic }) => {
         this.stores.get(topic)!.position = { topicId: undefined, offsets: {} };
         if (this.feed?.consumer === consumer) this.#open();
@@ -153,7 +174,7 @@ export class GlobalTables {
           applyGlobalRecord(store, record);
         } catch (error) {
           if (codeOf(error) === 'STATE_FAILED') throw error;
-          if (this.#onFailure(record, error)) return;
+          if (this.#onFailure(record, error) === 'stop') return;
         }
       store.position = {
         ...store.position,
@@ -165,10 +186,8 @@ export class GlobalTables {
     });
   }
 
-  /**
-   * Returns whether the application stops. There is no dead letter, because every instance would send one.
-   */
-  #onFailure(record: TopicPartition & { readonly offset: number }, cause: unknown): boolean {
+  /** There is no dead letter, because every instance would send one. */
+  #onFailure(record: TopicPartition & { readonly offset: number }, cause: unknown): 'stop' | 'skip' {
     const env = this.#env;
     const place = `offset ${record.offset} of ${record.topic}-${record.partition}`;
     const error = new StreamsError(
@@ -178,12 +197,12 @@ export class GlobalTables {
     );
     if (env.config.onFailure === 'stop') {
       this.close();
-      this.#ends = undefined;
+      this.#phase = { state: 'failed' };
       env.fail(error);
-      return true;
+      return 'stop';
     }
     env.counters.failed++;
     env.logger.warn({ event: 'streams.record_failed', outcome: 'skipped', err: error }, 'record failed');
-    return false;
+    return 'skip';
   }
 }

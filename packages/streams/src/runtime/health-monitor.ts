@@ -12,8 +12,9 @@ import { requireInternalTopics } from './internal-topics.ts';
 
 interface HeldTask {
   readonly watermark: number | undefined;
-  /** The monotonic time of the warning, or Infinity once it is logged. */
-  warnAtMs: number;
+  /** The monotonic time since which the watermark has had this value. */
+  readonly sinceMs: number;
+  isLogged: boolean;
 }
 
 const HELD_WARNING_MS = 60_000;
@@ -83,10 +84,10 @@ export class HealthMonitor {
       if (heldBy === undefined) continue;
       let held = previous.get(id);
       if (held === undefined || held.watermark !== watermark)
-        held = { watermark, warnAtMs: nowMs + HELD_WARNING_MS };
+        held = { watermark, sinceMs: nowMs, isLogged: false };
       this.#held.set(id, held);
-      if (nowMs < held.warnAtMs) continue;
-      held.warnAtMs = Infinity;
+      if (held.isLogged || nowMs < held.sinceMs + HELD_WARNING_MS) continue;
+      held.isLogged = true;
       logger.warn(
         { event: 'streams.event_time_held', task: id, input: heldBy },
         'watermark does not advance',

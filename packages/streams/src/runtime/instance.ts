@@ -14,7 +14,7 @@
 import type { CustomAssignor, Status } from '@moldau/client';
 import type { OffsetResetMessage } from '@moldau/client/diagnostics';
 import { messageOf, type RawRecord, SupervisedLoop } from '@moldau/client/service';
-import { sleep } from '@moldau/primitives';
+import { invariant, sleep } from '@moldau/primitives';
 import type { StreamsProgress } from '../api/application.ts';
 import type { Description } from '../topology/description.ts';
 import type { InputConsumer } from './assigned-task.ts';
@@ -26,7 +26,7 @@ import {
   parseReport,
   taskId,
 } from './assignor.ts';
-import { Committer } from './committer.ts';
+import { type CommitResult, Committer } from './committer.ts';
 import { codeOf, type Environment } from './environment.ts';
 import { Feed, WOKEN } from './feed.ts';
 import { GlobalTables } from './global-tables.ts';
@@ -49,6 +49,9 @@ const COMMIT_FAILURE_REASONS: ReadonlyMap<string | undefined, string> = new Map(
   ['ABORTED', 'the instance has lost its tasks'],
   ['PRODUCER_FENCED', 'the brokers have ended the transaction, as after a timeout, a failover or a restore'],
 ]);
+
+/** What happens to the uncommitted work of the tasks when their generation ends. */
+type PendingWork = 'commit' | 'discard';
 
 export class Instance {
   readonly env: Environment;
@@ -76,11 +79,15 @@ export class Instance {
   #endRevocation: (() => void) | undefined;
   #commit: { readonly done: Promise<void>; readonly abort: AbortController } | undefined;
   #followUp: { readonly atMs: number; readonly rebalance: () => void } | undefined;
+  /** False once the work of the current tasks must be discarded. */
   #mayCommit = false;
   #commitAtMs = 0;
   #recoverAtMs = 0;
-  #checkAtMs = 0;
+  /** Undefined before the first turn. */
+  #checkAtMs: number | undefined;
+  /** Ends the current wait of the loop. */
   #woken: AbortController | undefined;
+  /** Whether `wake()` was called since the start of the last turn. */
   #isWoken = false;
 
   constructor(env: Omit<Environment, 'wake' | 'fail' | 'problems' | 'topicLimits'>) {
@@ -101,19 +108,7 @@ export class Instance {
     const manager = this.tasks?.isStopped === false ? this.tasks : undefined;
     const tasks = manager?.status ?? [];
     if (this.#closing.signal.aborted) return { state: 'closing', tasks };
-    const consumers = [this.#feed, manager?.restorer.feed, this.globals?.feed].map(
-      (feed) => feed?.consumer.status,
-    );
-    const { failures, status: commits } = this.#commits;
-    const reason =
-      [...consumers, this.#committer?.status].flatMap((each) =>
-        each?.state === 'stalled' ? each.reason : [],
-      )[0] ??
-      (failures >= STALL_THRESHOLD
-        ? `${failures} commits in a row have failed: ${commits.reason}`
-        : undefined) ??
-      this.env.problems.values().next().value ??
-      manager?.problem;
+    const reason = this.#findStallReason(manager);
     if (reason !== undefined) return { state: 'stalled', reason, tasks };
     if (manager === undefined) return { state: this.#lastAssignment ? 'rebalancing' : 'starting', tasks };
     return { state: manager.isRunning && this.globals!.isReady ? 'running' : 'restoring', tasks };
@@ -161,6 +156,18 @@ export class Instance {
     return this.#feed!.consumer;
   }
 
+  #findStallReason(manager: TaskManager | undefined): string | undefined {
+    const consumers = [this.#feed, manager?.restorer.feed, this.globals?.feed].map((feed) => feed?.consumer);
+    for (const client of [...consumers, this.#committer]) {
+      const status = client?.status;
+      if (status?.state === 'stalled') return status.reason;
+    }
+    const { failures, status } = this.#commits;
+    if (failures >= STALL_THRESHOLD) return `${failures} commits in a row have failed: ${status.reason}`;
+    const [problem] = this.env.problems.values();
+    return problem ?? manager?.problem;
+  }
+
   async #prepareTopics(): Promise<Description> {
     const { env } = this;
     const timer = env.clock.setTimer(CHECK_INTERVAL_MS, () => {
@@ -196,10 +203,10 @@ export class Instance {
         revoked: () =>
           new Promise((resolve) => {
             this.#endRevocation = resolve;
-            this.#setGeneration(undefined, true);
+            this.#setGeneration(undefined, 'commit');
             if (this.#closing.signal.aborted && this.tasks === undefined) resolve();
           }),
-        lost: () => this.#setGeneration(undefined, false),
+        lost: () => this.#setGeneration(undefined, 'discard'),
       },
     });
     this.#feed = new Feed(consumer, (batch) => this.tasks?.add(batch));
@@ -286,7 +293,7 @@ export class Instance {
           const atMs = this.env.clock.monotonic() + FOLLOW_UP.delayMs;
           this.#followUp = assignment.followsUp ? { atMs, rebalance } : undefined;
           this.env.counters.rebalances++;
-          this.#setGeneration({ ...assignment, group }, false);
+          this.#setGeneration({ ...assignment, group }, 'discard');
         } catch (error) {
           this.#fail(error);
         }
@@ -294,12 +301,14 @@ export class Instance {
     };
   }
 
-  /** @param mayCommit whether the current tasks still belong to this instance until they are closed */
-  #setGeneration(generation: Generation | undefined, mayCommit: boolean): void {
+  /** Stops the current tasks. The loop closes them, and then opens those of `generation`. */
+  #setGeneration(generation: Generation | undefined, pendingWork: PendingWork): void {
     this.#generation = generation;
     this.#recoverAtMs = 0;
-    this.#mayCommit &&= mayCommit;
-    if (!mayCommit) this.#commit?.abort.abort();
+    if (pendingWork === 'discard') {
+      this.#mayCommit = false;
+      this.#commit?.abort.abort();
+    }
     this.tasks?.stop();
     this.#wake();
   }
@@ -311,7 +320,10 @@ export class Instance {
     const nowMs = clock.monotonic();
     this.#isWoken = false;
     // The client closes its consumers first.
-    if (consumer.status.state === 'closed') return (this.close(), true);
+    if (consumer.status.state === 'closed') {
+      this.close();
+      return true;
+    }
     if (this.tasks === undefined && this.#generation !== undefined && nowMs >= this.#recoverAtMs) {
       this.tasks = new TaskManager(this.env, {
         consumer,
@@ -345,9 +357,9 @@ export class Instance {
     const { tasks } = this;
     tasks?.logProgress(nowMs);
     this.#committer!.purge(nowMs, this.#closing.signal);
-    if (nowMs < this.#checkAtMs) return;
+    if (this.#checkAtMs !== undefined && nowMs < this.#checkAtMs) return;
     // The first call is too early for a report.
-    if (this.#checkAtMs > 0) this.#monitor.check(this.status, this.globals!.loading);
+    if (this.#checkAtMs !== undefined) this.#monitor.check(this.status, this.globals!.loading);
     this.#checkAtMs = nowMs + CHECK_INTERVAL_MS;
     if (tasks?.isRunning !== true) return;
     this.env.state.dropUnused(new Set([...tasks.stores, ...this.globals!.stores.values()]), nowMs);
@@ -358,11 +370,12 @@ export class Instance {
 
   /** Returns false if there is nothing to commit. */
   #startCommit(tasks: TaskManager): boolean {
+    invariant(this.#commit === undefined, 'commit starts while another is in flight');
     const parts = this.#mayCommit ? tasks.seal() : [];
     if (parts.length === 0) return false;
     const abort = new AbortController();
     const done = this.#committer!.commit(parts, tasks.generation.group, abort.signal)
-      .then((error) => this.#onCommitEnded(tasks, error))
+      .then((result) => this.#onCommitEnded(tasks, result))
       .catch((error: unknown) => this.#fail(error))
       .finally(() => {
         this.#commit = undefined;
@@ -372,13 +385,14 @@ export class Instance {
     return true;
   }
 
-  #onCommitEnded(tasks: TaskManager, error: unknown): void {
+  #onCommitEnded(tasks: TaskManager, result: CommitResult): void {
     const { counters, clock, logger } = this.env;
-    if (error === undefined) {
+    if (result.ok) {
       counters.commits++;
       this.#commits.reportProgress();
       return;
     }
+    const { error } = result;
     counters.failedCommits++;
     const delayMs = this.#commits.reportFailure(error);
     const reason = COMMIT_FAILURE_REASONS.get(codeOf(error)) ?? messageOf(error);
@@ -397,6 +411,7 @@ export class Instance {
     const { tasks } = this;
     await this.#commit?.done;
     if (tasks !== undefined && this.#startCommit(tasks)) await this.#commit!.done;
+    invariant(this.#commit === undefined, 'tasks are closed while a commit is in flight');
     tasks?.close();
     this.tasks = undefined;
     this.#endRevocation?.();
@@ -407,7 +422,8 @@ export class Instance {
   async #wait(): Promise<void> {
     const { clock } = this.env;
     if (this.#isWoken) return await new Promise<void>((resolve) => clock.defer(resolve));
-    const woken = (this.#woken = new AbortController());
+    const woken = new AbortController();
+    this.#woken = woken;
     const untilCommit = this.#commitAtMs - clock.monotonic();
     const timeout = sleep(
       clock,
@@ -434,7 +450,7 @@ export class Instance {
     // What was processed before a failed record is correct, and the offset then points to that record.
     this.#mayCommit &&= code === 'RECORD_FAILED';
     // The client was closed, or `close()` has ended a commit.
-    if (code !== 'CLOSED') this.#failure ??= { error: explain(this.env.topology.id, error) };
+    if (code !== 'CLOSED') this.#failure ??= { error: addPermissionAdvice(this.env.topology.id, error) };
     this.close();
   }
 
@@ -459,7 +475,7 @@ export class Instance {
   }
 }
 
-function explain(id: string, error: unknown): unknown {
+function addPermissionAdvice(id: string, error: unknown): unknown {
   if (codeOf(error)?.endsWith('AUTHORIZATION_FAILED') === true)
     (error as Error).message +=
       ` The application needs to read its inputs and the group ${id}, to write its outputs and the transactional` +

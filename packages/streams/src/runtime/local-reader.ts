@@ -2,6 +2,7 @@
 //
 // Invariant: a query reads a store only while this instance's task for it is running.
 
+import { SerdeNotReadyError } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
 import type { KeyLocation, ScanOptions } from '../api/queries.ts';
 import { checkInteger, invalidArgument } from '../arguments.ts';
@@ -22,25 +23,28 @@ const MIN_CALL_MS = 1000;
 /** `store` is undefined unless the partition is local and restored. */
 type Placement = KeyLocation & { readonly store: Store | undefined };
 
+/** The partitions that a query reads: that of one key, or all. */
+type Scope = { readonly key: unknown } | 'all';
+
 export class LocalReader implements StateReader {
   /** Undefined unless the application is running. */
   instance: Instance | undefined;
 
   locate(name: string, key: unknown, options: ScanOptions): Promise<KeyLocation> {
-    return this.#when(name, [key], options, ([placement]) => {
+    return this.#retry(name, { key }, options, ([placement]) => {
       const { store: _, ...location } = placement!;
       return { ok: true, value: location };
     });
   }
 
   readKey<T>(name: string, key: unknown, options: ScanOptions, read: (store: Store) => T): Promise<T> {
-    return this.#when(name, [key], options, (placements) =>
+    return this.#retry(name, { key }, options, (placements) =>
       readLocal(name, placements, ([store]) => read(store!)),
     );
   }
 
   readPages(name: string, options: ScanOptions, request: PageRequest): Promise<Page[]> {
-    return this.#when(name, [], options, async (all, env, timeoutMs) => {
+    return this.#retry(name, 'all', options, async (all, env, timeoutMs) => {
       const placements = options.local === true ? all.filter(({ isLocal }) => isLocal) : all;
       const isAsked = ({ isLocal, endpoint }: Placement): boolean =>
         !isLocal && endpoint !== undefined && env.config.sendQuery !== undefined;
@@ -68,21 +72,17 @@ export class LocalReader implements StateReader {
   respond(query: RemoteQuery): Attempt<Page[]> {
     const { instance } = this;
     if (instance?.env.config.id !== query.application) return { ok: false };
-    const placements = findPlacements(instance, query.store, []);
+    const placements = findPlacements(instance, query.store, 'all');
     const stores = query.partitions.flatMap((partition) => placements?.[partition]?.store ?? []);
     return stores.length < query.partitions.length
       ? { ok: false }
       : { ok: true, value: readPages(stores, query) };
   }
 
-  /**
-   * Repeats `attempt` until it has a result.
-   *
-   * @param keys one key, or none for all partitions
-   */
-  async #when<T>(
+  /** Repeats `attempt` until it has a result. */
+  async #retry<T>(
     name: string,
-    keys: readonly unknown[],
+    scope: Scope,
     { timeout = DEFAULT_TIMEOUT_MS }: ScanOptions,
     attempt: (
       placements: readonly Placement[],
@@ -103,12 +103,12 @@ export class LocalReader implements StateReader {
       deadlineMs ??= env.clock.monotonic() + timeout;
       let result: Attempt<T> = { ok: false };
       try {
-        const placements = findPlacements(instance, name, keys);
+        const placements = findPlacements(instance, name, scope);
         if (placements !== undefined)
           result = await attempt(placements, env, deadlineMs - env.clock.monotonic());
       } catch (error) {
-        if ((error as Error).name !== 'SerdeNotReadyError') throw error;
-        await (error as { load(): Promise<unknown> }).load();
+        if (!(error instanceof SerdeNotReadyError)) throw error;
+        await error.load();
         continue;
       }
       if (result.ok) return result.value;
@@ -128,7 +128,7 @@ export class LocalReader implements StateReader {
 function findPlacements(
   { env, tasks, globals }: Instance,
   name: string,
-  keys: readonly unknown[],
+  scope: Scope,
 ): Placement[] | undefined {
   const { topology, config } = env;
   const global = topology.globals.find(({ stores }) => stores![0]!.name === name);
@@ -144,7 +144,7 @@ function findPlacements(
   const { owners, endpoints } = tasks!.generation;
   const members = owners.find(([each]) => each === topic)?.[1];
   if (members === undefined) return undefined;
-  const partitions = keys.length === 0 ? [...members.keys()] : [partitioning.partitionOf(topic, keys[0])];
+  const partitions = scope === 'all' ? [...members.keys()] : [partitioning.partitionOf(topic, scope.key)];
   return partitions.map((partition) => {
     const assigned = tasks!.findTask({ topic, partition });
     return {

@@ -72,6 +72,11 @@ export interface RecoveredTask {
   readonly rollBack: () => void;
 }
 
+type GroupOffset = Awaited<ReturnType<Consumer['committed']>>[number];
+
+/** The last commit of an input, or undefined if it has none. */
+type Committed = (CommittedInput & { readonly isInGroup: boolean }) | undefined;
+
 /**
  * Restores the task's stores, and returns the offset of each input.
  *
@@ -88,8 +93,6 @@ export async function recoverTask(recovery: Recovery, task: TaskToRecover): Prom
   );
   return { offsets, rollBack };
 }
-
-type Committed = (CommittedInput & { readonly isInGroup: boolean }) | undefined;
 
 /** Brings the stores to the latest commit that they can all reach, and returns that commit. */
 async function restoreToCommit(
@@ -141,48 +144,59 @@ function mayHaveFailedOver(input: InputPartition, committed: OffsetMetadata | un
   return committed?.leaderEpoch !== input.leaderEpoch;
 }
 
-async function readCommitted(
-  { env, consumer, metadata, signal }: Recovery,
-  task: TaskToRecover,
-): Promise<Committed[]> {
-  const inGroup = new Map(
-    (await consumer.committed(task.inputs, { signal })).map((each) => [partitionKey(each), each]),
-  );
+async function readCommitted(recovery: Recovery, task: TaskToRecover): Promise<Committed[]> {
+  const offsets = await recovery.consumer.committed(task.inputs, { signal: recovery.signal });
+  const byPartition = new Map(offsets.map((each) => [partitionKey(each), each]));
   const results: Committed[] = [];
-  for (const input of task.inputs) {
-    const found = inGroup.get(partitionKey(input));
-    const own = found && parseOffsetMetadata(found.metadata);
-    // A mirror copies the group's offsets only every few seconds, and their copy continuously.
-    const copy = own && !mayHaveFailedOver(input, own) ? undefined : await metadata.readOffset(input, signal);
-    const isInGroup = own !== undefined && (copy?.offset ?? -1) <= found!.offset;
-    const known = isInGroup ? { ...own, offset: found!.offset } : copy;
-    const name = `${input.topic}-${input.partition}`;
-    // A seek of all the group's topics would make the records in a repartition topic count once more.
-    const isRewound =
-      input.source.kind === 'repartition' &&
-      known !== undefined &&
-      (found?.offset ?? Infinity) < known.offset;
-    if (found !== undefined && own === undefined && !isRewound) {
-      // An operator has chosen the offset.
-      if (known !== undefined && known.offset !== found.offset)
-        env.logger.warn(
-          { event: 'streams.offset_moved', input: name, from: known.offset, to: found.offset },
-          'offset was moved, and the state stays as it is',
-        );
-      results.push({
-        topicId: input.topicId,
-        stores: known?.stores ?? {},
-        checksums: known?.checksums,
-        waiting: known?.waiting,
-        progress: known !== undefined && known.offset <= found.offset ? known.progress : undefined,
-        offset: found.offset,
-        isInGroup: false,
-      });
-      continue;
-    }
-    results.push(known && { ...known, isInGroup });
-  }
+  for (const input of task.inputs)
+    results.push(await chooseCommit(recovery, input, byPartition.get(partitionKey(input))));
   return results;
+}
+
+/** Chooses between the group's offset of an input, and its copy in the metadata topic. */
+async function chooseCommit(
+  { env, metadata, signal }: Recovery,
+  input: InputPartition,
+  inGroup: GroupOffset | undefined,
+): Promise<Committed> {
+  const readCopy = async (): Promise<Committed> => {
+    const copy = await metadata.readOffset(input, signal);
+    return copy && { ...copy, isInGroup: false };
+  };
+  if (inGroup === undefined) return await readCopy();
+
+  const { offset } = inGroup;
+  const taskMetadata = parseOffsetMetadata(inGroup.metadata);
+  if (taskMetadata !== undefined) {
+    // A mirror copies the group's offsets only every few seconds, and their copy continuously.
+    const copy = mayHaveFailedOver(input, taskMetadata) ? await readCopy() : undefined;
+    return copy !== undefined && copy.offset > offset ? copy : { ...taskMetadata, offset, isInGroup: true };
+  }
+
+  // No task has committed this offset, so an administrator has chosen it.
+  const copy = await readCopy();
+  const isRewound = copy !== undefined && offset < copy.offset;
+  // A seek of all the group's topics would make the records in a repartition topic count once more.
+  if (isRewound && input.source.kind === 'repartition') return copy;
+  if (copy !== undefined && copy.offset !== offset)
+    env.logger.warn(
+      {
+        event: 'streams.offset_moved',
+        input: `${input.topic}-${input.partition}`,
+        from: copy.offset,
+        to: offset,
+      },
+      'offset was moved, and the state stays as it is',
+    );
+  return {
+    topicId: input.topicId,
+    stores: copy?.stores ?? {},
+    checksums: copy?.checksums,
+    waiting: copy?.waiting,
+    progress: isRewound ? undefined : copy?.progress,
+    offset,
+    isInGroup: false,
+  };
 }
 
 /**
@@ -221,7 +235,7 @@ async function restoreStore(
   const { headerOffset } = store.position;
   if (isSuspect && headerOffset !== undefined) {
     // The store is consistent again only if the changelog still has a header that describes it.
-    store.restoreHeader({ ...store.header, entries: -1 });
+    store.invalidateHeader();
     setPosition(replica, headerOffset);
   }
   if (positionOf(replica) < end) await restorer.restore(replica, end);
