@@ -140,7 +140,8 @@ class Driver {
     this.#partitions = partitions;
     this.#config = config;
     this.#now = now;
-    const state = (this.#state = new LocalState(new StateDatabase(), config.cacheBytes));
+    const state = new LocalState(new StateDatabase(), config.cacheBytes);
+    this.#state = state;
     this.graph = new Graph(config.id, {
       locate: async (name, key) => {
         const partition = await this.#partitionOf(name, key);
@@ -164,20 +165,14 @@ class Driver {
     const added = this.#adding.then(() => this.#add(topic, records));
     this.#adding = added.catch(() => {});
     await added;
+    // Concurrent calls add their records before any is processed.
     await this.#adding;
     await this.#settle();
   }
 
   async read(topic: AnyTopic): Promise<(Row<unknown, unknown> & { readonly headers: Headers })[]> {
     checkTopic('read()', topic);
-    const { onFailure } = this.#config;
-    const letters = typeof onFailure === 'object' ? onFailure.topic : undefined;
-    if (
-      typeof letters !== 'function' &&
-      letters !== topic.name &&
-      !this.graph.build().nodes.some(({ choosesTopics }) => choosesTopics) &&
-      !this.#start().topology.outputs.includes(topic.name)
-    )
+    if (!this.#mayWrite(topic.name))
       throw invalidArgument(`the topology does not write the topic ${topic.name}.`);
     const rows = [];
     for (const record of this.#unread.get(topic.name)?.splice(0) ?? [])
@@ -189,6 +184,14 @@ class Driver {
     this.#start();
     this.#now += checkInteger('ms', ms, 0);
     await this.#settle();
+  }
+
+  #mayWrite(topic: string): boolean {
+    const { onFailure } = this.#config;
+    const deadLetterTopic = typeof onFailure === 'object' ? onFailure.topic : undefined;
+    if (typeof deadLetterTopic === 'function' || deadLetterTopic === topic) return true;
+    if (this.graph.build().nodes.some(({ choosesTopics }) => choosesTopics)) return true;
+    return this.#start().topology.outputs.includes(topic);
   }
 
   async #add(topic: AnyTopic, records: readonly TestRecord<unknown, unknown>[]): Promise<void> {
@@ -246,7 +249,8 @@ class Driver {
         (_, partition) => new Task(host, subtopology, partition, this.#now, this.#now),
       ),
     );
-    return (this.#running = { topology, links, partitioning, tasks });
+    this.#running = { topology, links, partitioning, tasks };
+    return this.#running;
   }
 
   async #deliver(topic: string, output: Output): Promise<RawRecord> {

@@ -53,6 +53,7 @@ function rank(
   limit: number,
 ): TopEntry<unknown>[] {
   const id = store.keyOf(entry.value);
+  // If the list has the member, it has its previous count. That check avoids encoding most other members.
   const others = top.filter(({ value, count }) => count !== entry.count - 1 || store.keyOf(value) !== id);
   const lastBetter = others.findLastIndex(
     ({ value, count }) => count > entry.count || (count === entry.count && store.keyOf(value) < id),

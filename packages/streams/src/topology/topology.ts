@@ -8,6 +8,7 @@
 //
 // Invariant: a node comes after its parents, its lookups and the writer of its repartition topic.
 
+import { invariant } from '@moldau/primitives';
 import { invalidArgument } from '../arguments.ts';
 import { StreamsError } from '../streams-error.ts';
 import { ancestorsOf } from './ancestors.ts';
@@ -40,12 +41,14 @@ export class Topology {
   /** The topics that the application writes for others. */
   readonly outputs: readonly string[];
   readonly #feeds = new Map<Node, readonly Source[]>();
+  /** The co-partition sets, by topic. */
   readonly #sets = new DisjointSets<string>();
   readonly #sources = new Map<string, Source>();
   readonly #storeSources = new Map<string, readonly Source[]>();
 
   /** @throws StreamsError INVALID_ARGUMENT */
   constructor(id: string, nodes: readonly Node[]) {
+    assertOrder(nodes);
     this.id = id;
     this.nodes = nodes;
     this.globals = nodes.filter(isGlobal);
@@ -54,7 +57,8 @@ export class Topology {
       throw invalidArgument('the application has no input. Call stream() or table() before start().');
     const connected = new DisjointSets<Node | string>();
     for (const node of local) {
-      const linked = [...node.parents, ...(node.lookups ?? []).filter((each) => !isGlobal(each))];
+      const lookups = (node.lookups ?? []).filter((each) => !isGlobal(each));
+      const linked = [...node.parents, ...lookups];
       const feeds = node.source ? [node.source] : [...new Set(linked.flatMap((each) => this.feeds(each)))];
       this.#feeds.set(node, feeds);
       if (node.source) this.#sources.set(node.source.topic, node.source);
@@ -62,7 +66,7 @@ export class Topology {
       connected.join([node, ...linked, ...names]);
       for (const name of names)
         this.#storeSources.set(name, [...new Set([...(this.#storeSources.get(name) ?? []), ...feeds])]);
-      if (linked.length > node.parents.length) this.#sets.join(feeds.map(({ topic }) => topic));
+      if (lookups.length > 0) this.#sets.join(feeds.map(({ topic }) => topic));
     }
     for (const sources of this.#storeSources.values()) this.#sets.join(sources.map(({ topic }) => topic));
     this.subtopologies = [...Map.groupBy(local, (node) => connected.find(node)).values()].map((members) =>
@@ -114,20 +118,17 @@ export class Topology {
   countPartitions(existing: PartitionCounts): PartitionCounts {
     const counts = new Map(existing);
     for (const { topic, writer } of this.#sources.values()) {
-      const set = this.coPartitioned(topic);
-      const known = set.flatMap((source) => [
-        ...(counts.has(source.topic) ? [[`${source.topic} has`, counts.get(source.topic)!] as const] : []),
-        ...(source.partitions ? [[`${source.topic} requests`, source.partitions] as const] : []),
-      ]);
-      if (known.some(([, count]) => count !== known[0]![1]))
+      const known = this.coPartitioned(topic).flatMap((source) => listKnownCounts(source, counts));
+      const required = known[0]?.count;
+      if (known.some(({ count }) => count !== required))
         throw new StreamsError(
           'INVALID_TOPICS',
           'topics that are joined or aggregated together need the same number of partitions, but ' +
-            `${known.map((each) => each.join(' ')).join(', and ')}. Call repartition() on one of the ` +
+            `${known.map(({ description }) => description).join(', and ')}. Call repartition() on one of the ` +
             `streams. ${ADDED_PARTITIONS}`,
         );
       const inherited = (): number => Math.max(...this.feeds(writer!).map((each) => counts.get(each.topic)!));
-      counts.set(topic, known[0]?.[1] ?? inherited());
+      counts.set(topic, required ?? inherited());
     }
     return counts;
   }
@@ -164,16 +165,37 @@ export const isInternalTopic = (id: string, topic: string): boolean =>
 
 const isGlobal = (node: Node): boolean => node.source?.kind === 'global';
 
+function assertOrder(nodes: readonly Node[]): void {
+  const earlier = new Set<Node>();
+  for (const node of nodes) {
+    const dependencies = [node.parents, node.lookups ?? [], node.source?.writer ?? []].flat();
+    invariant(
+      dependencies.every((each) => earlier.has(each)),
+      'node precedes one of its parents, its lookups or its writer',
+    );
+    earlier.add(node);
+  }
+}
+
+/** Returns the number of partitions that the source's topic has, and the number that it requests. */
+function listKnownCounts(
+  { topic, partitions }: Source,
+  counts: PartitionCounts,
+): { readonly count: number; readonly description: string }[] {
+  const known = [];
+  const count = counts.get(topic);
+  if (count !== undefined) known.push({ count, description: `${topic} has ${count}` });
+  if (partitions !== undefined)
+    known.push({ count: partitions, description: `${topic} requests ${partitions}` });
+  return known;
+}
+
 /** @param read the sources of the whole topology, by topic */
 function toSubtopology(nodes: readonly Node[], read: ReadonlyMap<string, Source>): Subtopology {
   const sources = nodes.flatMap(({ source }) => source ?? []);
   const stores = [...new Set(nodes.flatMap((node) => node.stores ?? []))];
-  // The metadata has a version and a checksum of each store, and names a `mapAsync()` that has records.
-  const named = [...stores, ...stores, ...stores.filter(({ kind }) => kind === ASYNC_STORE_KIND)];
-  const storeBytes = named.reduce((sum, { name }) => sum + name.length + BYTES_PER_STORE_VERSION, 0);
-  const links =
-    stores.length === 0 ? [] : nodes.flatMap(({ sinks = [] }) => sinks.filter((topic) => read.has(topic)));
-  if (links.reduce((sum, topic) => sum + topic.length + BYTES_PER_HOLD, storeBytes) > MAX_STORE_NAME_BYTES)
+  const links = nodes.flatMap(({ sinks = [] }) => sinks.filter((topic) => read.has(topic)));
+  if (stores.length > 0 && estimateMetadataBytes(stores, links) > MAX_STORE_NAME_BYTES)
     throw invalidArgument(
       `the ${stores.length} stores that read ${sources[0]!.topic} do not fit into the metadata of an ` +
         'offset. Shorten their names, or move some of them behind a repartition().',
@@ -182,6 +204,18 @@ function toSubtopology(nodes: readonly Node[], read: ReadonlyMap<string, Source>
   const lookedUp = ancestorsOf(nodes.flatMap(({ lookups }) => lookups ?? [])).map(({ source }) => source);
   const isTable = (source: Source): number => Number(source.kind === 'table' || lookedUp.includes(source));
   return { nodes, sources: sources.sort((a, b) => isTable(b) - isTable(a)), stores };
+}
+
+/** @param links the topics that the task writes, and that the application reads again */
+function estimateMetadataBytes(stores: readonly StoreDefinition[], links: readonly string[]): number {
+  let bytes = 0;
+  for (const { name, kind } of stores) {
+    // The metadata has a version and a checksum of each store, and names a `mapAsync()` that has records.
+    const mentions = kind === ASYNC_STORE_KIND ? 3 : 2;
+    bytes += mentions * (name.length + BYTES_PER_STORE_VERSION);
+  }
+  for (const topic of links) bytes += topic.length + BYTES_PER_HOLD;
+  return bytes;
 }
 
 class DisjointSets<T> {
