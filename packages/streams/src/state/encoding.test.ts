@@ -40,6 +40,12 @@ it('gives equal objects the same key, whatever the order of their properties', (
   assert.notEqual(encodeKey({ a: 1 }), encodeKey({ a: '1' }));
 });
 
+it('gives a key with -0, or with shared bytes, the text of its equal', () => {
+  assert.equal(encodeKey([Math.round(-0.2), { x: -0 }]), encodeKey([0, { x: 0 }]));
+  const id = Uint8Array.of(1);
+  assert.equal(encodeKey({ from: id, to: id }), encodeKey({ from: id, to: Buffer.of(1) }));
+});
+
 it('returns a value exactly, also after a round trip through UTF-8', () => {
   const values = [
     [undefined, Number.NaN, -0, Infinity, 2n ** 70n, '\ud800'],

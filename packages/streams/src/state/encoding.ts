@@ -197,11 +197,14 @@ function isJson(value: unknown, depth: number): boolean {
   return true;
 }
 
-/** Returns a key whose objects have their properties in alphabetical order. */
+/** Returns the one form of all equal keys. Its objects have their properties in alphabetical order. */
 export function sortProperties(value: unknown): unknown {
+  // Adding 0 turns -0, which `Math.round(-0.2)` returns, into 0.
+  if (typeof value === 'number') return value + 0;
   if (typeof value !== 'object') return value;
   if (Array.isArray(value)) return value.map(sortProperties);
-  // devalue would encode two references to one Date differently from two equal dates.
+  // devalue would encode two references to one object differently from two equal objects.
+  if (value instanceof Uint8Array) return value.subarray();
   if (value instanceof Date) return new Date(value);
   if (value instanceof Map || value instanceof Set)
     throw new MoldauError('INVALID_ARGUMENT', 'a key cannot contain a Map or a Set');
