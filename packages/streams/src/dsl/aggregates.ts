@@ -47,13 +47,12 @@ export function aggregateMethods<T>(
   return {
     count(options: Named & Expiring): T {
       checkOptions<Named>('count()', options, { ...expiry, name: true });
-      const combine: Combine = (a, b) => (a as number) + (other === 'merge' ? (b as number) : -1);
       return build({
         label: 'count',
         retention: options.retention,
         name: options.name,
-        add: (count) => (count as number) + 1,
-        other: combine,
+        add: incrementCount,
+        other: other === 'merge' ? sumCounts : decrementCount,
       });
     },
     reduce(reducer: Callback, ...rest: unknown[]): T {
@@ -129,6 +128,10 @@ export function appendOnlyMethods<T>(
     },
   };
 }
+
+const incrementCount: Combine = (count) => ((count as number | null) ?? 0) + 1;
+const decrementCount: Combine = (count) => (count as number) - 1;
+const sumCounts: Combine = (earlier, later) => (earlier as number) + (later as number);
 
 function checked(name: string, callback: unknown): Combine {
   checkFunction(name, callback);

@@ -25,10 +25,10 @@ export function readChangeEvents(keyOf: (row: object) => unknown, forward: Forwa
     const event = envelope?.payload === undefined ? envelope : envelope.payload;
     // A tombstone follows the event of each deletion.
     if (event === null) return;
-    const { op, before, after } = event;
+    const { op } = event;
     if (op === 't')
       throw new TypeError('the table was truncated, and the event does not name the deleted rows');
-    const row = op === 'd' ? before : op === 'c' || op === 'r' || op === 'u' ? after : undefined;
+    const row = rowOf(event);
     if (typeof row !== 'object' || row === null)
       throw new TypeError('the value is not a change event with `op`, `before` and `after`');
     const key = keyOf(row) ?? null;
@@ -54,6 +54,12 @@ export const keepUnavailableColumns: Combine = (old, row) => {
     ]),
   );
 };
+
+/** Returns the row that was deleted, created, read by a snapshot or updated. */
+function rowOf({ op, before, after }: ChangeEvent): object | null | undefined {
+  if (op === 'd') return before;
+  return op === 'c' || op === 'r' || op === 'u' ? after : undefined;
+}
 
 function isUnavailable(value: unknown): boolean {
   if (Array.isArray(value)) return value.length === 1 && isUnavailable(value[0]);

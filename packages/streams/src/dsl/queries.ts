@@ -3,6 +3,7 @@
 // Invariant: a query never returns a part of the result without saying so. It fails if a partition is
 // missing, unless the caller has asked for the local ones.
 
+import { invariant } from '@moldau/primitives';
 import type {
   KeyLocation,
   QueryableSessions,
@@ -90,34 +91,18 @@ export function windowQueries(
     locate: (key, options = {}) => locate(reader, name, key, options),
     async get(key, options = {}) {
       checkOptions('get()', options, { from: true, to: true, timeout: 'duration' });
-      const [from, to] = toStarts(options);
+      const starts = toStarts(options);
       return await reader.readKey(name, key, options, (store) => {
         const id = store.keyOf(key);
-        const rows: WindowRow<unknown, unknown>[] = [];
-        for (const prefix of TIME_WINDOW_PREFIXES)
-          // Jumps to the key in each window that exists.
-          for (let next = from + id; ;) {
-            const [row] = store.scan(prefix + next, prefix + to, 1, 'committed');
-            if (row === undefined) break;
-            const found = row[0].slice(1);
-            const start = decodeTime(row[0], 1);
-            const wanted = encodeTime(start) + id;
-            if (found === wanted) rows.push(toRow(found, row[1].value));
-            next = found < wanted ? wanted : encodeTime(start + 1) + id;
-          }
-        return rows.sort((a, b) => a.start - b.start);
+        return TIME_WINDOW_PREFIXES.flatMap((prefix) => findWindows(store, prefix, id, starts))
+          .map(([text, { value }]) => toRow(text, value))
+          .sort((a, b) => a.start - b.start);
       });
     },
     async *range(options = {}) {
       checkOptions('range()', options, { from: true, to: true, local: 'boolean', timeout: 'duration' });
-      for await (const [text, { value }] of scanAll(
-        reader,
-        name,
-        options,
-        TIME_WINDOW_PREFIXES,
-        toStarts(options),
-      ))
-        yield toRow(text, value);
+      const rows = scanAll(reader, name, options, TIME_WINDOW_PREFIXES, toStarts(options));
+      for await (const [text, { value }] of rows) yield toRow(text, value);
     },
   };
 }
@@ -163,6 +148,25 @@ async function locate(
   return await reader.locate(name, key, options);
 }
 
+/**
+ * Returns the committed rows of the key `id`, without their prefix. Rows sort by their window first, so the
+ * search jumps to the key's place in each window that exists.
+ */
+function findWindows(store: Store, prefix: string, id: string, [from, to]: readonly [string, string]): Row[] {
+  const rows: Row[] = [];
+  let next = from + id;
+  for (;;) {
+    const [row] = store.scan(prefix + next, prefix + to, 1, 'committed');
+    if (row === undefined) return rows;
+    const [text, entry] = row;
+    const found = text.slice(prefix.length);
+    const start = decodeTime(found, 0);
+    const wanted = encodeTime(start) + id;
+    if (found === wanted) rows.push([found, entry]);
+    next = found < wanted ? wanted : encodeTime(start + 1) + id;
+  }
+}
+
 /** Merges the rows of all partitions and prefixes in order. The rows' keys have no prefix. */
 async function* scanAll(
   reader: StateReader,
@@ -176,6 +180,7 @@ async function* scanAll(
     const pages = await reader.readPages(name, options, { prefixes, from, to, only });
     // Only the rows before the end of the shortest page are known to be complete.
     const end = pages.reduce((min, page) => (page.end < min ? page.end : min), to);
+    invariant(end > from, 'page ends at its start, so the query would never end');
     const rows = pages.flatMap((page) => page.rows.filter(([key]) => key < end));
     yield* rows.sort(([a], [b]) => (a < b ? -1 : Number(a > b)));
     from = end;
@@ -183,8 +188,11 @@ async function* scanAll(
 }
 
 function toPeriod({ from = 0, to = Infinity }: TimeRange): [from: number, to: number] {
-  const period = [from, to].map((time) => (time instanceof Date ? time.getTime() : time));
-  if (period.some((time) => typeof time !== 'number' || Number.isNaN(time)))
-    throw invalidArgument('`from` and `to` must be Dates, or milliseconds since the Unix epoch.');
-  return [Math.ceil(period[0]!), Math.floor(period[1]!)];
+  return [Math.ceil(toBound(from)), Math.floor(toBound(to))];
+}
+
+function toBound(time: number | Date): number {
+  const ms = time instanceof Date ? time.getTime() : time;
+  if (typeof ms === 'number' && !Number.isNaN(ms)) return ms;
+  throw invalidArgument('`from` and `to` must be Dates, or milliseconds since the Unix epoch.');
 }

@@ -4,6 +4,7 @@
 // Invariant: a stream whose key may have changed is repartitioned before it reaches a store or a join.
 
 import type { AnyTopic } from '@moldau/client';
+import { invariant } from '@moldau/primitives';
 import type {
   AsyncOptions,
   Expiring,
@@ -67,6 +68,7 @@ export const PROCESSOR_STORE_KIND = "a processor's entries";
 export class DslStream {
   readonly #graph: Graph;
   readonly #node: Node;
+  /** Whether the records of one key can be in several partitions. */
   readonly #isRekeyed: boolean;
 
   constructor(graph: Graph, node: Node, isRekeyed = false) {
@@ -77,10 +79,9 @@ export class DslStream {
 
   filter(predicate: Callback): DslStream {
     const accepts = checked('filter()', predicate);
-    return this.#pass(
-      'filter',
-      (next) => (key, value, time) => void (accepts(value, key) && next(key, value, time)),
-    );
+    return this.#pass('filter', (next) => (key, value, time) => {
+      if (accepts(value, key)) next(key, value, time);
+    });
   }
 
   mapValues(callback: Callback): DslStream {
@@ -410,11 +411,13 @@ export class DslTable {
     const create =
       (next: Forward): Forward =>
       (key, value, time, old) => {
-        const [from, to] = [old, value].map((row) => (row === null ? null : select(row, key)));
-        if (from !== null && to !== null && encodeKey(from) === encodeKey(to))
-          return next(to, [value, old], time);
-        if (from !== null) next(from, [null, old], time);
-        if (to !== null) next(to, [value, null], time);
+        invariant(old !== undefined, 'table forwards a change without the previous value');
+        const oldGroup = old === null ? null : select(old, key);
+        const newGroup = value === null ? null : select(value, key);
+        if (oldGroup !== null && newGroup !== null && encodeKey(oldGroup) === encodeKey(newGroup))
+          return next(newGroup, [value, old], time);
+        if (oldGroup !== null) next(oldGroup, [null, old], time);
+        if (newGroup !== null) next(newGroup, [value, null], time);
       };
     return aggregateMethods('subtract', ({ label, name, traits, add, other: subtract }) => {
       const kind = `the result of ${label}() on a table`;
@@ -444,11 +447,11 @@ export class DslTable {
   }
 
   joinByForeignKey(other: DslTable, foreignKey: Callback, joiner: Callback, options: Named): DslTable {
-    return this.#joinByForeignKey('inner', other, [foreignKey, joiner], options);
+    return this.#joinByForeignKey('inner', other, { foreignKey, joiner }, options);
   }
 
   leftJoinByForeignKey(other: DslTable, foreignKey: Callback, joiner: Callback, options: Named): DslTable {
-    return this.#joinByForeignKey('left', other, [foreignKey, joiner], options);
+    return this.#joinByForeignKey('left', other, { foreignKey, joiner }, options);
   }
 
   toStream(): DslStream {
@@ -474,14 +477,14 @@ export class DslTable {
   #joinByForeignKey(
     kind: 'inner' | 'left',
     other: DslTable,
-    callbacks: [Callback, Callback],
+    callbacks: { readonly foreignKey: Callback; readonly joiner: Callback },
     options: Named,
   ): DslTable {
     this.#checkOther(other);
     checkOptions('joinByForeignKey()', options, { name: true });
     const { graph } = this;
-    const foreignKeyOf = checked('joinByForeignKey()', callbacks[0]);
-    const joiner = checkedJoiner('joinByForeignKey()', callbacks[1]);
+    const foreignKeyOf = checked('joinByForeignKey()', callbacks.foreignKey);
+    const joiner = checkedJoiner('joinByForeignKey()', callbacks.joiner);
     const result = graph.defineStore(options.name, `the result of a foreign-key join (${kind})`, {
       reflects: this.node.roots,
     });

@@ -122,11 +122,8 @@ export function viewNode(
 
 /** Joins two tables by their keys. */
 export function tableJoinNode(kind: JoinKind, left: TableNode, right: TableNode, joiner: Joiner): TableNode {
-  const join = (key: unknown, l: unknown, r: unknown): unknown => {
-    const exists =
-      kind === 'outer' ? l !== null || r !== null : l !== null && (kind === 'left' || r !== null);
-    return exists ? joiner(l, r, key) : null;
-  };
+  const join = (key: unknown, leftValue: unknown, rightValue: unknown): unknown =>
+    hasResult(kind, leftValue !== null, rightValue !== null) ? joiner(leftValue, rightValue, key) : null;
   return {
     label: kind === 'inner' ? 'join' : `${kind}Join`,
     parents: [left, right],
@@ -203,6 +200,11 @@ export function storeLookup(context: TaskContext, { name, values }: StoreDefinit
     const entry = store.get(store.keyOf(key));
     return entry && { value: values.decode(entry.value), timestamp: entry.timestamp };
   };
+}
+
+function hasResult(kind: JoinKind, hasLeft: boolean, hasRight: boolean): boolean {
+  if (kind === 'inner') return hasLeft && hasRight;
+  return kind === 'left' ? hasLeft : hasLeft || hasRight;
 }
 
 function withStore(

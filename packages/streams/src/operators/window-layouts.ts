@@ -4,8 +4,8 @@
 // - No window starts before 0, and every later time is in a window.
 // - A window that starts later also ends later.
 
-import assert from 'node:assert/strict';
 import { days } from '@moldau/client';
+import { invariant } from '@moldau/primitives';
 import type { CalendarUnit } from '../api/options.ts';
 
 /** Times are in ms since the Unix epoch. */
@@ -80,7 +80,7 @@ function findPeriod(format: Intl.DateTimeFormat, unit: CalendarUnit, time: numbe
   // A clock that is set back across midnight shows the previous date again, after its window has ended.
   const skipped = boundary(1) <= time ? 1 : 0;
   const period = { start: Math.max(0, boundary(skipped)), end: boundary(skipped + 1) };
-  assert(period.start <= time && time < period.end, 'the window does not contain its time');
+  invariant(period.start <= time && time < period.end, 'window does not contain its time');
   return period;
 }
 
