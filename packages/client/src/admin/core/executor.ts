@@ -24,7 +24,7 @@ import {
 import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import type { CoordinatorType, RequestOptions, Target, TopicInfo } from '../../cluster/cluster.ts';
 import { cancellableSleep, withTimeout } from '../../cluster/wait.ts';
-import { brokerError, clientError, KafkaError, type KafkaErrorDetails } from '../../errors/kafka-error.ts';
+import { brokerError, KafkaError, type KafkaErrorDetails } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from './admin-context.ts';
 import { type CallOptions, Deadline } from './call-options.ts';
@@ -111,9 +111,8 @@ export async function executeBatch<Item, Value>(
 ): Promise<Results<Item, Value>> {
   const { cluster } = context;
   const deadline = new Deadline(cluster.clock, call);
-  const outcomes: (Outcome<Value> | KafkaError)[] = Array.from(operation.items, () =>
-    notSentError(operation.description),
-  );
+  // The first attempt gives every item an outcome, or throws.
+  const outcomes: (Outcome<Value> | KafkaError)[] = [];
   const isForNewTopic = (index: number): boolean =>
     isUnknownTopic(outcomes[index]!) &&
     context.isNewTopic(operation.errorDetails?.(operation.items[index]!).topic ?? '');
@@ -218,12 +217,6 @@ const MISSING_FROM_RESPONSE: ItemFailure = {
   errorCode: ErrorCode.UNKNOWN_SERVER_ERROR,
   message: 'the response of the broker does not include this item',
 };
-
-function notSentError(description: string): KafkaError {
-  return clientError('TIMED_OUT', `${description}: timed out before the request was sent`, {
-    retriable: true,
-  });
-}
 
 /** Whether the error is retriable and was not caused by closing the client or aborting the call. */
 function isTransient(error: KafkaError): boolean {
