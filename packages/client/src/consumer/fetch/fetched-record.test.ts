@@ -39,6 +39,28 @@ test('get() returns the last header of a name, and iteration preserves order', (
   );
 });
 
+test('text() returns the same value before and after the headers are decoded', () => {
+  const pairs = [
+    ['ab', 'first'],
+    ['a', 'prefix'],
+    ['größe', 'groß'],
+    ['ab', 'x'.repeat(200)],
+    ['', 'unnamed'],
+    ['gone', 'earlier'],
+    ['gone', null],
+    ['bom', '\uFEFFtext'],
+  ] as const;
+  const expected = new Map<string, string | null>([...pairs, ['abc', null], ['grüße', null]]);
+  for (const [name, value] of expected) {
+    const headers = createHeaders(pairs);
+    assert.deepEqual(
+      [headers.text(name), headers.text(name)],
+      [value ?? undefined, value ?? undefined],
+      name,
+    );
+  }
+});
+
 test('decoded headers are copies that do not retain the batch', () => {
   const headers = createHeaders([['a', 'payload']]);
   const value = headers.get('a');

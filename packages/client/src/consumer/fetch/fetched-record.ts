@@ -8,7 +8,8 @@
 //   than MAX_RECORD_HEADERS headers.
 // - After first use, the headers do not keep the fetched batch alive.
 
-import { MAX_RECORD_HEADERS, readRecordHeaders } from '@moldau/protocol/records';
+import { decodeUtf8 } from '@moldau/protocol';
+import { MAX_RECORD_HEADERS, readRecordHeaders, readRecordHeaderText } from '@moldau/protocol/records';
 import { CLIENT_CODES, KafkaError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord, Headers } from '../../record.ts';
 
@@ -56,12 +57,12 @@ const MAX_CACHED_HEADERS = 128;
 
 type Pair = readonly [name: string, value: Uint8Array | null];
 
-const decoder = new TextDecoder();
-
 /** The headers of a fetched record, decoded on first use. Most applications never read most headers. */
 export class LazyHeaders implements Headers {
   readonly size: number;
   #bytes: Uint8Array | undefined;
+  /** Whether `#bytes` is still a view of the fetched batch. */
+  #isView = true;
   #pairs: readonly Pair[] | undefined;
 
   constructor(bytes: Uint8Array, count: number) {
@@ -81,8 +82,13 @@ export class LazyHeaders implements Headers {
   }
 
   text(name: string): string | undefined {
+    if (this.#isView && this.#pairs === undefined && this.size <= MAX_CACHED_HEADERS) {
+      const text = readRecordHeaderText(this.#bytes!, this.size, name);
+      this.#detach();
+      return text;
+    }
     const value = this.get(name);
-    return value === null || value === undefined ? undefined : decoder.decode(value);
+    return value === null || value === undefined ? undefined : decodeUtf8(value, 0, value.length);
   }
 
   getAll(name: string): readonly (Uint8Array | null)[] {
@@ -111,11 +117,18 @@ export class LazyHeaders implements Headers {
         message: `The record has ${this.size} headers, and the client decodes at most ${MAX_RECORD_HEADERS}`,
         hint: 'Check headers.size before reading the headers.',
       });
-    const copy = this.#bytes!.slice();
-    const pairs = readRecordHeaders(copy, this.size).map(({ key, value }) => [key, value] as const);
-    if (this.size <= MAX_CACHED_HEADERS) [this.#pairs, this.#bytes] = [pairs, undefined];
-    else this.#bytes = copy;
+    this.#detach();
+    const pairs = readRecordHeaders(this.#bytes!, this.size).map(({ key, value }) => [key, value] as const);
+    if (this.size <= MAX_CACHED_HEADERS) {
+      this.#pairs = pairs;
+      this.#bytes = undefined;
+    }
     return pairs;
+  }
+
+  #detach(): void {
+    if (this.#isView) this.#bytes = this.#bytes!.slice();
+    this.#isView = false;
   }
 }
 
