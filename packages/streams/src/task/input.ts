@@ -11,9 +11,10 @@
 import type { RawRecord } from '@moldau/client/service';
 import { Fifo, InternalLimit } from '@moldau/primitives';
 import type { Link } from '../topology/links.ts';
+import { PackedRecord } from '../time/packed-record.ts';
 import { isProcessed, SortBuffer, type SortCursor } from '../time/sort-buffer.ts';
 import type { InputProgress, Outlook } from '../time/survey.ts';
-import { NO_TIME, parseTimes, TIME_HEADER, type Times, UNKNOWN_TIMES } from '../topology/times.ts';
+import { NO_TIME, parseTimeHeader, TIME_HEADER, type Times, UNKNOWN_TIMES } from '../topology/times.ts';
 import type { Forward, Source, TaskContext } from '../topology/node.ts';
 import { RECORD_BYTES } from './record-limits.ts';
 
@@ -237,7 +238,7 @@ export class LinkInput extends Input {
   override get headers(): TaskContext['headers'] {
     const { record, times } = this.#buffer.first!;
     if (times === UNKNOWN_TIMES) return super.headers;
-    return record.headers.size === 1
+    return record.headers.size <= 1
       ? undefined
       : [...record.headers].filter(([name]) => name !== TIME_HEADER);
   }
@@ -267,8 +268,13 @@ export class LinkInput extends Input {
     const { first } = buffer;
     // The last record of a key in a table's topic is its row, whatever its time.
     const sorts = this.#isAwaited && this.source.kind !== 'table';
-    for (const record of records)
-      if (buffer.add(record, timesOf(record), sorts)) this.#bytes += sizeOf(record);
+    for (const record of records) {
+      const times = timesOf(record);
+      const canPack =
+        this.source.kind === 'repartition' && times !== UNKNOWN_TIMES && record.headers.size === 1;
+      if (buffer.add(canPack ? PackedRecord.pack(record) : record, times, sorts))
+        this.#bytes += sizeOf(record);
+    }
     if (buffer.first !== first) this.forgetDecoded();
     this.end = end;
     this.#applyBounds();
@@ -304,15 +310,15 @@ export class LinkInput extends Input {
   }
 }
 
-function timesOf({ headers }: RawRecord): Times {
+function timesOf({ headers, timestamp }: RawRecord): Times {
   try {
-    return parseTimes(headers.text(TIME_HEADER));
+    return parseTimeHeader(headers.text(TIME_HEADER), timestamp);
   } catch {
     // Another program has written more headers than the client decodes.
     return UNKNOWN_TIMES;
   }
 }
 
-function sizeOf({ key, value }: RawRecord): number {
-  return 2 * RECORD_BYTES + (key?.length ?? 0) + (value?.length ?? 0);
+function sizeOf(record: RawRecord): number {
+  return 2 * RECORD_BYTES + PackedRecord.lengthOf(record);
 }

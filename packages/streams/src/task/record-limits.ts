@@ -65,9 +65,8 @@ export function checkOutput(topic: string, output: Output, limits: RecordLimits,
 
 /** @throws RangeError if the record, with `extraBytes` more, is too large */
 export function checkSize(target: string, output: Output, limits: RecordLimits, extraBytes = 0): void {
-  const length = (output.key?.length ?? 0) + (output.value?.length ?? 0);
-  // A code unit takes at most three bytes.
-  if (output.headers === undefined && 3 * length + extraBytes <= limits.maxBytes) return;
+  // A code unit takes at most three bytes, and the memory of a header exceeds its framing.
+  if (3 * (memoryOf(output) - RECORD_BYTES) + extraBytes <= limits.maxBytes) return;
   const bytes = sizeOf(output) + extraBytes;
   if (bytes > limits.maxBytes)
     throw new RangeError(

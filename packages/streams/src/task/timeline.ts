@@ -13,6 +13,7 @@ import type { Links } from '../topology/links.ts';
 import { SendWindow } from '../time/send-window.ts';
 import type { InputProgress, Survey } from '../time/survey.ts';
 import {
+  areAllAt,
   capAtOrder,
   earliestOf,
   formatTimes,
@@ -44,6 +45,7 @@ interface Upstream {
 interface WrittenLink extends Upstream {
   /** Undefined if the readers do not sort the link. */
   readonly window: SendWindow | undefined;
+  readonly isRepartition: boolean;
 }
 
 /** `now` if records wait for a survey, and `periodic` if only windows and timers do. */
@@ -51,6 +53,8 @@ export type SurveyNeed = 'now' | 'periodic' | 'none';
 
 /** How far all writers of a link together may be ahead of its readers, in bytes of memory. */
 const SEND_WINDOW_BYTES = new InternalLimit('streams.send-window-bytes', 32 * 1024 * 1024, [20_000]);
+/** Most records of an ordered input share these headers, which saves formatting and allocating their own. */
+const AT_TIMESTAMP = [[TIME_HEADER, new Uint8Array(0)]] as const;
 
 export class Timeline {
   /** The order time of the current record or result. */
@@ -74,10 +78,10 @@ export class Timeline {
     const timed = [...operators.keys()].filter((node) => operators.get(node)!.clock !== undefined);
     this.#clocks = timed.map((node) => operators.get(node)!.clock!);
     this.#timedInputs = this.#upstreamOf(timed).inputs;
-    for (const [topic, { writers, isFeedback }] of links) {
+    for (const [topic, { writers, isFeedback, isRepartition }] of links) {
       const upstream = this.#upstreamOf(writers);
       const window = isFeedback ? undefined : new SendWindow(SEND_WINDOW_BYTES.value / taskCount);
-      if (upstream.inputs.length > 0) this.#written.set(topic, { ...upstream, window });
+      if (upstream.inputs.length > 0) this.#written.set(topic, { ...upstream, window, isRepartition });
     }
     this.#windows = [...this.#written.values()].flatMap(({ window }) => window ?? []);
   }
@@ -154,8 +158,13 @@ export class Timeline {
   stamp(topic: string, output: Output): Output {
     const link = this.#written.get(topic);
     if (link === undefined) return output;
-    const header = [TIME_HEADER, formatTimes(capAtOrder(this.#timesOf(link)))] as const;
-    return { ...output, headers: output.headers === undefined ? [header] : [...output.headers, header] };
+    const { timestamp, headers } = output;
+    const times = capAtOrder(this.#timesOf(link));
+    const added =
+      link.isRepartition && areAllAt(times, timestamp)
+        ? AT_TIMESTAMP
+        : ([[TIME_HEADER, formatTimes(times)]] as const);
+    return { ...output, headers: headers ? [...headers, ...added] : added };
   }
 
   countOutput(topic: string, bytes: number): void {

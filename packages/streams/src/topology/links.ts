@@ -16,6 +16,8 @@ export interface Link {
    * such a link would wait for itself.
    */
   readonly isFeedback: boolean;
+  /** False for a topic of the user, whose broker can replace the timestamps. */
+  readonly isRepartition: boolean;
 }
 
 /** By topic. */
@@ -40,7 +42,11 @@ export function findLinks({ nodes, sources, subtopologies }: Topology, ordering:
     linked.map((source) => {
       const upstream = reach(upstreamOf(source), (each) => each.sources.flatMap(upstreamOf));
       const isFeedback = upstream.includes(readerOf(source));
-      return [source.topic, { writers: writersOf(source), feeds: feedsOf(source), isFeedback }];
+      const isRepartition = source.kind === 'repartition';
+      return [
+        source.topic,
+        { writers: writersOf(source), feeds: feedsOf(source), isFeedback, isRepartition },
+      ];
     }),
   );
 }

@@ -1,5 +1,6 @@
 // How far a flow of records has come in event time, and the header that passes this through a topic.
 //
+//   moldau.time: (empty)                       if all three times equal the timestamp of a repartition record
 //   moldau.time: ORDER                         if all three times are equal
 //   moldau.time: ORDER WATERMARK CEILING       otherwise
 //
@@ -44,6 +45,15 @@ export function capAtOrder({ order, watermark, ceiling }: Times): Times {
 
 export function formatTimes({ order, watermark, ceiling }: Times): string {
   return order === watermark && order === ceiling ? `${order}` : `${order} ${watermark} ${ceiling}`;
+}
+
+export function areAllAt({ order, watermark, ceiling }: Times, time: number | undefined): boolean {
+  return order === time && watermark === time && ceiling === time;
+}
+
+/** Parses the header of a record with this timestamp. */
+export function parseTimeHeader(text: string | undefined, timestamp: number): Times {
+  return text === '' ? { order: timestamp, watermark: timestamp, ceiling: timestamp } : parseTimes(text);
 }
 
 /** Returns UNKNOWN_TIMES for what an older version or another program has written. */
