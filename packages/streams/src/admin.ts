@@ -7,6 +7,7 @@ import type { GroupDescription } from '@moldau/client/admin';
 import { codeOf, describeTopics } from './runtime/environment.ts';
 import { listInternalTopics } from './runtime/internal-topics.ts';
 import { MetadataTopic } from './runtime/metadata-topic.ts';
+import type { StateInput } from './topology/dependents.ts';
 import type { Description } from './topology/description.ts';
 
 export interface ApplicationDescription {
@@ -59,6 +60,49 @@ export async function describeApplication(
       assignment,
     })),
   };
+}
+
+/** Returns a sentence for each input from which a reset application could not compute its state again. */
+export async function findUnrebuildableInputs(
+  kafka: Kafka,
+  { id, description }: ApplicationDescription,
+  call: CallOptions = {},
+): Promise<string[]> {
+  if (description === undefined || description.stores.length === 0) return [];
+  // An older description does not say how the application uses its inputs.
+  const { stateInputs = description.inputs.map((topic): StateInput => ({ topic, needs: 'history' })) } =
+    description;
+  const signal = call.signal ?? kafka.cluster.closed;
+  const metadata = new MetadataTopic(kafka, id);
+  const existing = await describeTopics(
+    kafka,
+    stateInputs.map(({ topic }) => topic),
+    signal,
+  );
+  const findProblem = async ({ topic, needs }: StateInput): Promise<string | undefined> => {
+    const info = existing.get(topic);
+    if (info === undefined) return `The topic ${topic} no longer exists.`;
+    const places = Array.from({ length: info.partitions }, (_, partition) => ({ topic, partition }));
+    for (const place of places) {
+      const { topicId = info.id } = (await metadata.readOffset(place, signal)) ?? {};
+      if (topicId !== info.id) return `The topic ${topic} was replaced after the application had read it.`;
+    }
+    const starts = await kafka.admin.offsets.list(
+      places.map((place) => ({ ...place, at: 'earliest' as const })),
+      call,
+    );
+    const deleted = starts.orThrow().reduce((sum, { offset }) => sum + offset, 0);
+    if (deleted > 0) return `The first records of ${topic} were deleted (offsets: ${deleted}).`;
+    if (needs === 'rows') return undefined;
+    if (description.from === 'latest')
+      return `With \`from: 'latest'\`, the application would skip the records of ${topic}.`;
+    const configs = await kafka.admin.configs.describe({ type: 'topic', name: topic }, call);
+    const isCompacted = configs.get('cleanup.policy')?.value?.includes('compact') === true;
+    return isCompacted
+      ? `The topic ${topic} is compacted, and the state depends on its earlier records.`
+      : undefined;
+  };
+  return (await Promise.all(stateInputs.map(findProblem))).filter((problem) => problem !== undefined);
 }
 
 /**

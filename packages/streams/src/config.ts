@@ -10,7 +10,7 @@ import {
 } from '@moldau/client/service';
 import type { OptionRules } from '@moldau/primitives';
 import type { StreamsOptions } from './api/application.ts';
-import { checkFunction, checkInteger, checkOptions, invalidArgument } from './arguments.ts';
+import { checkFunction, checkInteger, checkName, checkOptions, invalidArgument } from './arguments.ts';
 
 const DEFAULTS = {
   stateDirectory: '.moldau-state',
@@ -31,6 +31,7 @@ const RULES: OptionRules<StreamsOptions> = {
   from: true,
   onFailure: 'opaque',
   ordering: true,
+  acceptGaps: true,
   endpoint: true,
   sendQuery: true,
   standbys: true,
@@ -81,6 +82,9 @@ export function resolveConfig(options: StreamsOptions): Config {
   }
   if (typeof stateDirectory !== 'string' || stateDirectory === '')
     throw invalidArgument('`stateDirectory` must be a path.');
+  const { acceptGaps = [] } = config;
+  if (!Array.isArray(acceptGaps)) throw invalidArgument('`acceptGaps` must be an array of store names.');
+  for (const name of acceptGaps) checkName(name);
   checkSharedOptions(config);
   return config;
 }

@@ -231,6 +231,7 @@ class Driver {
       maxTimestampLead: Infinity,
       topicLimits: new Map(),
       links,
+      backfills: new Map(),
       openStore: (name: string, partition: number) => this.#state.open(name, partition),
       // An asynchronous call is real work, so its timeout is in real time.
       setTimer(delayMs: number, callback: () => void) {

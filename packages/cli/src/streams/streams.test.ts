@@ -130,7 +130,11 @@ test('an application processes all input again after a reset, with its old state
   assert.equal((await listTopics()).length, 4);
 
   await f.kafka.admin.topics.deleteRecords({ topic: 'clicks', partition: 0, before: 1 });
-  assert.equal((await f.moldau('streams reset stats --yes')).status, EXIT.ok);
+  const refused = await f.moldau('streams reset stats --yes');
+  assert.equal(refused.status, EXIT.failed);
+  assert.match(refused.err, /first records of clicks were deleted.*--force/s);
+  assert.equal((await listTopics()).length, 4);
+  assert.equal((await f.moldau('streams reset stats --yes --force')).status, EXIT.ok);
   assert.deepEqual(await listTopics(), ['clicks']);
   await f.expectCounts({ a: 2 });
 });

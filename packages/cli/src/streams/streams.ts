@@ -13,6 +13,11 @@ import { CommandFailure, notFound } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { formatNames, pluralize } from '../output/format.ts';
 
+interface ResetOptions {
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+}
+
 export function addStreamsDescribe(parent: Command): void {
   clientCommand(parent, 'describe <id>')
     .description('Show the topics, stores and running instances of a @moldau/streams application.')
@@ -68,8 +73,9 @@ export function addStreamsReset(parent: Command): void {
         'again as a new one. Its input and output topics are kept.',
     )
     .option('--dry-run', 'show the internal topics without deleting anything')
+    .option('--force', 'reset although the inputs can no longer rebuild the state')
     .action(
-      commandAction<{ readonly dryRun?: boolean }>(async (context, { dryRun = false }, id: string) => {
+      commandAction<ResetOptions>(async (context, { dryRun = false, force = false }, id: string) => {
         const application = await findApplication(context, id);
         const { topics, instances } = application;
         if (instances.length > 0)
@@ -78,6 +84,7 @@ export function addStreamsReset(parent: Command): void {
             `The application ${id} has ${pluralize(instances.length, 'running instance')}.`,
             'Stop every instance first. One that has crashed counts until its session times out.',
           );
+        if (!force) await requireRebuildable(context, application);
         if (!dryRun) {
           await context.confirm(
             `The offsets and all state of ${id} will be deleted, including ${formatNames('topic', topics)}.`,
@@ -92,6 +99,21 @@ export function addStreamsReset(parent: Command): void {
         });
       }),
     );
+}
+
+async function requireRebuildable(
+  context: CommandContext,
+  application: ApplicationDescription,
+): Promise<void> {
+  const { findUnrebuildableInputs } = await import('@moldau/streams/admin');
+  const problems = await findUnrebuildableInputs(await context.kafka(), application, context.call);
+  if (problems.length === 0) return;
+  throw new CommandFailure(
+    EXIT.failed,
+    `The inputs of ${application.id} can no longer rebuild its state, so a reset would delete the only copy. ` +
+      escapeControlChars(problems.join(' ')),
+    'To keep the state, give the changed store a "version" and "migrate", or a new name. To delete it, add --force.',
+  );
 }
 
 async function findApplication(context: CommandContext, id: string): Promise<ApplicationDescription> {

@@ -72,6 +72,11 @@ export interface StreamsOptions {
    * Streams. That lowers the latency, but the results then depend on the speed of the tasks. Default: `time`.
    */
   readonly ordering?: 'time' | 'arrival';
+  /**
+   * The stores that may continue although they have missed records while a topology without them was running.
+   * Any other such store stops the application with INCOMPATIBLE_CHANGE. Default: none.
+   */
+  readonly acceptGaps?: readonly string[];
   /** Receives the application's log events. Default: the client's logger. */
   readonly logger?: Logger;
   /** Closes the application when it is aborted. */
@@ -83,7 +88,7 @@ export interface StreamsApplication extends TopologyBuilder, Service {
   readonly id: string;
   /**
    * Creates the internal topics and joins the other instances. Resolves when this instance has restored its
-   * tasks and is processing records.
+   * tasks, has taken them over and is processing records.
    *
    * @throws StreamsError INVALID_STATE if the application is closed meanwhile
    * @throws StreamsError INVALID_ARGUMENT, INVALID_TOPICS, INCOMPATIBLE_CHANGE, DATA_LOST or STATE_FAILED, or
@@ -134,6 +139,8 @@ export interface TaskStatus {
   readonly watermark?: number;
   /** The partition, such as `payments-2`, or the topic for which the task's records or windows wait. */
   readonly heldBy?: string;
+  /** The new stores and outputs to which the task is still passing the existing rows of its tables. */
+  readonly backfills?: readonly string[];
   /** The number of committed entries in each store. */
   readonly entries: Readonly<Record<string, number>>;
 }

@@ -24,7 +24,8 @@ export interface SourceOptions<K, V> {
 export interface Named {
   /**
    * Names the operator's store and internal topics. It must be unique in the application, and has at most 100
-   * letters, digits, hyphens and underscores. A new name starts with an empty store.
+   * letters, digits, hyphens and underscores. A new name starts with an empty store, which an aggregate or a
+   * join of tables fills from their rows.
    */
   readonly name: string;
 }

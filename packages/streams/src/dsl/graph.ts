@@ -99,6 +99,12 @@ export class Graph {
     this.#requireTopic(topic);
   }
 
+  /** Returns the id of the backfill of a table's output. Several tables can write to one topic. */
+  nameOutputBackfill(topic: string): string {
+    const earlier = this.#nodes.filter(({ backfill, sinks }) => backfill && sinks?.includes(topic));
+    return earlier.length === 0 ? `topic ${topic}` : `topic ${topic} (${earlier.length + 1})`;
+  }
+
   findStore(name: string): StoreDefinition | undefined {
     return this.#stores.get(name);
   }

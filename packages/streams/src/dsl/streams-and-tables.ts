@@ -24,6 +24,7 @@ import {
   invalidArgument,
 } from '../arguments.ts';
 import { asyncMapNode } from '../operators/async-map.ts';
+import { withBackfill } from '../operators/backfill.ts';
 import { rejectPromise } from '../operators/callbacks.ts';
 import { copy } from '../operators/copies.ts';
 import { foreignKeyJoin } from '../operators/foreign-key-join.ts';
@@ -421,10 +422,10 @@ export class DslTable {
       };
     return aggregateMethods('subtract', ({ label, name, traits, add, other: subtract }) => {
       const kind = `the result of ${label}() on a table`;
-      const store = graph.defineStore(name, kind, { ...traits, reflects: this.node.roots });
+      const store = graph.defineStore(name, kind, traits);
       const values = this.node.values?.inside((rows: unknown[], convert) => rows.map(convert));
-      const grouped = graph.add({ ...statelessNode('groupBy', this.node, create), values });
-      const changes = graph.repartition(grouped, store.name);
+      const grouped = { ...statelessNode('groupBy', this.node, create), values };
+      const changes = graph.repartition(graph.add(withBackfill(grouped, this.node, store.name)), store.name);
       const apply: Combine = (aggregate, change, key) => {
         const [added, removed] = change as [unknown, unknown];
         const rest = removed === null || aggregate === null ? aggregate : subtract(aggregate, removed, key);
@@ -459,7 +460,9 @@ export class DslTable {
   }
 
   to(topic: AnyTopic): void {
-    addSink(this.graph, this.node, topic, true);
+    checkTopic('to()', topic);
+    const { graph, node } = this;
+    graph.add(withBackfill(sinkNode(node, topic, true), node, graph.nameOutputBackfill(topic.name)));
   }
 
   #join(kind: JoinKind, other: DslTable, joiner: Callback): DslTable {
@@ -485,9 +488,7 @@ export class DslTable {
     const { graph } = this;
     const foreignKeyOf = checked('joinByForeignKey()', callbacks.foreignKey);
     const joiner = checkedJoiner('joinByForeignKey()', callbacks.joiner);
-    const result = graph.defineStore(options.name, `the result of a foreign-key join (${kind})`, {
-      reflects: this.node.roots,
-    });
+    const result = graph.defineStore(options.name, `the result of a foreign-key join (${kind})`);
     const nodes = foreignKeyJoin({
       kind,
       left: this.node,

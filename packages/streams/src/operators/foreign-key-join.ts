@@ -16,6 +16,7 @@
 
 import { decodeKey, decodeValue, encodeKey, encodeValue, SEPARATOR } from '../state/encoding.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
+import { withBackfill } from './backfill.ts';
 import { type Joiner, storeLookup, type TableNode } from './tables.ts';
 import { RESULTS_PER_STEP } from './time-queue.ts';
 import { discard, repartitionNodes } from './topics.ts';
@@ -40,7 +41,7 @@ type Response = [partition: number, expected: Expected, right: unknown];
 
 /** Returns the nodes of the join. The last one is the resulting table. */
 export function foreignKeyJoin(join: ForeignKeyJoin): [...Node[], TableNode] {
-  const subscribe = subscribeNode(join);
+  const subscribe = withBackfill(subscribeNode(join), join.left, join.result.name);
   const requests = repartitionNodes(subscribe, join.requestTopic);
   const respond = respondNode(join, requests[1]);
   const partitionOf = ([partition]: Response): number => partition;

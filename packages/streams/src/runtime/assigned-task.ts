@@ -14,8 +14,9 @@ import type { Task } from '../task/task.ts';
 import type { InputProgress } from '../time/survey.ts';
 import { ASYNC_STORE_KIND, type Output } from '../topology/node.ts';
 import type { Subtopology } from '../topology/topology.ts';
+import type { Coverage } from './coverage.ts';
 import type { CommittedInput } from './metadata-topic.ts';
-import type { InputPartition, StartOffset, TaskToRecover } from './recovery.ts';
+import type { InputPartition, RecoveredTask, TaskToRecover } from './recovery.ts';
 import type { Replica } from './restorer.ts';
 
 export type InputConsumer = Consumer<ConsumerRecord<string, Uint8Array | null, Uint8Array | null>>;
@@ -56,6 +57,7 @@ export class AssignedTask implements TaskToRecover {
   readonly replicas: ReadonlyMap<string, Replica>;
   /** Undefined until the stores are restored. */
   task: Task | undefined;
+  coverage: Coverage | undefined;
   /** True until the offsets that `from: 'latest'` has chosen are committed. */
   hasTentativeStart = false;
   readonly #consumer: InputConsumer;
@@ -79,11 +81,12 @@ export class AssignedTask implements TaskToRecover {
     return this.#channels.reduce((sum, { lag, input }) => sum + lag + input.size, 0);
   }
 
-  run(task: Task, offsets: readonly StartOffset[]): void {
+  run(task: Task, { offsets, coverage }: RecoveredTask): void {
     invariant(this.task === undefined, 'task is started twice');
     for (const { store } of this.replicas.values())
       invariant(store.isConsistent, 'task starts with a store that differs from its header');
     this.task = task;
+    this.coverage = coverage;
     this.hasTentativeStart = offsets.some(({ isTentative }) => isTentative === true);
     this.#channels = this.inputs.map((place, index) => {
       const { offset, marks = [], isInGroup, progress } = offsets[index]!;
@@ -184,7 +187,8 @@ export class AssignedTask implements TaskToRecover {
     for (const channel of this.#channels)
       if (channel.handle?.signal.aborted === false)
         channel.history = channel.handle.history ?? channel.history;
-    if (!hasMoved && outputs.size === 0 && changes.length === 0) return undefined;
+    const hasScanned = this.coverage!.seal();
+    if (!hasMoved && !hasScanned && outputs.size === 0 && changes.length === 0) return undefined;
     for (const [index, channel] of this.#channels.entries()) channel.sealed = next[index];
     const waiting = this.subtopology.stores.flatMap(({ name, kind }) => {
       const progress = kind === ASYNC_STORE_KIND ? task.stores.get(name)?.progress : undefined;
@@ -194,8 +198,9 @@ export class AssignedTask implements TaskToRecover {
     const offsets = this.#channels.map(({ place, history }, index) => {
       const { offset, progress } = next[index]!;
       const { topicId, leaderEpoch } = place;
+      const coverage = this.coverage!.describe(place.topic);
       const position = formatShortPosition({ ...history, offset: progress.cursor?.end ?? offset });
-      return [place, { offset, topicId, leaderEpoch, position, ...metadata, progress }] as const;
+      return [place, { offset, topicId, leaderEpoch, position, ...metadata, ...coverage, progress }] as const;
     });
     const onCommitted = (): void => {
       this.hasTentativeStart = false;

@@ -13,6 +13,7 @@ const member = (changes: Partial<MemberReport> = {}): MemberReport => ({
   outputs: [],
   active: [],
   standby: [],
+  ready: [],
   versions: {},
   ...changes,
 });
@@ -49,20 +50,50 @@ it('prefers the member that has the newest state', () => {
   assert(first.includes(3) && second.includes(0));
 });
 
-it('fails over to the standby, and lets the idle member follow up', () => {
+const STATE = { 'counts/0': 9, 'counts/1': 9, 'counts/2': 9, 'counts/3': 9 };
+
+it('fails over to the standby, and moves tasks on once the idle member has restored them', () => {
+  const reports = [member({ active: tasks(0, 3), standby: tasks(1, 2), versions: STATE }), member()];
+  assert.deepEqual(partitionsOf(reports), [[0, 1, 2, 3], []]);
+  const { warmUps, standby } = assignTasks(reports, COUNTS)[1]!;
+  assert.deepEqual([warmUps, standby], [tasks(1, 2), tasks(1, 2)]);
+  const owner = member({ active: tasks(0, 1, 2, 3), versions: STATE });
+  const versions = { 'counts/1': 8, 'counts/2': 8 };
+  assert.deepEqual(partitionsOf([owner, member({ standby, versions })]), [[0, 1, 2, 3], []]);
+  const next = [owner, member({ standby, versions, ready: standby })];
+  assert.deepEqual(partitionsOf(next), [
+    [0, 3],
+    [1, 2],
+  ]);
+  assert(assignTasks(next, COUNTS).every((each) => each.warmUps.length === 0));
+});
+
+it('gives a member of an older version no warm-ups', () => {
+  const { ready: _, ...older } = member();
+  assert.equal(partitionsOf([member({ active: tasks(0, 1, 2, 3), versions: STATE }), older])[1]!.length, 2);
+});
+
+it('keeps the older topology running until the tasks of a new join are restored', () => {
+  const subtopologies = [
+    { inputs: ['clicks'], stores: ['counts'] },
+    { inputs: ['users'], stores: [] },
+  ];
+  const older = member({ subtopologies, active: tasks(0, 1, 2, 3), versions: STATE });
+  assert.deepEqual(partitionsOf([older, member({ revision: 2 })]), [[0, 1, 2, 3], []]);
+  const ready = assignTasks([older, member({ revision: 2 })], COUNTS)[1]!.warmUps;
+  assert.deepEqual(partitionsOf([older, member({ revision: 2, ready })]), [[], [0, 1, 2, 3]]);
+});
+
+it('does not take a task from its owner for a restarted member that would leave a gap', () => {
+  const feeding = (...dependents: string[]) => [
+    { inputs: ['clicks', 'users'], stores: ['counts'], dependents },
+  ];
   const reports = [
-    member({ standbys: 1, active: tasks(0, 1), standby: tasks(2, 3) }),
-    member({ standbys: 1 }),
+    member({ revision: 2, subtopologies: feeding('added'), active: tasks(0, 1, 2, 3) }),
+    member({ revision: 3, subtopologies: feeding() }),
   ];
   assert.deepEqual(partitionsOf(reports), [[0, 1, 2, 3], []]);
-  const [owner, idle] = assignTasks(reports, COUNTS);
-  assert.deepEqual([owner!.followsUp, idle!.followsUp, idle!.standby], [false, true, tasks(0, 1, 2, 3)]);
-  const next = [member({ active: tasks(0, 1, 2, 3) }), member({ standby: idle!.standby })];
-  assert.deepEqual(partitionsOf(next), [
-    [0, 1],
-    [2, 3],
-  ]);
-  assert(assignTasks(next, COUNTS).every(({ followsUp }) => !followsUp));
+  assert.equal(assignTasks(reports, COUNTS)[1]!.standby.length, 2);
 });
 
 it('does not move a task to a member that lacks a new store', () => {

@@ -15,7 +15,7 @@ import { StreamsError } from '../streams-error.ts';
 import type { TaskCommit } from './assigned-task.ts';
 import { codeOf, type Environment, retry } from './environment.ts';
 import { RECORD_OVERHEAD_BYTES } from './internal-topics.ts';
-import type { MetadataTopic } from './metadata-topic.ts';
+import { formatOffsetMetadata, type MetadataTopic } from './metadata-topic.ts';
 import { setPosition } from './restorer.ts';
 
 /** After a crash, the open transaction blocks its partitions for this long. */
@@ -183,7 +183,7 @@ export class Committer {
         topic,
         partition,
         offset,
-        metadata: JSON.stringify(rest),
+        metadata: formatOffsetMetadata(rest),
       })),
     );
     return await Promise.all(ends);

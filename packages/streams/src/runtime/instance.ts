@@ -23,7 +23,9 @@ import {
   ASSIGNOR_NAME,
   assignTasks,
   type MemberReport,
+  parseAssignment,
   parseReport,
+  reportSubtopology,
   taskId,
 } from './assignor.ts';
 import { type CommitResult, Committer } from './committer.ts';
@@ -39,8 +41,6 @@ import { type Generation, MAX_UNCOMMITTED_BYTES, TaskManager } from './task-mana
 const IDLE_WAIT_MS = 100;
 const HEARTBEAT_MS = 1000;
 const CHECK_INTERVAL_MS = 10_000;
-/** A follow-up rebalance waits this long, and until each standby has at most this lag (KIP-441). */
-const FOLLOW_UP = { delayMs: 60_000, maxLag: 10_000 };
 /** Consecutive failed commits after which the instance is `stalled`. */
 const STALL_THRESHOLD = 3;
 
@@ -78,7 +78,10 @@ export class Instance {
   /** Ends the revocation that is waiting for the last commit. */
   #endRevocation: (() => void) | undefined;
   #commit: { readonly done: Promise<void>; readonly abort: AbortController } | undefined;
-  #followUp: { readonly atMs: number; readonly rebalance: () => void } | undefined;
+  /** Requests the rebalance in which this instance takes over the tasks that it has restored. */
+  #followUp: (() => void) | undefined;
+  /** The standbys that had caught up when the last tasks were closed, or have by now. */
+  #ready: ReadonlySet<string> = new Set();
   /** False once the work of the current tasks must be discarded. */
   #mayCommit = false;
   #commitAtMs = 0;
@@ -239,10 +242,7 @@ export class Instance {
 
   #createAssignor({ revision }: Description): CustomAssignor {
     const { topology, config, state } = this.env;
-    const subtopologies = topology.subtopologies.map(({ sources, stores }) => ({
-      inputs: sources.map(({ topic }) => topic).sort(),
-      stores: stores.map(({ name }) => name),
-    }));
+    const subtopologies = topology.subtopologies.map((each) => reportSubtopology(topology, each));
     const report = (): MemberReport => {
       const { owners = [], self, standby = [] } = this.#lastAssignment ?? {};
       const active = owners.flatMap(([topic, members]) => {
@@ -260,6 +260,7 @@ export class Instance {
         outputs,
         active: [...new Set(active)],
         standby,
+        ready: [...this.#ready],
         versions,
       };
     };
@@ -285,13 +286,12 @@ export class Instance {
       },
       onAssignment: (userData, rebalance) => {
         try {
-          const assignment = JSON.parse(Buffer.from(userData ?? []).toString()) as Assignment;
+          const assignment = parseAssignment(userData);
           const group = this.#consumer.groupMetadata!;
           this.#committer!.memberId = group.memberId;
           this.#lastAssignment = assignment;
           for (const [topic] of assignment.owners) this.#knownTopics.add(topic);
-          const atMs = this.env.clock.monotonic() + FOLLOW_UP.delayMs;
-          this.#followUp = assignment.followsUp ? { atMs, rebalance } : undefined;
+          this.#followUp = rebalance;
           this.env.counters.rebalances++;
           this.#setGeneration({ ...assignment, group }, 'discard');
         } catch (error) {
@@ -333,6 +333,7 @@ export class Instance {
         knownTopics: this.#knownTopics,
       });
       this.#mayCommit = true;
+      this.#ready = this.tasks.ready;
     }
     const { tasks } = this;
     let hasWorked = state.maintain(nowMs);
@@ -356,6 +357,10 @@ export class Instance {
   #doPeriodicWork(nowMs: number): void {
     const { tasks } = this;
     tasks?.logProgress(nowMs);
+    if (tasks?.isStopped === false && tasks.checkStandbys()) {
+      this.#followUp?.();
+      this.#followUp = undefined;
+    }
     this.#committer!.purge(nowMs, this.#closing.signal);
     if (this.#checkAtMs !== undefined && nowMs < this.#checkAtMs) return;
     // The first call is too early for a report.
@@ -363,9 +368,6 @@ export class Instance {
     this.#checkAtMs = nowMs + CHECK_INTERVAL_MS;
     if (tasks?.isRunning !== true) return;
     this.env.state.dropUnused(new Set([...tasks.stores, ...this.globals!.stores.values()]), nowMs);
-    if (this.#followUp === undefined || nowMs < this.#followUp.atMs) return;
-    if (tasks.status.every(({ state, lag }) => state !== 'standby' || lag <= FOLLOW_UP.maxLag))
-      this.#followUp.rebalance();
   }
 
   /** Returns false if there is nothing to commit. */

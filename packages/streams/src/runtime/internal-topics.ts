@@ -60,7 +60,7 @@ export async function prepareTopics(
 
   const previous = await metadata.readDescription(signal);
   const counts = topology.countPartitions(toCounts(existing));
-  const description = describeTopology(topology, counts, previous);
+  const description = describeTopology(env, counts, previous);
   const internal: NewTopic[] = [
     ...topology.sources
       .filter(({ kind }) => kind === 'repartition')

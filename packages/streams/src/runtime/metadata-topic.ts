@@ -9,13 +9,25 @@
 
 import type { Kafka } from '@moldau/client';
 import { recordsOf, StaleStateError, StateReader, withAbort } from '@moldau/client/service';
-import { partitionKey } from '@moldau/primitives';
+import { InternalLimit, partitionKey } from '@moldau/primitives';
 import { StreamsError } from '../streams-error.ts';
 import { type InputProgress, isValidProgress } from '../time/survey.ts';
 import { type Description, parseDescription } from '../topology/description.ts';
+import type { BackfillState } from '../topology/node.ts';
+
+/** Which stores have seen the records of an input (see coverage.ts). Older commits lack it. */
+export interface InputCoverage {
+  /** The stores that the records reach, in any task. */
+  readonly fed?: readonly string[] | undefined;
+  /** The offset from which each removed store has missed the records. */
+  readonly missed?: readonly (readonly [store: string, offset: number])[] | undefined;
+  readonly backfills?: readonly (readonly [id: string, state: BackfillState])[] | undefined;
+}
 
 /** What a task commits with the offset of each input. */
-export interface OffsetMetadata {
+export interface OffsetMetadata extends InputCoverage {
+  /** Set in the group's offset if the metadata was too large for it. Only the copy is then complete. */
+  readonly isPartial?: true | undefined;
   readonly topicId?: string | undefined;
   /** The history of the input, from formatShortPosition(). Older commits lack it, and the next two. */
   readonly position?: string | undefined;
@@ -39,6 +51,8 @@ export const METADATA_PARTITIONS = 2;
 const DESCRIPTION_PARTITION = 0;
 const OFFSETS_PARTITION = 1;
 const DESCRIPTION_KEY = 'topology';
+/** The default of `offset.metadata.max.bytes`. */
+const MAX_METADATA_BYTES = new InternalLimit('streams.metadata-bytes', 4096);
 
 const decoder = new TextDecoder();
 
@@ -131,14 +145,27 @@ export function parseCommittedInput(text: string): CommittedInput | undefined {
   return input !== undefined && Number.isSafeInteger(input.offset) && input.offset >= 0 ? input : undefined;
 }
 
+/** Returns the metadata for the group's offset. Other tasks always find the watermarks in it. */
+export function formatOffsetMetadata(metadata: OffsetMetadata): string {
+  const text = JSON.stringify(metadata);
+  if (Buffer.byteLength(text) <= MAX_METADATA_BYTES.value) return text;
+  return JSON.stringify({
+    isPartial: true,
+    stores: {},
+    progress: metadata.progress,
+  } satisfies OffsetMetadata);
+}
+
 /** Returns undefined for an offset that another program has committed. */
 export function parseOffsetMetadata(text: string): OffsetMetadata | undefined {
   try {
     const parsed = JSON.parse(text) as OffsetMetadata;
-    const { stores, waiting = [], progress } = parsed;
+    const { stores, waiting = [], fed = [], missed = [], backfills = [], progress } = parsed;
     const isValid =
       Object.values(stores).every(Number.isSafeInteger) &&
-      waiting.every((name) => typeof name === 'string') &&
+      [...waiting, ...fed].every((name) => typeof name === 'string') &&
+      missed.every(([, offset]) => Number.isSafeInteger(offset)) &&
+      backfills.every(([, each]) => each.state === 'done' || typeof each.from === 'string') &&
       (progress === undefined || isValidProgress(progress));
     return isValid ? parsed : undefined;
   } catch {

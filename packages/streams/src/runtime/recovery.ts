@@ -21,8 +21,9 @@ import { partitionKey } from '@moldau/primitives';
 import { StreamsError } from '../streams-error.ts';
 import type { InputProgress } from '../time/survey.ts';
 import type { Description } from '../topology/description.ts';
-import type { Source } from '../topology/node.ts';
+import { ASYNC_STORE_KIND, type Source } from '../topology/node.ts';
 import { hasState, returnToCommonCommit, type StoreState, toStoreStates } from './common-commit.ts';
+import { Coverage, reportGap } from './coverage.ts';
 import { type Environment, listEnds, retry } from './environment.ts';
 import { dataLost } from './internal-topics.ts';
 import {
@@ -56,7 +57,7 @@ export interface TaskToRecover {
 }
 
 /** `isInGroup` is false if the group lacks the offset, or lacks its metadata. */
-export interface StartOffset {
+interface StartOffset {
   readonly offset: number;
   readonly marks?: LogHistory['marks'];
   readonly isInGroup: boolean;
@@ -68,6 +69,7 @@ export interface StartOffset {
 export interface RecoveredTask {
   /** In the order of the inputs. */
   readonly offsets: readonly StartOffset[];
+  readonly coverage: Coverage;
   /** Takes back what the stores have beyond those offsets. Call it immediately before the task is created. */
   readonly rollBack: () => void;
 }
@@ -86,12 +88,13 @@ export async function recoverTask(recovery: Recovery, task: TaskToRecover): Prom
   const { env, signal } = recovery;
   const { committed, rollBack = () => {} } = await restoreToCommit(recovery, task);
   checkVersions(env, task, committed);
+  const coverage = new Coverage(env, recovery.description, task.inputs, committed);
   const findOffset = (input: InputPartition, known: Committed): Promise<StartOffset> =>
     known === undefined ? findStart(recovery, input) : continueInput(recovery, input, known);
   const offsets = await retry(env, signal, () =>
     Promise.all(task.inputs.map((input, index) => findOffset(input, committed[index]))),
   );
-  return { offsets, rollBack };
+  return { offsets, coverage, rollBack };
 }
 
 /** Brings the stores to the latest commit that they can all reach, and returns that commit. */
@@ -167,6 +170,7 @@ async function chooseCommit(
 
   const { offset } = inGroup;
   const taskMetadata = parseOffsetMetadata(inGroup.metadata);
+  if (taskMetadata?.isPartial === true) return await readCopy();
   if (taskMetadata !== undefined) {
     // A mirror copies the group's offsets only every few seconds, and their copy continuously.
     const copy = mayHaveFailedOver(input, taskMetadata) ? await readCopy() : undefined;
@@ -193,6 +197,9 @@ async function chooseCommit(
     stores: copy?.stores ?? {},
     checksums: copy?.checksums,
     waiting: copy?.waiting,
+    fed: copy?.fed,
+    missed: copy?.missed,
+    backfills: copy?.backfills,
     progress: isRewound ? undefined : copy?.progress,
     offset,
     isInGroup: false,
@@ -327,10 +334,10 @@ function checkVersions(env: Environment, task: TaskToRecover, committed: readonl
         env.topology.id,
         `the store ${store.id} has state, but the offsets of ${task.id} are lost.`,
       );
-    env.logger.warn(
-      { event: 'streams.store_has_gap', store: store.id },
-      'store may have missed records while a topology without it was running',
-    );
+    // Older commits do not record from which offset a store has missed records.
+    const isRecorded = committed.some((each) => each?.missed?.some(([missed]) => missed === name));
+    const isQueue = env.topology.stores.some((each) => each.name === name && each.kind === ASYNC_STORE_KIND);
+    if (!isRecorded && !isQueue) reportGap(env, name, `records of the task ${task.id}`);
   }
 }
 

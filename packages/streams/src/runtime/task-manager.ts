@@ -23,6 +23,7 @@ import { requireInternalTopics, requireTopics, toCounts } from './internal-topic
 import type { MetadataTopic } from './metadata-topic.ts';
 import { recoverTask } from './recovery.ts';
 import { type Replica, Restorer } from './restorer.ts';
+import { Standby } from './standby.ts';
 import { Surveyor } from './surveyor.ts';
 
 /** An assignment, and the generation of the group for which it holds. */
@@ -53,6 +54,8 @@ const PROGRESS_INTERVAL_MS = 10_000;
 export class TaskManager {
   readonly generation: Generation;
   readonly restorer: Restorer;
+  /** The ids of the standbys that have caught up. */
+  readonly ready = new Set<string>();
   /** Undefined until the topics are known. */
   partitioning: Partitioning | undefined;
   readonly #env: Environment;
@@ -60,7 +63,7 @@ export class TaskManager {
   readonly #stopped = new AbortController();
   readonly #tasks: AssignedTask[] = [];
   readonly #byInput = new Map<string, AssignedTask>();
-  readonly #standbys = new Map<string, ReadonlyMap<string, Replica>>();
+  readonly #standbys = new Map<string, Standby>();
   readonly #loading = new Set<Task>();
   readonly #links: Links;
   #surveyor: Surveyor | undefined;
@@ -81,10 +84,11 @@ export class TaskManager {
     return this.#stopped.signal.aborted;
   }
 
-  /** Whether all tasks have been restored, and their start offsets are fixed. */
+  /** Whether all tasks have been restored and taken over, and their start offsets are fixed. */
   get isRunning(): boolean {
     // After a crash, the records that are sent now would be skipped.
     if (this.hasTentativeStart) return false;
+    if (this.generation.warmUps.length > 0) return false;
     return this.partitioning !== undefined && this.#tasks.every(({ task }) => task !== undefined);
   }
 
@@ -92,7 +96,7 @@ export class TaskManager {
   get problem(): string | undefined {
     const assigned = new Set(this.generation.owners.map(([topic]) => topic));
     const orphan = this.#env.topology.sources.find(({ topic }) => !assigned.has(topic));
-    if (orphan !== undefined)
+    if (orphan !== undefined && this.#standbys.size === 0)
       return `no instance reads ${orphan.topic}, because the instance that started last has another topology`;
     return this.#tasks.map(({ task }) => task?.stallReason).find((reason) => reason !== undefined);
   }
@@ -102,8 +106,8 @@ export class TaskManager {
   }
 
   get stores(): Store[] {
-    const replicas = [...this.#tasks.map((each) => each.replicas), ...this.#standbys.values()];
-    return replicas.flatMap((each) => [...each.values()].map(({ store }) => store));
+    const holders = [...this.#tasks, ...this.#standbys.values()];
+    return holders.flatMap(({ replicas }) => [...replicas.values()].map(({ store }) => store));
   }
 
   get hasTentativeStart(): boolean {
@@ -122,12 +126,19 @@ export class TaskManager {
       entries: Object.fromEntries([...replicas].map(([name, { store }]) => [name, store.digest.entries])),
     });
     return [
-      ...this.#tasks.map(({ id, task, replicas, lag }) =>
-        task === undefined
-          ? describe(id, 'restoring', replicas)
-          : { ...describe(id, 'running', replicas), lag, ...task.timeline.status },
+      ...this.#tasks.map(({ id, task, replicas, lag, coverage }) => {
+        if (task === undefined) return describe(id, 'restoring', replicas);
+        const backfills = coverage!.scanning;
+        return {
+          ...describe(id, 'running', replicas),
+          lag,
+          ...task.timeline.status,
+          ...(backfills.length > 0 && { backfills }),
+        };
+      }),
+      ...[...this.#standbys].map(([id, { replicas }]) =>
+        describe(id, this.generation.warmUps.includes(id) ? 'restoring' : 'standby', replicas),
       ),
-      ...[...this.#standbys].map(([id, replicas]) => describe(id, 'standby', replicas)),
     ];
   }
 
@@ -137,7 +148,14 @@ export class TaskManager {
   }
 
   hasStandby(name: string, partition: number): boolean {
-    return [...this.#standbys.values()].some((replicas) => replicas.get(name)?.partition === partition);
+    return [...this.#standbys.values()].some(({ replicas }) => replicas.get(name)?.partition === partition);
+  }
+
+  /** Updates `ready`. Returns whether the instance has restored tasks that it can take over. */
+  checkStandbys(): boolean {
+    for (const [id, standby] of this.#standbys) if (standby.checkReady()) this.ready.add(id);
+    const { warmUps } = this.generation;
+    return warmUps.length > 0 && warmUps.every((id) => this.ready.has(id));
   }
 
   add(batch: FetchedRecords<RawRecord>): void {
@@ -220,7 +238,7 @@ export class TaskManager {
       ([name, count]) => [name, Math.max(count, owners.get(name)?.length ?? 0)] as const,
     );
     const counts = topology.countPartitions(new Map(known));
-    describeTopology(topology, counts, this.#options.description);
+    describeTopology(env, counts, this.#options.description);
     const partitioning = (this.partitioning = new Partitioning(topology, counts));
     for (const subtopology of topology.subtopologies)
       for (let partition = 0; partition < partitioning.countTasks(subtopology); partition++)
@@ -260,8 +278,9 @@ export class TaskManager {
         });
     }
     if (!isActive) {
-      this.#standbys.set(id, replicas);
-      return replicas.forEach((replica) => this.restorer.follow(replica));
+      const standby = new Standby(this.restorer, replicas);
+      this.#standbys.set(id, standby);
+      return this.#inBackground(standby.open(this.#env, this.#stopped.signal));
     }
     const assigned = new AssignedTask(this.#options.consumer, {
       id,
@@ -279,13 +298,10 @@ export class TaskManager {
     const env = this.#env;
     const { clock, config, topology, counters, state } = env;
     const { signal } = this.#stopped;
-    const { offsets, rollBack } = await recoverTask(
-      { ...this.#options, env, restorer: this.restorer, signal },
-      assigned,
-    );
+    const recovered = await recoverTask({ ...this.#options, env, restorer: this.restorer, signal }, assigned);
     signal.throwIfAborted();
     const retries = new RetryPolicy(config.retry ?? {}, env.kafka.cluster.random);
-    rollBack();
+    recovered.rollBack();
     const outcome = config.onFailure === 'skip' ? 'skipped' : 'dead-lettered';
     const host: TaskHost = {
       ...config,
@@ -294,6 +310,7 @@ export class TaskManager {
       topicLimits: env.topicLimits,
       partitioning: this.partitioning!,
       links: this.#links,
+      backfills: recovered.coverage.backfills,
       openStore: (name, partition) => state.open(name, partition),
       setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
       retryDelay: (error, attempt) => retries.nextDelay(error, attempt),
@@ -303,7 +320,7 @@ export class TaskManager {
     };
     assigned.run(
       new Task(host, assigned.subtopology, assigned.partition, clock.now(), clock.monotonic()),
-      offsets,
+      recovered,
     );
     env.logger.info({ event: 'streams.task_running', task: assigned.id }, 'task is running');
     env.wake();

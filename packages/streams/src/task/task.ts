@@ -59,6 +59,7 @@ export interface TaskHost {
   readonly ordering: 'time' | 'arrival';
   /** Empty if the ordering is `arrival`. */
   readonly links: Links;
+  readonly backfills: TaskContext['backfills'];
   openStore(name: string, partition: number): Store;
   setTimer(delayMs: number, callback: () => void): { cancel(): void };
   retryDelay(error: unknown, attempt: number): number | undefined;
@@ -158,6 +159,14 @@ export class Task implements TaskContext {
 
   get isStepFull(): boolean {
     return this.uncommittedBytes - this.#bytesBeforeStep >= STEP_BYTES.yields;
+  }
+
+  get isPaused(): boolean {
+    return this.timeline.isPaused;
+  }
+
+  get backfills(): TaskContext['backfills'] {
+    return this.#host.backfills;
   }
 
   /** The number of records that wait for asynchronous calls. */

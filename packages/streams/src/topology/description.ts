@@ -5,6 +5,7 @@
 
 import { describeNewerVersion, FIRST_VERSION } from '../state/value-format.ts';
 import { StreamsError } from '../streams-error.ts';
+import { listStateInputs, type StateInput } from './dependents.ts';
 import { toMermaid } from './mermaid.ts';
 import {
   ADDED_PARTITIONS,
@@ -27,7 +28,8 @@ interface StoreDescription {
 }
 
 export interface Description {
-  readonly format: 1;
+  /** 2 once the state has versions or backfills, so that an older @moldau/streams refuses to start. */
+  readonly format: 1 | 2;
   /** Increases with each change of the topology. */
   readonly revision: number;
   /** The input topics of all topologies so far. */
@@ -40,6 +42,12 @@ export interface Description {
   readonly repartitionTopics: readonly string[];
   readonly stores: readonly StoreDescription[];
   readonly mermaid: string;
+  /** The operators that were added to existing tables. Older descriptions lack it, and the next two. */
+  readonly backfills?: readonly string[];
+  /** The inputs from which the latest topology computes its stores. */
+  readonly stateInputs?: readonly StateInput[];
+  /** Where the latest topology starts to read a new stream. */
+  readonly from?: 'earliest' | 'latest';
 }
 
 /**
@@ -48,7 +56,7 @@ export interface Description {
  * @throws StreamsError INCOMPATIBLE_CHANGE if the existing state would give wrong results
  */
 export function describeTopology(
-  topology: Topology,
+  { topology, config }: { readonly topology: Topology; readonly config: Pick<Description, 'from'> },
   counts: PartitionCounts,
   previous: Description | undefined,
 ): Description {
@@ -65,7 +73,8 @@ export function describeTopology(
       ...(shape && { shape: shape() }),
     };
   });
-  const problems = previous === undefined ? [] : findProblems(topology, stores, previous);
+  const added = previous === undefined ? [] : findBackfills(topology, previous);
+  const problems = previous === undefined ? [] : findProblems(topology, stores, added, previous);
   if (problems.length > 0)
     throw new StreamsError(
       'INCOMPATIBLE_CHANGE',
@@ -78,8 +87,9 @@ export function describeTopology(
     return [...new Set([...earlier, ...sources.map(({ topic }) => topic)])];
   };
   const byName = new Map([...(previous?.stores ?? []), ...stores].map((store) => [store.name, store]));
+  const backfills = [...new Set([...(previous?.backfills ?? []), ...added])];
   const next: Description = {
-    format: 1,
+    format: backfills.length > 0 || stores.some(({ version }) => version) ? 2 : (previous?.format ?? 1),
     revision: previous?.revision ?? 0,
     inputs: topicsOf(false, previous?.inputs),
     initialPartitions: [
@@ -93,6 +103,9 @@ export function describeTopology(
     repartitionTopics: topicsOf(true, previous?.repartitionTopics),
     stores: [...byName.values()],
     mermaid: toMermaid(topology),
+    backfills,
+    stateInputs: listStateInputs(topology),
+    from: config.from ?? 'earliest',
   };
   const isSame = JSON.stringify(next) === JSON.stringify(previous);
   return isSame ? previous! : { ...next, revision: next.revision + 1 };
@@ -105,7 +118,8 @@ export function parseDescription(text: string): Description | undefined {
     const parsed = JSON.parse(text) as Description;
     const { format, revision, inputs, outputs, repartitionTopics, stores, mermaid } = parsed;
     const isValid =
-      format === 1 &&
+      (format === 1 || format === 2) &&
+      areStrings([...(parsed.backfills ?? []), ...(parsed.stateInputs ?? []).map(({ topic }) => topic)]) &&
       Number.isSafeInteger(revision) &&
       [inputs, outputs, parsed.queues, repartitionTopics, [mermaid]].every(areStrings) &&
       parsed.initialPartitions.every(([, count]) => Number.isSafeInteger(count)) &&
@@ -119,15 +133,28 @@ export function parseDescription(text: string): Description | undefined {
   }
 }
 
+/** Returns the operators that `topology` adds to tables that already have a store. */
+function findBackfills({ nodes }: Topology, previous: Description): string[] {
+  const isKnown = (store: string): boolean => previous.stores.some(({ name }) => name === store);
+  return nodes.flatMap(({ backfill, sinks = [] }) => {
+    if (backfill?.roots.some(isKnown) !== true) return [];
+    return isKnown(backfill.id) || sinks.some((topic) => previous.outputs.includes(topic)) ? [] : backfill.id;
+  });
+}
+
 function findProblems(
   topology: Topology,
   stores: readonly StoreDescription[],
+  backfills: readonly string[],
   previous: Description,
 ): string[] {
   const existing = new Map(previous.stores.map((store) => [store.name, store]));
   return stores.flatMap((store, index) => {
     const old = existing.get(store.name);
     if (old !== undefined) return findLayoutProblem(old, store) ?? findValueProblem(old, store) ?? [];
+    // An instance of that version would drop the position of the backfill, which would then run twice.
+    if (previous.backfills === undefined && backfills.includes(store.name))
+      return `The new store ${store.name} cannot be filled while an older @moldau/streams may be running. Deploy this version without that store first.`;
     const { reflects = [] } = topology.stores[index]!;
     const missed = reflects.find((each) => existing.has(each) || previous.inputs.includes(each));
     return missed === undefined

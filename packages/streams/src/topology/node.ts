@@ -62,6 +62,11 @@ export interface Output {
   readonly headers?: Iterable<readonly [string, Uint8Array | string | null]>;
 }
 
+/** `from` is the first store key that the scan has yet to read. */
+export type BackfillState =
+  | { readonly state: 'scanning'; readonly from: string }
+  | { readonly state: 'done' };
+
 export interface TaskContext extends UndoLog {
   readonly partition: number;
   /** The wall clock and the monotonic clock at the start of this turn, in ms. */
@@ -71,6 +76,10 @@ export interface TaskContext extends UndoLog {
   readonly latestEventTime: number;
   /** Whether an operator that emits many results must stop, and continue in `resume()`. */
   readonly isStepFull: boolean;
+  /** Whether the task is too far ahead of the readers of a repartition topic. */
+  readonly isPaused: boolean;
+  /** By id. It lacks the operators that have existed as long as their table. */
+  readonly backfills: Map<string, BackfillState>;
   /** The headers of the current record, if it has any. */
   headers: Headers | readonly (readonly [string, Uint8Array | null])[] | undefined;
   /** Counts the undone records. An operator must discard what it has cached when this changes. */
@@ -119,7 +128,7 @@ export interface StoreDefinition {
   readonly name: string;
   /** Describes the operator and those of its options that determine the layout of the entries. */
   readonly kind: string;
-  /** Set if the store must have seen every record of its input: the topic or the stores that it reflects. */
+  /** Set if the store cannot be added once the application has read this topic, or has these stores. */
   readonly reflects?: readonly string[];
   /** The format of the application's values in the entries. */
   readonly values: ValueFormat;
@@ -151,6 +160,8 @@ export interface Node {
   readonly source?: Source;
   /** Set if the operator forwards the unchanged values of an input or a store. */
   readonly values?: ValueFormat | undefined;
+  /** Set if the operator receives the existing rows of its table, which `roots` keep, when it is added. */
+  readonly backfill?: { readonly id: string; readonly roots: readonly string[] };
   /** The topics that the operator writes. */
   readonly sinks?: readonly string[];
   /** Whether it writes topics that are known only when a record arrives. */

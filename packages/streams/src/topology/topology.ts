@@ -12,7 +12,7 @@ import { invariant } from '@moldau/primitives';
 import { invalidArgument } from '../arguments.ts';
 import { StreamsError } from '../streams-error.ts';
 import { ancestorsOf } from './ancestors.ts';
-import { ASYNC_STORE_KIND, type Node, type Source, type StoreDefinition } from './node.ts';
+import type { Node, Source, StoreDefinition } from './node.ts';
 
 export interface Subtopology {
   readonly nodes: readonly Node[];
@@ -24,9 +24,8 @@ export interface Subtopology {
 /** The number of partitions of each input and repartition topic. */
 export type PartitionCounts = ReadonlyMap<string, number>;
 
-/** The names of a task's stores must fit into the 4,096 bytes of `offset.metadata.max.bytes`. */
-const MAX_STORE_NAME_BYTES = 3400;
-const BYTES_PER_STORE_VERSION = 16;
+/** The watermarks of a task must fit into the 4,096 bytes of `offset.metadata.max.bytes`. */
+const MAX_HOLD_BYTES = 3400;
 const BYTES_PER_HOLD = 34;
 
 export const ADDED_PARTITIONS =
@@ -194,28 +193,17 @@ function listKnownCounts(
 function toSubtopology(nodes: readonly Node[], read: ReadonlyMap<string, Source>): Subtopology {
   const sources = nodes.flatMap(({ source }) => source ?? []);
   const stores = [...new Set(nodes.flatMap((node) => node.stores ?? []))];
-  const links = nodes.flatMap(({ sinks = [] }) => sinks.filter((topic) => read.has(topic)));
-  if (stores.length > 0 && estimateMetadataBytes(stores, links) > MAX_STORE_NAME_BYTES)
+  const links =
+    stores.length === 0 ? [] : nodes.flatMap(({ sinks = [] }) => sinks.filter((topic) => read.has(topic)));
+  if (links.reduce((sum, topic) => sum + topic.length + BYTES_PER_HOLD, 0) > MAX_HOLD_BYTES)
     throw invalidArgument(
-      `the ${stores.length} stores that read ${sources[0]!.topic} do not fit into the metadata of an ` +
-        'offset. Shorten their names, or move some of them behind a repartition().',
+      `the watermarks of the ${links.length} internal topics that ${sources[0]!.topic} feeds do not fit into ` +
+        'the metadata of an offset. Shorten their names, or move some of them behind a repartition().',
     );
   // The rows of a table can also come from a stream or a repartition topic.
   const lookedUp = ancestorsOf(nodes.flatMap(({ lookups }) => lookups ?? [])).map(({ source }) => source);
   const isTable = (source: Source): number => Number(source.kind === 'table' || lookedUp.includes(source));
   return { nodes, sources: sources.sort((a, b) => isTable(b) - isTable(a)), stores };
-}
-
-/** @param links the topics that the task writes, and that the application reads again */
-function estimateMetadataBytes(stores: readonly StoreDefinition[], links: readonly string[]): number {
-  let bytes = 0;
-  for (const { name, kind } of stores) {
-    // The metadata has a version and a checksum of each store, and names a `mapAsync()` that has records.
-    const mentions = kind === ASYNC_STORE_KIND ? 3 : 2;
-    bytes += mentions * (name.length + BYTES_PER_STORE_VERSION);
-  }
-  for (const topic of links) bytes += topic.length + BYTES_PER_HOLD;
-  return bytes;
 }
 
 class DisjointSets<T> {
