@@ -46,6 +46,11 @@ it('gives a key with -0, or with shared bytes, the text of its equal', () => {
   assert.equal(encodeKey({ from: id, to: id }), encodeKey({ from: id, to: Buffer.of(1) }));
 });
 
+it('gives an object without a prototype the key of the equal plain object', () => {
+  const bare = (fields: object): unknown => Object.assign(Object.create(null), fields);
+  assert.equal(encodeKey(bare({ b: [bare({ c: 2 })], a: 1 })), encodeKey({ a: 1, b: [{ c: 2 }] }));
+});
+
 it('returns a value exactly, also after a round trip through UTF-8', () => {
   const values = [
     [undefined, Number.NaN, -0, Infinity, 2n ** 70n, '\ud800'],

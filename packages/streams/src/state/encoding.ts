@@ -208,7 +208,9 @@ export function sortProperties(value: unknown): unknown {
   if (value instanceof Date) return new Date(value);
   if (value instanceof Map || value instanceof Set)
     throw new MoldauError('INVALID_ARGUMENT', 'a key cannot contain a Map or a Set');
-  if (!isPlainObject(value)) return value;
-  const names = Object.keys(value).filter((name) => value[name] !== undefined);
-  return Object.fromEntries(names.sort().map((name) => [name, sortProperties(value[name])]));
+  // `querystring.parse()`, `Object.groupBy()` and the groups of a regular expression have no prototype.
+  if (value === null || !(isPlainObject(value) || Object.getPrototypeOf(value) === null)) return value;
+  const object = value as Record<string, unknown>;
+  const names = Object.keys(object).filter((name) => object[name] !== undefined);
+  return Object.fromEntries(names.sort().map((name) => [name, sortProperties(object[name])]));
 }
