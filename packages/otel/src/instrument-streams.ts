@@ -15,7 +15,7 @@ const COUNTERS = {
   unsorted: [
     'records.unsorted',
     '{record}',
-    'Records that were processed early because a sort buffer was full.',
+    'Records and rows that came after their turn, so that a result depends on timing.',
   ],
   failed: ['records.failed', '{record}', 'Records that were skipped or sent to the dead-letter topic.'],
   restored: ['records.restored', '{record}', 'Records that were read from changelogs and global tables.'],

@@ -320,7 +320,7 @@ class Driver {
           .get(input.source.topic)!
           .push({ offset: input.position, end: input.end, progress: task.progressOf(input) });
     const survey = new Survey(links, topics, this.#now);
-    for (const { timeline } of tasks) timeline.applySurvey(survey);
+    for (const { timeline } of tasks) timeline.applySurvey(survey, timeline.mark);
     return topics;
   }
 

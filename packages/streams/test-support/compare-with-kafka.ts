@@ -5,7 +5,7 @@
 // then on, the node and those after it have other state than in Kafka Streams, so only the others are
 // compared.
 
-import type { Case, CaseNode, Outputs } from './generated-cases.ts';
+import type { Case, CaseNode, Ordering, Outputs } from './generated-cases.ts';
 
 /** The outputs of Kafka Streams for the first seeds, as a JSON array. */
 export const RECORDED_CASES = new URL('recorded-cases.json.gz', import.meta.url);
@@ -15,7 +15,12 @@ type Difference =
   | 'a join receives a record after its window'
   | 'a match has expired one millisecond early'
   | 'a record without a match is emitted later'
-  | 'a foreign-key join repeats a tombstone';
+  | 'a foreign-key join repeats a tombstone'
+  // These occur only with the default ordering.
+  | 'the watermark decides whether a record is late'
+  | 'the watermark decides when a result is emitted'
+  | 'a record is older than a change of its table'
+  | 'delayed results are sorted';
 
 interface Comparison {
   /** The number of output records that were equal. */
@@ -36,17 +41,30 @@ type Model = (
   parents: readonly (readonly Line[])[],
   ours: readonly Line[],
   theirs: readonly Line[],
+  step: number,
 ) => Difference | undefined;
 
+/** The number of an aggregate that is `count()`. */
+const COUNT = 0;
 /** The other differences affect only the nodes that receive the results. */
 const CHANGES_STATE: ReadonlySet<Difference> = new Set([
   'a closed session is extended',
   'a join receives a record after its window',
   'a match has expired one millisecond early',
+  'the watermark decides whether a record is late',
+  'delayed results are sorted',
 ]);
 
-export function compareWithKafka({ nodes }: Case, ours: Outputs, theirs: Outputs): Comparison {
-  const models = nodes.map(createModel);
+export function compareWithKafka(
+  generated: Case,
+  ordering: Ordering,
+  ours: Outputs,
+  theirs: Outputs,
+): Comparison {
+  const { nodes } = generated;
+  const models = nodes.map((node) =>
+    ordering === 'time' ? createTimeModel(generated, node) : createModel(node),
+  );
   const differences = new Set<Difference>();
   const diverged = new Set<number>();
   let equalRecords = 0;
@@ -64,6 +82,7 @@ export function compareWithKafka({ nodes }: Case, ours: Outputs, theirs: Outputs
         node.from.map((parent) => linesOf(theirs, parent)),
         actual,
         expected,
+        step,
       );
       if (JSON.stringify(actual) === JSON.stringify(expected)) equalRecords += actual.length;
       else if (difference === undefined) {
@@ -85,6 +104,94 @@ function createModel({ op, n }: CaseNode): Model | undefined {
   return op === 'foreignKeyJoin' ? foreignKeyModel() : undefined;
 }
 
+/** Adds the differences of the default ordering to those of `createModel()`. */
+function createTimeModel(generated: Case, node: CaseNode): Model | undefined {
+  const followsDelay = node.from
+    .flatMap((index) => upstreamOf(generated, index))
+    .some((index) => delaysResults(generated.nodes[index]!));
+  if (dependsOnOrder(node) && followsDelay) return sortModel();
+  if (node.op === 'joinTable') return tableJoinModel();
+  if (['window', 'session', 'joinStream'].includes(node.op))
+    return watermarkModel(generated, node, followsDelay);
+  return createModel(node);
+}
+
+/** Returns the index of a node, and those of the nodes whose records flow into it. */
+function upstreamOf(generated: Case, index: number): number[] {
+  const { op, from } = generated.nodes[index]!;
+  const flowing = op === 'joinTable' || op === 'joinGlobal' ? from.slice(0, 1) : from;
+  return [index, ...flowing.flatMap((parent) => upstreamOf(generated, parent))];
+}
+
+function dependsOnOrder(node: CaseNode): boolean {
+  const { op, n } = node;
+  if (op === 'aggregate') return n[0] !== COUNT;
+  if (op === 'window' || op === 'session') return delaysResults(node) && n.at(-1) !== COUNT;
+  return op === 'toTable';
+}
+
+function delaysResults({ op, n }: CaseNode): boolean {
+  return op === 'joinStream' || (op === 'window' && n[3] === 1) || (op === 'session' && n[2] === 1);
+}
+
+/** A sort changes when its operator emits, but emits nothing without having received a record. */
+function sortModel(): Model {
+  let hasRecords = false;
+  return ([records = []]) => {
+    hasRecords ||= records.length > 0;
+    return hasRecords ? 'delayed results are sorted' : undefined;
+  };
+}
+
+function tableJoinModel(): Model {
+  const changedAt = new Map<string, number>();
+  return ([records = [], changes = []]) => {
+    for (const { key, timestamp } of changes)
+      changedAt.set(key, Math.max(timestamp, changedAt.get(key) ?? 0));
+    return records.some(({ key, timestamp }) => timestamp < (changedAt.get(key) ?? 0))
+      ? 'a record is older than a change of its table'
+      : undefined;
+  };
+}
+
+/**
+ * While the watermark is Kafka Streams' stream time, everything must be equal. While the records are in
+ * order, only the moment of a final result or of a record without a match may differ.
+ */
+function watermarkModel(generated: Case, node: CaseNode, followsDelay: boolean): Model {
+  const base = createModel(node);
+  const upstream = node.from.flatMap((index) => upstreamOf(generated, index));
+  const sources = upstream.filter((index) => generated.nodes[index]!.from.length === 0);
+  let isStreamTime = !followsDelay && sources.length === 1 && generated.nodes[sources[0]!]!.op === 'stream';
+  let isInOrder = true;
+  let highest = -1;
+  let streamTime = -1;
+  const emitted = { ours: [] as string[], theirs: [] as string[] };
+  return (parents, ours, theirs, step) => {
+    const [source, , , timestamp] = generated.inputs[step]!;
+    if (sources.includes(source)) highest = Math.max(highest, timestamp);
+    for (const record of parents.flat()) {
+      isInOrder &&= record.timestamp >= highest;
+      if (isComplete(record)) streamTime = Math.max(streamTime, record.timestamp);
+    }
+    isStreamTime &&= streamTime === highest;
+    const isHeld = node.op === 'joinStream' ? isUnmatched : () => delaysResults(node);
+    const select = (lines: readonly Line[], held: boolean): string[] =>
+      lines.filter((line) => isHeld(line) === held).map((line) => JSON.stringify(line));
+    emitted.ours.push(...select(ours, true));
+    emitted.theirs.push(...select(theirs, true));
+    const difference = base?.(parents, ours, theirs, step);
+    if (isStreamTime || (difference !== undefined && CHANGES_STATE.has(difference))) return difference;
+    if (!isInOrder) return 'the watermark decides whether a record is late';
+    const [fewer, more] = [emitted.ours, emitted.theirs].sort((a, b) => a.length - b.length);
+    const isDelay = fewer!.every((line) => more!.includes(line));
+    return isDelay && select(ours, false).join() === select(theirs, false).join()
+      ? 'the watermark decides when a result is emitted'
+      : undefined;
+  };
+}
+
+const isUnmatched = ({ key, value }: Line): boolean => key !== 'null' && /^\(null,|,null\)$/.test(value);
 const isComplete = ({ key, value }: Line): boolean => key !== 'null' && value !== 'null';
 
 function sessionModel(gap: number, grace: number): Model {
@@ -130,7 +237,6 @@ function joinModel(kind: number, before: number, after: number, grace: number): 
           difference ??= 'a match has expired one millisecond early';
       }
     if (difference !== undefined) return difference;
-    const isUnmatched = ({ key, value }: Line): boolean => key !== 'null' && /^\(null,|,null\)$/.test(value);
     const matches = (lines: readonly Line[]): string =>
       JSON.stringify(lines.filter((line) => !isUnmatched(line)));
     const isDue = ({ value, timestamp }: Line): boolean =>

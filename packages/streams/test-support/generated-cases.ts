@@ -25,6 +25,9 @@ export interface Case {
 /** For each input, the records that each node has emitted, as `NODE KEY=VALUE@TIMESTAMP`. */
 export type Outputs = readonly (readonly string[])[];
 
+export type Ordering = (typeof ORDERINGS)[number];
+
+export const ORDERINGS = ['arrival', 'time'] as const;
 const KEYS = ['a', 'b', 'c'];
 const [INNER, LEFT, OUTER] = [0, 1, 2];
 
@@ -94,9 +97,12 @@ const append = (aggregate: Text, value: Text): string => (aggregate ?? '') + dig
 const concat = (earlier: Text, later: Text): string => `${earlier}${later}`;
 const remove = (aggregate: string, value: string): string => `${aggregate}-${digit(value)}`;
 
-/** Returns the outputs, and the number of late records after each input. */
-export async function runCase({ nodes, inputs }: Case, cacheBytes?: number): Promise<Outputs> {
-  const driver = testDriver({ partitions: 1, ordering: 'arrival', ...(cacheBytes && { cacheBytes }) });
+export async function runCase(
+  { nodes, inputs }: Case,
+  ordering: Ordering,
+  cacheBytes?: number,
+): Promise<Outputs> {
+  const driver = testDriver({ partitions: 1, ordering, ...(cacheBytes && { cacheBytes }) });
   const built: unknown[] = [];
   for (const [index, node] of nodes.entries()) {
     const source = textTopic(`in-${index}`);

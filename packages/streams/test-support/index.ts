@@ -4,6 +4,6 @@ export { Application } from '../src/application.ts';
 export { StateDatabase } from '../src/state/state-database.ts';
 export { collect } from './collect.ts';
 export { compareWithKafka, RECORDED_CASES } from './compare-with-kafka.ts';
-export { generateCase, type Outputs, runCase } from './generated-cases.ts';
+export { generateCase, ORDERINGS, type Outputs, runCase } from './generated-cases.ts';
 export { defineWorkload, USERS, Workload } from './workload.ts';
 export { ARRIVALS, SqlCase, sqlTopic } from './sql-cases.ts';

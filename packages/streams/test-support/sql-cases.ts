@@ -2,15 +2,21 @@
 // SQL. Each operator maps rows of a key `k`, a number `v` and a timestamp `t` to such rows.
 //
 // Invariants:
-// - Each input is in order within the grace period. It is in exact order if an operator depends on order.
-// - The inputs end with rounds of the value 0 for every key. They close all windows, and are not compared.
+// - Each input is in order within the grace period. Table joins, `reduce()` and processors get a grace period
+//   only if an input is out of order or `main` is delayed.
+// - An operator that depends on order never receives two records with the same key and timestamp.
+// - The streams end with rounds of records for every key. They close all windows, and are not compared.
 
 import { DatabaseSync } from 'node:sqlite';
 import { json, string, topic } from '@moldau/client';
+import { partitionForKey } from '@moldau/client/service';
 import { SeededRandom } from '@moldau/runtime/simulated';
 import { type Stream, testDriver, type TopologyBuilder } from '../src/index.ts';
 
-/** With `delayed`, the second stream of each join arrives after everything else has been processed. */
+/**
+ * What is delayed arrives after everything else has been processed: the second stream of each join, the
+ * stream `main`, or one partition of `main`.
+ */
 export type Arrival = (typeof ARRIVALS)[number];
 type Numbers = Stream<string, number>;
 type InputKind = 'stream' | 'table' | 'cdc';
@@ -24,83 +30,127 @@ interface Row {
 /** The records that are sent at once, by topic. */
 type Portion = ReadonlyMap<string, readonly Row[]>;
 
+interface StepContext {
+  readonly name: string;
+  readonly app: TopologyBuilder;
+  readonly order: { readonly grace?: number };
+}
+
 interface Step {
-  /** The kind of the operator's own input, whose topic and SQL table have the operator's name. */
-  readonly input?: InputKind;
-  readonly needsOrder?: true;
-  /** Whether results are emitted later than their timestamps. */
-  readonly holdsResults?: true;
-  apply(stream: Numbers, name: string, app: TopologyBuilder): Numbers;
+  /** The operator's own inputs. Their topics and SQL tables have the operator's name and this suffix. */
+  readonly inputs?: Readonly<Record<string, InputKind>>;
+  readonly rejectsTies?: true;
+  apply(stream: Numbers, context: StepContext): Numbers;
   /** The rows of the previous operator are in `s`. */
   sql(name: string): string;
 }
 
-export const ARRIVALS = ['live', 'backlog', 'delayed'] as const;
+export const ARRIVALS = ['live', 'backlog', 'delayed join', 'delayed main', 'delayed partition'] as const;
 export const sqlTopic = (name: string) => topic(name, { key: string(), value: json() });
 const numbers = (name: string) => topic(name, { key: string(), value: json<number>() });
 
 const KEYS = ['0', '1', '2', '3', '4', '5'];
 const GRACE = 20;
 const SPAN = 100;
+/** Before this time, each stream has one record for every key. */
+const OPENING_END = 10;
 /** The time of the first closing round, and between two of them. */
 const ROUND = 10_000;
-const CLOSING_ROUNDS = 5;
+const CLOSING_ROUNDS = 7;
 
-const add = (a: number, b: number | null): number => a + (b ?? 0);
-const rekey = (stream: Numbers): Numbers =>
-  stream.selectKey((value, key) => `${(Number(key) + value) % KEYS.length}`);
+/** A closing record keeps the value 0, and therefore its key. */
+const add = (a: number, b: number | null): number => (a === 0 || b === 0 ? 0 : a + (b ?? 0));
+const keyOf = (value: number): string => `${value % KEYS.length}`;
+const rekey = (stream: Numbers): Numbers => stream.selectKey((value, key) => keyOf(Number(key) + value));
 const REKEY_SQL = `SELECT (k + v) % ${KEYS.length}, v, t FROM s`;
-const asOfSql = (name: string): string =>
-  `SELECT k, v + coalesce((SELECT v FROM ${name} r WHERE r.k = s.k AND r.t <= s.t ORDER BY t DESC), 0), t
-    FROM s`;
+/** The value of a key at the time of the record `s`: the last one that is not newer than that record. */
+const rowSql = (table: string, key: string): string =>
+  `(SELECT v FROM ${table} r WHERE r.k = ${key} AND r.t <= s.t ORDER BY rowid DESC)`;
+const asOfSql = (name: string, records = 's'): string =>
+  `SELECT k, v + coalesce(${rowSql(name, 's.k')}, 0) AS v, t FROM ${records} s`;
+
+const TIES_SQL = 'SELECT t FROM s GROUP BY k, t HAVING count(*) > 1';
 
 const MOVES: Readonly<Record<string, Step>> = {
   selectKey: { apply: rekey, sql: () => REKEY_SQL },
   ownTopic: {
-    apply(stream, name, app) {
+    apply(stream, { name, app }) {
       rekey(stream).to(numbers(name));
       return app.stream(numbers(name));
     },
     sql: () => REKEY_SQL,
   },
   mapAsync: {
-    apply: (stream, name) => rekey(stream.mapAsync(async (value) => value, { name })),
+    apply: (stream, { name }) => rekey(stream.mapAsync(async (value) => value, { name })),
     sql: () => REKEY_SQL,
+  },
+  asyncBranch: {
+    apply(stream, { name }) {
+      const { odd, rest } = stream.branch({ odd: (value) => value % 2 === 1 });
+      return odd.mapAsync(async (value) => value, { name }).merge(rest);
+    },
+    sql: () => 'SELECT * FROM s',
   },
 };
 
 const STATEFUL: Readonly<Record<string, Step>> = {
   table: {
-    input: 'table',
-    needsOrder: true,
-    apply: (stream, name, app) => stream.leftJoin(app.table(numbers(name)), add),
+    inputs: { '': 'table' },
+    apply: (stream, { name, app, order }) => stream.leftJoin(app.table(numbers(name)), add, order),
     sql: asOfSql,
   },
   cdcTable: {
-    input: 'cdc',
-    needsOrder: true,
-    apply(stream, name, app) {
+    inputs: { '': 'cdc' },
+    apply(stream, { name, app, order }) {
       const rows = app.cdcTable(name, { key: (row: { key: string; value: number }) => row.key });
-      return stream.leftJoin(rows, (value, row) => value + (row?.value ?? 0));
+      return stream.leftJoin(rows, (value, row) => add(value, row?.value ?? null), order);
     },
     sql: asOfSql,
   },
+  tableTwice: {
+    inputs: { '': 'table' },
+    apply(stream, { name, app, order }) {
+      const table = app.table(numbers(name));
+      return rekey(stream.leftJoin(table, add, order)).leftJoin(table, add, { name: `${name}-2`, ...order });
+    },
+    sql: (name) => asOfSql(name, `(SELECT (k + v) % ${KEYS.length} AS k, v, t FROM (${asOfSql(name)}))`),
+  },
+  foreignKey: {
+    inputs: { '': 'table', right: 'table' },
+    apply(stream, { name, app, order }) {
+      const right = app.table(numbers(`${name}right`));
+      const joined = app.table(numbers(name)).leftJoinByForeignKey(right, keyOf, add, { name: `${name}-fk` });
+      return stream.leftJoin(joined, add, order);
+    },
+    sql: (
+      name,
+    ) => `SELECT k, v + coalesce(l, 0) + coalesce(${rowSql(`${name}right`, `l % ${KEYS.length}`)}, 0), t
+      FROM (SELECT *, ${rowSql(name, 's.k')} AS l FROM s) s`,
+  },
+  toTable: {
+    inputs: { '': 'stream' },
+    rejectsTies: true,
+    apply: (stream, { name, app, order }) =>
+      app.stream(numbers(name)).leftJoin(stream.toTable({ name, ...order }), add, { grace: GRACE }),
+    sql: (name) => `SELECT k, v + coalesce((SELECT v FROM s WHERE k = r.k AND t <= r.t ORDER BY t DESC), 0), t
+      FROM ${name} r`,
+  },
   runningSum: {
-    needsOrder: true,
-    apply(stream, name) {
-      const sums = stream.groupByKey().reduce((sum, value) => (value === 0 ? 0 : sum + value), { name });
+    rejectsTies: true,
+    apply(stream, { name, order }) {
+      const sums = stream.groupByKey().reduce(add, { name, ...order });
       return sums.toStream().mapValues((sum) => sum!);
     },
     sql: () => 'SELECT k, sum(v) OVER (PARTITION BY k ORDER BY t), t FROM s',
   },
   timers: {
-    needsOrder: true,
-    holdsResults: true,
-    apply(stream, name, app) {
+    rejectsTies: true,
+    apply(stream, { name, app, order }) {
       const last = app.store<string, number>(`${name}-last`);
       return stream.process<string, number>({
         name,
         stores: [last],
+        ...order,
         onRecord({ key, value, timestamp }, context) {
           context.store(last).put(key, value);
           context.setTimer(key, timestamp + SPAN);
@@ -112,9 +162,8 @@ const STATEFUL: Readonly<Record<string, Step>> = {
       WHERE NOT EXISTS (SELECT 1 FROM s n WHERE n.k = s.k AND n.t > s.t AND n.t < s.t + ${SPAN})`,
   },
   leftJoinStream: {
-    input: 'stream',
-    holdsResults: true,
-    apply: (stream, name, app) =>
+    inputs: { '': 'stream' },
+    apply: (stream, { name, app }) =>
       stream.leftJoinStream(app.stream(numbers(name)), add, {
         name,
         within: { before: 0, after: SPAN },
@@ -124,8 +173,7 @@ const STATEFUL: Readonly<Record<string, Step>> = {
       FROM s LEFT JOIN ${name} r ON r.k = s.k AND r.t BETWEEN s.t AND s.t + ${SPAN}`,
   },
   window: {
-    holdsResults: true,
-    apply(stream, name) {
+    apply(stream, { name }) {
       const sums = stream
         .groupByKey()
         .window({ size: SPAN, grace: GRACE, emit: 'final' })
@@ -135,8 +183,7 @@ const STATEFUL: Readonly<Record<string, Step>> = {
     sql: () => `SELECT k, sum(v), max(t) FROM s GROUP BY k, t / ${SPAN}`,
   },
   session: {
-    holdsResults: true,
-    apply(stream, name) {
+    apply(stream, { name }) {
       const sums = stream
         .groupByKey()
         .session({ gap: SPAN, grace: GRACE, emit: 'final' })
@@ -157,6 +204,9 @@ export class SqlCase {
   readonly #inputs = new Map<string, InputKind>([['main', 'stream']]);
   readonly #records: (Row & { readonly topic: string; readonly value: number })[] = [];
   readonly #start: number;
+  /** How much older than an earlier record of its input a record can be. */
+  readonly #disorder: number;
+  readonly #expected: string[];
 
   /** @param start a time at least a minute before the wall clock */
   constructor(seed: number, start = 0) {
@@ -166,14 +216,16 @@ export class SqlCase {
       const [label, step] = choices[random.integer(choices.length)]!;
       const name = `${label}${this.#steps.size}`;
       this.#steps.set(name, step);
-      if (step.input !== undefined) this.#inputs.set(name, step.input);
+      for (const [suffix, kind] of Object.entries(step.inputs ?? {})) this.#inputs.set(name + suffix, kind);
     };
     for (let count = 2 + random.integer(2); count > 0; count--) {
       if (random.chance(0.6)) addOneOf(Object.entries(MOVES));
-      const isOrdered = [...this.#steps.values()].every(({ holdsResults }) => !holdsResults);
-      addOneOf(Object.entries(STATEFUL).filter(([, { needsOrder }]) => isOrdered || !needsOrder));
+      addOneOf(Object.entries(STATEFUL));
     }
+    const hasForeignKey = this.description.includes('foreignKey');
+    this.#disorder = hasForeignKey || random.chance(0.6) ? 0 : GRACE;
     this.#generateRecords(random);
+    this.#expected = this.#runSql();
   }
 
   get description(): string {
@@ -182,23 +234,32 @@ export class SqlCase {
 
   /** The topics to create, apart from the results. */
   get topics(): string[] {
-    return ['main', ...this.#steps.keys()];
+    return [...new Set([...this.#inputs.keys(), ...this.#steps.keys()])];
   }
 
-  define(app: TopologyBuilder): void {
+  define(app: TopologyBuilder, arrival: Arrival): void {
+    const needsGrace = this.#disorder > 0 || arrival === 'delayed main' || arrival === 'delayed partition';
+    const order = needsGrace ? { grace: GRACE } : {};
     let stream = app.stream(numbers('main'));
-    for (const [name, step] of this.#steps) stream = step.apply(stream, name, app);
+    for (const [name, step] of this.#steps) stream = step.apply(stream, { name, app, order });
     stream.to(SqlCase.results);
   }
 
   /** Returns the inputs. Unless they are live, the first portion must be complete before it is processed. */
-  portions(arrival: Arrival): Portion[] {
+  portions(arrival: Arrival, partitions: number): Portion[] {
+    const partitionOf = (key: string): number => partitionForKey(Buffer.from(key), partitions);
     const portions: Map<string, Row[]>[] = [];
     for (const [index, { topic: name, key, value, timestamp }] of this.#records.entries()) {
       const kind = this.#inputs.get(name);
-      const isDelayed = kind === 'stream' && name !== 'main';
-      const portion = (portions[{ live: index, backlog: 0, delayed: Number(isDelayed) }[arrival]] ??=
-        new Map());
+      const canBeDelayed = kind === 'stream' && timestamp >= OPENING_END;
+      const place = {
+        live: index,
+        backlog: 0,
+        'delayed join': Number(canBeDelayed && name.startsWith('leftJoinStream')),
+        'delayed main': Number(canBeDelayed && name === 'main'),
+        'delayed partition': Number(canBeDelayed && name === 'main' && partitionOf(key) === partitionOf('0')),
+      }[arrival];
+      const portion = (portions[place] ??= new Map());
       const row =
         kind === 'cdc' ? { key: `{"id":${key}}`, value: { op: 'u', after: { key, value } } } : { key, value };
       portion.set(name, [...(portion.get(name) ?? []), { ...row, timestamp: this.#start + timestamp }]);
@@ -215,6 +276,21 @@ export class SqlCase {
   }
 
   expected(): string[] {
+    return this.#expected;
+  }
+
+  /** Returns the results, and the number of records that the application has reported as late or unsorted. */
+  async runInDriver(arrival: Arrival, partitions: number): Promise<{ results: string[]; reported: number }> {
+    const driver = testDriver({ partitions });
+    this.define(driver, arrival);
+    for (const portion of this.portions(arrival, partitions))
+      await Promise.all(Array.from(portion, ([name, rows]) => driver.send(sqlTopic(name), ...rows)));
+    const results = this.format(await driver.read(SqlCase.results));
+    return { results, reported: driver.counters.late + driver.counters.unsorted };
+  }
+
+  /** Removes the input records that cause a tie, and returns the results for the others. */
+  #runSql(): string[] {
     using database = new DatabaseSync(':memory:');
     const create = (name: string): void => database.exec(`CREATE TABLE ${name} (k INT, v INT, t INT)`);
     for (const name of this.#inputs.keys()) create(name);
@@ -222,6 +298,9 @@ export class SqlCase {
       if (timestamp < ROUND) database.exec(`INSERT INTO ${name} VALUES (${key}, ${value}, ${timestamp})`);
     database.exec('ALTER TABLE main RENAME TO s');
     for (const [name, step] of this.#steps) {
+      const ties = step.rejectsTies ? database.prepare(TIES_SQL).all() : [];
+      for (const { t } of ties) this.#removeCauseOf(t as number);
+      if (ties.length > 0) return this.#runSql();
       create('next');
       database.exec(`INSERT INTO next ${step.sql(name)}; DROP TABLE s; ALTER TABLE next RENAME TO s`);
     }
@@ -229,30 +308,32 @@ export class SqlCase {
     return rows.map(({ line }) => line as string).sort();
   }
 
-  async runInDriver(arrival: Arrival, partitions: number): Promise<string[]> {
-    const driver = testDriver({ partitions });
-    this.define(driver);
-    for (const portion of this.portions(arrival))
-      await Promise.all(Array.from(portion, ([name, rows]) => driver.send(sqlTopic(name), ...rows)));
-    return this.format(await driver.read(SqlCase.results));
+  /** A result has the timestamp of a record of a stream, to which each timer has added SPAN. */
+  #removeCauseOf(time: number): void {
+    const index = this.#records.findLastIndex(
+      ({ topic: name, timestamp }) =>
+        this.#inputs.get(name) === 'stream' && timestamp <= time && (time - timestamp) % SPAN === 0,
+    );
+    if (index >= 0) this.#records.splice(index, 1);
   }
 
   #generateRecords(random: SeededRandom): void {
-    const needsOrder = [...this.#steps.values()].some((step) => step.needsOrder);
-    const disorder = needsOrder || random.chance(0.5) ? 0 : GRACE;
     // A row of a table precedes a record with the same timestamp.
-    const names = [...this.#inputs.keys()].reverse();
-    let time = GRACE;
-    for (let count = 20 + random.integer(40); count > 0; count--) {
+    const names = [...this.#inputs.keys()].sort(
+      (a, b) => Number(this.#inputs.get(a) === 'stream') - Number(this.#inputs.get(b) === 'stream'),
+    );
+    const push = (name: string, key: string, timestamp: number): void =>
+      void this.#records.push({ topic: name, key, value: 1 + random.integer(1000), timestamp });
+    const streams = names.filter((name) => this.#inputs.get(name) === 'stream');
+    for (const [index, key] of KEYS.entries()) for (const name of streams) push(name, key, index + 1);
+    let time = OPENING_END + GRACE;
+    for (let count = 20 + random.integer(30); count > 0; count--) {
       time += 1 + random.integer(random.chance(0.1) ? SPAN : 30);
-      for (const name of names.filter(() => random.chance(0.7))) {
-        const key = KEYS[random.integer(KEYS.length)]!;
-        const timestamp = time - random.integer(disorder + 1);
-        this.#records.push({ topic: name, key, value: 1 + random.integer(1000), timestamp });
-      }
+      for (const name of names.filter(() => random.chance(0.7)))
+        push(name, KEYS[random.integer(KEYS.length)]!, time - random.integer(this.#disorder + 1));
     }
     for (let round = 1; round <= CLOSING_ROUNDS; round++)
-      for (const name of names)
+      for (const name of streams)
         for (const key of KEYS) this.#records.push({ topic: name, key, value: 0, timestamp: round * ROUND });
   }
 }

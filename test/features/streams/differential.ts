@@ -4,6 +4,7 @@ import { gzipSync } from 'node:zlib';
 import {
   compareWithKafka,
   generateCase,
+  ORDERINGS,
   type Outputs,
   RECORDED_CASES,
   runCase,
@@ -18,27 +19,31 @@ const JVM_DEADLINE_MS = 1_200_000;
 export async function compareCases(firstSeed: number, count: number, directory: string) {
   const violations: string[] = [];
   const differences = new Map<string, number>();
-  let [identical, equalRecords] = [0, 0];
+  const identical = { arrival: 0, time: 0 };
+  const equalRecords = { arrival: 0, time: 0 };
   for (let done = 0; done < count; done += CASES_PER_JVM) {
     const expected = await runOracle(firstSeed + done, Math.min(CASES_PER_JVM, count - done), directory);
     for (const [index, theirs] of expected.entries()) {
       const seed = firstSeed + done + index;
       const generated = generateCase(seed);
-      // With a cache of one byte, every read goes to SQLite.
-      const result = compareWithKafka(
-        generated,
-        await runCase(generated, seed % 3 === 0 ? 1 : undefined),
-        theirs,
-      );
-      if (result.violation !== undefined) violations.push(`seed ${seed}: ${result.violation}`);
-      else if (result.differences.size === 0) identical++;
-      for (const name of result.differences) differences.set(name, (differences.get(name) ?? 0) + 1);
-      equalRecords += result.equalRecords;
+      for (const ordering of ORDERINGS) {
+        // With a cache of one byte, every read goes to SQLite.
+        const ours = await runCase(generated, ordering, seed % 3 === 0 ? 1 : undefined);
+        const result = compareWithKafka(generated, ordering, ours, theirs);
+        if (result.violation !== undefined)
+          violations.push(`seed ${seed}, by ${ordering}: ${result.violation}`);
+        else if (result.differences.size === 0) identical[ordering]++;
+        for (const name of result.differences) differences.set(name, (differences.get(name) ?? 0) + 1);
+        equalRecords[ordering] += result.equalRecords;
+      }
     }
   }
-  const listed = [...differences].map(([name, cases]) => `\n${cases} cases in which ${name}`).join('');
+  const listed = [...differences].map(([name, cases]) => `\n${cases} runs in which ${name}`).join('');
+  const totals = ORDERINGS.map(
+    (each) => `by ${each}: ${identical[each]} identical, ${equalRecords[each]} equal records`,
+  );
   return {
-    summary: `${count} cases, ${identical} identical, ${equalRecords} equal records${listed}`,
+    summary: `${count} cases; ${totals.join('; ')}${listed}`,
     violations,
   };
 }

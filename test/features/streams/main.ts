@@ -12,7 +12,7 @@ import { compareCases, recordCases } from './differential.ts';
 import { runGuide } from './guide.ts';
 import { runWithKills } from './kills.ts';
 
-/** Each topology runs six times, so the default gives 6,000 comparisons with SQL. */
+/** Each topology runs ten times, so the default gives 10,000 comparisons with SQL. */
 const CASES_PER_SQL_TOPOLOGY = 20;
 
 const suite = new Suite('streams', {
@@ -32,7 +32,8 @@ const parts = {
       for (const arrival of ARRIVALS)
         for (const partitions of [1, 4]) {
           const subject = `seed ${seed + index}: ${generated.description}, ${arrival}, ${partitions}`;
-          assert.deepEqual(await generated.runInDriver(arrival, partitions), generated.expected(), subject);
+          const expected = { results: generated.expected(), reported: 0 };
+          assert.deepEqual(await generated.runInDriver(arrival, partitions), expected, subject);
         }
     }
   },

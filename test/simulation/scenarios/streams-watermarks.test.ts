@@ -13,14 +13,20 @@ async function setUp(world: World) {
   const topics = [orders, payments].map(({ name }) => ({ topic: name, partitions: 2 }));
   (await kafka.admin.topics.create(topics)).orThrow();
   const warnings: string[] = [];
-  const logger = createLogger((level, { event }) => level === 'warn' && warnings.push(event));
+  const holds: string[] = [];
+  const logger = createLogger((level, fields) => {
+    if (level !== 'warn') return;
+    warnings.push(fields.event);
+    if (fields.event === 'streams.event_time_held')
+      holds.push(`${String(fields.input)}: ${String(fields.remedy)}`);
+  });
   const app = new Application(world.connect(), { id: 'shop', logger }, () => new StateDatabase());
-  return { app, warnings, producer: kafka.producer() };
+  return { app, warnings, holds, producer: kafka.producer() };
 }
 
 it('reports a held watermark and a late record, and commits nothing while it is idle', () =>
   simulate({}, async (world) => {
-    const { app, warnings, producer } = await setUp(world);
+    const { app, warnings, holds, producer } = await setUp(world);
     const options = { name: 'paid', within: 10, grace: 0 };
     app
       .stream(orders)
@@ -35,7 +41,7 @@ it('reports a held watermark and a late record, and commits nothing while it is 
     assert.equal(tasks.find(({ heldBy }) => heldBy === 'payments-0')?.watermark, time);
     await world.skip(4 * MINUTE, 2 * MINUTE);
     assert.equal(app.status.counters.commits, counters.commits);
-    assert(warnings.includes('streams.event_time_held'));
+    assert.match(holds.join(), /^payments-0: The input has no new records.*`idleTimeout`/);
     await producer.send(payments, { key: 'a', value: 0, timestamp: time - SECOND });
     assert(await world.until(MINUTE, () => warnings.includes('streams.records_late')));
   }));

@@ -1,6 +1,6 @@
 // Runs a generated topology on instances that crash, join and leave. See docs/internals/simulation.md.
 //
-// Invariant: the results equal those of SQL over the same input, and no record is late.
+// Invariant: the results equal those of SQL over the same input, and no record is late or unsorted.
 import assert from 'node:assert/strict';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { Application, ARRIVALS, SqlCase, sqlTopic, StateDatabase } from '@moldau/streams/test-support';
@@ -47,7 +47,7 @@ async function runCase(world: World, swarm: Swarm, journal: Journal): Promise<vo
   const start = async (): Promise<Instance> => {
     const process = world.spawn('instance');
     const app = new Application(process.connect(), { id: ID }, () => new StateDatabase());
-    generated.define(app);
+    generated.define(app, arrival);
     app.stopped.catch((error: unknown) => journal.fail(`instance failed: ${formatError(error)}`, error));
     instances.push({ process, app });
     await world.within(PROGRESS_BOUND_MS, app.start());
@@ -66,7 +66,7 @@ async function runCase(world: World, swarm: Swarm, journal: Journal): Promise<vo
   };
   const producer = kafka.producer();
   let faults: Promise<void> | undefined;
-  for (const portion of generated.portions(arrival)) {
+  for (const portion of generated.portions(arrival, partitions)) {
     await Promise.all(Array.from(portion, ([name, rows]) => producer.sendMany(sqlTopic(name), rows)));
     faults ??= injectFaults(await start());
     await world.sleep(arrival === 'live' ? 20 + random.integer(60) : 10 * SECOND);
@@ -77,5 +77,8 @@ async function runCase(world: World, swarm: Swarm, journal: Journal): Promise<vo
   await world.sleep(5 * SECOND);
   journal.note(JSON.stringify(instances.at(-1)!.app.status));
   assert.deepEqual(generated.format(results), expected, `results differ from SQL: ${subject}`);
-  for (const { app } of instances) assert.equal(app.status.counters.late, 0, `late records: ${subject}`);
+  for (const { app } of instances) {
+    const { late, unsorted } = app.status.counters;
+    assert.deepEqual({ late, unsorted }, { late: 0, unsorted: 0 }, `records were reported: ${subject}`);
+  }
 }

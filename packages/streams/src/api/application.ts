@@ -139,6 +139,8 @@ export interface TaskStatus {
   readonly watermark?: number;
   /** The partition, such as `payments-2`, or the topic for which the task's records or windows wait. */
   readonly heldBy?: string;
+  /** Whether `heldBy` has no new records, has unprocessed ones, or is a topic whose readers are behind. */
+  readonly heldBecause?: 'quiet' | 'lag' | 'readers';
   /** The new stores and outputs to which the task is still passing the existing rows of its tables. */
   readonly backfills?: readonly string[];
   /** The number of committed entries in each store. */
@@ -154,7 +156,10 @@ export interface StreamsCounters {
   readonly dropped: number;
   /** Records of a stream that found no row in an inner join with a table, and so had no result. */
   readonly joinMisses: number;
-  /** Records that were processed without waiting for earlier ones, because a sort buffer was full. */
+  /**
+   * Records that came after their turn, so that a result can differ from a batch computation: a record that
+   * met a newer row or followed a newer record, and a row whose key had already been joined at a later time.
+   */
   readonly unsorted: number;
   /** Records that were skipped or sent to the dead-letter topic. */
   readonly failed: number;

@@ -38,6 +38,20 @@ export interface Expiring {
   readonly retention?: number;
 }
 
+/** The options of an operator whose results depend on the order of its records. */
+export interface OrderOptions {
+  /**
+   * How long a record waits for out-of-order and delayed records, in event time. The operator then receives
+   * its records in the order of their timestamps. Default: it waits only for those that have been produced.
+   */
+  readonly grace?: number;
+  /**
+   * After this time without a record, event time follows the wall clock, so that the last records leave the
+   * grace period. Default: they wait for a later record.
+   */
+  readonly idleTimeout?: number;
+}
+
 export interface Versioned<A> {
   /**
    * Raise it when the fields or the meaning of the stored values change. An application with a lower version
@@ -81,8 +95,9 @@ export interface LatenessOptions<K, V> {
   /** How long a window accepts out-of-order records after its end, in event time. */
   readonly grace: number;
   /**
-   * After this time without a record, event time follows the wall clock, so that the last windows close.
-   * Default: never.
+   * How long the operator waits for a quiet partition. After this time without any record, event time follows
+   * the wall clock, so that the last windows close. Default: it waits ten minutes for a quiet partition, and
+   * only records move event time.
    */
   readonly idleTimeout?: number;
   /** Receives each record that has missed a window. Default: such records are only counted. */

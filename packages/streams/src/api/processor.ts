@@ -11,6 +11,11 @@ export interface Processor<K, V, KOut, VOut> {
   readonly name: string;
   /** The stores that the processor uses, from `app.store()`. Several processors can share one. */
   readonly stores?: readonly StoreName[];
+  /**
+   * How long a record or a timer waits for out-of-order and delayed records, in ms of event time. Default: it
+   * waits only for those that have been produced.
+   */
+  readonly grace?: number;
   /** After this time in ms without a record, event time follows the wall clock. Default: never. */
   readonly idleTimeout?: number;
   readonly onRecord: (record: ProcessorRecord<K, V>, context: ProcessorContext<K, KOut, VOut>) => void;

@@ -10,6 +10,7 @@ import type {
   CdcOptions,
   Expiring,
   Named,
+  OrderOptions,
   OutputTopic,
   RepartitionOptions,
   SessionAggregateOptions,
@@ -98,22 +99,22 @@ export interface Stream<K, V> {
   groupByKey(): GroupedStream<NonNullable<K>, V>;
   groupBy<L>(select: (value: V, key: K) => L): GroupedStream<NonNullable<L>, V>;
   /** Keeps the latest value of each key. A null value deletes the key. */
-  toTable(options: Named & Expiring): StoredTable<NonNullable<K>, NonNullable<V>>;
+  toTable(options: Named & Expiring & OrderOptions): StoredTable<NonNullable<K>, NonNullable<V>>;
 
   /**
-   * Joins each record with its key's current row, and omits it if there is none. `name` is needed only to
-   * distinguish the repartition topics of two streams that join one table.
+   * Joins each record with the row that its key had at the record's timestamp, and omits it if there is
+   * none. `name` is needed only to distinguish the internal topics of two streams that join one table.
    */
   join<R, W>(
     table: Table<NonNullable<K>, R>,
     joiner: (value: NonNullable<V>, row: R, key: K) => W,
-    options?: Partial<Named>,
+    options?: Partial<Named> & OrderOptions,
   ): Stream<K, W>;
   /** Like `join()`, but passes null for a missing row. */
   leftJoin<R, W>(
     table: Table<NonNullable<K>, R>,
     joiner: (value: NonNullable<V>, row: R | null, key: K) => W,
-    options?: Partial<Named>,
+    options?: Partial<Named> & OrderOptions,
   ): Stream<K, W>;
   /** Joins each record with the row whose key `select` returns, and omits it if there is none. */
   joinGlobal<L, R, W>(
@@ -159,9 +160,9 @@ export interface GroupedStream<K, V> {
   count(options: Named & Expiring): StoredTable<K, number>;
   reduce(
     reducer: (aggregate: NonNullable<V>, value: NonNullable<V>, key: K) => NonNullable<V> | null,
-    options: Named & Expiring & Versioned<NonNullable<V>>,
+    options: Named & Expiring & OrderOptions & Versioned<NonNullable<V>>,
   ): StoredTable<K, NonNullable<V>>;
-  aggregate<A>(options: AggregateOptions<K, NonNullable<V>, A> & Expiring): StoredTable<K, A>;
+  aggregate<A>(options: AggregateOptions<K, NonNullable<V>, A> & Expiring & OrderOptions): StoredTable<K, A>;
   /** Counts the different results of `select` exactly. They are compared like keys, and null is ignored. */
   countDistinct(select: (value: NonNullable<V>, key: K) => unknown, options: Named): StoredTable<K, number>;
   /** Lists the most frequent results of `select`, apart from null. Ties are sorted like keys. */

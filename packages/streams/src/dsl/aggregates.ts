@@ -1,7 +1,14 @@
 // Builds `count()`, `reduce()` and `aggregate()` for grouped streams, windows and tables, and
 // `countDistinct()` and `top()` for grouped streams and time windows.
 
-import type { AggregateOptions, Expiring, Named, TopOptions, Versioned } from '../api/options.ts';
+import type {
+  AggregateOptions,
+  Expiring,
+  Named,
+  OrderOptions,
+  TopOptions,
+  Versioned,
+} from '../api/options.ts';
 import { checkFunction, checkInteger, checkName, checkOptions, invalidArgument } from '../arguments.ts';
 import { checkAggregate, rejectPromise } from '../operators/callbacks.ts';
 import { copy } from '../operators/copies.ts';
@@ -9,6 +16,7 @@ import { memberCounts, type Summary } from '../operators/member-counts.ts';
 import { type Aggregator, type Combine, toAggregator } from '../operators/tables.ts';
 import { shapeOf } from '../state/value-format.ts';
 import type { Graph, StoreTraits } from './graph.ts';
+import { ORDER_RULES } from './ordering.ts';
 import { resolveVersion, VERSION_RULES } from './versions.ts';
 
 /** The store of an aggregation's results. */
@@ -16,6 +24,8 @@ export interface ResultStore {
   readonly label: 'count' | 'reduce' | 'aggregate' | 'countDistinct' | 'top';
   readonly name: string;
   readonly retention?: number | undefined;
+  /** Undefined if the result does not depend on the order of the records. */
+  readonly order?: OrderOptions;
   readonly traits?: StoreTraits;
 }
 
@@ -44,6 +54,7 @@ export function aggregateMethods<T>(
   build: (aggregation: Aggregation) => T,
   expiry: ExpiryRules = {},
 ) {
+  const unwindowed = expiry.retention && { ...expiry, ...ORDER_RULES };
   return {
     count(options: Named & Expiring): T {
       checkOptions<Named>('count()', options, { ...expiry, name: true });
@@ -57,8 +68,8 @@ export function aggregateMethods<T>(
     },
     reduce(reducer: Callback, ...rest: unknown[]): T {
       const [second, last] = other === 'subtract' ? rest : [reducer, ...rest];
-      const options = last as Named & Expiring & Versioned<unknown>;
-      checkOptions<Named>('reduce()', options, { ...VERSION_RULES, ...expiry, name: true });
+      const options = last as Named & Expiring & OrderOptions & Versioned<unknown>;
+      checkOptions<Named>('reduce()', options, { ...VERSION_RULES, ...unwindowed, name: true });
       const reduce = checked('the reducer', reducer);
       const add: Combine = (old, value, key) => (old === null ? value : reduce(old, value, key));
       return build({
@@ -66,14 +77,17 @@ export function aggregateMethods<T>(
         retention: options.retention,
         name: options.name,
         traits: { values: resolveVersion(options.name, options) },
+        order: options,
         add,
         other: checked('`subtract`', second),
       });
     },
-    aggregate(options: AnyAggregateOptions & Expiring & { merge?: unknown; subtract?: unknown }): T {
+    aggregate(
+      options: AnyAggregateOptions & Expiring & OrderOptions & { merge?: unknown; subtract?: unknown },
+    ): T {
       checkOptions<AnyAggregateOptions>('aggregate()', options, {
         ...AGGREGATE_RULES,
-        ...expiry,
+        ...unwindowed,
         ...(other && { [other]: true }),
       });
       const { name, initial } = options;
@@ -86,6 +100,7 @@ export function aggregateMethods<T>(
         retention: options.retention,
         name,
         traits: { values: resolveVersion(name, options), shape: () => (shape ??= shapeOf(initial())) },
+        order: options,
         add,
         other: other ? checked(`\`${other}\``, options[other]) : add,
       });

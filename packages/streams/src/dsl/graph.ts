@@ -6,12 +6,14 @@ import { checkName, invalidArgument } from '../arguments.ts';
 import { repartitionNodes } from '../operators/topics.ts';
 import { ValueFormat } from '../state/value-format.ts';
 import { StreamsError } from '../streams-error.ts';
+import { findLinks } from '../topology/links.ts';
 import type { Node, StoreDefinition } from '../topology/node.ts';
 import { repartitionTopic, Topology } from '../topology/topology.ts';
+import { Ordering } from './ordering.ts';
 import type { StateReader } from './queries.ts';
 
 /** The optional parts of a store's definition. */
-export interface StoreTraits extends Pick<StoreDefinition, 'reflects' | 'shape'> {
+export interface StoreTraits extends Pick<StoreDefinition, 'reflects' | 'shape' | 'historyOf'> {
   readonly values?: ValueFormat | undefined;
 }
 
@@ -23,6 +25,7 @@ const INTERNAL_TOPIC = /^_|^[\w-]+\.(?:streams\.internal|[\w-]+-(?:changelog|rep
 export class Graph {
   readonly id: string;
   readonly reader: StateReader;
+  readonly ordering = new Ordering(this);
   readonly #requireTopic: (topic: string) => void;
   readonly #nodes: Node[] = [];
   readonly #stores = new Map<string, StoreDefinition>();
@@ -58,6 +61,12 @@ export class Graph {
     if (topic !== undefined) this.#topics.add(topic);
     this.#nodes.push(node);
     return node;
+  }
+
+  /** Passes the records from the first parent of `node` through `inserted`, which has that parent. */
+  insertBefore(node: Node, inserted: Node): void {
+    this.#nodes.splice(this.#nodes.indexOf(node), 0, inserted);
+    (node.parents as Node[])[0] = inserted;
   }
 
   /** Returns the node that reads the new topic. */
@@ -111,7 +120,10 @@ export class Graph {
 
   /** Returns the topology so far. */
   preview(): Topology {
-    return this.#topology ?? new Topology(this.id, this.#nodes);
+    if (this.#topology !== undefined) return this.#topology;
+    const topology = new Topology(this.id, this.#nodes);
+    // The stores do not depend on `ordering`, so a deployment can change that option.
+    return this.ordering.complete(findLinks(topology, 'time')) ? this.preview() : topology;
   }
 
   build(): Topology {

@@ -9,6 +9,7 @@ import type {
   AsyncOptions,
   Expiring,
   Named,
+  OrderOptions,
   RepartitionOptions,
   SessionOptions,
   StreamJoinOptions,
@@ -31,6 +32,7 @@ import { foreignKeyJoin } from '../operators/foreign-key-join.ts';
 import { processorNode } from '../operators/processor.ts';
 import { withRowExpiry } from '../operators/row-expiry.ts';
 import { sessionWindowNode } from '../operators/session-windows.ts';
+import { withOrderCheck } from '../operators/sort.ts';
 import { streamJoinNode } from '../operators/stream-join.ts';
 import {
   aggregateNode,
@@ -50,6 +52,7 @@ import { ASYNC_STORE_KIND, type Forward, type Node, type TaskContext } from '../
 import { repartitionTopic } from '../topology/topology.ts';
 import { aggregateMethods, appendOnlyMethods, type ResultStore } from './aggregates.ts';
 import type { Graph } from './graph.ts';
+import { checkOrderOptions, ORDER_RULES } from './ordering.ts';
 import { sessionQueries, tableQueries, windowQueries } from './queries.ts';
 import { resolveSessions, resolveStreamJoin, resolveTimeWindows } from './window-options.ts';
 
@@ -57,6 +60,7 @@ type Callback = (first: unknown, second: unknown, third?: unknown) => unknown;
 type CreateForward = (next: Forward, context: TaskContext) => Forward;
 /** Passes a record to `target` if it belongs to that branch. */
 type Offer = (branch: number, target: Forward) => void;
+type TableJoinOptions = Partial<Named> & OrderOptions;
 interface KeyValue {
   readonly key?: unknown;
   readonly value?: unknown;
@@ -178,12 +182,13 @@ export class DslStream {
     checkOptions('process()', processor, {
       name: true,
       stores: 'opaque',
-      idleTimeout: 'duration',
+      ...ORDER_RULES,
       onRecord: true,
       onTimer: true,
     });
     checkFunction('`onRecord`', processor.onRecord);
     if (processor.onTimer !== undefined) checkFunction('`onTimer`', processor.onTimer);
+    if (processor.grace !== undefined) checkInteger('grace', processor.grace, 0);
     if (processor.idleTimeout !== undefined) checkInteger('idleTimeout', processor.idleTimeout, 1);
     const graph = this.#graph;
     const own = (processor.stores ?? []).map(({ name }) => graph.findStore(name));
@@ -191,7 +196,9 @@ export class DslStream {
       throw invalidArgument('`stores` takes only the results of store() of the same application.');
     const timers = graph.defineStore(processor.name, "a processor's timers");
     const stores = [timers, ...own.filter((store) => store !== undefined)];
-    return new DslStream(graph, processorNode(this.#partitioned(timers.name), stores, processor), true);
+    const node = graph.add(processorNode(this.#partitioned(timers.name), stores, processor));
+    graph.ordering.sortRecords(node, timers.name, processor);
+    return new DslStream(graph, node, true);
   }
 
   groupBy(select: Callback) {
@@ -202,8 +209,10 @@ export class DslStream {
     const graph = this.#graph;
     const defineStore = ({ name, traits }: ResultStore, kind: string) =>
       [this.#keyed(checkName(name)), graph.defineStore(name, kind, traits)] as const;
-    const windowed = (node: Node, omitsNull: boolean) => {
+    const windowed = (node: Node, { name, order }: ResultStore, isFinal: boolean, omitsNull: boolean) => {
       const results = new DslStream(graph, node, true);
+      // A final result waits for the watermark in any case, so a sort does not delay it.
+      if (isFinal && order !== undefined) graph.ordering.sortRecords(node, name, {});
       return {
         toStream: (): DslStream => (omitsNull ? results.filter((value) => value !== null) : results),
         to: (topic: AnyTopic): void => addSink(graph, node, topic, true),
@@ -213,9 +222,9 @@ export class DslStream {
       ...appendOnlyMethods(
         graph,
         (result, aggregator) => {
-          const { label, retention } = result;
+          const { label, retention, order } = result;
           const node = aggregateNode(label, ...defineStore(result, `the result of ${label}()`), aggregator);
-          return storedTable(graph, node, retention);
+          return order ? orderedTable(graph, node, retention, order) : storedTable(graph, node, retention);
         },
         { retention: 'duration' },
       ),
@@ -227,7 +236,7 @@ export class DslStream {
           const kind = `the ${isFinal ? 'final ' : ''}results of ${label}() for ${layout.description}`;
           const node = timeWindowNode(`window ${label}`, ...defineStore(result, kind), config, aggregator);
           return {
-            ...windowed(node, label !== 'count'),
+            ...windowed(node, result, isFinal, label !== 'count'),
             ...windowQueries(graph.reader, node.stores![0]!, layout),
           };
         });
@@ -241,23 +250,27 @@ export class DslStream {
             add,
             merge,
           });
-          return { ...windowed(node, false), ...sessionQueries(graph.reader, node.stores![0]!) };
+          return {
+            ...windowed(node, aggregation, config.isFinal, false),
+            ...sessionQueries(graph.reader, node.stores![0]!),
+          };
         });
       },
     };
   }
 
-  toTable(options: Named & Expiring): DslTable {
-    checkOptions('toTable()', options, { name: true, retention: 'duration' });
+  toTable(options: Named & Expiring & OrderOptions): DslTable {
+    checkOptions('toTable()', options, { name: true, retention: 'duration', ...ORDER_RULES });
     const store = this.#graph.defineStore(options.name, 'a table', { values: this.#node.values });
-    return storedTable(this.#graph, storedTableNode(this.#keyed(store.name), store), options.retention);
+    const node = storedTableNode(this.#keyed(store.name), store);
+    return orderedTable(this.#graph, node, options.retention, options);
   }
 
-  join(table: DslTable, joiner: Callback, options?: Partial<Named>): DslStream {
+  join(table: DslTable, joiner: Callback, options?: TableJoinOptions): DslStream {
     return this.#joinTable('inner', table, joiner, options);
   }
 
-  leftJoin(table: DslTable, joiner: Callback, options?: Partial<Named>): DslStream {
+  leftJoin(table: DslTable, joiner: Callback, options?: TableJoinOptions): DslStream {
     return this.#joinTable('left', table, joiner, options);
   }
 
@@ -327,17 +340,26 @@ export class DslStream {
     kind: 'inner' | 'left',
     table: DslTable,
     joiner: Callback,
-    options: Partial<Named> = {},
+    options: TableJoinOptions = {},
   ): DslStream {
     if (!(table instanceof DslTable) || table.graph !== this.#graph)
       throw invalidArgument(
         'join() needs a table of the same application. See also joinStream() and joinGlobal().',
       );
-    checkOptions('join()', options, { name: true });
+    checkOptions('join()', options, { name: true, ...ORDER_RULES });
+    checkOrderOptions(options);
     const name = options.name === undefined ? `${table.node.roots[0]}-join` : checkName(options.name);
     const stream = kind === 'inner' ? this.#keyed(name) : this.#partitioned(name);
-    const node = lookupJoinNode(kind, stream, table.node, (_, key) => key, checkedJoiner('join()', joiner));
-    return new DslStream(this.#graph, node);
+    const graph = this.#graph;
+    const node = lookupJoinNode(stream, table.node, {
+      kind,
+      keyOf: (_, key) => key,
+      joiner: checkedJoiner('join()', joiner),
+      histories: graph.ordering.historiesOf(table.node),
+      grace: options.grace ?? 0,
+    });
+    graph.ordering.awaitRows(graph.add(node), table.node, name, options);
+    return new DslStream(graph, node);
   }
 
   #joinGlobal(kind: 'inner' | 'left', table: DslGlobalTable, select: Callback, joiner: Callback): DslStream {
@@ -347,7 +369,7 @@ export class DslStream {
     const join = checkedJoiner('joinGlobal()', joiner);
     return new DslStream(
       this.#graph,
-      lookupJoinNode(kind, this.#node, table.node, keyOf, join),
+      lookupJoinNode(this.#node, table.node, { kind, keyOf, joiner: join, histories: [], grace: 0 }),
       this.#isRekeyed,
     );
   }
@@ -504,7 +526,9 @@ export class DslTable {
       responseTopic: repartitionTopic(graph.id, `${result.name}-responses`),
     });
     for (const node of nodes) graph.add(node);
-    return storedTable(graph, nodes.at(-1) as TableNode);
+    const table = nodes.at(-1) as TableNode;
+    graph.ordering.sortResponses(table, this.node);
+    return storedTable(graph, table);
   }
 
   #checkOther(other: DslTable): void {
@@ -524,6 +548,19 @@ export function storedTable(graph: Graph, table: TableNode, retention?: number):
     node = withRowExpiry(table, index, retention);
   }
   return Object.assign(new DslTable(graph, node), tableQueries(graph.reader, node.stores![0]!));
+}
+
+/** Like `storedTable()`, for a table whose rows depend on the order of a stream's records. */
+function orderedTable(
+  graph: Graph,
+  node: TableNode,
+  retention: number | undefined,
+  order: OrderOptions,
+): DslTable {
+  checkOrderOptions(order);
+  const table = storedTable(graph, withOrderCheck(node), retention);
+  graph.ordering.sortRecords(table.node, node.roots[0]!, order);
+  return table;
 }
 
 export function statelessNode(label: string, parent: Node, create: CreateForward): Node {

@@ -55,6 +55,7 @@ export function asyncMapNode(parent: Node, definition: StoreDefinition, config: 
     label: 'mapAsync',
     parents: [parent],
     stores: [definition],
+    delay: 'processing',
     create: (context, forward = discard) =>
       new AsyncMap(context, context.store(definition.name), { ...config, permits, node }, forward),
   };

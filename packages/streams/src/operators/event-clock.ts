@@ -2,6 +2,7 @@
 //
 // The time is the watermark of the operator's records (see task/timeline.ts), with these exceptions:
 //
+// - Without `idleTimeout`, the time is at most ten minutes behind the partitions that are not quiet.
 // - After `idleTimeout` without a higher watermark, quiet inputs stop counting. After that time without a
 //   record too, the time follows the wall clock. It never passes a record or a result that is on its way.
 // - After a processor, which can choose any timestamps, the time does not pass the highest of them.
@@ -14,16 +15,26 @@
 // - Without a record, the time moves only if something is due, so an idle operator writes nothing.
 
 import type { Store } from '../state/store.ts';
+import { QuietTimeout } from '../time/quiet-timeout.ts';
 import { NO_TIME } from '../topology/times.ts';
-import type { ClockRule, Flow, Node, OperatorClock, TaskContext } from '../topology/node.ts';
+import type { ClockRule, Flow, OperatorClock, Receiver, TaskContext } from '../topology/node.ts';
+
+interface EventClockOptions {
+  readonly node: Receiver;
+  readonly idleTimeout: number | undefined;
+  /** How far the time stays behind the watermark, in ms. Default: 0. */
+  readonly grace?: number;
+}
 
 export class EventClock implements OperatorClock {
   readonly #context: TaskContext;
   readonly #store: Store;
-  readonly #node: Node;
+  readonly #node: Receiver;
   readonly #rule: ClockRule;
   readonly #idleTimeout: number | undefined;
+  readonly #grace: number;
   readonly #nextDue: () => number;
+  readonly #quietTimeout = new QuietTimeout();
   #cachedFlow: Flow | undefined;
   #lastRecordAtMs: number;
   #watermark = NO_TIME;
@@ -33,7 +44,7 @@ export class EventClock implements OperatorClock {
   constructor(
     context: TaskContext,
     store: Store,
-    { node, idleTimeout }: { readonly node: Node; readonly idleTimeout: number | undefined },
+    { node, idleTimeout, grace = 0 }: EventClockOptions,
     nextDue: () => number,
   ) {
     this.#context = context;
@@ -41,6 +52,7 @@ export class EventClock implements OperatorClock {
     this.#node = node;
     this.#rule = context.clockRuleOf(node);
     this.#idleTimeout = idleTimeout;
+    this.#grace = grace;
     this.#nextDue = nextDue;
     this.#lastRecordAtMs = this.#watermarkMovedAtMs = context.monotonic;
   }
@@ -50,13 +62,13 @@ export class EventClock implements OperatorClock {
   }
 
   get nextDue(): number {
-    return this.#nextDue();
+    return this.#nextDue() + this.#grace;
   }
 
   observe(timestamp: number): void {
     this.#lastRecordAtMs = this.#context.monotonic;
     const observed = Math.max(timestamp, this.#store.progress.observed);
-    this.#update(observed, this.#findTime(observed));
+    this.#update(observed, this.#findTime(observed) - this.#grace);
   }
 
   /** Moves the time to the latest record without waiting for quiet inputs, as that record has not either. */
@@ -69,7 +81,7 @@ export class EventClock implements OperatorClock {
     const { observed, time } = this.#store.progress;
     const due = this.#nextDue();
     if (this.#idleTimeout === undefined && due > order && due > observed) return false;
-    const next = this.#findTime(observed);
+    const next = this.#findTime(observed) - this.#grace;
     if (next <= time || next < due) return false;
     this.#update(observed, next);
     this.#context.requestResume();
@@ -87,6 +99,11 @@ export class EventClock implements OperatorClock {
     this.#store.setProgress({ observed, time: Math.max(time, progress.time), sequence, head }, this.#context);
   }
 
+  /** Returns the time that the partitions have reached that are not quiet. */
+  #highest(observed: number): number {
+    return this.#rule === 'watermark' ? Math.max(observed, this.#flow.highest()) : observed;
+  }
+
   #findTime(observed: number): number {
     const { monotonic, latestEventTime } = this.#context;
     const times = this.#flow.times();
@@ -95,7 +112,13 @@ export class EventClock implements OperatorClock {
       this.#rule === 'watermark' ? Infinity : observed,
       latestEventTime,
     );
-    if (this.#idleTimeout === undefined) return watermark;
+    if (this.#idleTimeout === undefined) {
+      const limit = Math.min(times.order, times.ceiling, latestEventTime);
+      if (watermark >= limit) return watermark;
+      const reached = Math.min(limit, this.#highest(observed));
+      const passed = this.#quietTimeout.advance(reached, monotonic, this.#flow.confirmedAt());
+      return Math.max(watermark, Math.min(passed, limit));
+    }
     if (watermark > this.#watermark) {
       this.#watermark = watermark;
       this.#watermarkMovedAtMs = monotonic;
@@ -105,7 +128,8 @@ export class EventClock implements OperatorClock {
     const heldMs = nowMs - this.#watermarkMovedAtMs;
     if (heldMs < this.#idleTimeout) return watermark;
     const quietMs = Math.floor(Math.min(heldMs, nowMs - this.#lastRecordAtMs));
-    const idleTime = Math.max(observed, watermark) + (quietMs < this.#idleTimeout ? 0 : quietMs);
+    const idleTime =
+      Math.max(this.#highest(observed), watermark) + (quietMs < this.#idleTimeout ? 0 : quietMs);
     return Math.max(watermark, Math.min(idleTime, times.ceiling, latestEventTime));
   }
 }

@@ -12,11 +12,13 @@
 // Invariants:
 // - A response counts only if the left row still has its foreign key. It is joined with the current left row,
 //   so responses from different partitions can arrive in any order.
+// - If a stream joins the result, the responses are sorted, and each is joined with the left row of its time.
 // - Every subscription gets a response, so a result never outlives its rows.
 
 import { decodeKey, decodeValue, encodeKey, encodeValue, SEPARATOR } from '../state/encoding.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { withBackfill } from './backfill.ts';
+import { HistoryReader, TableRows } from './table-rows.ts';
 import { type Joiner, storeLookup, type TableNode } from './tables.ts';
 import { RESULTS_PER_STEP } from './time-queue.ts';
 import { discard, repartitionNodes } from './topics.ts';
@@ -42,11 +44,12 @@ type Response = [partition: number, expected: Expected, right: unknown];
 /** Returns the nodes of the join. The last one is the resulting table. */
 export function foreignKeyJoin(join: ForeignKeyJoin): [...Node[], TableNode] {
   const subscribe = withBackfill(subscribeNode(join), join.left, join.result.name);
-  const requests = repartitionNodes(subscribe, join.requestTopic);
-  const respond = respondNode(join, requests[1]);
+  const requests = repartitionNodes(subscribe, join.requestTopic, { responseTopic: join.responseTopic });
+  const respond = respondNode(join, requests[1], () => resolve.stores!.length > 1);
   const partitionOf = ([partition]: Response): number => partition;
   const responses = repartitionNodes(respond, join.responseTopic, { partitionOf });
-  return [subscribe, ...requests, respond, ...responses, resolveNode(join, responses[1])];
+  const resolve: TableNode = resolveNode(join, responses[1]);
+  return [subscribe, ...requests, respond, ...responses, resolve];
 }
 
 function subscribeNode({ kind, left, foreignKeyOf }: ForeignKeyJoin): Node {
@@ -70,7 +73,12 @@ function subscribeNode({ kind, left, foreignKeyOf }: ForeignKeyJoin): Node {
   };
 }
 
-function respondNode({ right, subscriptions }: ForeignKeyJoin, requests: Node): Node {
+/** @param isJoined returns whether a stream joins the result, so that each of its versions matters */
+function respondNode(
+  { right, subscriptions }: ForeignKeyJoin,
+  requests: Node,
+  isJoined: () => boolean,
+): Node {
   return {
     label: 'respond',
     parents: [requests, right],
@@ -83,6 +91,7 @@ function respondNode({ right, subscriptions }: ForeignKeyJoin, requests: Node): 
     create(context, forward = discard) {
       const store = context.store(subscriptions.name);
       const lookup = right.lookup(context);
+      const checksOrder = context.ordering === 'time' && isJoined();
       const onRequest: Forward = (foreignKey, request, timestamp) => {
         const [isSubscribed, key, partition, expected] = request as Request;
         const subscription = `s${encodeKey(foreignKey)}${SEPARATOR}${encodeKey(key)}`;
@@ -90,6 +99,7 @@ function respondNode({ right, subscriptions }: ForeignKeyJoin, requests: Node): 
         else context.delete(store, subscription);
         if (expected === undefined) return;
         const row = foreignKey === null ? undefined : lookup(foreignKey);
+        if (checksOrder && isSubscribed && (row?.timestamp ?? 0) > timestamp) context.count('unsorted');
         const response: Response = [partition, expected, isSubscribed ? (row?.value ?? null) : null];
         forward(key, response, Math.max(timestamp, row?.timestamp ?? 0));
       };
@@ -125,7 +135,7 @@ function resolveNode(
   { kind, left, foreignKeyOf, joiner, result }: ForeignKeyJoin,
   responses: Node,
 ): TableNode {
-  return {
+  const node: TableNode = {
     label: kind === 'inner' ? 'joinByForeignKey' : 'leftJoinByForeignKey',
     parents: [responses],
     lookups: [left],
@@ -133,22 +143,23 @@ function resolveNode(
     roots: [result.name],
     lookup: (context) => storeLookup(context, result),
     create(context, forward) {
-      const store = context.store(result.name);
+      const reader = new HistoryReader(context, node, 0);
+      const rows = new TableRows(context, result.name);
       const lookup = left.lookup(context);
       const input: Forward = (key, response, timestamp) => {
         const [, expected, right] = response as Response;
-        const row = lookup(key);
+        const row = lookup(key, reader.isActive ? context.order : undefined);
         if (expected !== (row === undefined ? null : encodeKey(foreignKeyOf(row.value, key)))) return;
         const exists = row !== undefined && (right !== null || kind === 'left');
         const value = exists ? joiner(row.value, right, key) : null;
-        const id = store.keyOf(key);
-        const old = store.get(id);
-        if (value !== null) context.put(store, id, encodeValue(value), timestamp);
-        else if (old === undefined) return;
-        else context.delete(store, id);
+        const id = rows.store.keyOf(key);
+        const old = rows.get(id);
+        if (value === null && old === undefined) return;
+        rows.set(id, value === null ? undefined : encodeValue(value), timestamp);
         forward?.(key, value, timestamp, old === undefined ? null : decodeValue(old.value));
       };
-      return { inputs: [input] };
+      return { inputs: [input], resume: () => reader.prune() };
     },
   };
+  return node;
 }

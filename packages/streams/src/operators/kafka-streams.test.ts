@@ -6,23 +6,26 @@ import { gunzipSync } from 'node:zlib';
 import {
   compareWithKafka,
   generateCase,
+  ORDERINGS,
   type Outputs,
   RECORDED_CASES,
   runCase,
 } from '../../test-support/index.ts';
 
-it('emits the records and timestamps of Kafka Streams in the recorded cases', async () => {
-  const recorded = JSON.parse(gunzipSync(readFileSync(RECORDED_CASES)).toString()) as Outputs[];
-  let equalRecords = 0;
-  for (const [seed, theirs] of recorded.entries()) {
-    const generated = generateCase(seed);
-    const result = compareWithKafka(
-      generated,
-      await runCase(generated, seed % 3 === 0 ? 1 : undefined),
-      theirs,
-    );
-    assert.equal(result.violation, undefined, `seed ${seed}: ${result.violation}`);
-    equalRecords += result.equalRecords;
-  }
-  assert(equalRecords > 7000, `only ${equalRecords} records were compared`);
-});
+for (const ordering of ORDERINGS)
+  it(`emits the records and timestamps of Kafka Streams in the recorded cases, by ${ordering}`, async () => {
+    const recorded = JSON.parse(gunzipSync(readFileSync(RECORDED_CASES)).toString()) as Outputs[];
+    let equalRecords = 0;
+    for (const [seed, theirs] of recorded.entries()) {
+      const generated = generateCase(seed);
+      const result = compareWithKafka(
+        generated,
+        ordering,
+        await runCase(generated, ordering, seed % 3 === 0 ? 1 : undefined),
+        theirs,
+      );
+      assert.equal(result.violation, undefined, `seed ${seed}: ${result.violation}`);
+      equalRecords += result.equalRecords;
+    }
+    assert(equalRecords > 7000, `only ${equalRecords} records were compared`);
+  });

@@ -32,11 +32,12 @@ export function processorNode(
     parents: [parent],
     stores,
     choosesTimestamps: true,
+    delay: processor.onTimer === undefined ? undefined : 'event time',
     create(context, forward = discard) {
       const store = context.store(stores[0]!.name);
       const queues = { event: new TimeQueue(context, store, 'e'), wall: new TimeQueue(context, store, 'w') };
-      const { idleTimeout } = processor;
-      const clock = new EventClock(context, store, { node, idleTimeout }, () => queues.event.earliest);
+      const { idleTimeout, grace = 0 } = processor;
+      const clock = new EventClock(context, store, { node, idleTimeout, grace }, () => queues.event.earliest);
       const views = new Map(stores.slice(1).map((own) => [own.name, storeView(context, own, () => current)]));
       /** The timestamp of the record or timer that is being processed. */
       let current: number | undefined;
@@ -119,6 +120,8 @@ export function processorNode(
         onEventTime(time, id);
       };
       const input: Forward = (key, value, timestamp) => {
+        if (context.isOverdue && timestamp < Math.max(clock.time, store.progress.observed))
+          context.count('unsorted');
         clock.observe(timestamp);
         clock.passQuietInputs();
         fireTimersBefore(key);

@@ -11,6 +11,7 @@
 import { decodeKey } from '../state/encoding.ts';
 import type { Forward, OperatorClock, StoreDefinition } from '../topology/node.ts';
 import { NO_TIME } from '../topology/times.ts';
+import { TableRows } from './table-rows.ts';
 import type { TableNode } from './tables.ts';
 import { TimeQueue } from './time-queue.ts';
 import { discard } from './topics.ts';
@@ -21,12 +22,12 @@ export function withRowExpiry(table: TableNode, definition: StoreDefinition, ret
     ...table,
     stores: [...table.stores!, definition],
     create(context, forward = discard) {
-      const rows = context.store(table.roots[0]!);
+      const rows = new TableRows(context, table.roots[0]!);
       const index = context.store(definition.name);
       const queue = new TimeQueue(context, index, 'x');
       let time = NO_TIME;
       const onChange: Forward = (key, value, timestamp, old) => {
-        const id = rows.keyOf(key);
+        const id = rows.store.keyOf(key);
         const previous = index.get(`k${id}`);
         if (previous !== undefined) queue.delete(previous.timestamp, id);
         if (value === null) context.delete(index, `k${id}`);
@@ -41,8 +42,8 @@ export function withRowExpiry(table: TableNode, definition: StoreDefinition, ret
         const row = rows.get(id);
         // A deployment without `retention` can have changed the row.
         if (row?.timestamp !== timestamp) return;
-        context.isolate(rows, decodeKey(id), null, timestamp + retention, (key, _value, due) => {
-          context.delete(rows, id);
+        context.isolate(rows.store, decodeKey(id), null, timestamp + retention, (key, _value, due) => {
+          rows.set(id, undefined, due);
           forward(key, null, due, table.stores![0]!.values.decode(row.value));
         });
       };

@@ -49,6 +49,7 @@ export function sessionWindowNode(
     parents: [parent],
     stores: [definition],
     sinks: late ? [late.name] : [],
+    delay: isFinal ? 'event time' : undefined,
     create(context, forward = discard) {
       const store = context.store(definition.name);
       const timers = new TimeQueue(context, store, 't');

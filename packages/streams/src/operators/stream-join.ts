@@ -47,6 +47,7 @@ export function streamJoinNode(
     parents,
     stores: [definition],
     sinks: late ? [late.name] : [],
+    delay: 'event time',
     create(context, forward = discard) {
       const store = context.store(definition.name);
       const expiries = new TimeQueue(context, store, 'x');

@@ -9,6 +9,7 @@
 import type { Forward, Lookup, Node, Operator, StoreDefinition, TaskContext } from '../topology/node.ts';
 import { copy } from './copies.ts';
 import { checkStoredKeys } from './key-placement.ts';
+import { HistoryReader, TableRows } from './table-rows.ts';
 import { discard } from './topics.ts';
 
 export interface TableNode extends Node {
@@ -21,6 +22,16 @@ export interface TableNode extends Node {
 export type Combine = (old: unknown, value: unknown, key: unknown) => unknown;
 export type Joiner = (left: unknown, right: unknown, key: unknown) => unknown;
 export type JoinKind = 'inner' | 'left' | 'outer';
+
+export interface LookupJoinConfig {
+  readonly kind: 'inner' | 'left';
+  /** Returns the table key of a record. */
+  readonly keyOf: (value: unknown, key: unknown) => unknown;
+  readonly joiner: Joiner;
+  /** Empty for a global table, of which a record meets the current row. */
+  readonly histories: readonly StoreDefinition[];
+  readonly grace: number;
+}
 
 /** How records become an aggregate. */
 export interface Aggregator {
@@ -38,7 +49,8 @@ export interface Aggregator {
 export function storedTableNode(parent: Node, definition: StoreDefinition, combine?: Combine): TableNode {
   return withStore('table', parent, definition, (context, forward) => {
     const { name, values } = definition;
-    const store = context.store(name);
+    const rows = new TableRows(context, name);
+    const { store } = rows;
     const needsOld = forward !== undefined || combine !== undefined;
     const input: Forward = (key, received, timestamp) => {
       if (key === null) return context.count('dropped');
@@ -46,8 +58,7 @@ export function storedTableNode(parent: Node, definition: StoreDefinition, combi
       const entry = needsOld ? store.get(id) : undefined;
       const old = entry === undefined ? null : values.decode(entry.value);
       const value = combine === undefined ? received : combine(old, received, key);
-      if (value === null) context.delete(store, id);
-      else context.put(store, id, values.encode(value), timestamp);
+      rows.set(id, value === null ? undefined : values.encode(value), timestamp);
       forward?.(key, value, timestamp, old);
     };
     return { inputs: [input] };
@@ -64,15 +75,15 @@ export function aggregateNode(
   const node = withStore(label, parent, definition, (context, forward) => {
     const { add } = aggregator.open(context);
     const { name, values } = definition;
-    const store = context.store(name);
+    const rows = new TableRows(context, name);
+    const { store } = rows;
     const input: Forward = (key, value, timestamp) => {
       if (key === null || value === null) return context.count('dropped');
       const id = store.keyOf(key);
       const entry = store.get(id);
       const result = add(entry === undefined ? null : values.decode(entry.value), value, key, 0);
       const latest = Math.max(timestamp, entry?.timestamp ?? 0);
-      if (result === null) context.delete(store, id);
-      else context.put(store, id, values.encodeAggregate(result), latest);
+      rows.set(id, result === null ? undefined : values.encodeAggregate(result), latest);
       // `add` may have modified the previous value, so it is decoded again.
       forward?.(key, result, latest, entry === undefined ? null : values.decode(entry.value));
     };
@@ -111,8 +122,8 @@ export function viewNode(
     },
     lookup(context) {
       const lookup = parent.lookup(context);
-      return (key) => {
-        const row = lookup(key);
+      return (key, asOf) => {
+        const row = lookup(key, asOf);
         const value = row === undefined ? null : map(row.value, key);
         return value === null ? undefined : { value, timestamp: row!.timestamp };
       };
@@ -151,8 +162,9 @@ export function tableJoinNode(kind: JoinKind, left: TableNode, right: TableNode,
     },
     lookup(context) {
       const [lookupLeft, lookupRight] = [left.lookup(context), right.lookup(context)];
-      return (key) => {
-        const [l, r] = [lookupLeft(key), lookupRight(key)];
+      return (key, asOf) => {
+        const l = lookupLeft(key, asOf);
+        const r = lookupRight(key, asOf);
         const value = join(key, l === undefined ? null : l.value, r === undefined ? null : r.value);
         return value === null
           ? undefined
@@ -163,41 +175,47 @@ export function tableJoinNode(kind: JoinKind, left: TableNode, right: TableNode,
 }
 
 /**
- * Joins each record of a stream with the current row of a table.
- *
- * @param keyOf returns the table key of a record
+ * Joins each record of a stream with the row of its time. A record that is out of order by more than the
+ * grace period meets the row at the start of that period.
  */
-export function lookupJoinNode(
-  kind: 'inner' | 'left',
-  stream: Node,
-  table: TableNode,
-  keyOf: (value: unknown, key: unknown) => unknown,
-  joiner: Joiner,
-): Node {
-  return {
+export function lookupJoinNode(stream: Node, table: TableNode, config: LookupJoinConfig): Node {
+  const { kind, keyOf, joiner, histories, grace } = config;
+  const node: Node = {
     label: kind === 'inner' ? 'join' : 'leftJoin',
     parents: [stream],
     lookups: [table],
+    stores: histories,
     create(context, forward = discard) {
+      const reader = new HistoryReader(context, node, grace);
       const lookup = table.lookup(context);
+      let newest = 0;
+      const lookUpAt = (key: unknown, timestamp: number): ReturnType<Lookup> => {
+        const asOf = timestamp >= newest ? (newest = timestamp) : Math.max(timestamp, reader.horizon);
+        const row = lookup(key, asOf);
+        if (row === undefined ? reader.canMissDeletedRow(timestamp, asOf) : row.timestamp > timestamp)
+          context.count('unsorted');
+        return row;
+      };
+      const find = reader.isActive ? lookUpAt : (key: unknown) => lookup(key);
       const input: Forward = (key, value, timestamp) => {
         if (value === null) return context.count('dropped');
         const tableKey = keyOf(value, key);
-        const row = tableKey === null ? undefined : lookup(tableKey);
+        const row = tableKey === null ? undefined : find(tableKey, timestamp);
         if (row !== undefined) forward(key, joiner(value, row.value, key), timestamp);
         else if (kind === 'left') forward(key, joiner(value, null, key), timestamp);
         else context.count(tableKey === null ? 'dropped' : 'joinMisses');
       };
-      return { inputs: [input] };
+      return { inputs: [input], resume: () => reader.prune() };
     },
   };
+  return node;
 }
 
 /** Reads the rows of a store. */
 export function storeLookup(context: TaskContext, { name, values }: StoreDefinition): Lookup {
-  const store = context.store(name);
-  return (key) => {
-    const entry = store.get(store.keyOf(key));
+  const rows = new TableRows(context, name);
+  return (key, asOf) => {
+    const entry = rows.get(rows.store.keyOf(key), asOf);
     return entry && { value: values.decode(entry.value), timestamp: entry.timestamp };
   };
 }

@@ -51,6 +51,7 @@ export function timeWindowNode(
     parents: [parent],
     stores: [definition, ...aggregator.stores],
     sinks: late ? [late.name] : [],
+    delay: isFinal ? 'event time' : undefined,
     create(context, forward = discard) {
       const store = context.store(definition.name);
       const aggregation = aggregator.open(context);

@@ -7,7 +7,7 @@ import { type AnyTopic, type Serde, string } from '@moldau/client';
 import { checkTopic } from '../arguments.ts';
 import { decodeKey, encodeKey } from '../state/encoding.ts';
 import { ValueFormat } from '../state/value-format.ts';
-import type { Forward, Node, Operator, Output, TaskContext } from '../topology/node.ts';
+import type { Forward, Node, Operator, Output, Source, TaskContext } from '../topology/node.ts';
 
 /** @param isTable whether null is a tombstone, even if the serde would write it as text */
 export function sinkNode(parent: Node, topic: AnyTopic, isTable: boolean): Node {
@@ -58,9 +58,11 @@ export function writeTo(context: TaskContext, topic: AnyTopic, isTable = false):
 export function repartitionNodes(
   parent: Node,
   topic: string,
-  options: { readonly partitions?: number | undefined; readonly partitionOf?: (value: never) => number } = {},
+  options: Pick<Source, 'partitions' | 'responseTopic'> & {
+    readonly partitionOf?: (value: never) => number;
+  } = {},
 ): [writer: Node, reader: Node] {
-  const { partitions, partitionOf } = options;
+  const { partitionOf, ...traits } = options;
   const { values = ValueFormat.PLAIN } = parent;
   const write =
     (context: TaskContext): Forward =>
@@ -80,7 +82,7 @@ export function repartitionNodes(
     create: (context) => ({ inputs: [write(context)] }),
   };
   const value = readsOnly('repartition value', (text) => values.decode(text));
-  const source = { topic, kind: 'repartition', key: KEYS, value, writer, partitions } as const;
+  const source = { topic, kind: 'repartition', key: KEYS, value, writer, ...traits } as const;
   return [writer, { label: 'stream', parents: [], source, values, create: passThrough }];
 }
 

@@ -12,7 +12,7 @@ import type { SealedChanges } from '../state/store.ts';
 import { type Input, LinkInput } from '../task/input.ts';
 import type { Task } from '../task/task.ts';
 import type { InputProgress } from '../time/survey.ts';
-import { ASYNC_STORE_KIND, type Output } from '../topology/node.ts';
+import { isQueue, type Output } from '../topology/node.ts';
 import type { Subtopology } from '../topology/topology.ts';
 import type { Coverage } from './coverage.ts';
 import type { CommittedInput } from './metadata-topic.ts';
@@ -190,8 +190,8 @@ export class AssignedTask implements TaskToRecover {
     const hasScanned = this.coverage!.seal();
     if (!hasMoved && !hasScanned && outputs.size === 0 && changes.length === 0) return undefined;
     for (const [index, channel] of this.#channels.entries()) channel.sealed = next[index];
-    const waiting = this.subtopology.stores.flatMap(({ name, kind }) => {
-      const progress = kind === ASYNC_STORE_KIND ? task.stores.get(name)?.progress : undefined;
+    const waiting = this.subtopology.stores.filter(isQueue).flatMap(({ name }) => {
+      const progress = task.stores.get(name)?.progress;
       return progress !== undefined && progress.head < progress.sequence ? name : [];
     });
     const metadata = { stores, checksums, ...(waiting.length > 0 && { waiting }) };

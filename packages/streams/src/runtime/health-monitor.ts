@@ -19,6 +19,13 @@ interface HeldTask {
 
 const HELD_WARNING_MS = 60_000;
 const REPORT_INTERVAL_MS = 60_000;
+const REMEDIES = {
+  quiet:
+    'The input has no new records, so results wait for `idleTimeout`, or ten minutes without it. Check its ' +
+    'producer. If it is rarely written, set a shorter `idleTimeout` on the operator.',
+  lag: 'The input has unprocessed records. Check the task that reads it, and end an open transaction.',
+  readers: 'The tasks that read this topic are behind. Check their status.',
+} as const;
 
 export class HealthMonitor {
   readonly #env: Environment;
@@ -71,7 +78,7 @@ export class HealthMonitor {
     if (unsorted > 0)
       logger.warn(
         { event: 'streams.records_unsorted', count: unsorted },
-        'sort buffer is full, so records were not sorted',
+        'records have arrived after their turn, so results depend on timing',
       );
   }
 
@@ -80,7 +87,7 @@ export class HealthMonitor {
     const nowMs = clock.monotonic();
     const previous = this.#held;
     this.#held = new Map();
-    for (const { id, watermark, heldBy } of tasks) {
+    for (const { id, watermark, heldBy, heldBecause = 'lag' } of tasks) {
       if (heldBy === undefined) continue;
       let held = previous.get(id);
       if (held === undefined || held.watermark !== watermark)
@@ -89,7 +96,7 @@ export class HealthMonitor {
       if (held.isLogged || nowMs < held.sinceMs + HELD_WARNING_MS) continue;
       held.isLogged = true;
       logger.warn(
-        { event: 'streams.event_time_held', task: id, input: heldBy },
+        { event: 'streams.event_time_held', task: id, input: heldBy, remedy: REMEDIES[heldBecause] },
         'watermark does not advance',
       );
     }

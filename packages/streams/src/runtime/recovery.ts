@@ -21,7 +21,7 @@ import { partitionKey } from '@moldau/primitives';
 import { StreamsError } from '../streams-error.ts';
 import type { InputProgress } from '../time/survey.ts';
 import type { Description } from '../topology/description.ts';
-import { ASYNC_STORE_KIND, type Source } from '../topology/node.ts';
+import { isTransient, type Source } from '../topology/node.ts';
 import { hasState, returnToCommonCommit, type StoreState, toStoreStates } from './common-commit.ts';
 import { Coverage, reportGap } from './coverage.ts';
 import { type Environment, listEnds, retry } from './environment.ts';
@@ -207,7 +207,7 @@ async function chooseCommit(
 }
 
 /**
- * The input offsets have passed the records that wait for a call, so a task without their store would skip
+ * The input offsets have passed the records in a sort or a `mapAsync()`, so a task without their store skips
  * them. A check at the start would not suffice, because an older instance can hand the task over later.
  */
 function checkWaitingRecords(env: Environment, task: TaskToRecover, committed: readonly Committed[]): void {
@@ -217,7 +217,7 @@ function checkWaitingRecords(env: Environment, task: TaskToRecover, committed: r
   if (removed === undefined) return;
   throw new StreamsError(
     'INCOMPATIBLE_CHANGE',
-    `the topology lacks the mapAsync() ${removed}, in which records of the task ${task.id} wait for a call. ` +
+    `the topology lacks the sort or mapAsync() ${removed}, in which records of the task ${task.id} wait. ` +
       'To process them, run the previous topology.',
   );
 }
@@ -336,8 +336,8 @@ function checkVersions(env: Environment, task: TaskToRecover, committed: readonl
       );
     // Older commits do not record from which offset a store has missed records.
     const isRecorded = committed.some((each) => each?.missed?.some(([missed]) => missed === name));
-    const isQueue = env.topology.stores.some((each) => each.name === name && each.kind === ASYNC_STORE_KIND);
-    if (!isRecorded && !isQueue) reportGap(env, name, `records of the task ${task.id}`);
+    const canHaveGap = env.topology.stores.some((each) => each.name === name && isTransient(each));
+    if (!isRecorded && !canHaveGap) reportGap(env, name, `records of the task ${task.id}`);
   }
 }
 

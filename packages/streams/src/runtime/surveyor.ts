@@ -42,9 +42,10 @@ export class Surveyor {
     if (this.#isRunning || !timelines.some(({ surveyNeed }) => elapsedMs > INTERVALS_MS[surveyNeed])) return;
     this.#isRunning = true;
     this.#startedAtMs = nowMs;
+    const marks = timelines.map(({ mark }) => mark);
     retry(this.#env, this.#signal, () => this.#survey())
       .then((survey) => {
-        for (const timeline of timelines) timeline.applySurvey(survey);
+        for (const [index, timeline] of timelines.entries()) timeline.applySurvey(survey, marks[index]!);
         this.#isRunning = false;
         this.#env.wake();
       })

@@ -28,6 +28,14 @@ interface LogEnd {
 interface Bound extends Outlook {
   readonly end: number;
   readonly takenAt: number;
+  /** Where the reading task was when the survey began. */
+  readonly task: TaskMark;
+}
+
+/** The order time of a task, and the number of records that it has processed. */
+export interface TaskMark {
+  readonly time: number;
+  readonly records: number;
 }
 
 export const BATCH_RECORDS = new InternalLimit('streams.batch-records', 1000);
@@ -39,7 +47,14 @@ const MAX_CONFIRMATION_AGE_MS = 1000;
 /** The send windows keep a buffer far below this size, unless its writers restart many times. */
 const MAX_SORT_BYTES = 256 * 1024 * 1024;
 const MAX_PENDING_BOUNDS = 16;
-const NO_BOUND: Bound = { ...UNKNOWN_TIMES, highest: NO_TIME, heldBy: undefined, end: 0, takenAt: -Infinity };
+const NO_BOUND: Bound = {
+  ...UNKNOWN_TIMES,
+  highest: NO_TIME,
+  heldBy: undefined,
+  end: 0,
+  takenAt: -Infinity,
+  task: { time: NO_TIME, records: -1 },
+};
 
 export abstract class Input {
   readonly source: Source;
@@ -187,6 +202,7 @@ export class LinkInput extends Input {
   readonly #onUnsorted: () => void;
   #buffer = new SortBuffer<RawRecord>();
   #bytes = 0;
+  #taskRecords = 0;
   #bound = NO_BOUND;
   /** The bounds whose ends have not been read yet, oldest first. */
   readonly #pending: Bound[] = [];
@@ -223,12 +239,11 @@ export class LinkInput extends Input {
   }
 
   get watermark(): number {
-    const known = this.#isAwaited && this.#isEmpty() ? Infinity : this.highest;
-    return Math.min(this.#bound.watermark, this.#buffer.watermark, known);
+    return Math.min(this.#bound.watermark, this.#buffer.watermark, this.#knownTime());
   }
 
   get ceiling(): number {
-    return Math.min(this.#bound.ceiling, this.#buffer.ceiling, this.#isEmpty() ? Infinity : this.highest);
+    return Math.min(this.#bound.ceiling, this.#buffer.ceiling, this.#knownTime());
   }
 
   get confirmedAt(): number {
@@ -251,6 +266,16 @@ export class LinkInput extends Input {
   /** Whether records have arrived that no survey has covered. */
   get hasNews(): boolean {
     return this.end > this.#bound.end;
+  }
+
+  /** Whether records that the application is processing can still return through a feedback link. */
+  get isUnsettled(): boolean {
+    return !this.#isAwaited && (this.#isOutdated() || this.#bound.order < Infinity);
+  }
+
+  /** Notes how many records the task has processed, from any input. */
+  setTaskRecords(count: number): void {
+    this.#taskRecords = count;
   }
 
   earliestOrder(seenAt: number): number {
@@ -293,8 +318,16 @@ export class LinkInput extends Input {
     this.forgetDecoded();
   }
 
-  #isEmpty(): boolean {
-    return this.size === 0 && !this.isBehind;
+  /** Limits the times of the bound, which disregards the writers that had no lag. */
+  #knownTime(): number {
+    const isEmpty = this.size === 0 && !this.isBehind;
+    if (this.#isAwaited) return isEmpty ? Infinity : this.highest;
+    // The task does not wait for a survey, so it can have passed records that are yet to return.
+    return isEmpty && !this.#isOutdated() ? Infinity : this.#bound.task.time;
+  }
+
+  #isOutdated(): boolean {
+    return this.#bound.task.records !== this.#taskRecords;
   }
 
   /** A writer that had no lag in a survey can have written earlier records after the surveyed end. */

@@ -31,6 +31,7 @@ import {
   type Node,
   type Operator,
   type Output,
+  type Receiver,
   type TaskContext,
 } from '../topology/node.ts';
 import { changelogTopic, type Subtopology, type Topology } from '../topology/topology.ts';
@@ -82,6 +83,8 @@ export class Task implements TaskContext {
   now: number;
   monotonic: number;
   headers: TaskContext['headers'];
+  order = NO_TIME;
+  isOverdue = false;
   undoCount = 0;
   /** The size of the outputs and changes since `takeOutputs()`, and of the entries that they replace. */
   uncommittedBytes = 0;
@@ -151,6 +154,10 @@ export class Task implements TaskContext {
 
   get signal(): AbortSignal {
     return this.#stopped.signal;
+  }
+
+  get ordering(): 'time' | 'arrival' {
+    return this.#host.ordering;
   }
 
   get latestEventTime(): number {
@@ -259,12 +266,12 @@ export class Task implements TaskContext {
     return key === null ? this.partition % partitioning.count(topic) : partitioning.partitionOf(topic, key);
   }
 
-  clockRuleOf(node: Node): ClockRule {
+  clockRuleOf(node: Receiver): ClockRule {
     if (this.#host.ordering === 'arrival') return 'timestamps';
     return hasChosenTimestamps(node, this.#host.links) ? 'both' : 'watermark';
   }
 
-  flowInto(node: Node): Flow {
+  flowInto(node: Receiver): Flow {
     return this.timeline.flowInto(node);
   }
 
@@ -307,7 +314,7 @@ export class Task implements TaskContext {
     this.#host.wake();
   }
 
-  count(counter: 'late' | 'dropped' | 'joinMisses'): void {
+  count(counter: 'late' | 'dropped' | 'joinMisses' | 'unsorted'): void {
     this.#host.counters[counter]++;
   }
 
@@ -336,6 +343,7 @@ export class Task implements TaskContext {
       const outputs = this.#outputs.length;
       this.#beginStep();
       this.headers = undefined;
+      this.isOverdue = false;
       try {
         operator.resume!();
       } catch (error) {
@@ -378,6 +386,9 @@ export class Task implements TaskContext {
     this.#beginStep();
     this.#lastInput = input;
     this.headers = input.headers;
+    this.order = input.order;
+    this.isOverdue = this.order < this.timeline.time && this.ordering === 'time';
+    this.timeline.noteRecord();
     try {
       input.forward(input.key ?? null, input.value ?? null, input.timestamp);
     } catch (error) {

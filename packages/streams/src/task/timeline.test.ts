@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { json, string, topic } from '@moldau/client';
+import { days, json, minutes, string, topic } from '@moldau/client';
 import { ARRIVALS, SqlCase } from '../../test-support/sql-cases.ts';
 import { testDriver } from '../test-driver.ts';
 
@@ -9,10 +9,14 @@ const payments = topic('payments', { key: string(), value: json<number>() });
 const at = (...times: number[]) => times.map((timestamp) => ({ key: 'a', value: timestamp, timestamp }));
 
 it('gives the results of SQL for generated topologies', async () => {
-  for (let seed = 0; seed < 12; seed++) {
+  for (let seed = 0; seed < 15; seed++) {
     const generated = new SqlCase(seed);
     const results = await generated.runInDriver(ARRIVALS[seed % ARRIVALS.length]!, 4);
-    assert.deepEqual(results, generated.expected(), `seed ${seed}: ${generated.description}`);
+    assert.deepEqual(
+      results,
+      { results: generated.expected(), reported: 0 },
+      `seed ${seed}: ${generated.description}`,
+    );
   }
 });
 
@@ -76,6 +80,41 @@ it('matches a late record with one that still waits, after the idle timeout of a
     [10, null],
   ]);
   assert.equal(driver.counters.late, 1);
+});
+
+it('waits ten minutes for a quiet partition before a repartition, and not for an unused one', async () => {
+  const driver = testDriver();
+  const counts: number[] = [];
+  driver
+    .stream(orders)
+    .groupBy(() => 'all')
+    .window({ size: 10, grace: 0, emit: 'final' })
+    .count({ name: 'counts' })
+    .toStream()
+    .peek((count) => counts.push(count));
+  const delayed = (timestamp: number) => ({ key: 'c', value: 0, timestamp });
+  await driver.send(orders, delayed(0), ...at(1, 10));
+  await driver.advance(minutes(9));
+  await driver.send(orders, delayed(2), ...at(20));
+  assert.deepEqual(counts, []);
+  await driver.advance(minutes(1));
+  assert.deepEqual(counts, [3]);
+  await driver.send(orders, delayed(3), delayed(11), delayed(20));
+  assert.deepEqual({ counts, late: driver.counters.late }, { counts: [3, 2], late: 1 });
+  await driver.send(orders, ...at(days(2)));
+  assert.deepEqual(counts, [3, 2, 2]);
+});
+
+it('stops waiting for the quiet stream of a join after ten minutes', async () => {
+  const driver = testDriver();
+  const unpaid: number[] = [];
+  const options = { name: 'paid', within: 5, grace: 0 };
+  driver.stream(orders).leftJoinStream(driver.stream(payments), (order) => unpaid.push(order), options);
+  await driver.send(orders, ...at(0, 10));
+  await driver.advance(minutes(10) - 1);
+  assert.deepEqual(unpaid, []);
+  await driver.advance(1);
+  assert.deepEqual(unpaid, [0]);
 });
 
 it('does not make the records late that a processor has given an earlier timestamp', async () => {

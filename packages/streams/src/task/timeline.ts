@@ -9,6 +9,7 @@
 // - At the same order time, windows and timers come first, then tables, and then streams.
 
 import { InternalLimit } from '@moldau/primitives';
+import type { TaskStatus } from '../api/application.ts';
 import type { Links } from '../topology/links.ts';
 import { SendWindow } from '../time/send-window.ts';
 import type { InputProgress, Survey } from '../time/survey.ts';
@@ -23,8 +24,8 @@ import {
   UNLIMITED_TIMES,
 } from '../topology/times.ts';
 import { ancestorsOf } from '../topology/ancestors.ts';
-import type { Flow, Node, Operator, OperatorClock, Output } from '../topology/node.ts';
-import { type Input, LinkInput } from './input.ts';
+import type { Flow, Node, Operator, OperatorClock, Output, Receiver } from '../topology/node.ts';
+import { type Input, LinkInput, type TaskMark } from './input.ts';
 
 interface TimelineOptions {
   readonly links: Links;
@@ -69,6 +70,7 @@ export class Timeline {
   readonly #windows: readonly SendWindow[];
   /** The input for which the earliest record waits. */
   #awaited: Input | undefined;
+  #records = 0;
 
   constructor(options: TimelineOptions) {
     const { links, inputs, operators, taskCount } = options;
@@ -97,28 +99,27 @@ export class Timeline {
     if (this.#linkInputs.length === 0) return 'none';
     if (this.#inputs.some(({ size }) => size > 0) || this.#linkInputs.some(({ hasNews }) => hasNews))
       return 'now';
-    return this.#clocks.some(({ nextDue }) => nextDue < Infinity) ? 'periodic' : 'none';
+    if (this.#clocks.every(({ nextDue }) => nextDue === Infinity)) return 'none';
+    return this.#linkInputs.some(({ isUnsettled }) => isUnsettled) ? 'now' : 'periodic';
+  }
+
+  /** Take it before a survey begins, and pass it to `applySurvey()`. */
+  get mark(): TaskMark {
+    return { time: this.time, records: this.#records };
   }
 
   /** The task's watermark, and the partition that keeps it behind the records that have arrived. */
-  get status(): { readonly watermark?: number; readonly heldBy?: string } {
+  get status(): Pick<TaskStatus, 'watermark' | 'heldBy' | 'heldBecause'> {
     const slowest = this.#timedInputs.toSorted((a, b) => a.watermark - b.watermark)[0];
     const watermark = Math.min(this.time, slowest?.watermark ?? Infinity);
-    const isBehindOthers = this.#timedInputs.some(({ highest }) => watermark < Math.min(highest, this.time));
-    const holder =
-      this.#awaited ??
-      this.#linkInputs.find(({ size, first }) => size > 0 && first === undefined) ??
-      (isBehindOthers ? slowest : undefined);
-    const upstream = holder instanceof LinkInput ? holder.heldBy : undefined;
-    const own = holder && `${holder.source.topic}-${this.#options.partition}`;
-    const [fullLink] = [...this.#written].find(([, { window }]) => window?.isFull) ?? [];
-    const heldBy = fullLink ?? upstream ?? own;
-    return { ...(watermark > NO_TIME && { watermark }), ...(heldBy !== undefined && { heldBy }) };
+    return { ...(watermark > NO_TIME && { watermark }), ...this.#findHolder(slowest) };
   }
 
-  flowInto(node: Node): Flow {
+  flowInto(node: Receiver): Flow {
     const upstream = this.#upstreamOf([node]);
+    const streams = upstream.inputs.filter(({ source }) => source.kind !== 'table');
     return {
+      highest: () => streams.reduce((time, { highest }) => Math.max(time, highest), NO_TIME),
       times: () => this.#timesOf(upstream),
       confirmedAt: () => Math.min(...upstream.inputs.map(({ confirmedAt }) => confirmedAt)),
     };
@@ -159,7 +160,10 @@ export class Timeline {
     const link = this.#written.get(topic);
     if (link === undefined) return output;
     const { timestamp, headers } = output;
-    const times = capAtOrder(this.#timesOf(link));
+    const held = this.#timesOf(link);
+    // A record that has bypassed a `mapAsync()` must not precede the rows of its time.
+    const earliest = Math.min(this.time, timestamp ?? NO_TIME);
+    const times = capAtOrder(held.order < earliest ? { ...held, order: earliest } : held);
     const added =
       link.isRepartition && areAllAt(times, timestamp)
         ? AT_TIMESTAMP
@@ -171,7 +175,13 @@ export class Timeline {
     this.#written.get(topic)?.window?.add(this.time, bytes);
   }
 
-  applySurvey(survey: Survey): void {
+  /** Call it before each input record is processed. */
+  noteRecord(): void {
+    this.#records++;
+    for (const input of this.#linkInputs) input.setTaskRecords(this.#records);
+  }
+
+  applySurvey(survey: Survey, task: TaskMark): void {
     const { partition } = this.#options;
     for (const input of this.#linkInputs) {
       const { topic } = input.source;
@@ -179,6 +189,7 @@ export class Timeline {
         ...survey.outlookOf(topic),
         end: survey.endOf(topic, partition),
         takenAt: survey.takenAt,
+        task,
       });
     }
     for (const [topic, { window }] of this.#written)
@@ -214,7 +225,29 @@ export class Timeline {
     };
   }
 
-  #upstreamOf(nodes: readonly Node[]): Upstream {
+  /** @param slowest the input with the lowest watermark among those that move a clock */
+  #findHolder(slowest: Input | undefined): Pick<TaskStatus, 'heldBy' | 'heldBecause'> {
+    for (const [topic, { window }] of this.#written)
+      if (window?.isFull === true) return { heldBy: topic, heldBecause: 'readers' };
+    const nameOf = (input: Input): string =>
+      (input instanceof LinkInput ? input.heldBy : undefined) ??
+      `${input.source.topic}-${this.#options.partition}`;
+    const awaited =
+      this.#awaited ?? this.#linkInputs.find(({ size, first }) => size > 0 && first === undefined);
+    if (awaited !== undefined) return { heldBy: nameOf(awaited), heldBecause: 'lag' };
+    const reached = Math.min(this.time, Math.max(...this.#timedInputs.map(({ highest }) => highest)));
+    if (slowest === undefined || slowest.watermark >= reached) return {};
+    // The partitions of a topic rarely end at the same time, which matters only once a result waits.
+    if (this.#timedInputs.length === 1 && !this.#isResultHeld(reached)) return {};
+    return { heldBy: nameOf(slowest), heldBecause: slowest.ceiling > slowest.watermark ? 'quiet' : 'lag' };
+  }
+
+  /** Whether a window, a timer or a sorted record would be due if no input held the watermark back. */
+  #isResultHeld(reached: number): boolean {
+    return this.#clocks.some(({ nextDue }) => nextDue <= reached);
+  }
+
+  #upstreamOf(nodes: readonly Receiver[]): Upstream {
     const ancestors = ancestorsOf(nodes);
     const operators = ancestors.flatMap((node) => this.#options.operators.get(node) ?? []);
     return {

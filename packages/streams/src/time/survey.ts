@@ -1,9 +1,10 @@
 // Derives the watermark of each link from what all tasks have committed, and from the ends of their inputs.
 //
 //   a partition with lag               counts with the times that its task has committed
-//   a partition without lag            does not count, but the results that its task holds back do
-//   a stream without lag anywhere      counts with its highest timestamp
-//   a table without lag anywhere       does not count
+//   a stream's partition without lag   counts with its highest timestamp, but not for the ceiling
+//   an unused partition                does not count: it has had no record, or none for a day of event time
+//   a table's partition without lag    does not count
+//   results that a task holds back     always count
 //
 // Invariant: the ends are listed after the commits are read. Whatever the writers had committed is therefore
 // before the ends of their links.
@@ -45,6 +46,8 @@ export interface Outlook extends Times {
   readonly heldBy: string | undefined;
 }
 
+/** Without this limit, all windows of a backlog would stay open for a partition that is no longer written. */
+const UNUSED_AFTER_MS = 24 * 3_600_000;
 const UNLIMITED: Outlook = { ...UNLIMITED_TIMES, highest: NO_TIME, heldBy: undefined };
 
 export class Survey {
@@ -109,6 +112,10 @@ export class Survey {
       if (offset < end || progress?.isBusy === true) {
         const times = parseTimes(progress?.times);
         outlook = combine({ ...times, highest: NO_TIME, heldBy: `${topic}-${partition}` }, outlook);
+      } else if (!isLink && kind !== 'table') {
+        const own = progress?.highest ?? NO_TIME;
+        if (own > Math.max(NO_TIME, highest - UNUSED_AFTER_MS))
+          outlook = combine(outlook, { ...UNLIMITED, watermark: own, heldBy: `${topic}-${partition}` });
       } else if (isLink && progress?.due !== undefined && progress.due <= outlook.highest) {
         // The task emits a result as soon as it has learned how far its writers are.
         outlook = combine(outlook, { ...UNLIMITED, order: progress.due });

@@ -1,9 +1,9 @@
 // Walks the graph of a topology against the flow of its records.
 
-import type { Node } from './node.ts';
+import type { Node, Receiver } from './node.ts';
 
 /** Returns the nodes of the same subtopology whose records flow into `nodes`. */
-export function ancestorsOf(nodes: readonly Node[]): Node[] {
+export function ancestorsOf(nodes: readonly Receiver[]): Node[] {
   return reach(
     nodes.flatMap(({ parents }) => parents),
     ({ parents }) => parents,

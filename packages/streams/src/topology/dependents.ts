@@ -1,7 +1,7 @@
 // Finds the state that depends on each input, also across repartition topics.
 
 import { reach } from './ancestors.ts';
-import { ASYNC_STORE_KIND, type Node, type Source } from './node.ts';
+import { isTransient, type Node, type Source } from './node.ts';
 import type { Topology } from './topology.ts';
 
 export interface Dependents {
@@ -46,7 +46,7 @@ export function listStateInputs(topology: Topology): StateInput[] {
 /** A `mapAsync()` only passes records on, and a global table is always read from its beginning. */
 function statefulNodes({ nodes, globals }: Topology): Node[] {
   return nodes.filter(
-    (node) => !globals.includes(node) && node.stores?.some(({ kind }) => kind !== ASYNC_STORE_KIND) === true,
+    (node) => !globals.includes(node) && node.stores?.some((store) => !isTransient(store)) === true,
   );
 }
 

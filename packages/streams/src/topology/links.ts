@@ -4,7 +4,7 @@
 // Invariant: no link feeds itself. A topic that does so counts as an ordinary input.
 
 import { ancestorsOf, reach } from './ancestors.ts';
-import type { Node, Source } from './node.ts';
+import type { Delay, Node, Receiver, Source } from './node.ts';
 import type { Subtopology, Topology } from './topology.ts';
 
 export interface Link {
@@ -12,8 +12,8 @@ export interface Link {
   /** The topics whose records become the records of the link. */
   readonly feeds: readonly Source[];
   /**
-   * Whether the readers of the link also feed its writers, as in a foreign-key join. A task that waited for
-   * such a link would wait for itself.
+   * Whether the readers of the link also feed its writers, as with the responses of a foreign-key join. A
+   * task that waited for such a link would wait for itself.
    */
   readonly isFeedback: boolean;
   /** False for a topic of the user, whose broker can replace the timestamps. */
@@ -36,11 +36,14 @@ export function findLinks({ nodes, sources, subtopologies }: Topology, ordering:
   });
   const readerOf = (source: Source): Subtopology =>
     subtopologies.find((each) => each.sources.includes(source))!;
-  const upstreamOf = (source: Source): Subtopology[] =>
+  const writingTasksOf = (source: Source): Subtopology[] =>
     linked.includes(source) ? feedsOf(source).map(readerOf) : [];
   return new Map(
     linked.map((source) => {
-      const upstream = reach(upstreamOf(source), (each) => each.sources.flatMap(upstreamOf));
+      // The writers of requests do not wait for the responses, so the readers can wait for those writers.
+      const upstream = reach(writingTasksOf(source), (each) =>
+        each.sources.filter(({ topic }) => topic !== source.responseTopic).flatMap(writingTasksOf),
+      );
       const isFeedback = upstream.includes(readerOf(source));
       const isRepartition = source.kind === 'repartition';
       return [
@@ -52,8 +55,20 @@ export function findLinks({ nodes, sources, subtopologies }: Topology, ordering:
 }
 
 /** Whether the records of a node can have timestamps that an operator has chosen. */
-export function hasChosenTimestamps(node: Node, links: Links): boolean {
-  const before = ({ parents, source }: Node): readonly Node[] =>
-    source === undefined ? parents : (links.get(source.topic)?.writers ?? []);
-  return reach(node.parents, before).some(({ choosesTimestamps }) => choosesTimestamps === true);
+export function hasChosenTimestamps({ parents }: Receiver, links: Links): boolean {
+  return upstreamOf(parents, links).some(({ choosesTimestamps }) => choosesTimestamps === true);
+}
+
+/** Returns why the records of some nodes can be out of order, although the inputs are not. */
+export function delaysOf(nodes: readonly Node[], links: Links): Set<Delay> {
+  const delayOf = ({ delay, source }: Node): Delay | [] =>
+    source !== undefined && links.get(source.topic)?.isFeedback === true ? 'processing' : (delay ?? []);
+  return new Set(upstreamOf(nodes, links).flatMap(delayOf));
+}
+
+/** Returns `nodes`, and the nodes of all subtopologies whose records flow into them. */
+export function upstreamOf(nodes: readonly Node[], links: Links): Node[] {
+  return reach(nodes, ({ parents, source }) =>
+    source === undefined ? parents : (links.get(source.topic)?.writers ?? []),
+  );
 }

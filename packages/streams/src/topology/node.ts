@@ -44,6 +44,8 @@ export interface Flow {
   times(): Times;
   /** Returns the monotonic time as of which the quiet inputs are known to be empty. */
   confirmedAt(): number;
+  /** Returns the highest timestamp that any of the streams has reached. */
+  highest(): number;
 }
 
 export interface Backlog {
@@ -82,6 +84,11 @@ export interface TaskContext extends UndoLog {
   readonly backfills: Map<string, BackfillState>;
   /** The headers of the current record, if it has any. */
   headers: Headers | readonly (readonly [string, Uint8Array | null])[] | undefined;
+  /** The order time of the current record. */
+  order: number;
+  /** Whether the current record comes after records that it should have preceded. */
+  isOverdue: boolean;
+  readonly ordering: 'time' | 'arrival';
   /** Counts the undone records. An operator must discard what it has cached when this changes. */
   readonly undoCount: number;
   /** Aborted when the task stops. */
@@ -97,9 +104,9 @@ export interface TaskContext extends UndoLog {
   emit(topic: string, output: Output): void;
   /** Returns the partition of a repartition topic that has `key`. */
   partitionFor(topic: string, key: unknown): number;
-  clockRuleOf(node: Node): ClockRule;
+  clockRuleOf(node: Receiver): ClockRule;
   /** Available once all operators have been created. */
-  flowInto(node: Node): Flow;
+  flowInto(node: Receiver): Flow;
   /**
    * Runs `work` for a result that an operator emits by itself, such as a closed window. A failure is handled
    * like that of an input record, and undoes only `work`.
@@ -108,7 +115,7 @@ export interface TaskContext extends UndoLog {
   /** Returns the delay in ms before the next attempt of an asynchronous call, or undefined to give up. */
   retryDelay(error: unknown, attempt: number): number | undefined;
   requestResume(): void;
-  count(counter: 'late' | 'dropped' | 'joinMisses'): void;
+  count(counter: 'late' | 'dropped' | 'joinMisses' | 'unsorted'): void;
   setTimer(delayMs: number, callback: () => void): { cancel(): void };
 }
 
@@ -123,6 +130,7 @@ export class CallFailure extends Error {
 }
 
 export const ASYNC_STORE_KIND = 'the records that wait for mapAsync()';
+export const SORT_STORE_KIND = 'the records that wait for their turn';
 
 export interface StoreDefinition {
   readonly name: string;
@@ -134,6 +142,8 @@ export interface StoreDefinition {
   readonly values: ValueFormat;
   /** Describes the fields of the initial aggregate, if the operator has one. */
   readonly shape?: () => string;
+  /** For the history of a table, the name of the table's store. */
+  readonly historyOf?: string;
 }
 
 export interface Source {
@@ -147,7 +157,18 @@ export interface Source {
   /** For a repartition topic, the node that writes it and the requested number of partitions. */
   readonly writer?: Node;
   readonly partitions?: number | undefined;
+  /** For the requests of a foreign-key join, the topic of their responses. */
+  readonly responseTopic?: string | undefined;
 }
+
+/**
+ * Why an operator emits a record after others with later timestamps. A delay in `event time` ends when the
+ * watermark advances, and one in `processing` when the application has done its work.
+ */
+export type Delay = 'event time' | 'processing';
+
+/** Whatever receives the records of some nodes. */
+export type Receiver = Pick<Node, 'parents'>;
 
 export interface Node {
   /** The operator's name in diagrams. */
@@ -168,9 +189,23 @@ export interface Node {
   readonly choosesTopics?: boolean;
   /** Set if the operator can forward records with any timestamp. */
   readonly choosesTimestamps?: true;
+  readonly delay?: Delay | undefined;
   /** @param forward undefined if no operator receives the node's records */
   create(context: TaskContext, forward: Forward | undefined): Operator;
 }
 
-/** Reads the current value of a table's key. */
-export type Lookup = (key: unknown) => { readonly value: unknown; readonly timestamp: number } | undefined;
+/** Whether the store has records that the input offsets have already passed. */
+export function isQueue({ kind }: StoreDefinition): boolean {
+  return kind === ASYNC_STORE_KIND || kind === SORT_STORE_KIND;
+}
+
+/** Whether the store keeps its entries only for a short time, and so does not depend on earlier records. */
+export function isTransient(store: StoreDefinition): boolean {
+  return isQueue(store) || store.historyOf !== undefined;
+}
+
+/** Reads the row of a table's key: the current one, or the one at the event time `asOf`. */
+export type Lookup = (
+  key: unknown,
+  asOf?: number,
+) => { readonly value: unknown; readonly timestamp: number } | undefined;

@@ -1,0 +1,43 @@
+// Limits how long an operator waits for a quiet partition. See docs/decisions/watermarks.md.
+//
+// Invariant: a time is passed only after the other partitions have been beyond it for QUIET_TIMEOUT_MS. A
+// record that is delayed by less is therefore never late, however long its partition was quiet before.
+
+import { Fifo } from '@moldau/primitives';
+import { NO_TIME } from '../topology/times.ts';
+
+/** Five times the `delivery.timeout.ms` for which a Kafka producer retries by default. */
+const QUIET_TIMEOUT_MS = 600_000;
+const SAMPLE_INTERVAL_MS = 1000;
+
+/** The other partitions had reached the event time `time` by the monotonic time `atMs`. */
+interface Sample {
+  time: number;
+  readonly atMs: number;
+}
+
+export class QuietTimeout {
+  readonly #samples = new Fifo<Sample>();
+  #newest: Sample = { time: NO_TIME, atMs: -Infinity };
+  #passed = NO_TIME;
+
+  /**
+   * Returns the event time up to which the quiet partitions no longer count.
+   *
+   * @param time the event time that the other partitions have reached at the monotonic time `nowMs`
+   * @param confirmedAtMs the monotonic time as of which the quiet partitions are known to be empty
+   */
+  advance(time: number, nowMs: number, confirmedAtMs: number): number {
+    const samples = this.#samples;
+    if (time > this.#newest.time) {
+      if (nowMs > this.#newest.atMs) {
+        this.#newest = { time, atMs: Math.ceil(nowMs / SAMPLE_INTERVAL_MS) * SAMPLE_INTERVAL_MS };
+        samples.push(this.#newest);
+      }
+      this.#newest.time = time;
+    }
+    const expiredAtMs = Math.min(nowMs, confirmedAtMs) - QUIET_TIMEOUT_MS;
+    while (samples.length > 0 && samples.first()!.atMs <= expiredAtMs) this.#passed = samples.shift()!.time;
+    return this.#passed;
+  }
+}
