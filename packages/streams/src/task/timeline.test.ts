@@ -49,6 +49,17 @@ it("keeps the last row of a table's key, although its timestamp is older", async
   assert.equal(await rows.get('all'), 10);
 });
 
+it('puts a row before a record of its time, also if that record becomes the row of another table', async () => {
+  const driver = testDriver({ partitions: 1 });
+  const clicks = topic('clicks', { key: string(), value: json<number>() });
+  const met: number[] = [];
+  const first = driver.stream(clicks);
+  const paid = driver.stream(orders).join(driver.table(payments), (_, row) => row);
+  first.join(paid.toTable({ name: 'paid' }), (_, row) => met.push(row));
+  await Promise.all([clicks, orders, payments].map((input) => driver.send(input, ...at(7))));
+  assert.deepEqual(met, [7]);
+});
+
 it('pauses a task that is far ahead of another', async () => {
   const driver = testDriver({ partitions: 16 });
   let waiting = 0;

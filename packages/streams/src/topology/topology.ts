@@ -11,7 +11,7 @@
 import { invariant } from '@moldau/primitives';
 import { invalidArgument } from '../arguments.ts';
 import { StreamsError } from '../streams-error.ts';
-import { ancestorsOf } from './ancestors.ts';
+import { ancestorsOf, reach } from './ancestors.ts';
 import type { Node, Source, StoreDefinition } from './node.ts';
 
 export interface Subtopology {
@@ -200,10 +200,23 @@ function toSubtopology(nodes: readonly Node[], read: ReadonlyMap<string, Source>
       `the watermarks of the ${links.length} internal topics that ${sources[0]!.topic} feeds do not fit into ` +
         'the metadata of an offset. Shorten their names, or move some of them behind a repartition().',
     );
-  // The rows of a table can also come from a stream or a repartition topic.
-  const lookedUp = ancestorsOf(nodes.flatMap(({ lookups }) => lookups ?? [])).map(({ source }) => source);
-  const isTable = (source: Source): number => Number(source.kind === 'table' || lookedUp.includes(source));
-  return { nodes, sources: sources.sort((a, b) => isTable(b) - isTable(a)), stores };
+  return { nodes, sources: sortTablesFirst(sources, nodes), stores };
+}
+
+/** The rows of a table can also come from a repartition topic, or from a stream that joins another table. */
+function sortTablesFirst(sources: readonly Source[], nodes: readonly Node[]): Source[] {
+  const sourcesOf = (parents: readonly Node[]): Source[] =>
+    ancestorsOf([{ parents }]).flatMap(({ source }) => source ?? []);
+  const joins = nodes.flatMap(({ parents, lookups }) =>
+    lookups === undefined ? [] : { records: sourcesOf(parents), rows: sourcesOf(lookups) },
+  );
+  const joinedBy = (source: Source): Source[] =>
+    joins.flatMap(({ records, rows }) =>
+      records.includes(source) && !rows.includes(source) ? rows.filter((row) => sources.includes(row)) : [],
+    );
+  const depthOf = (source: Source): number => reach([source], joinedBy).length;
+  const isTable = (source: Source): number => Number(source.kind === 'table');
+  return sources.toSorted((a, b) => depthOf(a) - depthOf(b) || isTable(b) - isTable(a));
 }
 
 class DisjointSets<T> {
