@@ -58,6 +58,21 @@ for (const [target, source, id, divergent, isRelated] of [
     );
   });
 
+for (const [retentionMs, action] of [
+  ['-1', 'replace'],
+  ['1', 'attach'],
+] as const)
+  test(`chooses "${action}" for a log that starts after its source's if retention.ms is ${retentionMs}`, async () => {
+    const mirror = new MemoryMirror();
+    mirror.addTopic('a');
+    mirror.target.topics.get('a')!.configs = { 'cleanup.policy': 'delete', 'retention.ms': retentionMs };
+    for (const side of [mirror.source, mirror.target]) await fill(side.log('a'), 'ab');
+    await mirror.target.log('a').deleteBefore(1);
+    const { existing, tails } = await compare(mirror);
+    assert.equal(existing.get('a')!.action, action);
+    assert.partialDeepStrictEqual(tails, action === 'replace' ? [{ from: 2, truncateAt: 0 }] : []);
+  });
+
 test('attaches a topic with the time of its last batches, and replaces one with more partitions', async () => {
   const mirror = new MemoryMirror();
   for (const name of 'cab') mirror.addTopic(name, 2);

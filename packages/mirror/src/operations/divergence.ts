@@ -8,13 +8,14 @@
 // because unrelated and restored topics have equal epochs too. If compaction has left no batch in both logs,
 // only an equal topic id shows that the topics are related.
 //
-// Invariant: records count as common only with evidence. Without it, they are reported as divergent.
+// Invariants:
+// - Records count as common only with evidence. Without it, they are reported as divergent.
+// - A log is attached only if it has every record of the common prefix that the source still needs.
 import { forEachConcurrent, InternalLimit, invariant, partitionKey } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import { MirrorError, type SourceTopic } from '@moldau/protocol/mirror';
 import { batchLeaderEpoch, batchMaxTimestamp } from '@moldau/protocol/records';
 import { LogComparer, type LogPair } from '../compare/log-comparer.ts';
-import { REPARTITION_TOPIC } from '../copy/partition-copy.ts';
 import { finding, type Finding } from '../finding.ts';
 import type { FollowContext } from '../follow/follow-context.ts';
 import type { PartitionLeader, Site, TopicMetadata } from '../site/site.ts';
@@ -48,10 +49,16 @@ interface Tail {
   readonly topic: string;
   readonly partition: number;
   readonly from: number;
-  /** `from`, or 0 if no record would remain. An empty log must not start after the source's. */
+  /** `from`, or 0 if the whole partition must be copied again. */
   readonly truncateAt: number;
   /** The source's partition, if it has the offset `from`. */
   readonly sourceLeader: PartitionLeader | undefined;
+}
+
+/** What a topic of the target has removed because of its age. The times are in ms since the Unix epoch. */
+interface Expiry extends Pick<LogPair, 'tombstonesSinceMs'> {
+  /** Retention deletes the records that are older than this. */
+  readonly recordsSinceMs: number;
 }
 
 export interface Divergence {
@@ -73,8 +80,8 @@ export async function findDivergence(
   const sourceIds = new Map(topics.map(({ name, id }) => [name, id]));
   const targetMetadata = await targetSite.metadata([...sourceIds.keys()], call);
   const targetTopics = [...targetMetadata.topics.values()];
-  const [tombstoneTimes, targetLogs, sourceLogs] = await Promise.all([
-    readTombstoneTimes(context, targetTopics),
+  const [expiries, targetLogs, sourceLogs] = await Promise.all([
+    readExpiries(context, targetTopics),
     readLogs(targetSite, targetTopics, context),
     readLogs(source, topics, context),
   ]);
@@ -90,10 +97,11 @@ export async function findDivergence(
     const lastBatch = await readLastBatch(targetLog, context);
     if (lastBatch !== undefined)
       timestamps.get(topic)![partition] = Math.min(batchMaxTimestamp(lastBatch, 0), Math.floor(clock.now()));
+    const { tombstonesSinceMs, recordsSinceMs } = expiries.get(topic)!;
     const search: Search = {
       lastEpoch: lastBatch === undefined ? leaderEpoch : batchLeaderEpoch(lastBatch, 0),
       isSameTopic: sourceIds.get(topic) === targetMetadata.topics.get(topic)!.id,
-      tombstonesSinceMs: tombstoneTimes.get(topic)!,
+      tombstonesSinceMs,
       comparer,
       call,
     };
@@ -101,14 +109,17 @@ export async function findDivergence(
     const commonEnd =
       sourceLog === undefined ? NOTHING_IN_COMMON : await findCommonEnd(targetLog, sourceLog, search);
     if (search.isSameTopic || commonEnd > targetLog.start) relatedTopics.add(topic);
-    if (sourceLog !== undefined && commonEnd >= targetLog.end) {
+    const isStartMissing =
+      sourceLog !== undefined && (await lacksStart(targetLog, sourceLog, recordsSinceMs, context));
+    if (sourceLog !== undefined && commonEnd >= targetLog.end && !isStartMissing) {
       common.add(key);
       return;
     }
     const from = Math.max(commonEnd, targetLog.start);
     const isInSource = sourceLog !== undefined && from >= sourceLog.start && from < sourceLog.end;
     const sourceLeader = isInSource ? sourceLog.at : undefined;
-    tails.push({ topic, partition, from, truncateAt: from > targetLog.start ? from : 0, sourceLeader });
+    const truncateAt = from > targetLog.start && !isStartMissing ? from : 0;
+    tails.push({ topic, partition, from, truncateAt, sourceLeader });
     findings.push(describeDivergence(targetLog, from));
   });
   const divergent = new Set(findings.map(({ topic }) => topic));
@@ -129,27 +140,44 @@ export async function findDivergence(
   return { existing, relatedTopics, tails, findings };
 }
 
-function describeDivergence({ at, end }: Log, from: number): Finding {
-  const message =
-    from < end
-      ? `The offsets ${from} to ${end - 1} of this cluster are not in the source.`
-      : 'The partition has no records, but the source lacks the partition or has other offsets.';
+function describeDivergence({ at, start, end }: Log, from: number): Finding {
+  let message = `The offsets ${from} to ${end - 1} of this cluster are not in the source.`;
+  if (start === end)
+    message = 'The partition has no records, but the source lacks the partition or has other offsets.';
+  else if (from === end)
+    message = `This cluster has deleted the offsets before ${start}, but the source still has some of them.`;
   return finding('divergent-records', message, at);
 }
 
-/** Returns the time since which each topic of the target has kept its tombstones. */
-async function readTombstoneTimes(
+async function readExpiries(
   { targetSite, clock, call }: CompareContext,
   topics: readonly TopicMetadata[],
-): Promise<Map<string, number>> {
+): Promise<Map<string, Expiry>> {
   const resources = topics.map(({ name }) => ({ type: 'topic' as const, name }));
   const described = (await targetSite.admin.configs.describe(resources, call)).orThrow();
   return new Map(
-    described.map((configs, index) => [
-      topics[index]!.name,
-      clock.now() - Number(configs.get('delete.retention.ms')?.value),
-    ]),
+    described.map((configs, index) => {
+      const retentionMs = Number(configs.get('retention.ms')?.value);
+      const deletes = configs.get('cleanup.policy')?.value?.includes('delete') === true && retentionMs >= 0;
+      const tombstonesSinceMs = clock.now() - Number(configs.get('delete.retention.ms')?.value);
+      const recordsSinceMs = deletes ? clock.now() - retentionMs : -Infinity;
+      return [topics[index]!.name, { tombstonesSinceMs, recordsSinceMs }];
+    }),
   );
+}
+
+/**
+ * Returns true if the target has deleted offsets at which the source has unexpired records. An application
+ * can have deleted them in the lost history, and has yet to process them in the source's.
+ */
+async function lacksStart(
+  target: Log,
+  source: Log,
+  recordsSinceMs: number,
+  context: CompareContext,
+): Promise<boolean> {
+  const newest = await readLastBatch({ ...source, end: Math.min(source.end, target.start) }, context);
+  return newest !== undefined && batchMaxTimestamp(newest, 0) >= recordsSinceMs;
 }
 
 /** Returns the partitions of the topics, by `partitionKey`. */
@@ -188,11 +216,9 @@ async function readLastBatch(
 /** Returns the offset before which both logs are the same. */
 async function findCommonEnd(target: Log, source: Log, search: Search): Promise<number> {
   const { isSameTopic, tombstonesSinceMs, comparer, call } = search;
-  // The source can have new records at the offsets that an empty log has deleted. It can also still need
-  // the records of a repartition topic that the lost history has processed.
-  const needsStart = target.start === target.end || REPARTITION_TOPIC.test(target.at.topic);
-  if (needsStart && target.start > source.start) return NOTHING_IN_COMMON;
-  if (target.start === target.end) return Math.min(target.end, source.end);
+  // The source can have new records at the offsets that an empty log has deleted.
+  if (target.start === target.end)
+    return target.start > source.start ? NOTHING_IN_COMMON : Math.min(target.end, source.end);
   const epochsEnd = await findCommonEpochsEnd(target, source, search);
   if (epochsEnd <= target.start) return NOTHING_IN_COMMON;
   // A source that has deleted the epoch reports its log start offset instead, which proves nothing.
