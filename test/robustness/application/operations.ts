@@ -82,11 +82,6 @@ export async function awaitStandby(deployment: Deployment): Promise<void> {
   await using primary = deployment.connect();
   await deployment.eventually('the standby', async () => {
     const { topics, notices } = (await describeMirrors(kafka.cluster))[0]!;
-    // A host that was down for the idle week has missed tombstones. Its status says to delete such a copy.
-    if (deployment.findReports(/"event":"clock.jumped"/).length > 0)
-      for (const { name, partitions } of topics)
-        if (partitions.some(({ state }) => state === 'expired'))
-          await deployment.moldau(`topics delete ${name} --yes -b ${deployment.standby.address}`);
     const point = notices.find(({ kind }) => kind === 'consistent-point');
     const isComplete = notices.every(({ kind }) => kind !== 'outside-point');
     assert(point && isComplete && parseTime(point.message, /(\d\S+Z)/) >= sinceMs, JSON.stringify(notices));

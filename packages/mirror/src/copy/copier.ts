@@ -64,6 +64,7 @@ export class Copier {
   readonly #comparer: LogComparer;
   readonly #closed = new AbortController();
   readonly #storingStops = new Set<PartitionTask>();
+  readonly #emptying = new Set<PartitionTask>();
   /** Aborted to start the next round of the routing loop early. */
   #attention = new AbortController();
   #comparisonCount = 0;
@@ -101,6 +102,8 @@ export class Copier {
           if (failover?.step !== 'rewinding') void task.seal();
         } else if (copy.stop !== undefined) {
           if (stopped[partition] === undefined) void this.#storeStop(task, copy.stop);
+        } else if (copy.step === 'outdated') {
+          void this.#empty(task);
         } else if (task.needsLoad) {
           invariant(stopped[partition] === undefined, 'a partition with a stored stop is resumed');
           task.queueLoad();
@@ -149,6 +152,7 @@ export class Copier {
       initialEnd: initialEnds[partition] ?? 0,
       completeAsOfMs,
       attachedTimestamp: attachedTimestamps?.[partition],
+      isFormerPrimary: mirrors.get(name)!.primary !== undefined && target.canTruncate,
       onGap: (offset) => this.#context.points?.onGap(partitionKey({ topic, partition }), offset),
     });
     const task = new PartitionTask(copy, topics.get(topic)!.id, clock, random);
@@ -176,6 +180,26 @@ export class Copier {
       .apply(mirror, { kind: 'stop', topic, topicId: task.topicId, partition, stop })
       .catch(() => {});
     this.#storingStops.delete(task);
+  }
+
+  /** The truncation opens the partition again, so a new task copies it. `reconcile` retries a failure. */
+  async #empty(task: PartitionTask): Promise<void> {
+    if (this.#emptying.has(task)) return;
+    const { name: mirror, target, logger } = this.#context;
+    const { topic, partition } = task.copy;
+    this.#emptying.add(task);
+    try {
+      await target.truncate(topic, partition, 0);
+      logger.info(
+        { event: 'mirror.partition_emptied', mirror, topic, partition },
+        'mirror copies a partition again, because it may have missed tombstones',
+      );
+      this.#requestRouting();
+    } catch (error) {
+      task.fail(describeError(error));
+    } finally {
+      this.#emptying.delete(task);
+    }
   }
 
   async #runRouting(): Promise<void> {

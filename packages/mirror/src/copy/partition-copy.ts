@@ -13,6 +13,9 @@
 // source checks the leader epoch of that batch in each fetch (KIP-595). If compaction has changed that batch,
 // the step `comparing` follows `verifying`, and a LogComparer decides.
 //
+// A former primary that may have missed a tombstone ends in the step `outdated` instead of stopping. The
+// Copier then empties its log.
+//
 // Invariants:
 // - The copy is a prefix of the source's log, apart from what either has compacted or deleted.
 // - A stopped partition gets no more batches, and its log start offset no longer follows the source's.
@@ -35,14 +38,14 @@ import type { Comparison, Difference } from '../compare/log-comparer.ts';
 import { LagTracker } from './lag-tracker.ts';
 
 /** Stream processors delete the records of these topics as soon as they have processed them. */
-export const REPARTITION_TOPIC = /[.-]repartition$/;
+const REPARTITION_TOPIC = /[.-]repartition$/;
 /** Offsets count as compacted after this many responses without records, although there are later offsets. */
 const MAX_EMPTY_RESPONSES = 3;
 const RECOPY = 'To copy the topic again, delete it on this cluster.';
 const NO_EPOCH = -1;
 
 /** The header of this file has the transitions. */
-type Step = 'unloaded' | 'verifying' | 'comparing' | 'copying' | 'locating';
+type Step = 'unloaded' | 'verifying' | 'comparing' | 'copying' | 'locating' | 'outdated';
 
 /** The circumstances of a fetch response. The times are in ms since the Unix epoch. */
 export interface FetchTiming {
@@ -61,6 +64,8 @@ export interface PartitionCopyOptions {
   readonly completeAsOfMs: number;
   /** The timestamp of the last batch that the log had when the mirror began, if it had any. */
   readonly attachedTimestamp?: number | undefined;
+  /** True if the log may be emptied while it lacks records from before `initialEnd`. */
+  readonly isFormerPrimary?: boolean;
   /** Called when the source has compacted or deleted a record at or after `offset` that was not copied. */
   readonly onGap?: (offset: number) => void;
 }
@@ -81,6 +86,7 @@ export class PartitionCopy {
   hasResponse = false;
   readonly #initialEnd: number;
   readonly #attachedTimestamp: number | undefined;
+  readonly #isFormerPrimary: boolean;
   readonly #onGap: PartitionCopyOptions['onGap'];
   #step: Step = 'unloaded';
   /** The end offset that the log has, unless a write has failed. */
@@ -105,6 +111,7 @@ export class PartitionCopy {
     initialEnd,
     completeAsOfMs,
     attachedTimestamp,
+    isFormerPrimary = false,
     onGap,
   }: PartitionCopyOptions) {
     this.#onGap = onGap;
@@ -113,6 +120,7 @@ export class PartitionCopy {
     this.log = log;
     this.#initialEnd = initialEnd;
     this.#attachedTimestamp = attachedTimestamp;
+    this.#isFormerPrimary = isFormerPrimary;
     // A failover must report these records even if the source never responds to this process.
     if (log.endOffset < initialEnd) this.sourceEnd = initialEnd;
     this.lag = new LagTracker(completeAsOfMs);
@@ -136,7 +144,7 @@ export class PartitionCopy {
   verifyAgain(): void {
     this.hasResponse = false;
     this.#emptyResponses = undefined;
-    if (this.#step === 'unloaded') return;
+    if (this.#step === 'unloaded' || this.#step === 'outdated') return;
     const haveCommonOffsets = this.#end > Math.max(this.log.startOffset, this.#locatedStart);
     this.#step = haveCommonOffsets ? 'verifying' : 'copying';
   }
@@ -213,10 +221,13 @@ export class PartitionCopy {
   mayLackTombstones(nowMs: number): boolean {
     const { tombstoneRetentionMs, startOffset, endOffset } = this.log;
     if (tombstoneRetentionMs === undefined || startOffset === endOffset) return false;
-    // The records of a topic that was writable can be much older than the mirror.
-    const attachedMs = this.#end < this.#initialEnd ? this.#attachedTimestamp : undefined;
-    const laggingSinceMs = attachedMs ?? Math.max(this.lag.completeAsOfMs, this.#firstFetchMs);
+    const laggingSinceMs = this.#attachedMs ?? Math.max(this.lag.completeAsOfMs, this.#firstFetchMs);
     return nowMs - laggingSinceMs > tombstoneRetentionMs;
+  }
+
+  /** The records of a topic that was writable can be much older than the mirror, until it has caught up. */
+  get #attachedMs(): number | undefined {
+    return this.#end < this.#initialEnd && this.#firstFetchMs === 0 ? this.#attachedTimestamp : undefined;
   }
 
   /** Returns false if the response has no usable records. */
@@ -252,7 +263,7 @@ export class PartitionCopy {
     let lastCopied: Uint8Array | undefined;
     let position = 0;
     try {
-      while (this.stop === undefined && this.#step !== 'comparing') {
+      while (this.stop === undefined && this.#step !== 'comparing' && this.#step !== 'outdated') {
         const end = batchEnd(bytes, position);
         // A response can end with a part of a batch.
         if (end < 0) break;
@@ -352,6 +363,11 @@ export class PartitionCopy {
   }
 
   #stopForLostTombstones(): void {
+    // The failback has saved the records that only this log had.
+    if (this.#isFormerPrimary && this.#attachedMs !== undefined) {
+      this.#step = 'outdated';
+      return;
+    }
     this.#stopAsExpired(
       `The copy has lagged by more than the topic's delete.retention.ms of ${this.log.tombstoneRetentionMs}, ` +
         'and the source has compacted records since. Tombstones or transaction markers may be missing.',

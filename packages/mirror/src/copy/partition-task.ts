@@ -219,7 +219,8 @@ export class PartitionTask {
       return { state: route.state, reason: route.reason };
     if (route !== undefined && route.state !== 'routed') return { state: 'stalled', reason: route.reason };
     if (reason !== null) return { state: 'stalled', reason };
-    if (contactMs === undefined || step === 'comparing') return { state: 'starting', reason };
+    if (contactMs === undefined || step === 'comparing' || step === 'outdated')
+      return { state: 'starting', reason };
     return { state: 'running', reason };
   }
 
