@@ -57,7 +57,10 @@ export interface Mirror {
   readonly switchId?: string | undefined;
   /** Where a former primary sends its clients. */
   readonly primary?: readonly ListenerEndpoint[] | undefined;
-  /** The state of the source's coordinators. Present only while the mirror is `switching`. */
+  /**
+   * What replaces the internal topics: the state of the source's coordinators while the mirror is
+   * `switching`, or the progress of this node's groups while it is `reversing`.
+   */
   readonly coordinators?: readonly CoordinatorTopic[] | undefined;
 }
 
@@ -77,8 +80,9 @@ export interface CoordinatorTopic {
 
 /** Compacts the internal topics of a source in memory. */
 export interface CoordinatorReader {
-  /** Adds the next batch of a partition. @throws MirrorError if the state is too large */
+  /** Adds the next batch of a partition. @throws MirrorError if it is invalid, or the state is too large */
   add(topic: string, partition: number, batch: Uint8Array): void;
+  /** @throws MirrorError if a coordinator could not load the result */
   finish(topic: string, leaderEpochs: readonly number[]): CoordinatorTopic;
 }
 
@@ -161,7 +165,9 @@ export type MirrorCommand =
   /** Removes the mirror, unless another switch has fenced the node since. */
   | { readonly kind: 'unfence'; readonly switchId: string | undefined }
   | { readonly kind: 'reverse'; readonly primary: readonly ListenerEndpoint[] }
-  /** Deletes the internal topics, whose state is stale, and starts to follow. */
+  /** Stores the progress of this node's groups, clamped to the ends of its logs. */
+  | { readonly kind: 'keep-progress' }
+  /** Replaces the internal topics with that progress, and starts to follow. */
   | { readonly kind: 'complete-reversal'; readonly claims: readonly string[] }
   | {
       readonly kind: 'decide-switch';

@@ -10,6 +10,7 @@ import { type Disk, readFileIfExists } from '@moldau/runtime';
 import { loadAdminModules } from '../admin-modules.ts';
 import type { BrokersOptions } from '../brokers.ts';
 import { MINUTE, SECOND, simulate, type World } from '../world.ts';
+import { toText } from './logs.ts';
 import { Side } from './side.ts';
 
 export const ORDERS = { topic: 'orders', partition: 0 };
@@ -67,6 +68,16 @@ export async function readState(side: Side, topic = ORDERS.topic): Promise<strin
 export const listBlocking = ({ findings }: { readonly findings: readonly MirrorFinding[] }): string[] => [
   ...new Set(findings.flatMap(({ kind, isBlocking }) => (isBlocking ? kind : []))),
 ];
+
+/** Resolves to the values of the saved records. */
+export async function failBack(former: Side, primary: Side): Promise<(string | null)[]> {
+  const saved: (string | null)[] = [];
+  const response = await former.failBack(primary, (records) =>
+    saved.push(...records.map(({ value }) => toText(value))),
+  );
+  assert.deepEqual(listBlocking(response), []);
+  return saved;
+}
 
 /** Returns the time of the consistent point that the findings name. */
 export function findPointTime(findings: readonly MirrorFinding[]): number | undefined {

@@ -7,10 +7,10 @@ import { ZERO_UUID } from '@moldau/protocol';
 import { newMirrorSource } from '@moldau/protocol/messages/alter-mirror';
 import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import { formatAddress } from '@moldau/runtime';
-import { toText } from '../mirror/logs.ts';
 import {
   backUp,
   createState,
+  failBack,
   listBlocking,
   localCluster,
   ORDERS,
@@ -28,15 +28,6 @@ const GROUP = { groupId: 'copier', generationId: -1, memberId: '', groupInstance
 
 async function awaitFence({ source, world }: Pair): Promise<void> {
   while (source.mirrorState !== 'fenced') await world.sleep(1);
-}
-
-async function failBack(former: Side, primary: Side): Promise<(string | null)[]> {
-  const saved: (string | null)[] = [];
-  const response = await former.failBack(primary, (records) =>
-    saved.push(...records.map(({ value }) => toText(value))),
-  );
-  assert.deepEqual(listBlocking(response), []);
-  return saved;
 }
 
 test('commits the records and the offsets of a transaction that spans two switches', () =>

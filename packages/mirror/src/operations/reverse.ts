@@ -1,7 +1,7 @@
 // Turns a primary into the standby of its former standby: after a switch (switch.ts), or in a failback.
 //
 //   fenced --the standby has taken over, or the operator has saved the divergent records--> reversing
-//   reversing --truncate, attach the topics, drop the coordinators' state--> following
+//   reversing --truncate, attach the topics, keep only the groups' progress--> following
 //
 // Invariants:
 // - A fence ends only if the standby can no longer take over, or if the operator fails over.
@@ -115,6 +115,7 @@ export async function abandonReversal(context: TargetContext): Promise<boolean> 
   const { target, mirror } = context;
   const { name, state, switchId } = mirror;
   const isIntact = state === 'fenced' || (switchId !== undefined && listMirroredTopics(context).length === 0);
+  if (!isIntact) await target.apply(name, { kind: 'keep-progress' });
   await target.apply(
     name,
     isIntact ? { kind: 'unfence', switchId } : { kind: 'complete-reversal', claims: [] },
@@ -152,6 +153,7 @@ async function reverse(running: RunningMirror, context: FollowContext): Promise<
   // Only a failback has saved the records of these topics.
   if (mirror.switchId === undefined)
     (await targetSite.admin.topics.delete(comparison.targetOnlyTopics, call)).orThrow();
+  await target.apply(mirror.name, { kind: 'keep-progress' });
   const { existing, claims } = comparison;
   const view = await running.follower.followTopics(context, { readsConfigs: true, existing });
   const writable = view.findings.filter(({ topic }) => topic !== null && existing.has(topic));
@@ -184,7 +186,10 @@ async function compareWithPrimary(context: FollowContext): Promise<Comparison> {
   const comparison = await compareClusters(context, metadata, described);
   if (findOutcome(mirror, described) === 'taken-over') return comparison;
   const address = mirror.brokers.join(',');
-  if (comparison.relatedTopics.size === 0 && target.image.mirroredTopics.size === 0)
+  // A truncation can have emptied the related topics. Nothing more is then removed.
+  const isEmptied =
+    mirror.state === 'reversing' && comparison.tails.length + comparison.targetOnlyTopics.length === 0;
+  if (comparison.relatedTopics.size === 0 && target.image.mirroredTopics.size === 0 && !isEmptied)
     throw invalidRequest(`${address} has no topic in common with this node, so it has not been its standby.`);
   const hasTakenOver = ({ name, state }: { name: string; state: string }): boolean =>
     name === mirror.name && (state === 'promoted' || state === 'failed-over');

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newMirrorDefinition } from '@moldau/protocol/messages/alter-mirror';
-import type { Mirror, MirrorCommand, SourceTopic } from '@moldau/protocol/mirror';
+import type { Mirror, SourceTopic } from '@moldau/protocol/mirror';
 import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { ImageTopicCatalog } from '../../coordinator/group/topic-catalog.ts';
 import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../metadata-image/snapshot.ts';
-import { applyMirrorCommand } from './mirrors.ts';
+import { applyMirrorCommand, type ControllerCommand } from './mirrors.ts';
 import { PRODUCER_ID_RANGE } from './producer-ids.ts';
 import { createTopics, deleteTopics } from './topics.ts';
 
@@ -46,7 +46,7 @@ class Target {
     this.apply({ kind: 'create', mirror: MIRROR });
   }
 
-  apply(command: MirrorCommand): string[] {
+  apply(command: ControllerCommand): string[] {
     const { changes, response } = applyMirrorCommand(this.image, 'old', command, this.context);
     this.image = decodeSnapshot(encodeSnapshot(applyChanges(this.image, changes)));
     return response.map(({ message }) => message);

@@ -7,13 +7,13 @@
 import assert from 'node:assert';
 import { ErrorCode, uuidToString, ZERO_UUID } from '@moldau/protocol';
 import {
+  type CoordinatorTopic,
   type Mirror,
   type MirrorCommand,
   type MirroredTopic,
   MirrorError,
   type TopicNotice,
 } from '@moldau/protocol/mirror';
-import { INTERNAL_TOPICS } from '../../config/internal-topics.ts';
 import { applyChanges } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
@@ -26,6 +26,11 @@ import { separateProducerIds } from './producer-ids.ts';
 const MAX_MIRRORS = 100;
 const FINAL_STATES = { promoting: 'promoted', 'failing-over': 'failed-over' } as const;
 
+/** A mirror's command, with what the broker has added to it. */
+export type ControllerCommand =
+  | Exclude<MirrorCommand, { kind: 'keep-progress' }>
+  | { readonly kind: 'keep-progress'; readonly coordinators: readonly CoordinatorTopic[] };
+
 type Command<Kind> = Extract<MirrorCommand, { kind: Kind }>;
 
 /**
@@ -35,7 +40,7 @@ type Command<Kind> = Extract<MirrorCommand, { kind: Kind }>;
 export function applyMirrorCommand(
   image: MetadataImage,
   name: string,
-  command: MirrorCommand,
+  command: ControllerCommand,
   context: MirrorContext,
 ): { readonly changes: readonly MetadataChange[]; readonly response: readonly TopicNotice[] } {
   if (command.kind === 'follow')
@@ -46,7 +51,7 @@ export function applyMirrorCommand(
 function planChanges(
   image: MetadataImage,
   name: string,
-  command: Exclude<MirrorCommand, Command<'follow'>>,
+  command: Exclude<ControllerCommand, Command<'follow'>>,
   context: MirrorContext,
 ): MetadataChange[] {
   const { random } = context;
@@ -79,10 +84,15 @@ function planChanges(
       return [
         setMirror({ ...requireState(image, name, 'fenced'), state: 'reversing', primary: command.primary }),
       ];
+    case 'keep-progress':
+      return [setMirror({ ...requireState(image, name, 'reversing'), coordinators: command.coordinators })];
     case 'complete-reversal': {
-      const mirror = requireState(image, name, 'reversing');
-      const following = setMirror({ ...mirror, state: 'following', switchId: undefined }, command.claims);
-      return [...deleteInternalTopics(image), following];
+      const mirror = {
+        ...requireState(image, name, 'reversing'),
+        switchId: undefined,
+        coordinators: undefined,
+      };
+      return [setMirror({ ...mirror, state: 'following' }, command.claims)];
     }
     case 'decide-switch': {
       const { switchId, coordinators } = command;
@@ -158,13 +168,6 @@ const releaseEntries = (image: MetadataImage, name: string): (readonly [string, 
 /** A new mirror replaces one of the same name that has ended. */
 const isActive = (mirror: Mirror | undefined): boolean =>
   mirror !== undefined && mirror.state !== 'promoted' && mirror.state !== 'failed-over';
-
-export function deleteInternalTopics({ topics }: MetadataImage): MetadataChange[] {
-  return [...INTERNAL_TOPICS].flatMap((name) => {
-    const id = topics.get(name)?.id;
-    return id === undefined ? [] : { kind: 'topic-deleted', name, id };
-  });
-}
 
 /** The fence does not stop the appends of another mirror. */
 function fence(image: MetadataImage, mirror: Mirror): MetadataChange {

@@ -5,6 +5,7 @@
 //
 // Invariants:
 // - A coordinator loads the same state from the copied records as from the source's log.
+// - The copy has only records that a coordinator can load. Any other input causes a MirrorError.
 // - The internal topics are replaced only while the node is frozen, so that step can be repeated.
 import assert from 'node:assert';
 import { ErrorCode, uuidFromString } from '@moldau/protocol';
@@ -12,21 +13,24 @@ import { type CoordinatorReader, type CoordinatorTopic, MirrorError } from '@mol
 import { buildBatch, setBatchBaseOffset, setBatchLeaderEpoch } from '@moldau/protocol/records';
 import { internalTopicSpec } from '../../api/auto-create-topic.ts';
 import type { ProcessContext } from '../../api/context.ts';
-import { INTERNAL_TOPICS, SHARE_STATE_TOPIC } from '../../config/internal-topics.ts';
+import { GROUP_METADATA_TOPIC, INTERNAL_TOPICS, SHARE_STATE_TOPIC } from '../../config/internal-topics.ts';
+import { DEFAULT_GROUP_COORDINATOR_CONFIG } from '../../coordinator/group/group-coordinator-config.ts';
+import { GroupMetadataManager } from '../../coordinator/group/group-metadata-manager.ts';
 import type { CoordinatorRecord, TransactionalProducer } from '../../coordinator/runtime/coordinator-log.ts';
 import { coordinatorPartition } from '../../coordinator/runtime/coordinator-partition.ts';
 import { visitBatches } from '../../coordinator/runtime/partition-coordinator-log.ts';
+import { UndoLog } from '../../coordinator/runtime/undo-log.ts';
 import { readShareRecord, shareKey } from '../../coordinator/share/share-records.ts';
+import { readTransactionRecord } from '../../coordinator/transaction/transaction-records.ts';
 import { applyChanges } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { isFrozen } from '../../metadata-image/mirrored-topic.ts';
 import { MAX_SOURCE_EPOCH } from '../../metadata/controller/mirrored-topics.ts';
-import { deleteInternalTopics } from '../../metadata/controller/mirrors.ts';
 import { createTopics } from '../../metadata/controller/topics.ts';
 
 /** The state is part of one metadata change. */
-const MAX_STATE_BYTES = 32 * 1024 * 1024;
+export const MAX_STATE_BYTES = 32 * 1024 * 1024;
 const RECORD_OVERHEAD_BYTES = 40;
 
 interface KeptRecord extends CoordinatorRecord {
@@ -49,7 +53,7 @@ export class CoordinatorCopy implements CoordinatorReader {
     const log = logs.get(partition) ?? new CompactedLog(topic);
     this.#topics.set(topic, logs.set(partition, log));
     this.#bytes -= log.bytes;
-    visitBatches(batch, 0, log);
+    decodeOrReject(topic, partition, () => visitBatches(batch, 0, log));
     this.#bytes += log.bytes;
     if (this.#bytes > MAX_STATE_BYTES)
       throw new MirrorError(
@@ -62,23 +66,22 @@ export class CoordinatorCopy implements CoordinatorReader {
   finish(name: string, leaderEpochs: readonly number[]): CoordinatorTopic {
     this.#checkTopic(name, leaderEpochs);
     const replaceIds = createIdReplacer(this.#image());
-    const records: CoordinatorTopic['records'][number][] = [];
-    for (const [sourcePartition, log] of this.#topics.get(name) ?? [])
-      for (const { producer, ...record } of log.list()) {
-        const key = replaceIds(record.key);
-        const value = replaceIds(record.value!);
-        // The partition of a share record depends on the topic id.
-        const share = name === SHARE_STATE_TOPIC ? readShareRecord({ key, value }) : undefined;
-        records.push({
-          partition:
+    const records = [...(this.#topics.get(name) ?? [])].flatMap(([sourcePartition, log]) =>
+      decodeOrReject(name, sourcePartition, () => {
+        const load = createLoader(name);
+        return log.list().map(({ key, value, offset, producer }) => {
+          const record = { key: replaceIds(key), value: replaceIds(value!) };
+          load(record, offset, producer);
+          // The partition of a share record depends on the topic id.
+          const share = name === SHARE_STATE_TOPIC ? readShareRecord(record) : undefined;
+          const partition =
             share === undefined
               ? sourcePartition
-              : coordinatorPartition(shareKey(share), leaderEpochs.length),
-          key: key.toString('base64'),
-          value: value.toString('base64'),
-          ...(producer !== undefined && { producer }),
+              : coordinatorPartition(shareKey(share), leaderEpochs.length);
+          return { ...toStoredRecord(partition, record), ...(producer !== undefined && { producer }) };
         });
-      }
+      }),
+    );
     return { name, leaderEpochs, records };
   }
 
@@ -95,8 +98,52 @@ export class CoordinatorCopy implements CoordinatorReader {
   }
 }
 
+/** A coordinator's load also fails for every kind of error, so none is passed on as it is. */
+function decodeOrReject<Result>(topic: string, partition: number, decode: () => Result): Result {
+  try {
+    return decode();
+  } catch (cause) {
+    const message =
+      `The primary's partition ${topic}-${partition} has an invalid record (${(cause as Error).message}). ` +
+      'Run the same release on both nodes, or stop the clients and use "moldau mirror promote".';
+    throw new MirrorError(ErrorCode.CORRUPT_MESSAGE, message, { cause });
+  }
+}
+
+/** Returns a function that throws for a record which the coordinator of one partition could not load. */
+function createLoader(
+  topic: string,
+): (record: CoordinatorRecord, offset: number, producer: TransactionalProducer | undefined) => void {
+  const groups =
+    topic === GROUP_METADATA_TOPIC
+      ? new GroupMetadataManager(DEFAULT_GROUP_COORDINATOR_CONFIG, new UndoLog())
+      : undefined;
+  return (record, offset, producer) => {
+    if (producer !== undefined) {
+      const { producerId, producerEpoch } = producer;
+      const isValid = Number.isSafeInteger(producerId) && producerId >= 0 && producerEpoch >= 0;
+      if (groups === undefined || !isValid)
+        throw new RangeError(`unexpected transaction of producer ${producerId} with epoch ${producerEpoch}`);
+    }
+    if (groups !== undefined) groups.apply(record, offset, producer);
+    else if (topic === SHARE_STATE_TOPIC) readShareRecord(record);
+    else readTransactionRecord(record);
+  };
+}
+
+export const toStoredRecord = (partition: number, { key, value }: CoordinatorRecord) => ({
+  partition,
+  key: Buffer.from(key).toString('base64'),
+  value: Buffer.from(value!).toString('base64'),
+});
+
+export const fromStoredRecord = ({ key, value }: CoordinatorTopic['records'][number]) => ({
+  key: Buffer.from(key, 'base64'),
+  value: Buffer.from(value, 'base64'),
+});
+
 /** The records of one partition that its coordinator still needs. */
-class CompactedLog {
+export class CompactedLog {
   bytes = 0;
   readonly #topic: string;
   /** The latest record of each key. The snapshot of a share partition is followed by its updates. */
@@ -188,7 +235,10 @@ export function planInternalTopics(
   topics: readonly CoordinatorTopic[],
   { staticConfig: config, random }: ProcessContext,
 ): MetadataChange[] {
-  const deletions = deleteInternalTopics(image);
+  const deletions = [...INTERNAL_TOPICS].flatMap((name): MetadataChange[] => {
+    const id = image.topics.get(name)?.id;
+    return id === undefined ? [] : [{ kind: 'topic-deleted', name, id }];
+  });
   const requests = topics.map(({ name, leaderEpochs }) => ({
     ...internalTopicSpec(name, config, image.brokers.size),
     numPartitions: leaderEpochs.length,
@@ -233,9 +283,10 @@ export async function restoreCoordinators(
     const topic = metadata.image.topics.get(name)!;
     const { leaderEpoch } = topic.partitions[index]!;
     const partition = partitions.get(topic.id, index);
-    for (const [offset, { key, value, producer }] of records.entries()) {
+    for (const [offset, record] of records.entries()) {
+      const { producer } = record;
       const bytes = buildBatch({
-        records: [{ timestamp, key: Buffer.from(key, 'base64'), value: Buffer.from(value, 'base64') }],
+        records: [{ timestamp, ...fromStoredRecord(record) }],
         ...(producer !== undefined && { ...producer, transactional: true }),
       });
       setBatchBaseOffset(bytes, 0, offset);

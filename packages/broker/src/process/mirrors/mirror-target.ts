@@ -20,7 +20,7 @@ import type { ProcessContext } from '../../api/context.ts';
 import { aesGcmCipher, type ValueCipher } from '../../metadata/value-cipher.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
-import { applyMirrorCommand } from '../../metadata/controller/mirrors.ts';
+import { applyMirrorCommand, type ControllerCommand } from '../../metadata/controller/mirrors.ts';
 import { PRODUCER_ID_RANGE } from '../../metadata/controller/producer-ids.ts';
 import { MetadataError } from '../../metadata/metadata-store.ts';
 import { MirroredPartition } from '../../partition/mirrored-partition.ts';
@@ -29,6 +29,7 @@ import type { Certificates } from '../../security/tls/certificate-store.ts';
 import type { BufferPool } from '../../storage/buffer-pool.ts';
 import { LogError } from '../../storage/partition-log.ts';
 import { CoordinatorCopy, planInternalTopics, restoreCoordinators } from './coordinator-copy.ts';
+import { readGroupProgress } from './group-progress.ts';
 import { PointFiles } from './point-files.ts';
 
 const KEY_FILE = 'mirror.key';
@@ -98,12 +99,16 @@ export class BrokerMirrorTarget implements MirrorTarget {
     }
     // A limit must reject the switch before it is decided.
     if (command.kind === 'decide-switch') planInternalTopics(this.image, command.coordinators, context);
-    if (command.kind === 'complete-switch')
+    if (command.kind === 'keep-progress') {
+      const coordinators = await readGroupProgress(context, this.image.mirrors.get(mirror)?.coordinators);
+      return await this.#propose(mirror, { ...command, coordinators });
+    }
+    if (command.kind === 'complete-switch' || command.kind === 'complete-reversal')
       await restoreCoordinators(context, this.image.mirrors.get(mirror)!.coordinators!);
     return await this.#propose(mirror, command);
   }
 
-  async #propose(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]> {
+  async #propose(mirror: string, command: ControllerCommand): Promise<readonly TopicNotice[]> {
     const { metadata, partitions, staticConfig: config, random, clock } = this.#options.context;
     try {
       const notices = await metadata.propose((image) =>

@@ -1,0 +1,102 @@
+// Tier: ci, because each test starts two simulated nodes.
+// Tests what a former primary keeps, removes and accepts after a switch or a failover.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  createState,
+  failBack,
+  ORDERS,
+  readKeys,
+  readState,
+  readValues,
+  send,
+  simulatePair,
+  writeKeys,
+} from '../mirror/pair.ts';
+import { DAY, MINUTE, SECOND } from '../world.ts';
+
+for (const topic of ['tasks', 'app.tasks-repartition'])
+  test(`copies the records of ${topic} again that only the lost history has deleted, and saves none`, () =>
+    simulatePair({}, async ({ source, target, world }) => {
+      await source.kafka.admin.topics.create({ topic, partitions: 1 });
+      await send(source, ['a', 'b', 'c'], topic);
+      await target.follow(source, { standby: true });
+      await world.sleep(5 * SECOND);
+      await target.alter('failover');
+      await source.kafka.admin.topics.deleteRecords({ topic, partition: 0, before: 2 });
+      assert.deepEqual(await failBack(source, target), []);
+      await source.switch();
+      assert.deepEqual(await readValues(source, topic), ['a', 'b', 'c']);
+    }));
+
+test('completes a failback that empties the only common topic, which has another id', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    await send(source, ['a', 'b']);
+    await target.follow(source, { standby: true });
+    await target.kafka.admin.topics.delete('orders');
+    await world.sleep(15 * SECOND);
+    await target.alter('failover');
+    await source.kafka.admin.topics.deleteRecords({ ...ORDERS, before: 1 });
+    await failBack(source, target);
+    await expectSoon(() => readValues(source), ['a', 'b']);
+  }));
+
+test('copies a compacted partition again if a late failback has missed a tombstone', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await createState(source);
+    await writeKeys(world, source, 'ab');
+    await target.follow(source, { standby: true });
+    await world.sleep(5 * SECOND);
+    await source.brokers.stop(0);
+    await target.alter('failover');
+    await target.kafka.producer({ idempotent: false }).send('state', { key: 'a', value: null });
+    for (const key of 'cde') {
+      await world.sleep(2 * SECOND);
+      await writeKeys(world, target, key);
+      await world.skip(DAY + MINUTE, DAY / 2);
+    }
+    assert.equal(await readKeys(target), 'bcde');
+    await source.brokers.start(0);
+    await failBack(source, target);
+    assert.notEqual(await readState(source, 'state'), 'expired');
+    assert.equal((await source.switch()).isApplied, true);
+    assert.equal(await readKeys(source), 'bcde');
+    const { id } = await source.kafka.admin.topics.describe('state');
+    assert.equal(id, (await target.kafka.admin.topics.describe('state')).id);
+  }));
+
+for (const reversal of ['switch', 'failback'] as const)
+  for (const state of ['reversing', 'following'])
+    test(`keeps the progress of groups if the primary is lost in the state ${state} of a ${reversal}`, () =>
+      simulatePair({}, async ({ source, target, world }) => {
+        const set = { 'share.auto.offset.reset': 'earliest' };
+        await source.kafka.admin.configs.alter({ type: 'group', name: 'workers', set });
+        const work = async (): Promise<number[]> => {
+          const received: number[] = [];
+          await using worker = world.connect().shareConsumer({ group: 'workers', topics: ['orders'] });
+          void worker.run({ handler: ({ offset }) => void received.push(offset) });
+          await world.sleep(10 * SECOND);
+          return received;
+        };
+        await send(source, ['a', 'b']);
+        await target.follow(source, { standby: true });
+        await world.sleep(5 * SECOND);
+        if (reversal === 'failback') {
+          await target.alter('failover');
+          await send(source, ['lost']);
+        }
+        const { length: offset } = await work();
+        await source.kafka.admin.groups.alterOffsets('reader', [{ ...ORDERS, offset }]);
+        const command = reversal === 'switch' ? target.switch() : source.failBack(target, () => {});
+        command.catch(() => {});
+        while (source.mirrorState !== state) await world.sleep(1);
+        target.brokers.crash(0);
+        await source.alter('failover');
+        await send(source, ['c', 'd']);
+        const offsets = await source.readOffsets();
+        // The failback has not removed the lost record yet.
+        const end = (await readValues(source)).length - 2;
+        assert.deepEqual(offsets, new Map([['reader orders-0', end]]));
+        assert.deepEqual(await work(), [end, end + 1]);
+      }));
