@@ -174,6 +174,10 @@ export const COMMANDS: CommandTable = {
         summary: 'remove a mirror that has no read-only topics',
         add: async (parent) => (await import('./mirror/cut-over.ts')).addMirrorDelete(parent),
       },
+      'delete-copy': {
+        summary: "delete this cluster's copy of a topic, to copy it again",
+        add: async (parent) => (await import('./mirror/cut-over.ts')).addMirrorDeleteCopy(parent),
+      },
     },
   },
   streams: {

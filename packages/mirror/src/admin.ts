@@ -43,6 +43,7 @@ export type MirrorOperation =
   | 'promote'
   | 'failover'
   | 'delete'
+  | 'delete-copy'
   | 'permit'
   | 'switch'
   | 'fence'

@@ -219,6 +219,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
       if (!dryRun) await target.apply(name, { kind: 'delete' });
       return { isApplied: !dryRun, topics: [], findings: [] };
     }
+    if (operation === 'delete-copy') return await this.#deleteCopies(request, mirror);
     if (operation === 'reverse') return await this.#reverse(request, mirror);
     if (operation === 'failover' && (mirror.state === 'fenced' || mirror.state === 'reversing'))
       return await this.#failOverFenced(request, mirror, signal);
@@ -246,6 +247,18 @@ export class MirrorService extends BaseService implements HostedMirrors {
       run({ request, running, context, logger, isSelected });
     if (operation === 'failover' && dryRun) return await cutOver(() => running.context(signal));
     return await running.exclusively(timeoutMs, cutOver, signal);
+  }
+
+  /** The periodic work copies a topic again if the source has it. */
+  async #deleteCopies(
+    { selectedTopics: topics, dryRun }: AlterMirrorRequest,
+    { name, state }: Mirror,
+  ): Promise<CutOverResult> {
+    if (topics === null || dryRun)
+      throw invalidRequest('The deletion of copies needs topics, and has no dry run.');
+    if (state === 'switching') throw invalidRequest(`The mirror ${name} is already ${state}.`);
+    await this.#environment.target.apply(name, { kind: 'delete-copies', topics });
+    return { isApplied: true, topics, findings: [] };
   }
 
   /** The second step of a failback, after the operator has saved the divergent records. */

@@ -75,6 +75,7 @@ export class MemoryMirror {
         : { matches: (name: string) => new RegExp(`^(?:${expression})$`).test(name) },
     encrypt: async (_: string, text: string) => text,
     decrypt: async (_: string, text: string) => text,
+    encryptForPermit: (_: string, text: string) => text,
   } satisfies MirrorTarget;
 
   constructor(definition: Partial<MirrorDefinition> = {}) {

@@ -160,6 +160,8 @@ export type MirrorCommand =
    */
   | { readonly kind: 'create' | 'update'; readonly mirror: Mirror; readonly claims?: readonly string[] }
   | { readonly kind: 'delete' }
+  /** Deletes topics of the mirror, which can then copy them again. */
+  | { readonly kind: 'delete-copies'; readonly topics: readonly string[] }
   /** Lets the running writes finish, and stores a mirror as `fenced`. */
   | { readonly kind: 'fence'; readonly mirror: Mirror }
   /** Removes the mirror, unless another switch has fenced the node since. */
@@ -272,6 +274,8 @@ export interface MirrorTarget {
   encrypt(mirror: string, text: string): Promise<string>;
   /** @throws MirrorError if the cluster's key is not the one that has encrypted the text */
   decrypt(mirror: string, encrypted: string): Promise<string>;
+  /** Encrypts a text for the primary that has issued the permit. Returns undefined if that is malformed. */
+  encryptForPermit(permit: string, text: string): string | undefined;
 }
 
 /** Durably stores the consistent point of each mirror. Every method can throw a MirrorError. */

@@ -1,5 +1,6 @@
 // Faults of a mirror's source.
 import { connect } from '@moldau/client';
+import { alterMirror } from '@moldau/mirror/admin';
 import { startTestMirror } from '../../harness/test-mirror.ts';
 import type { Fault } from './fault.ts';
 
@@ -33,7 +34,8 @@ export const MIRROR_FAULTS: readonly Fault[] = [
       await client.admin.topics.delete(topic);
       return {
         labels: { MoldauMirrorStopped: { mirror: 'old', topic } },
-        remove: () => kafka.admin.topics.delete(topic),
+        remove: () =>
+          alterMirror(kafka.cluster, { name: 'old', operation: 'delete-copy', selectedTopics: [topic] }),
       };
     },
   },

@@ -263,7 +263,7 @@ async function recreateTopic(deployment: Deployment): Promise<void> {
   await deployment.startShop();
   // See "Stopped partitions" in docs/operations/standby.md.
   if (isStandbyRunning(deployment))
-    await deployment.moldau(`topics delete events --yes -b ${deployment.standby.address}`);
+    await deployment.moldau(`mirror delete-copy standby events --yes -b ${deployment.standby.address}`);
 }
 
 /** Lets the time pass in two steps, so that the processes can renew what they still need in between. */

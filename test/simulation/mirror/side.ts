@@ -79,6 +79,10 @@ export class Side {
     });
   }
 
+  deleteCopy(topic: string) {
+    return this.alter('delete-copy', { selectedTopics: [topic] });
+  }
+
   /** Makes this standby the primary. */
   switch(signal?: AbortSignal) {
     return switchToStandby(this.#connection, { name: MIRROR }, { timeout: 30 * SECOND, signal });

@@ -34,7 +34,7 @@ test('completes a failback that empties the only common topic, which has another
   simulatePair({}, async ({ source, target, world, expectSoon }) => {
     await send(source, ['a', 'b']);
     await target.follow(source, { standby: true });
-    await target.kafka.admin.topics.delete('orders');
+    await target.deleteCopy('orders');
     await world.sleep(15 * SECOND);
     await target.alter('failover');
     await source.kafka.admin.topics.deleteRecords({ ...ORDERS, before: 1 });
@@ -100,3 +100,17 @@ for (const reversal of ['switch', 'failback'] as const)
         assert.deepEqual(offsets, new Map([['reader orders-0', end]]));
         assert.deepEqual(await work(), [end, end + 1]);
       }));
+
+test("deletes the primary's topic for an admin client, and the own copy only with delete-copy", () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    await send(source, ['a']);
+    await target.follow(source, { standby: true });
+    await target.switch();
+    await assert.rejects(source.kafka.admin.topics.delete('orders'), /read-only copy/);
+    await source.alter('failover', { selectedTopics: ['orders'] });
+    await source.deleteCopy('orders');
+    await expectSoon(() => readState(source), 'running');
+    await world.connect().admin.topics.delete('orders');
+    await expectSoon(() => readState(source), 'deleted');
+    assert.deepEqual(await target.listPartitions(), []);
+  }));

@@ -21,7 +21,7 @@ test('attaches a topic with another id although compaction has removed the last 
     for (const key of ['a', 'b']) await before.send('state', { key, value: `old ${key}` });
     await target.follow(source);
     // The second copy gets a new id.
-    await target.kafka.admin.topics.delete('state');
+    await target.deleteCopy('state');
     assert.equal((await target.alter('promote')).isApplied, true);
     const [first, second] = await Promise.all(
       [source, target].map(({ kafka }) => kafka.admin.topics.describe('state')),

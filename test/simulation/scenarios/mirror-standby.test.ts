@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Acl } from '@moldau/client/admin';
+import { alterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
 import {
   fetchPointRequest,
   fetchPointResponse,
@@ -210,6 +211,16 @@ test('fences the primary only with a permit, and then rejects changes at its add
     await assert.rejects(acls.delete(allow('guest', 'describe', 'cluster')), /now a standby/);
     await assert.rejects(users.delete({ user: 'mirror', mechanism: SCRAM }), /now a standby/);
     await assert.rejects(topics.create('new'), /now a standby/);
+  }));
+
+test("does not reveal the mirror's password in a switch without TLS", (t) =>
+  simulateSecureStandby(async ({ source, target }) => {
+    const decode = t.mock.method(alterMirrorRequest, 'decode');
+    await target.switch();
+    const fence = decode.mock.calls.find(({ result }) => result?.operation === 'fence')!.result!;
+    assert.equal(fence.source!.sasl!.user, 'mirror');
+    assert(!JSON.stringify(fence).includes(MIRROR_PASSWORD));
+    assert.equal(source.mirrorState, 'following');
   }));
 
 test('sends clients to the new primary if the only listener is not named PLAINTEXT', () =>

@@ -95,7 +95,7 @@ test('keeps the copy of a topic that the source deletes and recreates, until the
     await send(source, ['x', 'y']);
     await expectSoon(() => readState(target), 'recreated');
     assert.deepEqual(await readValues(target), ['a']);
-    await target.kafka.admin.topics.delete('orders');
+    await target.deleteCopy('orders');
     await expectSoon(() => readState(target), 'running');
     await expectSoon(() => readValues(target), ['x', 'y']);
   }));

@@ -55,7 +55,7 @@ test('moves offsets and acknowledgements to a copy that has another topic id', (
     await send(source, ['a', 'b', 'c']);
     await source.kafka.admin.groups.alterOffsets('reader', [{ ...ORDERS, offset: 2 }]);
     await target.follow(source, { standby: true });
-    await target.kafka.admin.topics.delete('orders');
+    await target.deleteCopy('orders');
     const work = async (): Promise<number[]> => {
       const received: number[] = [];
       await using worker = world.connect().shareConsumer({ group: 'workers', topics: ['orders'] });
@@ -133,7 +133,7 @@ test('does not bring back a topic that the primary has deleted', () =>
     await source.kafka.admin.topics.delete('old');
     await world.sleep(MINUTE);
     assert.deepEqual(listBlocking(await target.switch()), ['not-copied']);
-    await target.kafka.admin.topics.delete('old');
+    await target.deleteCopy('old');
     assert.equal((await target.switch()).isApplied, true);
   }));
 

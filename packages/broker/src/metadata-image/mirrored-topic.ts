@@ -13,6 +13,11 @@ export function findMirroredTopicError(image: MetadataImage, topic: string): str
   );
 }
 
+/** Returns the message for a DeleteTopics request that names a mirrored topic. */
+export const describeCopyDeletion = (topic: string, mirror: string): string =>
+  `The topic ${topic} is a read-only copy that belongs to the mirror ${mirror}. Delete the topic on the ` +
+  `source, or delete only this copy with "moldau mirror delete-copy ${mirror} ${topic}".`;
+
 /** Returns true during a switch or a failback. The node then accepts no write, and runs no coordinator. */
 export function isFrozen({ mirrors }: MetadataImage): boolean {
   return mirrors.size > 0 && mirrors.values().some(freezesNode);

@@ -57,8 +57,11 @@ test('accepts a permit once, and not after its expiry', () => {
   const { fence } = createFence();
   const scope = { name: 'm', dryRun: false };
   const permit = fence.issuePermit(scope, 1000);
-  assert.deepEqual([fence.usePermit(scope, permit), fence.usePermit(scope, permit)], [true, false]);
-  assert.equal(fence.usePermit(scope, fence.issuePermit(scope, 0)), false);
+  assert.deepEqual(
+    [fence.usePermit(scope, permit)?.text, fence.usePermit(scope, permit)],
+    [permit, undefined],
+  );
+  assert.equal(fence.usePermit(scope, fence.issuePermit(scope, 0)), undefined);
   fence.issuePermit(scope, 1000);
-  assert.equal(fence.usePermit(scope, permit), false);
+  assert.equal(fence.usePermit(scope, permit), undefined);
 });

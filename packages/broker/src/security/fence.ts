@@ -17,6 +17,7 @@ import type { Clock, Random } from '@moldau/runtime';
 import type { Endpoint, MetadataImage } from '../metadata-image/image.ts';
 import { isFrozen } from '../metadata-image/mirrored-topic.ts';
 import { BROKER_PRINCIPAL } from './acls/access-control.ts';
+import { SwitchPermit } from './switch-permit.ts';
 
 /** How long share groups get to acknowledge the records that they hold. Producers continue meanwhile. */
 const MAX_ACKNOWLEDGE_MS = 5000;
@@ -25,7 +26,6 @@ const MAX_DRAIN_MS = 1500;
 /** A refused request waits this long for the new primary, so that its client does not use up its retries. */
 const MAX_HOLD_MS = 3000;
 const POLL_MS = 25;
-const PERMIT_BYTES = 16;
 
 const HANDSHAKES: ReadonlySet<number> = new Set([
   ApiKey.ApiVersions,
@@ -72,7 +72,7 @@ export class Fence {
   #runningWrites = 0;
   #drains = 0;
   #acquisitionPauses = 0;
-  #permit: (PermitScope & { readonly secret: string; readonly expiresMs: number }) | undefined;
+  #permit: (PermitScope & { readonly secret: SwitchPermit; readonly expiresMs: number }) | undefined;
 
   constructor(image: () => MetadataImage, clock: Clock, random: Random) {
     this.#image = image;
@@ -150,17 +150,18 @@ export class Fence {
 
   /** Returns a secret with which a standby may fence this node. It replaces the previous one. */
   issuePermit({ name, dryRun }: PermitScope, validMs: number): string {
-    const secret = Buffer.from(this.#random.bytes(PERMIT_BYTES)).toString('base64url');
+    const secret = new SwitchPermit(this.#random);
     this.#permit = { name, dryRun, secret, expiresMs: this.#clock.monotonic() + validMs };
-    return secret;
+    return secret.text;
   }
 
-  /** Returns true if the permit is valid. Any attempt ends it, so that it cannot be guessed. */
-  usePermit({ name, dryRun }: PermitScope, secret: string): boolean {
+  /** Returns the permit if it is valid. Any attempt ends it, so that it cannot be guessed. */
+  usePermit({ name, dryRun }: PermitScope, text: string): SwitchPermit | undefined {
     const permit = this.#permit;
     this.#permit = undefined;
-    if (permit?.name !== name || permit.dryRun !== dryRun) return false;
-    return permit.secret === secret && this.#clock.monotonic() < permit.expiresMs;
+    if (permit?.name !== name || permit.dryRun !== dryRun) return undefined;
+    const isValid = permit.secret.text === text && this.#clock.monotonic() < permit.expiresMs;
+    return isValid ? permit.secret : undefined;
   }
 
   readonly #onWriteEnded = (): void => {

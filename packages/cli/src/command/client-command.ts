@@ -126,13 +126,10 @@ export function commandAction<Options>(run: CommandHandler<Options>): (...args: 
   };
 }
 
-/**
- * Returns true if the command means the node at its address. A former primary sends the other commands to the
- * new primary, where the deletion of a copy would destroy the topic.
- */
+/** Returns true if the command means the node at its address. A former primary sends the others on. */
 function isNodeCommand(command: Command): boolean {
   const path = `${command.parent?.name()} ${command.name()}`;
-  return /^(?:mirror|brokers|configs|users) |^topics delete$| doctor$/.test(path);
+  return /^(?:mirror|brokers|configs|users) | doctor$/.test(path);
 }
 
 /**

@@ -48,6 +48,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'mirror switch': ['moldau mirror switch standby'],
   'mirror failback': ['moldau mirror failback standby --from host-2:9092 --save divergent.jsonl'],
   'mirror delete': ['moldau mirror delete old'],
+  'mirror delete-copy': ['moldau mirror delete-copy standby orders'],
   'queues list': ['moldau queues list', 'moldau queues list mailers -o json'],
   'queues redrive': ['moldau queues redrive mailers --to mails'],
   'schedules list': ['moldau schedules list', 'moldau schedules list mails -n 100 -o json'],

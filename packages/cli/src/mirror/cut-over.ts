@@ -1,10 +1,10 @@
-// `moldau mirror promote`, `failover` and `delete`, which end a mirror.
+// `moldau mirror promote`, `failover` and `delete`, which end a mirror, and `delete-copy`.
 import type { Command } from 'commander';
 import { addYesOption, clientCommand, commandAction } from '../command/client-command.ts';
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { collect, parseDuration } from '../command/option-values.ts';
-import { pluralize } from '../output/format.ts';
+import { formatNames, pluralize } from '../output/format.ts';
 import { formatFindings, type MirrorResponse, sendOperation, showOutcome } from './findings.ts';
 
 const DEFAULT_QUIET_MS = 2000;
@@ -106,6 +106,28 @@ export function addMirrorDelete(parent: Command): void {
       commandAction(async (context, _options, name: string) => {
         const response = await sendOperation(context, { name, operation: 'delete' });
         await showOutcome(context, name, response, `The mirror ${name} is deleted.`);
+      }),
+    );
+}
+
+export function addMirrorDeleteCopy(parent: Command): void {
+  addYesOption(clientCommand(parent, 'delete-copy <name> <topics...>'))
+    .description(
+      "Delete this cluster's copies of topics. The source is not changed. The mirror copies a topic again if " +
+        'the source has it.',
+    )
+    .action(
+      commandAction(async (context, _options, name: string, topics: string[]) => {
+        await context.confirm(
+          async () =>
+            `This cluster's copy of ${formatNames('topic', topics)} will be deleted with all records.`,
+        );
+        const response = await sendOperation(context, {
+          name,
+          operation: 'delete-copy',
+          selectedTopics: topics,
+        });
+        await showOutcome(context, name, response, `Deleted the copy of ${countTopics(response)}.`);
       }),
     );
 }

@@ -41,7 +41,7 @@ import { LagTracker } from './lag-tracker.ts';
 const REPARTITION_TOPIC = /[.-]repartition$/;
 /** Offsets count as compacted after this many responses without records, although there are later offsets. */
 const MAX_EMPTY_RESPONSES = 3;
-const RECOPY = 'To copy the topic again, delete it on this cluster.';
+const RECOPY = 'To copy the topic again, run "moldau mirror delete-copy".';
 const NO_EPOCH = -1;
 
 /** The header of this file has the transitions. */

@@ -34,8 +34,7 @@ export function findRoute(origin: Origin, { clusterId, topics }: SiteMetadata): 
   if (topic.id !== origin.topicId)
     return {
       state: 'recreated',
-      reason:
-        'The source has recreated the topic. To copy the new topic, delete the old one on this cluster.',
+      reason: 'The source has recreated the topic. To copy the new topic, run "moldau mirror delete-copy".',
     };
   const partition = topic.partitions[origin.partition];
   if (partition === undefined) return { state: 'deleted', reason: 'The source has no such partition.' };

@@ -120,7 +120,7 @@ async function catchUp(
 /** The topic would return without its group offsets, so its consumers would read it again. */
 function findDeleted(context: FollowContext, source: SiteMetadata): Finding[] {
   const message =
-    'The primary has deleted the topic, and a switch would bring it back. Delete it on the standby.';
+    'The primary has deleted the topic, and a switch would bring it back. Run "moldau mirror delete-copy".';
   return listMirroredTopics(context)
     .filter((topic) => !source.topics.has(topic))
     .map((topic) => finding('not-copied', message, { topic }));
@@ -129,16 +129,19 @@ function findDeleted(context: FollowContext, source: SiteMetadata): Finding[] {
 /** A switch moves all clients, and replaces the standby's own groups and transactions. */
 async function findUnmirrored(context: FollowContext, source: SiteMetadata): Promise<Finding[]> {
   const mirrored = new Set(listMirroredTopics(context));
-  const report = ({ topics }: SiteMetadata, node: string): Finding[] =>
+  // A former primary sends "moldau topics delete" to the new primary.
+  const standbyAdvice =
+    context.mirror.primary === undefined ? 'Mirror or delete it.' : 'Run "moldau mirror delete-copy".';
+  const report = ({ topics }: SiteMetadata, node: string, advice: string): Finding[] =>
     [...topics.values()]
       .filter(({ name, isInternal }) => !isInternal && !mirrored.has(name))
       .map(({ name: topic }) =>
-        finding('not-copied', `The ${node} has this topic outside the mirror. Mirror or delete it.`, {
+        finding('not-copied', `The ${node} has this topic outside the mirror. ${advice}`, {
           topic,
         }),
       );
   const target = await context.targetSite.metadata('all', context.call);
-  return [...report(source, 'primary'), ...report(target, 'standby')];
+  return [...report(source, 'primary', 'Mirror or delete it.'), ...report(target, 'standby', standbyAdvice)];
 }
 
 /** Metadata omits the topics that the mirror's user may not describe, also the internal ones. */
@@ -180,6 +183,12 @@ async function fencePrimary(
     );
   const config = await decryptSourceConfig(target, name, encryptedSource);
   const reverse = toReverseSource(config, brokers);
+  if (reverse.sasl !== null) {
+    const password = target.encryptForPermit(permit, reverse.sasl.password);
+    if (password === undefined)
+      throw invalidRequest('No administrator of the primary has permitted the switch.');
+    reverse.sasl = { ...reverse.sasl, password };
+  }
   await alterMirror(
     source.cluster,
     { name, operation: 'fence', definition, source: reverse, permit, switchId, dryRun },

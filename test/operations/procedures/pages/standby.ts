@@ -100,8 +100,11 @@ const plannedSwitch = defineProcedure({
 
     await primary.sh('moldau topics create refunds; moldau acls add billing may read topic refunds');
     for (const kind of ['topics', 'acls']) assert.match(await standby.sh(`moldau ${kind} list`), /refunds/);
+    await assertPrints(primary, 'moldau mirror status standby', /^refunds /m);
+    await primary.sh('moldau topics delete refunds --yes');
+    assert.doesNotMatch(await standby.sh('moldau topics list'), /refunds/);
     // The deletion of a copy must not reach the primary.
-    await primary.sh('moldau topics delete orders --yes');
+    await primary.sh('moldau mirror delete-copy standby orders refunds --yes');
     await primary.run(blocks.switch);
     await application.moveTo(primary);
     await application.produce('six');

@@ -28,6 +28,7 @@ import { enumName } from '../../instrumentation/audit-log.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
 import { PRODUCER_ID_RANGE } from '../../metadata/controller/producer-ids.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
+import type { Fence } from '../../security/fence.ts';
 import type { ProcessContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
 
@@ -42,7 +43,8 @@ const NOT_PERMITTED = {
 };
 
 /** Names the mirror and the addresses of its source. The rest of a token URL can contain a secret. */
-function describeResource({ name, source }: AlterMirrorRequest): string {
+function describeResource({ name, operation, source, selectedTopics }: AlterMirrorRequest): string {
+  if (operation === 'delete-copy') return `${name} topics ${selectedTopics?.join(',')}`;
   if (source === null) return name;
   const tokenHost = URL.parse(source.sasl?.tokenUrl ?? '')?.host ?? [];
   return `${name} from ${source.brokers.concat(tokenHost).join(',')}`;
@@ -73,18 +75,29 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
         isApplied: true,
         permit: fence.issuePermit(request, request.timeoutMs),
       });
-    if (request.operation === 'fence' && !fence.usePermit(request, request.permit))
-      return newAlterMirrorResponse(NOT_PERMITTED);
+    const permitted = request.operation === 'fence' ? applyPermit(fence, request) : request;
+    if (permitted === undefined) return newAlterMirrorResponse(NOT_PERMITTED);
     const disconnected = new AbortController();
     const unsubscribe = context.onClosed(() => disconnected.abort());
     try {
       const hosted = await mirrors.host?.load();
-      return (await hosted?.alter(request, disconnected.signal)) ?? newAlterMirrorResponse(UNAVAILABLE);
+      return (await hosted?.alter(permitted, disconnected.signal)) ?? newAlterMirrorResponse(UNAVAILABLE);
     } finally {
       unsubscribe();
     }
   },
 });
+
+/** Returns the request with the decrypted password of its source, or undefined if it is not permitted. */
+function applyPermit(fence: Fence, request: AlterMirrorRequest): AlterMirrorRequest | undefined {
+  const { source } = request;
+  const permit = fence.usePermit(request, request.permit);
+  if (permit === undefined) return undefined;
+  if (source === null || source.sasl === null) return request;
+  const password = permit.decrypt(source.sasl.password);
+  if (password === undefined) return undefined;
+  return { ...request, source: { ...source, sasl: { ...source.sasl, password } } };
+}
 
 export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrorsResponse>({
   request: describeMirrorsRequest,

@@ -120,7 +120,7 @@ class FollowPlan {
     if (mirrored.mirror !== this.#mirror.name) return `The topic belongs to the mirror ${mirrored.mirror}.`;
     return mirrored.sourceId === id
       ? undefined
-      : 'The source has recreated the topic. To copy the new topic, delete the old one on this cluster.';
+      : 'The source has recreated the topic. To copy the new topic, run "moldau mirror delete-copy".';
   }
 
   #follow(source: SourceTopic): string | undefined {

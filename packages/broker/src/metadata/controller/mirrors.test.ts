@@ -76,11 +76,25 @@ test("creates a topic with the source's id and higher epochs, and then changes n
   assert.deepEqual(target.epochs, [10_000, 19_000, 10_004]);
 });
 
+test('deletes a copy only on a command for its mirror, which deletes no other topic', () => {
+  const target = new Target();
+  target.follow();
+  const { changes, response } = deleteTopics(
+    target.image,
+    [{ name: 'orders', topicId: null }],
+    target.context,
+  );
+  assert.deepEqual(changes, []);
+  assert.match(response[0]!.errorMessage!, /moldau mirror delete-copy \S+ orders/);
+  target.apply({ kind: 'close', scope: { topics: ['orders'] } });
+  target.apply({ kind: 'release', topics: ['orders'] });
+  assert.throws(() => target.apply({ kind: 'delete-copies', topics: ['orders'] }), /has no copy of orders/);
+});
+
 test('does not use the id of a deleted topic again', () => {
   const target = new Target();
   target.follow();
-  const { changes } = deleteTopics(target.image, [{ name: 'orders', topicId: null }], target.context);
-  target.image = applyChanges(target.image, changes);
+  target.apply({ kind: 'delete-copies', topics: ['orders'] });
   assert.equal(target.image.mirroredTopics.size, 0);
   target.follow();
   assert.notEqual(target.id, SOURCE_ID);

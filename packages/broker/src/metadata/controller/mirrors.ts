@@ -22,6 +22,7 @@ import { importCredentials, importOverrides } from '../../security/scram-credent
 import { EPOCH_MARGIN, followTopics, type MirrorContext, raiseEpochs } from './mirrored-topics.ts';
 import { NewHistory } from './new-history.ts';
 import { separateProducerIds } from './producer-ids.ts';
+import { deleteTopics } from './topics.ts';
 
 const MAX_MIRRORS = 100;
 const FINAL_STATES = { promoting: 'promoted', 'failing-over': 'failed-over' } as const;
@@ -71,6 +72,8 @@ function planChanges(
     }
     case 'delete':
       return [deleteMirror(image, requireMirror(image, name))];
+    case 'delete-copies':
+      return deleteCopies(image, requireMirror(image, name), command.topics, context);
     case 'fence':
       return [fence(image, command.mirror)];
     case 'unfence': {
@@ -207,6 +210,34 @@ function deleteMirror(image: MetadataImage, { name, state }: Mirror): MetadataCh
     `The mirror ${name} still has read-only topics. End it first with "moldau mirror promote ${name}" or ` +
       `"moldau mirror failover ${name}".`,
   );
+}
+
+/** A former primary sends DeleteTopics to the new one, so this also deletes its writable topics. */
+function deleteCopies(
+  image: MetadataImage,
+  mirror: Mirror,
+  topics: readonly string[],
+  { config }: MirrorContext,
+): MetadataChange[] {
+  const isCopy = (name: string): boolean => {
+    const owner = image.mirroredTopics.get(name)?.mirror;
+    return owner === undefined ? mirror.primary !== undefined : owner === mirror.name;
+  };
+  const other = topics.find((name) => !isCopy(name));
+  if (other !== undefined)
+    throw new MirrorError(ErrorCode.INVALID_REQUEST, `The mirror ${mirror.name} has no copy of ${other}.`);
+  const { changes, response } = deleteTopics(
+    // A request from a client may not delete a mirrored topic.
+    { ...image, mirroredTopics: new Map() },
+    [...new Set(topics)].map((name) => ({ name, topicId: null })),
+    { config },
+  );
+  const failed = response.find(({ errorCode }) => errorCode !== ErrorCode.NONE);
+  if (failed !== undefined)
+    throw new MirrorError(failed.errorCode, `${failed.name} cannot be deleted. ${failed.errorMessage}`);
+  const deleted = new Set(changes.flatMap((change) => (change.kind === 'topic-deleted' ? change.name : [])));
+  const releasedTopics = mirror.releasedTopics.filter((name) => !deleted.has(name));
+  return [...changes, setMirror({ ...mirror, releasedTopics })];
 }
 
 function stopPartition(

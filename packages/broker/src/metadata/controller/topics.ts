@@ -22,7 +22,7 @@ import type { MutationQuota } from '../../security/quotas/mutation-quotas.ts';
 import { newTopicId } from '../ids.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage, PartitionImage, TopicImage } from '../../metadata-image/image.ts';
-import { findMirroredTopicError } from '../../metadata-image/mirrored-topic.ts';
+import { describeCopyDeletion, findMirroredTopicError } from '../../metadata-image/mirrored-topic.ts';
 import { unifiedName, validateTopicName } from '../../metadata-image/topic-name.ts';
 import { PartitionLimits } from './partition-limits.ts';
 import { newPartition, ReplicaPlacer, validateManualAssignment } from './replica-placement.ts';
@@ -512,6 +512,12 @@ export function deleteTopics(
     }
     if (isSchemasTopic(config, topic.name))
       return { ...named, ...errorOutcome(ErrorCode.POLICY_VIOLATION, schemasDeletionError(topic.name)) };
+    const mirror = image.mirroredTopics.get(topic.name)?.mirror;
+    if (mirror !== undefined)
+      return {
+        ...named,
+        ...errorOutcome(ErrorCode.POLICY_VIOLATION, describeCopyDeletion(topic.name, mirror)),
+      };
     const quotaError = quota?.take(topic.partitions.length);
     if (quotaError !== undefined) {
       return { ...named, ...quotaError };

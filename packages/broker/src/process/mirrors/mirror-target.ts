@@ -25,6 +25,7 @@ import { PRODUCER_ID_RANGE } from '../../metadata/controller/producer-ids.ts';
 import { MetadataError } from '../../metadata/metadata-store.ts';
 import { MirroredPartition } from '../../partition/mirrored-partition.ts';
 import { type BoundedPattern, compileBoundedPattern } from '../../resources/bounded-pattern.ts';
+import { encryptForPermit } from '../../security/switch-permit.ts';
 import type { Certificates } from '../../security/tls/certificate-store.ts';
 import type { BufferPool } from '../../storage/buffer-pool.ts';
 import { LogError } from '../../storage/partition-log.ts';
@@ -115,7 +116,7 @@ export class BrokerMirrorTarget implements MirrorTarget {
         applyMirrorCommand(image, mirror, command, { config, random, nowMs: Math.floor(clock.now()) }),
       );
       // The mirror reads the end offsets of new partitions next, and opening thousands takes seconds.
-      if (command.kind === 'follow') await partitions.whenIdle();
+      if (command.kind === 'follow' || command.kind === 'delete-copies') await partitions.whenIdle();
       return notices;
     } catch (cause) {
       if (!(cause instanceof MetadataError)) throw cause;
@@ -180,6 +181,10 @@ export class BrokerMirrorTarget implements MirrorTarget {
       'The connection config cannot be decrypted, because the key has changed. Set the config again with ' +
         `"moldau mirror update ${mirror} --from ...".`,
     );
+  }
+
+  encryptForPermit(permit: string, text: string): string | undefined {
+    return encryptForPermit(permit, text, this.#options.context.random);
   }
 
   #openCipher(): Promise<ValueCipher> {
