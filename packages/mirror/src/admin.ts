@@ -42,6 +42,7 @@ export type MirrorOperation =
   | 'update'
   | 'promote'
   | 'failover'
+  | 'announce-failover'
   | 'delete'
   | 'delete-copy'
   | 'permit'

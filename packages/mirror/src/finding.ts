@@ -36,6 +36,7 @@ const IS_BLOCKING = {
   'missing-records': false,
   'aborted-transaction': false,
   'only-here': false,
+  'not-fenced': false,
   'not-carried-over': false,
   unencrypted: false,
   note: false,

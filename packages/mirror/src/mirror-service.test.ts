@@ -64,6 +64,7 @@ test('rejects an invalid operation before it changes anything', async (t) => {
   for (const [operation, fields, expected] of cases) assert.match(await alter(operation, fields), expected);
   mirror.changeMirror({ state: 'promoted' });
   assert.match(await alter('failover'), /already promoted/);
+  mirror.changeMirror({ state: 'promoting' });
   assert.match(await alter('create'), /already exists/);
   assert.deepEqual([mirror.commands, mirror.logged], [[], []]);
   assert.deepEqual([await alter('delete'), mirror.commands], ['applied: true', [{ kind: 'delete' }]]);
@@ -86,7 +87,7 @@ test('describes the partitions of one broker, and stops a mirror that has ended'
     service.describe(broker)[0]!.topics[0]!.partitions.map(({ partition }) => partition);
   assert.deepEqual([listPartitions(0), listPartitions(1), listPartitions()], [[1], [], []]);
   assert.equal(service.collectMetrics().length, 5);
-  mirror.changeMirror({ encryptedSource: '' });
+  mirror.changeMirror({ state: 'promoted', encryptedSource: '' });
   service.update();
   assert.deepEqual([listPartitions(0), service.collectMetrics()], [[], []]);
 });

@@ -31,9 +31,10 @@ import { compilePatterns } from './follow/selection.ts';
 import { mirrorMetrics } from './mirror-metrics.ts';
 import type { CutOverResult } from './operations/cut-over.ts';
 import { defineMirror, type MirrorPlan } from './operations/define-mirror.ts';
+import { FailoverAnnouncer, needsAnnouncement } from './operations/failover-announcer.ts';
 import { failover } from './operations/failover.ts';
 import { promote } from './operations/promote.ts';
-import { abandonReversal, beginFailback, fence, resume } from './operations/reverse.ts';
+import { abandonReversal, beginFailback, fence, fenceAfterFailover, resume } from './operations/reverse.ts';
 import { switchRoles } from './operations/switch.ts';
 import { canceledError, type MirrorEnvironment, RunningMirror } from './running-mirror.ts';
 import { Site } from './site/site.ts';
@@ -53,6 +54,7 @@ export interface MirrorServiceOptions extends Omit<MirrorEnvironment, 'targetSit
 export class MirrorService extends BaseService implements HostedMirrors {
   readonly #environment: MirrorEnvironment;
   readonly #running = new Map<string, RunningMirror>();
+  readonly #announcers = new Map<string, FailoverAnnouncer>();
   readonly #stopping = new Set<Promise<void>>();
   readonly #operations = new KeyedMutex<string>();
   /** The names of the mirrors, by the controller of each operation that a failover cancels. */
@@ -76,11 +78,12 @@ export class MirrorService extends BaseService implements HostedMirrors {
     };
     for (const [name, running] of this.#running) {
       if (isActive(name)) running.copier.reconcile();
-      else this.#stop(running);
+      else this.#stop(this.#running, name);
     }
     for (const name of mirrors.keys())
       if (isActive(name) && !this.#running.has(name))
         this.#running.set(name, new RunningMirror(name, this.#environment, resume));
+    this.#updateAnnouncers();
   }
 
   async alter(request: AlterMirrorRequest, signal: AbortSignal): Promise<AlterMirrorResponse> {
@@ -116,7 +119,11 @@ export class MirrorService extends BaseService implements HostedMirrors {
       const { name, state, brokers, security, sourceClusterId, definition } = mirror;
       const running = target.isCoordinator ? this.#running.get(name) : undefined;
       const guarantee = brokerId !== undefined && state === 'following' ? running?.describeGuarantee() : [];
-      const notices = limitFindings([...(running?.findings ?? []), ...(guarantee ?? [])]);
+      const notices = limitFindings([
+        ...(running?.findings ?? []),
+        ...(guarantee ?? []),
+        ...(this.#announcers.get(name)?.findings ?? []),
+      ]);
       const topics = this.#describeTopics(mirror, brokerId === undefined ? [] : [brokerId]);
       const switchId = mirror.switchId ?? this.#running.get(name)?.switchId ?? '';
       return {
@@ -159,9 +166,21 @@ export class MirrorService extends BaseService implements HostedMirrors {
     await Promise.all(this.#stopping);
   }
 
-  #stop(running: RunningMirror): void {
-    this.#running.delete(running.name);
-    const stopping = running.close().finally(() => this.#stopping.delete(stopping));
+  #updateAnnouncers(): void {
+    const { target } = this.#environment;
+    const isAnnouncing = target.isCoordinator && !this.closing.aborted;
+    const wanted = isAnnouncing ? [...target.image.mirrors.values()].filter(needsAnnouncement) : [];
+    for (const name of this.#announcers.keys())
+      if (!wanted.some((mirror) => mirror.name === name)) this.#stop(this.#announcers, name);
+    for (const mirror of wanted)
+      if (!this.#announcers.has(mirror.name))
+        this.#announcers.set(mirror.name, new FailoverAnnouncer(mirror, this.#environment));
+  }
+
+  #stop(tasks: Map<string, { close(): Promise<void> }>, name: string): void {
+    const task = tasks.get(name)!;
+    tasks.delete(name);
+    const stopping = task.close().finally(() => this.#stopping.delete(stopping));
     this.#stopping.add(stopping);
   }
 
@@ -212,6 +231,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
       return await this.#define(request, undefined, signal);
     }
     if (operation === 'fence') return await fence(this.#environment, request, signal);
+    if (operation === 'announce-failover') return await fenceAfterFailover(target, request);
     if (operation === 'failback') return await beginFailback(this.#environment, request, signal);
     if (mirror === undefined)
       throw new MirrorError(ErrorCode.RESOURCE_NOT_FOUND, `There is no mirror ${name}.`);
@@ -350,8 +370,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
   }
 }
 
-/** The last step of a promotion or a failover erases the connection config. */
-const hasEnded = ({ encryptedSource }: Mirror): boolean => encryptedSource === '';
+const hasEnded = ({ state }: Mirror): boolean => state === 'promoted' || state === 'failed-over';
 
 function duplicateError({ name }: Mirror): MirrorError {
   return new MirrorError(

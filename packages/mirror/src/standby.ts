@@ -66,6 +66,8 @@ export async function switchToStandby(
       `There is no mirror ${name}. Send the command to the standby. After a failover, run "moldau mirror ` +
         'failback" on the former primary first.',
     );
+  if (mirror.state === 'fenced' && mirror.switchId === '')
+    throw invalidRequest(`This node is fenced. Run "moldau mirror failback ${name}" on it first.`);
   const primary = openSite(sites, { ...connection, brokers: mirror.brokers });
   let response = newAlterMirrorResponse({ isApplied: true });
   const hasTakenOver = mirror.switchId !== '' && ['switching', 'promoted'].includes(mirror.state);

@@ -46,7 +46,10 @@ export interface Mirror {
   readonly brokers: readonly string[];
   /** Describes the connection for display, such as `TLS, SCRAM-SHA-512`. */
   readonly security: string;
-  /** The result of `MirrorTarget.encrypt` for the connection config. Empty after the mirror has ended. */
+  /**
+   * The result of `MirrorTarget.encrypt` for the connection config. Empty if a failover has fenced this node,
+   * and after the mirror has ended. A standby that has failed over keeps it until its source is fenced.
+   */
   readonly encryptedSource: string;
   readonly sourceClusterId: string;
   /** Every partition had the records that the source had at this time, in ms since the Unix epoch. */
@@ -164,6 +167,14 @@ export type MirrorCommand =
   | { readonly kind: 'delete-copies'; readonly topics: readonly string[] }
   /** Lets the running writes finish, and stores a mirror as `fenced`. */
   | { readonly kind: 'fence'; readonly mirror: Mirror }
+  /** Stores a mirror without a source as `fenced`, if the node is still the primary of the standby. */
+  | {
+      readonly kind: 'fence-after-failover';
+      readonly definition: MirrorDefinition;
+      readonly standbyId: string;
+    }
+  /** Erases the connection config of a mirror that has failed over. */
+  | { readonly kind: 'forget-source' }
   /** Removes the mirror, unless another switch has fenced the node since. */
   | { readonly kind: 'unfence'; readonly switchId: string | undefined }
   | { readonly kind: 'reverse'; readonly primary: readonly ListenerEndpoint[] }

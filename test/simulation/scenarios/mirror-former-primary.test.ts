@@ -6,7 +6,9 @@ import { test } from 'node:test';
 import {
   createState,
   failBack,
+  localCluster,
   ORDERS,
+  type Pair,
   readKeys,
   readState,
   readValues,
@@ -113,4 +115,70 @@ test("deletes the primary's topic for an admin client, and the own copy only wit
     await world.connect().admin.topics.delete('orders');
     await expectSoon(() => readState(source), 'deleted');
     assert.deepEqual(await target.listPartitions(), []);
+  }));
+
+/** The primary loses power, and its standby fails over. */
+async function losePrimary({ source, target, world }: Pair): Promise<void> {
+  await send(source, ['a']);
+  await target.follow(source, { standby: true });
+  await world.sleep(5 * SECOND);
+  source.brokers.crash(0);
+  await target.alter('failover');
+  await world.sleep(MINUTE);
+}
+
+const hasCredentials = ({ target }: Pair): boolean =>
+  localCluster(target)
+    .running.brokers[0]!.context.metadata.image.mirrors.values()
+    .some(({ encryptedSource }) => encryptedSource !== '');
+
+test('fences a restarted former primary before it accepts a write, until the failback', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target, world, expectSoon } = pair;
+    await losePrimary(pair);
+    target.brokers.crash(0);
+    await target.brokers.start(0);
+    const sending = world.connect().producer().send('orders', { value: 'b' });
+    await source.brokers.start(0);
+    assert.equal(source.mirrorState, 'fenced');
+    await world.sleep(10 * SECOND);
+    assert.deepEqual(await readValues(source), ['a']);
+    assert.match((await source.status()).notices[0]!.message, /has failed over.*moldau mirror failback/);
+    assert.equal(hasCredentials(pair), false);
+    assert.deepEqual(await failBack(source, target), []);
+    await sending;
+    await expectSoon(() => readValues(source), ['a', 'b']);
+  }));
+
+test('waits only once for an unreachable standby, which fences the node later', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target, world } = pair;
+    await losePrimary(pair);
+    target.setLink(source, 'partition');
+    await source.brokers.start(0);
+    await send(source, ['b']);
+    source.brokers.crash(0);
+    await world.within(2 * SECOND, source.brokers.start(0));
+    target.setLink(source, 'heal');
+    await world.sleep(5 * SECOND);
+    assert.equal(source.mirrorState, 'fenced');
+    await source.alter('failover');
+    await world.sleep(10 * SECOND);
+    await send(source, ['c']);
+  }));
+
+test('does not fence a running primary in a drill, and not after the deletion of the mirror', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await target.follow(source, { standby: true });
+    await world.sleep(5 * SECOND);
+    await source.brokers.stop(0);
+    await world.within(3 * SECOND, source.brokers.start(0));
+    await target.alter('failover');
+    await world.sleep(10 * SECOND);
+    await send(source, ['a']);
+    assert.match((await target.status()).notices[0]!.message, /still running, and accepts writes/);
+    await target.alter('delete');
+    await source.brokers.stop(0);
+    await source.brokers.start(0);
+    await send(source, ['b']);
   }));

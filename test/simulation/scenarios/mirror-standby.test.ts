@@ -213,6 +213,26 @@ test('fences the primary only with a permit, and then rejects changes at its add
     await assert.rejects(topics.create('new'), /now a standby/);
   }));
 
+test("lets only the standby's own user announce its failover", () =>
+  simulateSecureStandby(async ({ source, target, world }) => {
+    await world.sleep(5 * SECOND);
+    target.setLink(source, 'partition');
+    await source.brokers.stop(0);
+    await source.brokers.start(0);
+    const [standbyId] = localCluster(source).running.brokers[0]!.context.metadata.image.standbys.keys();
+    const request = { standbyId: standbyId!, definition: (await target.status()).definition };
+    const guest = new Side(world, 'guest', source.brokers, logIn('guest'));
+    await source.kafka.admin.acls.create(allow('guest', 'alter', 'cluster'));
+    await assert.rejects(guest.alter('announce-failover', request), { code: 'CLUSTER_AUTHORIZATION_FAILED' });
+    await source.kafka.admin.acls.create(allow('guest', 'cluster-action', 'cluster'));
+    await assert.rejects(guest.alter('announce-failover', request), { code: 'RESOURCE_NOT_FOUND' });
+    await target.alter('failover');
+    target.setLink(source, 'heal');
+    await world.sleep(5 * SECOND);
+    const { action, user } = localCluster(source).running.brokers[0]!.context.audit.recent.at(-1)!;
+    assert.deepEqual([source.mirrorState, action, user], ['fenced', 'mirror.announce-failover', 'mirror']);
+  }));
+
 test("does not reveal the mirror's password in a switch without TLS", (t) =>
   simulateSecureStandby(async ({ source, target }) => {
     const decode = t.mock.method(alterMirrorRequest, 'decode');

@@ -29,6 +29,7 @@ import type {
   EntityQuotas,
   MetadataImage,
   PartitionImage,
+  StandbyImage,
   TopicImage,
 } from './image.ts';
 import { unifiedName } from './topic-name.ts';
@@ -86,6 +87,7 @@ export class ImageDraft {
   readonly #mirrors: DraftMap<string, Mirror>;
   readonly #mirroredTopics: DraftMap<string, MirroredTopic>;
   readonly #mirroredEntries: DraftMap<string, string>;
+  readonly #standbys: DraftMap<string, StandbyImage>;
   #sharedProducerIdsBelow: number;
   readonly #deletedTopicIds: { readonly before: readonly string[]; readonly added: string[] };
   /** Partition lists that this draft has copied. Only these may be modified in place. */
@@ -118,6 +120,7 @@ export class ImageDraft {
     this.#mirrors = new DraftMap(image.mirrors);
     this.#mirroredTopics = new DraftMap(image.mirroredTopics);
     this.#mirroredEntries = new DraftMap(image.mirroredEntries);
+    this.#standbys = new DraftMap(image.standbys);
     this.#sharedProducerIdsBelow = image.sharedProducerIdsBelow;
     this.#deletedTopicIds = { before: image.deletedTopicIds, added: [] };
   }
@@ -211,6 +214,7 @@ export class ImageDraft {
         this.#mirrors.update(change.mirrors ?? []);
         this.#mirroredTopics.update(change.topics ?? []);
         this.#mirroredEntries.update(change.entries ?? []);
+        this.#standbys.update(change.standbys ?? []);
         this.#sharedProducerIdsBelow = change.sharedProducerIdsBelow ?? this.#sharedProducerIdsBelow;
         break;
       case 'producer-ids-allocated':
@@ -255,6 +259,7 @@ export class ImageDraft {
       mirrors: this.#mirrors.current,
       mirroredTopics: this.#mirroredTopics.current,
       mirroredEntries: this.#mirroredEntries.current,
+      standbys: this.#standbys.current,
       sharedProducerIdsBelow: this.#sharedProducerIdsBelow,
       deletedTopicIds: added.length === 0 ? before : before.concat(added).slice(-MAX_DELETED_TOPIC_IDS),
     };
@@ -435,6 +440,7 @@ export function emptyImage(): MetadataImage {
     mirrors: new Map(),
     mirroredTopics: new Map(),
     mirroredEntries: new Map(),
+    standbys: new Map(),
     sharedProducerIdsBelow: 0,
     deletedTopicIds: [],
   };

@@ -5,7 +5,7 @@ import type { AclBinding } from '@moldau/protocol/acls';
 import type { Mirror, MirroredTopic } from '@moldau/protocol/mirror';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, Logouts, ScramCredential, StaticOverride } from './credentials.ts';
-import type { BrokerImage, PartitionImage } from './image.ts';
+import type { BrokerImage, PartitionImage, StandbyImage } from './image.ts';
 
 export type ConfigResource = 'topic' | 'broker' | 'group' | 'client-metrics';
 
@@ -88,6 +88,7 @@ export type MetadataChange =
       readonly mirrors?: readonly (readonly [name: string, mirror: Mirror | null])[];
       readonly topics?: readonly (readonly [name: string, topic: MirroredTopic | null])[];
       readonly entries?: readonly (readonly [key: string, mirror: string | null])[];
+      readonly standbys?: readonly (readonly [id: string, standby: StandbyImage | null])[];
       readonly sharedProducerIdsBelow?: number;
     }
   | { readonly kind: 'producer-ids-allocated'; readonly next: number };

@@ -63,6 +63,14 @@ export interface EntityQuotas {
   readonly values: ReadonlyMap<string, number>;
 }
 
+/** A node that has asked this one for consistent points. */
+export interface StandbyImage {
+  /** Only this principal may announce the standby's failover. */
+  readonly principal: string;
+  /** False once a startup has waited for the standby in vain. */
+  readonly isAwaited: boolean;
+}
+
 export interface MetadataImage extends MirrorImage {
   readonly version: number;
   /** The cluster ID: 16 bytes as base64url. */
@@ -116,6 +124,8 @@ export interface MetadataImage extends MirrorImage {
   readonly nextProducerId: number;
   /** Producer ids below this one were allocated before the first mirror, and can equal a source's. */
   readonly sharedProducerIdsBelow: number;
+  /** The standbys of this node, by standby id. */
+  readonly standbys: ReadonlyMap<string, StandbyImage>;
   /**
    * The ids of the latest deleted topics, oldest first. A mirror does not use them again, because the storage
    * engine may not have removed their data yet.

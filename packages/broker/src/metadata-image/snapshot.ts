@@ -28,6 +28,7 @@ import type {
   EntityQuotas,
   MetadataImage,
   PartitionImage,
+  StandbyImage,
   TopicImage,
 } from './image.ts';
 
@@ -82,6 +83,7 @@ interface SnapshotDocument {
   readonly mirrors?: readonly Mirror[];
   readonly mirroredTopics?: readonly (readonly [name: string, topic: MirroredTopic])[];
   readonly mirroredEntries?: readonly (readonly [key: string, mirror: string])[];
+  readonly standbys?: readonly (readonly [id: string, standby: StandbyImage])[];
   readonly sharedProducerIdsBelow?: number;
   readonly deletedTopicIds?: readonly string[];
 }
@@ -133,6 +135,7 @@ function encodeDocument(image: MetadataImage): JsonFragments {
     mirrors: jsonArray(image.mirrors.values()),
     mirroredTopics: jsonArray(image.mirroredTopics.entries()),
     mirroredEntries: jsonArray(image.mirroredEntries.entries()),
+    standbys: jsonArray(image.standbys.entries()),
     sharedProducerIdsBelow: jsonValue(image.sharedProducerIdsBelow),
     deletedTopicIds: jsonValue(image.deletedTopicIds),
     clientQuotas: jsonArray(
@@ -183,6 +186,7 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
     mirrors: new Map((document.mirrors ?? []).map((mirror) => [mirror.name, mirror])),
     mirroredTopics: new Map(document.mirroredTopics),
     mirroredEntries: new Map(document.mirroredEntries),
+    standbys: new Map(document.standbys),
     sharedProducerIdsBelow: document.sharedProducerIdsBelow ?? 0,
     deletedTopicIds: document.deletedTopicIds ?? [],
     acls: new Map((document.acls ?? []).map((acl) => [aclKey(acl), acl])),

@@ -64,6 +64,7 @@ import { warnIfOverridden } from './first-user.ts';
 import type { openListenersTls } from './listener-tls.ts';
 import { localStorageEngine } from './local-storage.ts';
 import { collectMemoryMetrics, type MemoryUsers } from './memory-metrics.ts';
+import { awaitStandbys } from './mirrors/await-standbys.ts';
 import { type LoadedMirrors, MirrorHost } from './mirrors/mirror-host.ts';
 import { collectPartitionMetrics } from './partition-metrics.ts';
 import { ProcessHealth } from './process-health.ts';
@@ -211,6 +212,8 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       workers,
     );
     const { partitions } = shared;
+    const awaitsStandbys = metadata.image.standbys.values().some(({ isAwaited }) => isAwaited);
+    const openFence = awaitsStandbys ? shared.fence.close() : undefined;
     cleanup.push(async () => partitions.close());
     // The backup starts last, but stops after the listeners, so that its last point has all records.
     let backup: Backup | undefined = undefined;
@@ -314,10 +317,6 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       stop: () => cleanup.run(),
     };
     const { loadScheduler, loadMirrors } = options;
-    if (loadScheduler !== undefined && config.schedulerEnabled && storage.logs.readOnly !== true) {
-      const host = new SchedulerHost(shared, storage.brokerIds, () => loadScheduler(running));
-      cleanup.push(() => host.close());
-    }
     if (loadMirrors !== undefined && storage.logs.readOnly !== true) {
       const host = new MirrorHost({
         context: shared,
@@ -330,6 +329,11 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
         load: (target) => loadMirrors(running, target),
       });
       shared.mirrors.host = host;
+      cleanup.push(() => host.close());
+    }
+    if (openFence !== undefined) await awaitStandbys(shared).finally(openFence);
+    if (loadScheduler !== undefined && config.schedulerEnabled && storage.logs.readOnly !== true) {
+      const host = new SchedulerHost(shared, storage.brokerIds, () => loadScheduler(running));
       cleanup.push(() => host.close());
     }
     backup = options.startBackup?.({ ...shared, disk: options.runtime.disk, dir: options.dir });

@@ -70,7 +70,7 @@ export class Fence {
   /** A later request on such a connection must not overtake the refused one if the fence ends. */
   readonly #refused = new WeakSet<Client['connection']>();
   #runningWrites = 0;
-  #drains = 0;
+  #closures = 0;
   #acquisitionPauses = 0;
   #permit: (PermitScope & { readonly secret: SwitchPermit; readonly expiresMs: number }) | undefined;
 
@@ -129,6 +129,12 @@ export class Fence {
     throw new FencedError();
   }
 
+  /** Refuses requests as a frozen node does, until the returned function is called. */
+  close(): () => void {
+    this.#closures++;
+    return () => void this.#closures--;
+  }
+
   /**
    * Calls `freeze` once no client would have to repeat work. Record locks are not stored, so share groups
    * first finish their records. The running writes then get their responses, without which a producer that is
@@ -142,8 +148,7 @@ export class Fence {
     this.#acquisitionPauses++;
     cleanup.defer(() => this.#acquisitionPauses--);
     await this.#waitWhile(hasAcquiredRecords, MAX_ACKNOWLEDGE_MS);
-    this.#drains++;
-    cleanup.defer(() => this.#drains--);
+    cleanup.defer(this.close());
     await this.#waitWhile(() => this.#runningWrites > 0, MAX_DRAIN_MS);
     return await freeze();
   }
@@ -174,7 +179,7 @@ export class Fence {
   }
 
   get #isClosed(): boolean {
-    return this.#drains > 0 || isFrozen(this.#image());
+    return this.#closures > 0 || isFrozen(this.#image());
   }
 
   /** The mirror that names the new primary. */

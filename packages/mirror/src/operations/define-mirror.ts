@@ -3,7 +3,7 @@
 //
 // Nothing is stored or deleted here, so a rejected request leaves no trace.
 import { ErrorCode } from '@moldau/protocol';
-import type { AlterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
+import type { AlterMirrorRequest, MirrorDefinition } from '@moldau/protocol/messages/alter-mirror';
 import type { DescribeMirrorsResponse } from '@moldau/protocol/messages/describe-mirrors';
 import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
 import { describeError, finding, invalidRequest } from '../finding.ts';
@@ -106,11 +106,8 @@ async function useSource<Result>(
   work: (source: NewSource) => Promise<Result>,
 ): Promise<Result> {
   const { target, targetSite, clock } = environment;
-  const { name, definition, timeoutMs } = request;
-  if (!VALID_NAME.test(name))
-    throw invalidRequest('The name of a mirror has 1 to 64 letters, digits, dots, dashes or underscores.');
-  if (definition === null) throw invalidRequest('The request needs a definition.');
-  if (definition.maxBytesPerSecond < 0) throw invalidRequest('The rate limit must not be negative.');
+  const { name, timeoutMs } = request;
+  const definition = requireDefinition(request);
   const selection = new Selection(definition, target);
   const config = await readSourceConfig(target, request, before);
   const source = connectSource(name, config, environment);
@@ -149,6 +146,15 @@ async function useSource<Result>(
   } finally {
     await source.close();
   }
+}
+
+/** @throws MirrorError if the name or the definition is invalid. `Selection` checks the patterns. */
+export function requireDefinition({ name, definition }: AlterMirrorRequest): MirrorDefinition {
+  if (!VALID_NAME.test(name))
+    throw invalidRequest('The name of a mirror has 1 to 64 letters, digits, dots, dashes or underscores.');
+  if (definition === null) throw invalidRequest('The request needs a definition.');
+  if (definition.maxBytesPerSecond < 0) throw invalidRequest('The rate limit must not be negative.');
+  return definition;
 }
 
 /** Compares the topics and the entries that exist on both clusters. */

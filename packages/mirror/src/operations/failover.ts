@@ -38,6 +38,7 @@ export async function failover(cutOver: CutOver): Promise<CutOverResult> {
         ? listLossAtPoint(cutOver, guarantee.point, topics, before)
         : listLossWithoutPoint(cutOver, guarantee.reason, before, nowMs)),
       ...listSkippedTopics(cutOver),
+      ...listFenceNotes(cutOver),
       ...listClientNotes(context, topics),
     ];
     invariant(!isBlocked(findings), 'a finding prevents a failover');
@@ -143,6 +144,14 @@ const listSkippedTopics = ({ running: { findings }, isSelected }: CutOver): Find
       ? finding('missing-records', `The topic was not followed. ${message}`, { topic })
       : [],
   );
+
+function listFenceNotes({ request, context }: CutOver): Finding[] {
+  const { name, definition } = context().mirror;
+  const message =
+    'The former primary is fenced when it restarts and this node reaches it. After a drill, prevent that ' +
+    `with "moldau mirror delete ${name}".`;
+  return definition.standby && request.selectedTopics === null ? [finding('not-fenced', message)] : [];
+}
 
 function listSourceNotes(topics: readonly TopicStatus[], command: string): Finding[] {
   const isAlive = topics.some(({ partitions }) =>

@@ -10,7 +10,7 @@ import { forEachConcurrent, invariant, sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import type { AlterMirrorRequest, DivergentTail } from '@moldau/protocol/messages/alter-mirror';
 import type { DescribeMirrorsResponse } from '@moldau/protocol/messages/describe-mirrors';
-import { type Mirror, MirrorError } from '@moldau/protocol/mirror';
+import { type Mirror, MirrorError, type MirrorTarget } from '@moldau/protocol/mirror';
 import { describeError, finding, type Finding, invalidRequest, isBlocked, toDiscarded } from '../finding.ts';
 import {
   type FollowContext,
@@ -21,7 +21,7 @@ import {
 import { Selection } from '../follow/selection.ts';
 import type { MirrorEnvironment, RunningMirror } from '../running-mirror.ts';
 import { type CutOverResult, requireSingleNode } from './cut-over.ts';
-import { compareClusters, type Comparison, withNewSource } from './define-mirror.ts';
+import { compareClusters, type Comparison, requireDefinition, withNewSource } from './define-mirror.ts';
 
 /** Clients wait until the primary has learned the outcome of a switch. */
 const OUTCOME_POLL_MS = 25;
@@ -50,6 +50,18 @@ export async function fence(
       throw invalidRequest(`The standby lacks the listener ${missing.listener}, so its clients cannot move.`);
     if (!dryRun) await target.apply(name, { kind: 'fence', mirror: { ...context.mirror, switchId } });
   });
+  return { isApplied: !dryRun, topics: [], findings: [] };
+}
+
+/** Handles the request `announce-failover` of a standby, which the broker has authorized. */
+export async function fenceAfterFailover(
+  target: MirrorTarget,
+  request: AlterMirrorRequest,
+): Promise<CutOverResult> {
+  const { name, standbyId, dryRun } = request;
+  // The failback takes the patterns from the new primary.
+  const definition = { ...requireDefinition(request), topics: ['.*'], excludedTopics: [], groups: ['.*'] };
+  if (!dryRun) await target.apply(name, { kind: 'fence-after-failover', definition, standbyId });
   return { isApplied: !dryRun, topics: [], findings: [] };
 }
 
@@ -91,9 +103,13 @@ export async function resume(running: RunningMirror, current: () => TargetContex
     call.signal?.throwIfAborted();
     if (state === 'switching') await target.apply(name, { kind: 'complete-switch' });
     if (state !== 'fenced' && state !== 'reversing') return [];
+    const advice = `Run "moldau mirror failback ${name}" on this node.`;
+    if (mirror.encryptedSource === '') {
+      const undo = `To make it writable instead, run "moldau mirror failover ${name}" on it.`;
+      return [finding('fenced', `The standby has failed over. ${advice} ${undo}`)];
+    }
     const context = { ...current(), source: await running.openSource() };
     if (state === 'reversing') return await reverse(running, context);
-    const advice = `Run "moldau mirror failback ${name}" on this node.`;
     if (switchId === undefined) return [finding('fenced', `A failback has not finished. ${advice}`)];
     const standby = await describeSource(context).catch((cause: unknown) => {
       throw invalidRequest(

@@ -24,6 +24,7 @@ export interface AlterMirrorRequest extends Flexible {
   quietMs: number;
   permit: string;
   switchId: string;
+  standbyId: string;
 }
 
 export interface MirrorDefinition extends Flexible {
@@ -73,6 +74,7 @@ export function newAlterMirrorRequest(init: Partial<AlterMirrorRequest> = {}): A
     quietMs: init.quietMs ?? 0,
     permit: init.permit ?? '',
     switchId: init.switchId ?? '',
+    standbyId: init.standbyId ?? '',
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -158,6 +160,7 @@ function readAlterMirrorRequest(r: Reader, v: number): AlterMirrorRequest {
     quietMs: r.int32('quietMs'),
     permit: r.compactString('permit'),
     switchId: r.compactString('switchId'),
+    standbyId: r.compactString('standbyId'),
   };
   readUnknownTags(r, m);
   return m;
@@ -187,6 +190,7 @@ function writeAlterMirrorRequest(w: Writer, m: AlterMirrorRequest, v: number): v
   w.int32(m.quietMs, 'quietMs');
   w.compactString(m.permit, 'permit');
   w.compactString(m.switchId, 'switchId');
+  w.compactString(m.standbyId, 'standbyId');
   w.unknownTags(m.unknownTaggedFields);
 }
 

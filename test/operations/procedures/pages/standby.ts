@@ -145,6 +145,7 @@ const failover = defineProcedure({
     assert.deepEqual(await application.resume(), ['two', 'three', 'new']);
 
     await site.restartBroker(primary);
+    await assertPrints(primary, 'moldau mirror status standby', /^\[fenced\] The standby has failed over/m);
     await assertPrints(primary, 'moldau schemas list', /long-value/);
     assert.match(await primary.run(blocks.failback), /\[discarded-records\] orders-0: The offsets 3 to 3 /);
     await primary.run(blocks.replay);

@@ -21,6 +21,8 @@ import {
   type PointTopic,
 } from '@moldau/protocol/messages/fetch-point';
 import { INTERNAL_TOPICS } from '../../config/internal-topics.ts';
+import { registerStandby } from '../../metadata/controller/mirrors.ts';
+import { MetadataError } from '../../metadata/metadata-store.ts';
 import { takePartitionPoint } from '../../partition/consistent-point.ts';
 import type { Partition } from '../../partition/partition.ts';
 import type { BrokerContext, MirrorAccess } from '../context.ts';
@@ -52,6 +54,7 @@ export const fetchPoint = defineApi<FetchPointRequest, FetchPointResponse>({
     if (!mirrors.standbys.has(request.standbyId))
       audit.recordRateLimited(context, 'standby.register', [request.standbyId]);
     mirrors.standbys.record(request.standbyId, isOwnPoint ? request.heldMonotonicMs : undefined);
+    await storeStandby(broker, request.standbyId, context.principal);
     const response = newFetchPointResponse({
       processId: host.processId,
       monotonicMs: Math.floor(clock.monotonic()),
@@ -66,6 +69,19 @@ export const fetchPoint = defineApi<FetchPointRequest, FetchPointResponse>({
     return { ...response, state: access.enabled ? filterState(state, isVisible) : state };
   },
 });
+
+async function storeStandby({ metadata }: BrokerContext, id: string, principal: string): Promise<void> {
+  if (registerStandby(metadata.image, id, principal).length === 0) return;
+  try {
+    await metadata.propose((image) => ({
+      changes: registerStandby(image, id, principal),
+      response: undefined,
+    }));
+  } catch (error) {
+    // A full disk must not stop the points. The next request retries.
+    if (!(error instanceof MetadataError)) throw error;
+  }
+}
 
 function findUnsupportedReason({ logs, metadata: { image } }: BrokerContext): string | undefined {
   if (logs.commits === undefined) return 'The source uses the cluster engine.';

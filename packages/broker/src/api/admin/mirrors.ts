@@ -3,11 +3,14 @@
 //   request                       requires
 //   AlterMirror                   ALTER on the cluster
 //   ... the operation `fence`     CLUSTER_ACTION on the cluster, and a permit from the operation `permit`
+//   ... `announce-failover`       CLUSTER_ACTION on the cluster, and the principal of a stored standby
 //   DescribeMirrors               DESCRIBE on the cluster, and on each topic and group that it reports
 //   ... with `includeUsers`       CLUSTER_ACTION on the cluster, and an authorizer that enforces it
 //   ... with `onlyRecoveryPoints` nothing, because every source connector needs them. They are only ages.
 //
-// Invariant: no response contains the credentials for a source.
+// Invariants:
+// - No response contains the credentials for a source.
+// - Without a permit, a standby cannot fence a process that it has followed. A drill stops no primary.
 import { ErrorCode } from '@moldau/protocol';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
 import {
@@ -42,6 +45,13 @@ const NOT_PERMITTED = {
   errorMessage: 'No administrator of this node has permitted the switch, or the permit has expired.',
 };
 
+const UNKNOWN_STANDBY = {
+  errorCode: ErrorCode.RESOURCE_NOT_FOUND,
+  errorMessage: 'This node is not the primary of the standby.',
+};
+
+const STANDBY_OPERATIONS: ReadonlySet<string> = new Set(['fence', 'announce-failover']);
+
 /** Names the mirror and the addresses of its source. The rest of a token URL can contain a secret. */
 function describeResource({ name, operation, source, selectedTopics }: AlterMirrorRequest): string {
   if (operation === 'delete-copy') return `${name} topics ${selectedTopics?.join(',')}`;
@@ -54,7 +64,9 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
   request: alterMirrorRequest,
   response: alterMirrorResponse,
   guard: (acl, request) =>
-    acl.allowsCluster(request.operation === 'fence' ? AclOperation.CLUSTER_ACTION : AclOperation.ALTER)
+    acl.allowsCluster(
+      STANDBY_OPERATIONS.has(request.operation) ? AclOperation.CLUSTER_ACTION : AclOperation.ALTER,
+    )
       ? { allowed: request }
       : { denied: newAlterMirrorResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }) },
   // Dry runs and errors are audited too. Both can make the broker connect to an address of the client's
@@ -63,13 +75,20 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
     const { operation, dryRun } = request;
     if (errorCode === ErrorCode.CLUSTER_AUTHORIZATION_FAILED || errorCode === ErrorCode.NOT_CONTROLLER)
       return [];
+    // A standby repeats its announcement every second.
+    if (operation === 'announce-failover' && !isApplied) return [];
     const resource = describeResource(request);
     if (errorCode !== ErrorCode.NONE)
       return [{ action: 'mirror.error', resources: [`${operation} ${resource}`] }];
     return [{ action: isApplied && !dryRun ? `mirror.${operation}` : 'mirror.check', resources: [resource] }];
   },
   onArrayTooLong: (error) => newAlterMirrorResponse(error),
-  async handle({ mirrors, fence }, context, request) {
+  async handle({ metadata, mirrors, fence }, context, request) {
+    if (request.operation === 'announce-failover') {
+      if (metadata.image.standbys.get(request.standbyId)?.principal !== context.principal)
+        return newAlterMirrorResponse(UNKNOWN_STANDBY);
+      if (mirrors.standbys.has(request.standbyId)) return newAlterMirrorResponse({ isApplied: false });
+    }
     if (request.operation === 'permit')
       return newAlterMirrorResponse({
         isApplied: true,

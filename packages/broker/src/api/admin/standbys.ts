@@ -2,8 +2,8 @@
 // keeps that input until then. The state is in memory only.
 
 import type { Clock } from '@moldau/runtime';
+import { MAX_STANDBYS } from '../../metadata/controller/mirrors.ts';
 
-const MAX_STANDBYS = 16;
 /** A standby does not announce that it was removed. */
 const MAX_SILENCE_MS = 24 * 60 * 60 * 1000;
 

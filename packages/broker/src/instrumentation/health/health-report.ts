@@ -293,7 +293,7 @@ function checkFence({ isFenced }: HealthFacts): HealthProblem | undefined {
   return {
     id: 'fence',
     severity: 'critical',
-    message: 'A switch or a failback has not finished, so this node serves no applications.',
+    message: 'This node is fenced by a switch, a failover or a failback, so it serves no applications.',
     action: 'If this lasts, "moldau mirror status NAME" shows what the node is waiting for.',
   };
 }

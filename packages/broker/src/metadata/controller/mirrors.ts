@@ -17,7 +17,7 @@ import {
 import { applyChanges } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
-import { freezesNode } from '../../metadata-image/mirrored-topic.ts';
+import { freezesNode, isFrozen } from '../../metadata-image/mirrored-topic.ts';
 import { importCredentials, importOverrides } from '../../security/scram-credentials.ts';
 import { EPOCH_MARGIN, followTopics, type MirrorContext, raiseEpochs } from './mirrored-topics.ts';
 import { NewHistory } from './new-history.ts';
@@ -25,6 +25,8 @@ import { separateProducerIds } from './producer-ids.ts';
 import { deleteTopics } from './topics.ts';
 
 const MAX_MIRRORS = 100;
+export const MAX_STANDBYS = 16;
+const MAX_STANDBY_ID_LENGTH = 64;
 const FINAL_STATES = { promoting: 'promoted', 'failing-over': 'failed-over' } as const;
 
 /** A mirror's command, with what the broker has added to it. */
@@ -49,6 +51,18 @@ export function applyMirrorCommand(
   return { changes: planChanges(image, name, command, context), response: [] };
 }
 
+/** Returns the changes after which the next startup waits for the standby, and lets it fence this node. */
+export function registerStandby(image: MetadataImage, id: string, principal: string): MetadataChange[] {
+  const known = image.standbys.get(id);
+  const isCurrent = known?.principal === principal && known.isAwaited;
+  if (isCurrent || isFrozen(image) || id.length > MAX_STANDBY_ID_LENGTH) return [];
+  const standby = [id, { principal, isAwaited: true }] as const;
+  if (known !== undefined || image.standbys.size < MAX_STANDBYS)
+    return [{ kind: 'mirrors-changed', standbys: [standby] }];
+  const silent = image.standbys.entries().find(([, { isAwaited }]) => !isAwaited)?.[0];
+  return silent === undefined ? [] : [{ kind: 'mirrors-changed', standbys: [[silent, null], standby] }];
+}
+
 function planChanges(
   image: MetadataImage,
   name: string,
@@ -65,7 +79,11 @@ function planChanges(
           ErrorCode.POLICY_VIOLATION,
           `A cluster can have at most ${MAX_MIRRORS} mirrors.`,
         );
-      return [setMirror(command.mirror, command.claims), ...separateProducerIds(image, 0, random)];
+      return [
+        setMirror(command.mirror, command.claims),
+        ...separateProducerIds(image, 0, random),
+        ...(command.mirror.definition.standby ? forgetStandbys(image) : []),
+      ];
     case 'update': {
       const { completeAsOfMs, releasedTopics } = requireFollowing(image, name);
       return [setMirror({ ...command.mirror, completeAsOfMs, releasedTopics }, command.claims)];
@@ -75,7 +93,11 @@ function planChanges(
     case 'delete-copies':
       return deleteCopies(image, requireMirror(image, name), command.topics, context);
     case 'fence':
-      return [fence(image, command.mirror)];
+      return [fence(image, command.mirror), ...forgetStandbys(image)];
+    case 'fence-after-failover':
+      return fenceAfterFailover(image, name, command);
+    case 'forget-source':
+      return [setMirror({ ...requireState(image, name, 'failed-over'), encryptedSource: '' })];
     case 'unfence': {
       const mirror = requireState(image, name, 'fenced', 'reversing');
       assert(listTopics(image, name).length === 0, 'a node is unfenced after it has begun to copy');
@@ -183,6 +205,28 @@ function fence(image: MetadataImage, mirror: Mirror): MetadataChange {
     `The node's own mirror ${other.name} is ${other.state}. End it first with "moldau mirror promote".`,
   );
 }
+
+/** The mirror names no primary, because the standby's user must not choose where clients log in. */
+function fenceAfterFailover(
+  image: MetadataImage,
+  name: string,
+  { definition, standbyId }: Command<'fence-after-failover'>,
+): MetadataChange[] {
+  if (!image.standbys.has(standbyId)) return [];
+  if (isActive(image.mirrors.get(name)))
+    throw new MirrorError(ErrorCode.DUPLICATE_RESOURCE, `The former primary has its own mirror ${name}.`);
+  const source = { brokers: [], security: '', encryptedSource: '', sourceClusterId: image.clusterId };
+  return [
+    setMirror({ name, state: 'fenced', definition, ...source, completeAsOfMs: 0, releasedTopics: [] }),
+    ...forgetStandbys(image),
+  ];
+}
+
+/** A node that stops being a primary no longer waits for its standbys, and they cannot fence it. */
+const forgetStandbys = ({ standbys }: MetadataImage): MetadataChange[] =>
+  standbys.size === 0
+    ? []
+    : [{ kind: 'mirrors-changed', standbys: Array.from(standbys.keys(), (id) => [id, null]) }];
 
 function completeSwitch(image: MetadataImage, mirror: Mirror, context: MirrorContext): MetadataChange[] {
   const scope = { state: 'promoting' } as const;
@@ -314,8 +358,9 @@ function releaseTopics(image: MetadataImage, mirror: Mirror, selected: ReadonlyS
   const all = listTopics(image, name);
   const released = all.flatMap(([topic, { isClosing }]) => (isClosing && selected.has(topic) ? [topic] : []));
   const isEnding = (state === 'promoting' || state === 'failing-over') && released.length === all.length;
+  const encryptedSource = state === 'failing-over' && mirror.definition.standby ? mirror.encryptedSource : '';
   const next: Mirror = isEnding
-    ? { ...mirror, state: FINAL_STATES[state], encryptedSource: '', releasedTopics: [], primary: undefined }
+    ? { ...mirror, state: FINAL_STATES[state], encryptedSource, releasedTopics: [], primary: undefined }
     : { ...mirror, releasedTopics: [...mirror.releasedTopics, ...released] };
   return {
     kind: 'mirrors-changed',

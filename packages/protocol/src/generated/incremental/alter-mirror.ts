@@ -43,6 +43,7 @@ function* readAlterMirrorRequest(r: Reader, v: number): Generator<undefined, Alt
     quietMs: r.int32('quietMs'),
     permit: r.compactString('permit'),
     switchId: r.compactString('switchId'),
+    standbyId: r.compactString('standbyId'),
   };
   readUnknownTags(r, m);
   return m;
