@@ -93,27 +93,38 @@ for (const kind of ['table', 'stream'])
       for (const id of IDS) assert.equal(await table.get(`k${id}`), id);
     }));
 
-it('keeps an old table of JSON keys only with the serde that has placed them', () =>
-  simulate({}, async (world) => {
-    const { producer, create, writeOldHeaders } = await setUp(world);
-    await writeOldHeaders('rows', [0, 1, 2, 3]);
-    await producer.sendMany(
-      rows,
-      IDS.map((id) => ({ key: { tenant: 't', id }, value: id })),
-    );
-    const key = { ...rows.key, serialize: ({ tenant, id }: Key) => rows.key.serialize({ tenant, id }) };
-    const run = async (input: typeof rows, options = {}) => {
-      await using app = create();
-      const table = app.table(input, options);
-      await app.start();
-      await world.sleep(5000);
-      for (const id of IDS) assert.equal(await table.get({ id, tenant: 't' }), id);
-    };
-    await run({ ...rows, key }, { repartition: false });
-    await assert.rejects(run(rows), { code: 'INCOMPATIBLE_CHANGE', message: /repartition: false/ });
-    await assert.rejects(run(rows, { repartition: false }), { message: /a key of the store rows/ });
-    await run({ ...rows, key }, { repartition: false });
-  }));
+for (const kind of ['table', 'window', 'session'])
+  it(`keeps an old ${kind} of JSON keys only with the serde that has placed them`, () =>
+    simulate({}, async (world) => {
+      const { producer, create, writeOldHeaders } = await setUp(world);
+      await writeOldHeaders('rows', [0, 1, 2, 3]);
+      await producer.sendMany(
+        rows,
+        IDS.map((id) => ({ key: { tenant: 't', id }, value: id })),
+      );
+      const key = { ...rows.key, serialize: ({ tenant, id }: Key) => rows.key.serialize({ tenant, id }) };
+      const define = (app: Application, input: typeof rows, options: object) => {
+        if (kind === 'table') return app.table(input, options);
+        const grouped = app.stream(input, options).groupByKey();
+        const windowed =
+          kind === 'window'
+            ? grouped.window({ size: MINUTE, grace: 0 })
+            : grouped.session({ gap: MINUTE, grace: 0 });
+        const sums = windowed.reduce((sum, id) => sum + id, { name: 'rows' });
+        return { get: async (wanted: Key) => (await sums.get(wanted))[0]?.value };
+      };
+      const run = async (input: typeof rows, options = {}) => {
+        await using app = create();
+        const table = define(app, input, options);
+        await app.start();
+        await world.sleep(5000);
+        for (const id of IDS) assert.equal(await table.get({ id, tenant: 't' }), id);
+      };
+      await run({ ...rows, key }, { repartition: false });
+      await assert.rejects(run(rows), { code: 'INCOMPATIBLE_CHANGE', message: /repartition: false/ });
+      await assert.rejects(run(rows, { repartition: false }), { message: /a key of the store rows/ });
+      await run({ ...rows, key }, { repartition: false });
+    }));
 
 for (const old of [[], [0, 1], [0, 1, 2, 3]])
   it(`restores one row for each array key, with ${old.length} partitions in the old format`, () =>

@@ -30,16 +30,26 @@ export function checkPlacement(context: TaskContext, topic: string, forward: For
   };
 }
 
-/** Samples a table that an earlier version has filled without `checkPlacement()`. */
-export function checkStoredKeys(context: TaskContext, store: Store, parent: Node): void {
+/**
+ * Samples a store that an earlier version has filled without `checkPlacement()`.
+ *
+ * @param layouts by the prefix of some entries, returns the encoded key from the rest of an entry's key
+ */
+export function checkStoredKeys(
+  context: TaskContext,
+  store: Store,
+  parent: Node,
+  layouts: Readonly<Record<string, (rest: string) => string>> = { '': (id) => id },
+): void {
   if (store.arrayOrder !== 'text') return;
   let first = parent;
   while (first.source === undefined) first = first.parents[0]!;
   const { topic } = first.source;
   try {
-    for (const [id] of store.scan('', AFTER_ALL, SAMPLED_KEYS))
-      if (isMisplaced(context, topic, decodeKey(id)))
-        throw misplacedKeyError(`a key of the store ${store.id}`, topic);
+    for (const [prefix, toId] of Object.entries(layouts))
+      for (const [text] of store.scan(prefix, prefix + AFTER_ALL, SAMPLED_KEYS))
+        if (isMisplaced(context, topic, decodeKey(toId(text.slice(prefix.length)))))
+          throw misplacedKeyError(`a key of the store ${store.id}`, topic);
   } catch (error) {
     // A task cannot wait for a schema here. It still checks each new record.
     if (!(error instanceof SerdeNotReadyError)) throw error;
@@ -64,6 +74,7 @@ export function misplacedKeyError(subject: string, topic: string): StreamsError 
     'INVALID_TOPICS',
     `${subject} belongs to another partition, so joins and queries would miss it. A producer does not ` +
       "use Java's partitioner (murmur2), or writes other bytes than the key serde, or partitions were " +
-      `added. Read ${topic} with \`repartition: true\`, and reset the application.`,
+      'added. A key serde receives the properties in alphabetical order. To keep the state, use one that ' +
+      `writes the bytes of the producers. Or read ${topic} with \`repartition: true\`, and reset the application.`,
   );
 }

@@ -11,12 +11,13 @@
 // Invariant: each final result is emitted exactly once, because it leaves `o` in the same transaction.
 
 import type { AnyTopic } from '@moldau/client';
-import { decodeKey } from '../state/encoding.ts';
+import { decodeKey, TIME_LENGTH } from '../state/encoding.ts';
 import type { Entry } from '../state/state-database.ts';
 import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { copy } from './copies.ts';
 import { EventClock } from './event-clock.ts';
+import { checkStoredKeys } from './key-placement.ts';
 import type { Aggregator } from './tables.ts';
 import { TimeQueue } from './time-queue.ts';
 import { discard, writeTo } from './topics.ts';
@@ -54,6 +55,8 @@ export function timeWindowNode(
     delay: isFinal ? 'event time' : undefined,
     create(context, forward = discard) {
       const store = context.store(definition.name);
+      const withoutStart = (rest: string): string => rest.slice(TIME_LENGTH);
+      checkStoredKeys(context, store, parent, { w: withoutStart, o: withoutStart });
       const aggregation = aggregator.open(context);
       const retained = new TimeQueue(context, store, TIME_WINDOW_PREFIXES[0]);
       const open = isFinal ? new TimeQueue(context, store, TIME_WINDOW_PREFIXES[1]) : retained;
