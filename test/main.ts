@@ -31,7 +31,7 @@ const CLIENT_ON_OLDEST_KAFKA =
 const APPLICATION_IN_CI = 'kill-services,kill-worker,failover,failback,switch';
 const APPLICATION_ON_ALL_SINKS =
   '--sinks table,files,bucket,search,hdfs --events 500 --operations ' +
-  'kill-worker,kill-services,kill-primary,failover,failback,switch,recreate-topic,idle,restore,migrate';
+  'kill-worker,kill-services,kill-primary,deploy,failover,failback,switch,recreate-topic,idle,restore,migrate';
 
 const SUITES: Readonly<Record<string, SuiteEntry>> = {
   unit: {

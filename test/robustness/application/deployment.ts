@@ -18,6 +18,7 @@ import { runCommand } from '../../harness/run-command.ts';
 import { KINDS, Ledger } from './ledger.ts';
 import type { Notice, Request } from './shop-program.ts';
 import { S3_CREDENTIALS, SINKS, type Storage } from './sinks.ts';
+import type { StreamVersion } from './stream-versions.ts';
 import { TopicReader } from './topic-reader.ts';
 
 export interface DeploymentOptions extends Storage {
@@ -45,6 +46,7 @@ const BURST_INTERVAL_MS = 1500;
 const INPUTS_PER_BURST = 3;
 const MAX_BURST_AGE_MS = 300;
 const MOLDAU = join(root, 'packages/cli/src/main.ts');
+const SHOP = join(import.meta.dirname, 'shop-program.ts');
 const PRELOAD = ['--import', import.meta.resolve('./shifted-clock.ts')];
 
 export class Deployment implements AsyncDisposable {
@@ -55,6 +57,7 @@ export class Deployment implements AsyncDisposable {
   primary: Host;
   standby: Host;
   schemaVersion = 0;
+  streamVersion: StreamVersion = 1;
   /** The events that a running shop had in flight when the primary was last lost. */
   retriedEvents: readonly number[] = [];
   /** The acknowledged jobs that the last failover has reported as possibly lost. */
@@ -105,7 +108,7 @@ export class Deployment implements AsyncDisposable {
       insert into orders select -n, n from generate_series(1, 20) n`);
     await this.startBroker(this.primary);
     await using kafka = this.connect();
-    for (const topic of [...KINDS, 'totals', `${name}.public.orders`])
+    for (const topic of [...KINDS, 'totals', 'summary', `${name}.public.orders`])
       await kafka.admin.topics.create({ topic, partitions: PARTITIONS });
     const set = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' };
     await kafka.admin.configs.alter({ type: 'group', name: 'workers', set });
@@ -186,7 +189,7 @@ export class Deployment implements AsyncDisposable {
 
   async startShop(): Promise<void> {
     this.ledger.failPending();
-    await this.#spawn('shop', [join(import.meta.dirname, 'shop-program.ts')], {
+    await this.#spawn('shop', [SHOP, `${this.streamVersion}`], {
       onLine: (line) => {
         const notice = JSON.parse(line) as Notice;
         if (notice.type === 'job-done') this.doneJobs.push(notice.id);
@@ -194,6 +197,11 @@ export class Deployment implements AsyncDisposable {
         else this.ledger.acknowledge(notice.kind, notice.id, notice.atMs);
       },
     });
+  }
+
+  /** Starts a further instance of the stream application, as the process `extra`. */
+  startExtraInstance(): Promise<void> {
+    return this.#spawn('extra', [SHOP, `${this.streamVersion}`, 'extra']);
   }
 
   async #spawn(
@@ -223,7 +231,7 @@ export class Deployment implements AsyncDisposable {
     await program.ready();
   }
 
-  /** Returns the latest process of `shop`, `worker` or a host. */
+  /** Returns the latest process of `shop`, `extra`, `worker` or a host. */
   process(name: string): ProgramProcess {
     return this.#processes.get(name)!;
   }

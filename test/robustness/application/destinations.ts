@@ -5,6 +5,7 @@ import { DEFAULT_TIMEOUT_MS } from '../../harness/wait.ts';
 import type { Deployment } from './deployment.ts';
 import type { Contents } from './ledger.ts';
 import { SINKS } from './sinks.ts';
+import type { Summary } from './stream-versions.ts';
 
 /** Returns the contents for the ledger to judge, or compares them itself. It throws if they are wrong. */
 type Destination = (deployment: Deployment) => Promise<Contents | void>;
@@ -19,9 +20,15 @@ const DESTINATIONS: Readonly<Record<string, Destination>> = {
       assert(ids.length > (totals.get(key)?.length ?? 0), `a result of the key ${key} is repeated`);
       totals.set(key, ids);
     }
+    const ids = [...totals.values()].flat();
+    if (deployment.streamVersion === 2) {
+      const summary = (await deployment.topics.read('summary')).at(-1)?.value;
+      const expected: Summary = { count: ids.length, sum: ids.reduce((sum, id) => sum + id, 0) };
+      assert.deepEqual(JSON.parse(summary ?? 'null'), expected);
+    }
     return {
       kind: 'events',
-      ids: [...totals.values()].flat(),
+      ids,
       sourceIds: await readIds(deployment, 'events'),
       mayKeepLost: deployment.findReports(/^shop: STOPPED DATA_LOST/).length > 0,
     };

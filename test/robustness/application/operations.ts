@@ -43,6 +43,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   restore: { weight: 3, run: restore },
   migrate: { weight: 2, run: migrate, service: 's3' },
   'recreate-topic': { weight: 2, run: recreateTopic },
+  deploy: { weight: 4, run: deploy, canFollow: (earlier) => !earlier.includes('deploy') },
   // A cluster uses the clock of PostgreSQL, which is not shifted. The idle week ends at the real time.
   idle: {
     weight: 3,
@@ -266,12 +267,29 @@ async function recreateTopic(deployment: Deployment): Promise<void> {
     await deployment.moldau(`mirror delete-copy standby events --yes -b ${deployment.standby.address}`);
 }
 
+/** Rolls out version 2 of the stream application. See docs/guides/streams/deployments.md. */
+async function deploy(deployment: Deployment): Promise<void> {
+  const awaitStart = (name: string) =>
+    deployment.eventually(`the stream application of ${name}`, () =>
+      assert(deployment.findReports(new RegExp(`^${name}: STREAM STARTED`)).length > 0),
+    );
+  deployment.streamVersion = 2;
+  await deployment.startExtraInstance();
+  await awaitStart('extra');
+  // Both versions have tasks now.
+  await deployment.runLoad();
+  await killShop(deployment);
+  await awaitStart('shop');
+  assert.equal(await deployment.process('extra').terminate(), CLEAN_EXIT);
+}
+
 /** Lets the time pass in two steps, so that the processes can renew what they still need in between. */
 async function idle(deployment: Deployment): Promise<void> {
   await deployment.stopLoad();
   await checkDestinations(deployment);
   await awaitStandby(deployment);
   for (const topic of [...KINDS, 'totals']) deployment.topics.keep(topic);
+  if (deployment.streamVersion === 2) deployment.topics.keep('summary');
   await using kafka = deployment.connect();
   const listStableGroups = async (): Promise<string[]> =>
     (await kafka.admin.groups.list())

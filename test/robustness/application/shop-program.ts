@@ -1,5 +1,6 @@
 // The application under test: producers, database transactions, a job worker and a stream application. It
-// reads a `Request` from each line of stdin, and prints a `Notice` on each line of stdout.
+// reads a `Request` from each line of stdin, and prints a `Notice` on each line of stdout. Its first argument
+// is the version of the stream application. With the second argument `extra`, it works on no jobs.
 import { createInterface } from 'node:readline';
 import { connect, json, sendToOutbox, string, topic } from '@moldau/client';
 import { createLogger, formatLogEvent } from '@moldau/client/logger';
@@ -7,6 +8,7 @@ import { SchemaRegistry } from '@moldau/registry';
 import { streams } from '@moldau/streams';
 import pg from 'pg';
 import type { Kind } from './ledger.ts';
+import { defineStream, type StreamVersion } from './stream-versions.ts';
 
 export interface Request {
   readonly kind: Kind;
@@ -24,6 +26,7 @@ const SHORT_DELAY_MS = 1000;
 const LONG_DELAY_MS = 6 * 86_400_000;
 const PLANNED_FAILURE = new Error('the first attempt fails');
 
+const isExtraInstance = process.argv[3] === 'extra';
 const logger = createLogger((_, fields, message) => {
   if (fields.err !== PLANNED_FAILURE) console.error(formatLogEvent(fields, message));
 });
@@ -94,28 +97,28 @@ async function send(request: Request): Promise<void> {
   }
 }
 
-const working = kafka.shareConsumer({ group: 'workers', topics: [jobs] }).run({
-  concurrency: 4,
-  retry: { backoff: [SHORT_DELAY_MS] },
-  handler({ value: { id } }, { attempt }) {
-    if (id % 7 === 0 && attempt === 1) throw PLANNED_FAILURE;
-    notify({ type: 'job-done', id });
-  },
-});
+const work = () =>
+  kafka.shareConsumer({ group: 'workers', topics: [jobs] }).run({
+    concurrency: 4,
+    retry: { backoff: [SHORT_DELAY_MS] },
+    handler({ value: { id } }, { attempt }) {
+      if (id % 7 === 0 && attempt === 1) throw PLANNED_FAILURE;
+      notify({ type: 'job-done', id });
+    },
+  });
 
-// The state lists the ids instead of counting them, so that a lost record cannot hide a repeated one.
 const app = streams(kafka, { id: 'stats', stateDirectory: 'state' });
-app
-  .stream(defineEvents(0))
-  .mapValues((event) => event['id']!)
-  .groupBy((id) => `${id % 7}-${Math.floor(id / 1000)}`)
-  .aggregate({ name: 'ids', initial: (): number[] => [], add: (ids, id) => [...ids, id] })
-  .to(jsonTopic<number[]>('totals'));
+defineStream(app, defineEvents(0), Number(process.argv[2]) as StreamVersion);
+if (isExtraInstance) process.once('SIGTERM', () => void app.close().then(() => process.exit(0)));
 
 createInterface({ input: process.stdin }).on('line', (line) => void send(JSON.parse(line) as Request));
 console.error('READY shop');
 try {
-  await Promise.all([working, app.stopped, app.start()]);
+  await Promise.all([
+    isExtraInstance || work(),
+    app.stopped,
+    app.start().then(() => console.error('STREAM STARTED')),
+  ]);
 } catch (error) {
   console.error(`STOPPED ${(error as { code?: string }).code}: ${String(error)}`);
   process.exit(1);
