@@ -60,6 +60,21 @@ it('puts a row before a record of its time, also if that record becomes the row 
   assert.deepEqual(met, [7]);
 });
 
+it('keeps the order of the changes of a table while a mapAsync() holds the order time back', async () => {
+  const driver = testDriver({ partitions: 1 });
+  const { slow, rest } = driver.stream(orders).branch({ slow: (value) => value === 1 });
+  const delayed = slow.mapAsync(async (value) => value, { name: 'calls' }).toTable({ name: 'delayed' });
+  const changes: unknown[] = [];
+  rest
+    .toTable({ name: 'direct' })
+    .outerJoin(delayed, (left, right) => `${left} ${right}`)
+    .toStream()
+    .repartition({ name: 'changes' })
+    .peek((change) => changes.push(change));
+  await driver.send(orders, ...at(1, 9, 5));
+  assert.deepEqual(changes, ['9 null', '5 null', '5 1']);
+});
+
 it('pauses a task that is far ahead of another', async () => {
   const driver = testDriver({ partitions: 16 });
   let waiting = 0;

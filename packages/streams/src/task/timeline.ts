@@ -47,6 +47,8 @@ interface WrittenLink extends Upstream {
   /** Undefined if the readers do not sort the link. */
   readonly window: SendWindow | undefined;
   readonly isRepartition: boolean;
+  /** Whether the records can be changes of a table, which must keep the order in which they were written. */
+  readonly hasChanges: boolean;
 }
 
 /** `now` if records wait for a survey, and `periodic` if only windows and timers do. */
@@ -83,7 +85,8 @@ export class Timeline {
     for (const [topic, { writers, isFeedback, isRepartition }] of links) {
       const upstream = this.#upstreamOf(writers);
       const window = isFeedback ? undefined : new SendWindow(SEND_WINDOW_BYTES.value / taskCount);
-      if (upstream.inputs.length > 0) this.#written.set(topic, { ...upstream, window, isRepartition });
+      const hasChanges = ancestorsOf(writers).some((node) => 'roots' in node);
+      if (upstream.inputs.length > 0) this.#written.set(topic, { ...upstream, window, isRepartition, hasChanges });
     }
     this.#windows = [...this.#written.values()].flatMap(({ window }) => window ?? []);
   }
@@ -162,7 +165,7 @@ export class Timeline {
     const { timestamp, headers } = output;
     const held = this.#timesOf(link);
     // A record that has bypassed a `mapAsync()` must not precede the rows of its time.
-    const earliest = Math.min(this.time, timestamp ?? NO_TIME);
+    const earliest = link.hasChanges ? NO_TIME : Math.min(this.time, timestamp ?? NO_TIME);
     const times = capAtOrder(held.order < earliest ? { ...held, order: earliest } : held);
     const added =
       link.isRepartition && areAllAt(times, timestamp)
