@@ -16,7 +16,7 @@
 
 import type { Store } from '../state/store.ts';
 import { QuietTimeout } from '../time/quiet-timeout.ts';
-import { NO_TIME } from '../topology/times.ts';
+import { NO_TIME, type Times } from '../topology/times.ts';
 import type { ClockRule, Flow, OperatorClock, Receiver, TaskContext } from '../topology/node.ts';
 
 interface EventClockOptions {
@@ -54,7 +54,8 @@ export class EventClock implements OperatorClock {
     this.#idleTimeout = idleTimeout;
     this.#grace = grace;
     this.#nextDue = nextDue;
-    this.#lastRecordAtMs = this.#watermarkMovedAtMs = context.monotonic;
+    this.#lastRecordAtMs = context.monotonic;
+    this.#watermarkMovedAtMs = context.monotonic;
   }
 
   get time(): number {
@@ -68,7 +69,7 @@ export class EventClock implements OperatorClock {
   observe(timestamp: number): void {
     this.#lastRecordAtMs = this.#context.monotonic;
     const observed = Math.max(timestamp, this.#store.progress.observed);
-    this.#update(observed, this.#findTime(observed) - this.#grace);
+    this.#update(observed, this.#findTime(observed));
   }
 
   /** Moves the time to the latest record without waiting for quiet inputs, as that record has not either. */
@@ -81,7 +82,7 @@ export class EventClock implements OperatorClock {
     const { observed, time } = this.#store.progress;
     const due = this.#nextDue();
     if (this.#idleTimeout === undefined && due > order && due > observed) return false;
-    const next = this.#findTime(observed) - this.#grace;
+    const next = this.#findTime(observed);
     if (next <= time || next < due) return false;
     this.#update(observed, next);
     this.#context.requestResume();
@@ -105,31 +106,39 @@ export class EventClock implements OperatorClock {
   }
 
   #findTime(observed: number): number {
-    const { monotonic, latestEventTime } = this.#context;
     const times = this.#flow.times();
+    const { latestEventTime } = this.#context;
     const watermark = Math.min(
       this.#rule === 'timestamps' ? Infinity : times.watermark,
       this.#rule === 'watermark' ? Infinity : observed,
       latestEventTime,
     );
-    if (this.#idleTimeout === undefined) {
-      const limit = Math.min(times.order, times.ceiling, latestEventTime);
-      if (watermark >= limit) return watermark;
-      const reached = Math.min(limit, this.#highest(observed));
-      const passed = this.#quietTimeout.advance(reached, monotonic, this.#flow.confirmedAt());
-      return Math.max(watermark, Math.min(passed, limit));
-    }
+    const passed =
+      this.#idleTimeout === undefined
+        ? this.#passByQuietTimeout(observed, watermark, times)
+        : this.#passByIdleTimeout(observed, watermark, this.#idleTimeout);
+    return Math.max(watermark, Math.min(passed, times.ceiling, latestEventTime)) - this.#grace;
+  }
+
+  /** Returns the time up to which the quiet partitions no longer count, or NO_TIME. */
+  #passByQuietTimeout(observed: number, watermark: number, { order, ceiling }: Times): number {
+    if (watermark >= Math.min(order, ceiling)) return NO_TIME;
+    const reached = Math.min(order, this.#highest(observed));
+    return this.#quietTimeout.advance(reached, this.#context.monotonic, this.#flow.confirmedAt());
+  }
+
+  /** Like `#passByQuietTimeout()`. The result can follow the wall clock. */
+  #passByIdleTimeout(observed: number, watermark: number, idleTimeout: number): number {
+    const { monotonic } = this.#context;
     if (watermark > this.#watermark) {
       this.#watermark = watermark;
       this.#watermarkMovedAtMs = monotonic;
-      return watermark;
+      return NO_TIME;
     }
     const nowMs = Math.min(monotonic, this.#flow.confirmedAt());
     const heldMs = nowMs - this.#watermarkMovedAtMs;
-    if (heldMs < this.#idleTimeout) return watermark;
+    if (heldMs < idleTimeout) return NO_TIME;
     const quietMs = Math.floor(Math.min(heldMs, nowMs - this.#lastRecordAtMs));
-    const idleTime =
-      Math.max(this.#highest(observed), watermark) + (quietMs < this.#idleTimeout ? 0 : quietMs);
-    return Math.max(watermark, Math.min(idleTime, times.ceiling, latestEventTime));
+    return Math.max(this.#highest(observed), watermark) + (quietMs < idleTimeout ? 0 : quietMs);
   }
 }

@@ -45,7 +45,9 @@ type Response = [partition: number, expected: Expected, right: unknown];
 export function foreignKeyJoin(join: ForeignKeyJoin): [...Node[], TableNode] {
   const subscribe = withBackfill(subscribeNode(join), join.left, join.result.name);
   const requests = repartitionNodes(subscribe, join.requestTopic, { responseTopic: join.responseTopic });
-  const respond = respondNode(join, requests[1], () => resolve.stores!.length > 1);
+  const respond = respondNode(join, requests[1], () =>
+    resolve.stores!.some(({ historyOf }) => historyOf !== undefined),
+  );
   const partitionOf = ([partition]: Response): number => partition;
   const responses = repartitionNodes(respond, join.responseTopic, { partitionOf });
   const resolve: TableNode = resolveNode(join, responses[1]);
@@ -59,7 +61,8 @@ function subscribeNode({ kind, left, foreignKeyOf }: ForeignKeyJoin): Node {
     create({ partition }, forward = discard) {
       const input: Forward = (key, value, timestamp, old) => {
         if (value === null && old === null) return;
-        const [previous, next] = [old, value].map((row) => (row === null ? null : foreignKeyOf(row, key)));
+        const previous = old === null ? null : foreignKeyOf(old, key);
+        const next = value === null ? null : foreignKeyOf(value, key);
         const expected = value === null ? null : encodeKey(next);
         const send = (foreignKey: unknown, request: Request): void => forward(foreignKey, request, timestamp);
         // As in Kafka Streams, the tombstone of an inner join is at least as new as the row that it had

@@ -98,7 +98,9 @@ export function sessionWindowNode(
         const sessions = entry === undefined ? [] : (lists.decode(entry.value) as Session[]);
         let from = sessions.length;
         while (from > 0 && sessions[from - 1]![1] >= timestamp - gap) from--;
-        let [start, end, aggregate] = [timestamp, timestamp, null] as Session;
+        let start = timestamp;
+        let end = timestamp;
+        let aggregate: unknown = null;
         let to = from;
         for (; to < sessions.length && sessions[to]![0] <= timestamp + gap; to++) {
           start = Math.min(start, sessions[to]![0]);

@@ -86,8 +86,10 @@ export function streamJoinNode(
         return recordKey;
       };
       const side = (isLeft: boolean): Forward => {
-        const [own, other] = isLeft ? ['l', 'r'] : ['r', 'l'];
-        const [back, ahead] = isLeft ? [before, after] : [after, before];
+        const own = isLeft ? 'l' : 'r';
+        const other = isLeft ? 'r' : 'l';
+        const back = isLeft ? before : after;
+        const ahead = isLeft ? after : before;
         const isKept = kind === 'outer' || (kind === 'left' && isLeft);
         const isOtherKept = kind === 'outer' || (kind === 'left' && !isLeft);
         return (key, value, timestamp) => {

@@ -14,6 +14,7 @@
 // - The row of a key at a time is its last row, in the order of arrival, whose timestamp is not later.
 // - A version is kept until the horizon of every reader has reached the time at which it was replaced.
 
+import { invariant } from '@moldau/primitives';
 import { AFTER_ALL, decodeTime, type Encoded, encodeTime, SEPARATOR } from '../state/encoding.ts';
 import type { Entry } from '../state/state-database.ts';
 import type { Progress, Store } from '../state/store.ts';
@@ -164,6 +165,7 @@ class History {
     if (this.#expiries.earliest === Infinity) return;
     this.#expiries.drain(this.#horizon(), (replacedAt, id) => {
       const { observed, time, sequence, head } = this.progress;
+      invariant(replacedAt <= observed, 'a version was replaced after the latest change');
       this.#context.delete(this.#store, versionKey(id, replacedAt));
       this.#store.setProgress({ observed, time: Math.max(time, replacedAt), sequence, head }, this.#context);
     });

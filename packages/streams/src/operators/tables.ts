@@ -115,7 +115,8 @@ export function viewNode(
     create(_context, forward) {
       if (forward === undefined) return { inputs: [discard] };
       const input: Forward = (key, value, timestamp, old) => {
-        const [next, previous] = [apply(value, key), apply(old, key)];
+        const next = apply(value, key);
+        const previous = apply(old, key);
         if (next !== null || previous !== null || label !== 'filter') forward(key, next, timestamp, previous);
       };
       return { inputs: [input] };
@@ -161,7 +162,8 @@ export function tableJoinNode(kind: JoinKind, left: TableNode, right: TableNode,
       return { inputs: [side(right.lookup(context), true), side(left.lookup(context), false)] };
     },
     lookup(context) {
-      const [lookupLeft, lookupRight] = [left.lookup(context), right.lookup(context)];
+      const lookupLeft = left.lookup(context);
+      const lookupRight = right.lookup(context);
       return (key, asOf) => {
         const l = lookupLeft(key, asOf);
         const r = lookupRight(key, asOf);
@@ -190,7 +192,8 @@ export function lookupJoinNode(stream: Node, table: TableNode, config: LookupJoi
       const lookup = table.lookup(context);
       let newest = 0;
       const lookUpAt = (key: unknown, timestamp: number): ReturnType<Lookup> => {
-        const asOf = timestamp >= newest ? (newest = timestamp) : Math.max(timestamp, reader.horizon);
+        newest = Math.max(newest, timestamp);
+        const asOf = timestamp === newest ? timestamp : Math.max(timestamp, reader.horizon);
         const row = lookup(key, asOf);
         if (row === undefined ? reader.canMissDeletedRow(timestamp, asOf) : row.timestamp > timestamp)
           context.count('unsorted');

@@ -13,6 +13,15 @@ import { Survey, type SurveyedPartition } from '../time/survey.ts';
 import { type Environment, listEnds, retry } from './environment.ts';
 import { parseOffsetMetadata } from './metadata-topic.ts';
 
+/** The partitions, as of the monotonic time `takenAt`. */
+interface Snapshot {
+  readonly surveyed: readonly SurveyedPartition[];
+  readonly takenAt: number;
+}
+
+/** The times are monotonic. */
+type State = { readonly state: 'idle'; readonly lastStartedAtMs: number } | { readonly state: 'surveying' };
+
 /** The time between the starts of two surveys. */
 const INTERVALS_MS = { now: 25, periodic: 1000, none: Infinity } as const;
 
@@ -21,10 +30,9 @@ export class Surveyor {
   readonly #links: Links;
   readonly #signal: AbortSignal;
   readonly #partitions: readonly TopicPartition[];
-  /** Earlier ends of the partitions whose records all have the time 0. */
-  #pinned: { readonly ends: readonly number[]; readonly takenAt: number } | undefined;
-  #isRunning = false;
-  #startedAtMs = -Infinity;
+  /** Has the ends that the partitions whose records all have the time 0 must reach. */
+  #pinned: Snapshot | undefined;
+  #state: State = { state: 'idle', lastStartedAtMs: -Infinity };
 
   constructor(env: Environment, links: Links, partitioning: Partitioning, signal: AbortSignal) {
     this.#env = env;
@@ -38,18 +46,20 @@ export class Surveyor {
 
   /** Starts a survey if one of the running tasks needs it. */
   turn(timelines: readonly Timeline[], nowMs: number): void {
-    const elapsedMs = nowMs - this.#startedAtMs;
-    if (this.#isRunning || !timelines.some(({ surveyNeed }) => elapsedMs > INTERVALS_MS[surveyNeed])) return;
-    this.#isRunning = true;
-    this.#startedAtMs = nowMs;
+    if (this.#state.state === 'surveying') return;
+    const elapsedMs = nowMs - this.#state.lastStartedAtMs;
+    if (!timelines.some(({ surveyNeed }) => elapsedMs > INTERVALS_MS[surveyNeed])) return;
+    this.#state = { state: 'surveying' };
     const marks = timelines.map(({ mark }) => mark);
     retry(this.#env, this.#signal, () => this.#survey())
       .then((survey) => {
         for (const [index, timeline] of timelines.entries()) timeline.applySurvey(survey, marks[index]!);
-        this.#isRunning = false;
+        this.#state = { state: 'idle', lastStartedAtMs: nowMs };
         this.#env.wake();
       })
-      .catch((error: unknown) => this.#signal.aborted || this.#env.fail(error));
+      .catch((error: unknown) => {
+        if (!this.#signal.aborted) this.#env.fail(error);
+      });
   }
 
   async #survey(): Promise<Survey> {
@@ -73,12 +83,12 @@ export class Surveyor {
    * A busy input whose records all have the time 0 always has some lag, and its time never advances. So that
    * it does not block the other inputs forever, it only has to reach the ends of an earlier survey.
    */
-  #pinEnds(surveyed: readonly SurveyedPartition[], takenAt: number) {
-    const pinned = this.#pinned ?? { ends: surveyed.map(({ end }) => end), takenAt };
+  #pinEnds(surveyed: readonly SurveyedPartition[], takenAt: number): Snapshot {
+    const pinned = this.#pinned ?? { surveyed, takenAt };
     const isTimeless = ({ offset, end, progress }: SurveyedPartition, index: number): boolean =>
       offset < end && progress?.highest === 0 && !this.#links.has(this.#partitions[index]!.topic);
     const isPending = surveyed.some(
-      (each, index) => isTimeless(each, index) && each.offset < pinned.ends[index]!,
+      (each, index) => isTimeless(each, index) && each.offset < pinned.surveyed[index]!.end,
     );
     this.#pinned = isPending ? pinned : undefined;
     if (isPending || !surveyed.some(isTimeless)) return { surveyed, takenAt };

@@ -5,11 +5,13 @@
 //
 // Invariants:
 // - Every record before `position` has been processed.
+// - The times of a feedback link never pass the task's own time at the latest survey, unless the task has
+//   processed no record since.
 // - An empty input lets a record of another input pass only if it was confirmed as empty at about the time
 //   when that record was first seen. An unreachable broker therefore stops the task.
 
 import type { RawRecord } from '@moldau/client/service';
-import { Fifo, InternalLimit } from '@moldau/primitives';
+import { Fifo, InternalLimit, invariant } from '@moldau/primitives';
 import type { Link } from '../topology/links.ts';
 import { PackedRecord } from '../time/packed-record.ts';
 import { isProcessed, SortBuffer, type SortCursor } from '../time/sort-buffer.ts';
@@ -130,7 +132,8 @@ export abstract class Input {
   }
 
   forgetDecoded(): void {
-    this.key = this.value = undefined;
+    this.key = undefined;
+    this.value = undefined;
     this.timestamp = NO_TIME;
   }
 }
@@ -190,6 +193,7 @@ export class PlainInput extends Input {
   }
 
   shift(): void {
+    invariant(this.size > 0, 'the input has no record to remove');
     this.highest = this.order;
     this.#records.shift();
     this.forgetDecoded();
@@ -306,6 +310,7 @@ export class LinkInput extends Input {
   }
 
   addBound(bound: Bound): void {
+    invariant(bound.task.records <= this.#taskRecords, 'the survey began after records that are unprocessed');
     if (this.#pending.length === MAX_PENDING_BOUNDS) this.#pending.pop();
     this.#pending.push(bound);
     this.#applyBounds();

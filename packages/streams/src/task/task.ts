@@ -70,6 +70,12 @@ export interface TaskHost {
   onFailed(error: StreamsError): void;
 }
 
+/**
+ * Whether the operators have work that needs no record. It is `possible` at the start of a turn, because the
+ * wall clock has moved, and `requested` once an operator has said so or a step has been undone.
+ */
+type DueWork = 'none' | 'possible' | 'requested';
+
 /** An operator that emits by itself yields after the first size. A record fails at the second. */
 const STEP_BYTES = { yields: 2 * 1024 * 1024, fails: 64 * 1024 * 1024 };
 
@@ -105,9 +111,7 @@ export class Task implements TaskContext {
   #bytesBeforeStep = 0;
   /** The size of the committed entries that this step has replaced. They never make a record fail. */
   #replacedBytes = 0;
-  #isResumeDue = true;
-  /** Whether an operator may have work left. A new turn does not set it. */
-  #hasDueWork = true;
+  #dueWork: DueWork = 'requested';
   #lastInput: Input | undefined;
 
   constructor(host: TaskHost, subtopology: Subtopology, partition: number, now: number, monotonic: number) {
@@ -189,14 +193,14 @@ export class Task implements TaskContext {
 
   /** Returns what the task commits about event time with the offset of an input. */
   progressOf(input: Input): InputProgress {
-    return this.timeline.progressOf(input, this.#hasDueWork || this.waitingRecords > 0);
+    return this.timeline.progressOf(input, this.#dueWork === 'requested' || this.waitingRecords > 0);
   }
 
   /** Starts a turn of steps. Timers that are due by the wall clock fire in its first step. */
   setTime(now: number, monotonic: number): void {
     this.now = now;
     this.monotonic = monotonic;
-    this.#isResumeDue = true;
+    if (this.#dueWork === 'none') this.#dueWork = 'possible';
   }
 
   /**
@@ -206,14 +210,15 @@ export class Task implements TaskContext {
    */
   step(): boolean {
     if (this.notReady !== undefined) return false;
-    if (this.#isResumeDue) {
-      this.#isResumeDue = this.#hasDueWork = false;
+    if (this.#dueWork !== 'none') {
+      this.#dueWork = 'none';
       if (this.#resume()) return true;
     }
     for (const input of this.inputs)
       if (input.timestamp === NO_TIME && input.first !== undefined && !this.#decode(input)) return true;
     const next = this.timeline.advance(this.latestEventTime);
-    if (next === 'due' || next === 'waiting') return next === 'due';
+    if (next === 'due') return true;
+    if (next === 'waiting') return false;
     for (const { size, limit } of this.#backlogs)
       if (size >= limit || (size > 0 && next !== this.#lastInput)) return false;
     this.#process(next);
@@ -224,7 +229,9 @@ export class Task implements TaskContext {
   takeOutputs(): Map<string, Output[]> {
     const topics = this.#outputTopics;
     const outputs = Map.groupBy(this.#outputs, (_, index) => topics[index]!);
-    [this.#outputs, this.#outputTopics, this.uncommittedBytes] = [[], [], 0];
+    this.#outputs = [];
+    this.#outputTopics = [];
+    this.uncommittedBytes = 0;
     return outputs;
   }
 
@@ -267,7 +274,7 @@ export class Task implements TaskContext {
   }
 
   clockRuleOf(node: Receiver): ClockRule {
-    if (this.#host.ordering === 'arrival') return 'timestamps';
+    if (this.ordering === 'arrival') return 'timestamps';
     return hasChosenTimestamps(node, this.#host.links) ? 'both' : 'watermark';
   }
 
@@ -310,7 +317,7 @@ export class Task implements TaskContext {
   }
 
   requestResume(): void {
-    this.#isResumeDue = this.#hasDueWork = true;
+    this.#dueWork = 'requested';
     this.#host.wake();
   }
 
@@ -327,7 +334,8 @@ export class Task implements TaskContext {
   }
 
   #beginStep(): void {
-    this.#undoLength = this.#replacedBytes = 0;
+    this.#undoLength = 0;
+    this.#replacedBytes = 0;
     this.#bytesBeforeStep = this.uncommittedBytes;
   }
 
@@ -354,7 +362,7 @@ export class Task implements TaskContext {
       }
       hasWorked ||= this.#undoLength > 0;
     }
-    return hasWorked || this.#isResumeDue;
+    return hasWorked || this.#dueWork === 'requested';
   }
 
   /** Returns false if the first record has failed, or must wait for its serde. */
@@ -439,9 +447,10 @@ export class Task implements TaskContext {
   #undo(undoLength: number, outputs: number): void {
     for (; this.#undoLength > undoLength; this.#undoLength -= 2)
       (this.#undoLog[this.#undoLength - 2] as Undoable).undo(this.#undoLog[this.#undoLength - 1]);
-    this.#outputs.length = this.#outputTopics.length = outputs;
+    this.#outputs.length = outputs;
+    this.#outputTopics.length = outputs;
     this.undoCount++;
-    this.#isResumeDue = this.#hasDueWork = true;
+    this.#dueWork = 'requested';
   }
 
   #append(topic: string, output: Output): void {

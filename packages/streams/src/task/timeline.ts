@@ -8,7 +8,7 @@
 //   therefore have the same order time, whichever other keys the task has.
 // - At the same order time, windows and timers come first, then tables, and then streams.
 
-import { InternalLimit } from '@moldau/primitives';
+import { InternalLimit, invariant } from '@moldau/primitives';
 import type { TaskStatus } from '../api/application.ts';
 import type { Links } from '../topology/links.ts';
 import { SendWindow } from '../time/send-window.ts';
@@ -51,6 +51,9 @@ interface WrittenLink extends Upstream {
   readonly hasChanges: boolean;
 }
 
+/** The input whose record is next, `due` if an operator has work before it, or else `waiting`. */
+type NextStep = Input | 'due' | 'waiting';
+
 /** `now` if records wait for a survey, and `periodic` if only windows and timers do. */
 export type SurveyNeed = 'now' | 'periodic' | 'none';
 
@@ -86,7 +89,8 @@ export class Timeline {
       const upstream = this.#upstreamOf(writers);
       const window = isFeedback ? undefined : new SendWindow(SEND_WINDOW_BYTES.value / taskCount);
       const hasChanges = ancestorsOf(writers).some((node) => 'roots' in node);
-      if (upstream.inputs.length > 0) this.#written.set(topic, { ...upstream, window, isRepartition, hasChanges });
+      if (upstream.inputs.length > 0)
+        this.#written.set(topic, { ...upstream, window, isRepartition, hasChanges });
     }
     this.#windows = [...this.#written.values()].flatMap(({ window }) => window ?? []);
   }
@@ -129,12 +133,11 @@ export class Timeline {
   }
 
   /**
-   * Moves the time as far as the inputs allow. Their first records must be decoded. Returns the input whose
-   * record is next, or `due` if an operator has work to do before it.
+   * Moves the time as far as the inputs allow. Their first records must be decoded.
    *
    * @param latest the time that the task does not pass
    */
-  advance(latest: number): Input | 'due' | 'waiting' {
+  advance(latest: number): NextStep {
     if (this.#pollClocks()) return 'due';
     if (this.isPaused) return 'waiting';
     this.#awaited = undefined;
@@ -206,7 +209,7 @@ export class Timeline {
 
   /** @param isBusy whether an operator has yet to finish the work for a processed record */
   progressOf(input: Input, isBusy: boolean): InputProgress {
-    const holds: [string, [number, number]][] = [];
+    const holds: [link: string, times: [watermark: number, ceiling: number]][] = [];
     let order = this.time;
     for (const [topic, { inputs, holders }] of this.#written) {
       if (!inputs.includes(input)) continue;
@@ -282,7 +285,9 @@ export class Timeline {
   /** Returns true if the time has stopped early, or at `limit`, because an operator has work to do. */
   #moveTo(limit: number): boolean {
     while (this.time < limit) {
-      this.time = Math.min(limit, this.#nextDue());
+      const next = Math.min(limit, this.#nextDue());
+      invariant(next > this.time, 'the order time does not advance');
+      this.time = next;
       if (this.#pollClocks()) return true;
     }
     return false;

@@ -2,7 +2,7 @@
 //
 // Invariant: the window of the task with the lowest order time empties, so the tasks cannot all be paused.
 
-import { Fifo } from '@moldau/primitives';
+import { Fifo, invariant } from '@moldau/primitives';
 
 /** The window opens in this many steps. */
 const PORTIONS = 32;
@@ -28,6 +28,7 @@ export class SendWindow {
   add(order: number, bytes: number): void {
     this.#bytes += bytes;
     const last = this.#portions.length === 0 ? undefined : this.#portions.last();
+    invariant(order >= (last?.order ?? order), 'the order time of a writer has decreased');
     if (last === undefined || last.bytes >= this.#maxBytes / PORTIONS) {
       this.#portions.push({ order, bytes });
       return;

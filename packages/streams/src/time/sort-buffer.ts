@@ -78,6 +78,7 @@ export class SortBuffer<R extends { readonly offset: number }> {
     const { first } = this;
     assert(first !== undefined, 'the sort buffer is empty');
     const { offset } = first.record;
+    assert(first.sortKey === NO_TIME || first.sortKey >= this.#cursor.order, 'the cursor would move back');
     const end = Math.max(this.#cursor.end, offset + 1);
     this.#cursor =
       first.sortKey === NO_TIME ? { ...this.#cursor, end } : { order: first.sortKey, offset, end };
@@ -86,7 +87,9 @@ export class SortBuffer<R extends { readonly offset: number }> {
     if (this.#runs[index]!.length === 0) this.#runs.splice(index, 1);
     this.size--;
     this.first = undefined;
-    this.oldestOffset = this.watermark = this.ceiling = Infinity;
+    this.oldestOffset = Infinity;
+    this.watermark = Infinity;
+    this.ceiling = Infinity;
     for (const run of this.#runs) this.#noteHead(run.first()!);
   }
 

@@ -3,6 +3,7 @@
 //
 // Invariant: no link feeds itself. A topic that does so counts as an ordinary input.
 
+import { invariant } from '@moldau/primitives';
 import { ancestorsOf, reach } from './ancestors.ts';
 import type { Delay, Node, Receiver, Source } from './node.ts';
 import type { Subtopology, Topology } from './topology.ts';
@@ -40,6 +41,7 @@ export function findLinks({ nodes, sources, subtopologies }: Topology, ordering:
     linked.includes(source) ? feedsOf(source).map(readerOf) : [];
   return new Map(
     linked.map((source) => {
+      invariant(!feedsOf(source).includes(source), 'a link feeds itself');
       // The writers of requests do not wait for the responses, so the readers can wait for those writers.
       const upstream = reach(writingTasksOf(source), (each) =>
         each.sources.filter(({ topic }) => topic !== source.responseTopic).flatMap(writingTasksOf),
