@@ -8,6 +8,7 @@ import {
   HOUR_MS,
   POINT_MS,
   put,
+  readCommitted,
   simulateBackup,
 } from '../../test-support/backup/backup-fixture.ts';
 import { createTopic, deleteTopic } from '../../test-support/requests/topics.ts';
@@ -193,8 +194,39 @@ describe('compaction', () => {
       );
     }));
 
-  test('copies a partition again if a tombstone was removed before it was read', () =>
+  test('catches up while tombstones expire faster than it can copy the partition', () => {
+    const limits = { objectBytes: 1, roundBytes: 500 };
+    return simulateBackup({ config: NO_CLEANER_RUNS, limits }, async (fixture, client) => {
+      const { primary, store } = fixture;
+      await createTopic(client, 't', 1, COMPACTED);
+      store.setAvailable(false);
+      const values = Array.from({ length: 60 }, (_, index) => `v${index}`);
+      for (const value of values) await put(primary, 't', value);
+      const { put: putObject } = store;
+      store.put = (...args) => primary.sleep(1000).then(() => putObject.apply(store, args));
+      store.setAvailable(true);
+      const deleteOldest = async (): Promise<void> => {
+        await put(primary, 't', null, values.shift());
+        await rollAndCompact(primary);
+        await primary.sleep(10_000);
+      };
+      for (let count = 0; count < 15; count++) await deleteOldest();
+      const restored = await fixture.restore();
+      const table = new Map(
+        (await readCommitted(restored.node, 't', 0)).map(({ key, value }) => [key, value]),
+      );
+      assert.deepEqual(
+        [...table.values()].filter((value) => value.startsWith('v')),
+        values,
+      );
+      await rollAndCompact(primary);
+      assert(!(await readCommitted(primary, 't', 0)).some(({ value }) => value === ''));
+    });
+  });
+
+  test('copies a partition again if the disk had no space to keep a tombstone that it has not read', (t) =>
     simulateBackup({ config: NO_CLEANER_RUNS }, async (fixture, client) => {
+      t.mock.method(fixture.primary.disk, 'space', async () => ({ free: 0, total: 2 ** 30 }));
       const { primary } = fixture;
       await createTopic(client, 't', 1, COMPACTED);
       await put(primary, 't', 'a', 'key');

@@ -8,8 +8,8 @@
 // deleted records. The current one keeps getting points until the next one has its first.
 //
 // Invariants:
-// - The backup only reads the logs. It never delays an append, retention or compaction, and stages nothing on
-//   the disk.
+// - The backup never delays an append, retention or compaction, and stages nothing on the disk. It only keeps
+//   unread tombstones, in a fraction of the free space.
 // - No manifest is written and no generation is deleted unless this data directory wrote the newest manifest.
 // - Every failure is retried, and shows in `status` until a round succeeds.
 import { CooperativeScheduler, sleep } from '@moldau/primitives';
@@ -29,11 +29,13 @@ import type { BrokerCollection } from '../instrumentation/metrics/catalog.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
 import { type ConsistentPoint, takeConsistentPoint } from '../partition/consistent-point.ts';
 import type { PartitionManager } from '../partition/partition-manager.ts';
+import type { PartitionLog } from '../storage/partition-log.ts';
 import { BackupStore, ignoreDamage } from './backup-store.ts';
 import { GenerationWriter, type RoundOutcome, type WriterContext } from './generation-writer.ts';
 import { BackupError, isDamage, type Manifest } from './manifest.ts';
 import { Ownership } from './ownership.ts';
 import { encodeMetadata } from './stored-metadata.ts';
+import { TombstoneHolds } from './tombstone-holds.ts';
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 3_600_000;
@@ -42,6 +44,8 @@ const MAX_RETRY_DELAY_MS = 60_000;
 const REPORTED_FAILURE_MS = 600_000;
 /** How long a shutdown waits for the last point. */
 const CLOSE_TIMEOUT_MS = 5000;
+/** The fraction of the free disk space that unread tombstones can take. */
+const HELD_SPACE_FRACTION = 0.1;
 
 const DEFAULT_LIMITS = {
   /** The time between two points. */
@@ -90,6 +94,7 @@ export class Backup {
   /** Aborted when the shutdown no longer waits for the backup. */
   readonly #closed = new AbortController();
   readonly #running: Promise<void>;
+  readonly #holds = new TombstoneHolds((log) => this.#findFirstNeededTombstone(log));
   #context: WriterContext | undefined;
   #isProbed = false;
   /** The generation that has the newest point, or else the first one. Undefined until the first check. */
@@ -182,7 +187,11 @@ export class Backup {
 
   async #runRounds(isLast: boolean): Promise<RoundOutcome> {
     const context = (this.#context ??= await this.#open());
-    if (this.#sources.clock.monotonic() >= this.#nextCheckMs) await this.#check(context);
+    const { clock, disk, dir } = this.#sources;
+    const space = await disk.space(dir).catch(() => undefined);
+    if (space !== undefined) this.#holds.limitBytes = space.free * HELD_SPACE_FRACTION;
+    this.#holds.releaseUnneeded();
+    if (clock.monotonic() >= this.#nextCheckMs) await this.#check(context);
     const current = this.#current!;
     const { outcome, point } = await this.#write(current);
     if (outcome !== 'complete' || isLast) return outcome;
@@ -251,6 +260,12 @@ export class Backup {
     throw new BackupError('NO_POINT', `The partition ${attempt.partition} is not open.`);
   }
 
+  #findFirstNeededTombstone(log: PartitionLog): number {
+    if (this.#sources.partitions.get(log.id.topicId, log.id.partition)?.log !== log) return Infinity;
+    const writers = [this.#current, this.#next];
+    return Math.min(...writers.map((writer) => writer?.findFirstNeededTombstone(log) ?? Infinity));
+  }
+
   #isNextGenerationDue({ point, totalBytes }: Manifest, { partitions, timeMs }: ConsistentPoint): boolean {
     const { firstTimeMs } = point!;
     // A generation with a single point has nothing that could expire.
@@ -265,6 +280,7 @@ export class Backup {
     const scheduler = new CooperativeScheduler(clock);
     return {
       ownership: await Ownership.open(disk, dir, random),
+      holds: this.#holds,
       objects: await this.#options.openStore(),
       random,
       scheduler,

@@ -35,11 +35,13 @@ import {
   type StoredPoint,
 } from './manifest.ts';
 import type { Ownership } from './ownership.ts';
+import type { TombstoneHolds } from './tombstone-holds.ts';
 
 const READ_BYTES = 1024 * 1024;
 
 export interface WriterContext extends UploadContext {
   readonly ownership: Ownership;
+  readonly holds: TombstoneHolds;
   readonly scheduler: CooperativeScheduler;
   readonly roundBytes: number;
   readonly schemasTopic: string | null;
@@ -82,6 +84,8 @@ export class GenerationWriter {
   readonly generation: number;
   readonly #context: WriterContext;
   readonly #copies = new Map<string, TrackedCopy>();
+  /** The `cleanedAtStart` of the copies that the latest round has started. */
+  readonly #started = new Map<PartitionLog, number>();
   #head: Manifest | undefined;
   /** The version of the newest point's image. Undefined until this writer has stored a point. */
   #imageVersion: number | undefined;
@@ -102,6 +106,14 @@ export class GenerationWriter {
     return this.#head;
   }
 
+  /** Returns the offset from which this generation needs the tombstones of the log, or Infinity. */
+  findFirstNeededTombstone(log: PartitionLog): number {
+    const tracked = this.#copies.get(partitionIdKey(log.id));
+    if (tracked?.log !== log || mayLackTombstones(log, tracked.copy.endOffset, tracked.cleanedAtStart))
+      return this.#started.get(log) ?? Infinity;
+    return Math.max(tracked.copy.endOffset, tracked.cleanedAtStart);
+  }
+
   /**
    * Runs one round. It makes no request if the generation already has the point's state.
    * @throws ObjectStoreError, LogError, DiskError or BackupError
@@ -111,6 +123,7 @@ export class GenerationWriter {
     if (this.#unconfirmed !== undefined && (await this.#unconfirmed.uploads.areStored()))
       await this.#storeManifest(this.#unconfirmed);
     this.#unconfirmed = undefined;
+    this.#started.clear();
     const sequence = this.#head === undefined ? 0 : this.#head.sequence + 1;
     const uploads = new DataUploads(this.#context, this.generation, sequence);
     const round: Round = { sequence, uploads, updates: new Map(), outcome: 'complete' };
@@ -149,6 +162,8 @@ export class GenerationWriter {
       copy: { key, since: round.sequence, startOffset, endOffset: startOffset, lastCrc: 0 },
       cleanedAtStart: log.cleanedTo ?? 0,
     };
+    if (this.#copies.get(key)?.log !== log) this.#context.holds.attach(log);
+    if (copy.since === round.sequence) this.#started.set(log, cleanedAtStart);
     let endOffset = Math.max(copy.endOffset, startOffset);
     let { lastCrc } = copy;
     const readBytes = Math.min(READ_BYTES, this.#context.objectBytes);

@@ -107,7 +107,7 @@ export async function readAtPoint(
 
 /**
  * Returns true if a reader at `offset` has to discard its records and start again. As for a consumer, that
- * happens only if it falls behind by more than `delete.retention.ms`.
+ * happens only if it falls behind by more than `delete.retention.ms`, and has no `TombstoneHold`.
  *
  * @param cleanedAtStart `log.cleanedTo` before the first read. The reader needs no tombstone or abort
  *   marker before that offset, because their records were already gone. A commit marker there expires only

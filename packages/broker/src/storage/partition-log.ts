@@ -162,6 +162,12 @@ export interface LogObserver {
   replay(bytes: Uint8Array, at: number): void;
 }
 
+/** Keeps expired tombstones and transaction markers for a reader that has not reached them. */
+export interface TombstoneHold {
+  /** The result is called for each expired tombstone or marker of one pass, and returns true to keep it. */
+  startPass(): (offset: number, bytes: number) => boolean;
+}
+
 export interface PartitionLog {
   readonly id: PartitionId;
   /** The first offset that can be read. */
@@ -258,6 +264,8 @@ export interface PartitionLog {
    * before one is removed. Local engine only.
    */
   readonly expiredBelow?: number;
+  /** Makes later compaction passes ask `hold`, which replaces an earlier one. Local engine only. */
+  holdTombstones?(hold: TombstoneHold): void;
   /**
    * Advances the log start offset (DeleteRecords) and resolves once the change is durable. Segments entirely
    * below `offset` are deleted.

@@ -116,8 +116,11 @@ export interface FilterRules {
   readonly nowMs: number;
   readonly deleteRetentionMs: number;
   lastOfProducer(producerId: number): ProducerLastRecord | undefined;
-  /** Called with the offset of each tombstone or marker that is removed because its horizon has passed. */
-  onExpired?(offset: number): void;
+  /**
+   * Called for each tombstone or marker whose horizon has passed, with its approximate size. It is kept if
+   * the result is false, and removed otherwise.
+   */
+  tryExpire?(offset: number, bytes: number): boolean;
   readonly scratch: ScratchBuffer;
 }
 
@@ -147,9 +150,8 @@ export async function filterBatch(
 ): Promise<FilterResult> {
   const control = batchIsControl(bytes, at);
   const horizon = batchDeleteHorizon(bytes, at);
-  const dropAll = removable && (!control || (horizon !== undefined && horizon <= rules.nowMs));
+  const dropAll = removable && (!control || expiresMarker(bytes, at, horizon, rules));
   const count = batchRecordCount(bytes, at);
-  if (dropAll && control) rules.onExpired?.(batchLastOffset(bytes, at));
   if (dropAll || count === 0) return dropOrKeepHeader(bytes, at, count, rules);
   const records = await loadRecords(bytes, at, throttler);
   // A mirror does not check a batch's record count against its records.
@@ -171,13 +173,22 @@ export async function filterBatch(
   return rewriteBatch(bytes, at, openCursor(bytes, at, records), keepFlags, newHorizon, rules.scratch);
 }
 
+function expiresMarker(
+  bytes: Uint8Array,
+  at: number,
+  horizon: number | undefined,
+  rules: FilterRules,
+): boolean {
+  if (horizon === undefined || rules.nowMs < horizon) return false;
+  return rules.tryExpire?.(batchLastOffset(bytes, at), batchSizeInBytes(bytes, at)) ?? true;
+}
+
 function isKept(cursor: RecordCursor, horizon: number | undefined, rules: FilterRules): boolean {
   if (cursor.offset >= rules.mappedTo) return true;
   const { key } = cursor;
   if (key === null || cursor.offset < rules.keys.get(key)) return false;
   if (cursor.hasValue || horizon === undefined || rules.nowMs < horizon) return true;
-  rules.onExpired?.(cursor.offset);
-  return false;
+  return rules.tryExpire?.(cursor.offset, RECORD_BATCH_OVERHEAD + key.length) === false;
 }
 
 function dropOrKeepHeader(bytes: Uint8Array, at: number, count: number, rules: FilterRules): FilterResult {

@@ -368,7 +368,7 @@ class LogCompaction {
         deleteRetentionMs:
           Math.max(0, log.config.deleteRetentionMs) + (log.context.clock.expiryLagMs?.() ?? 0),
         lastOfProducer: (producerId) => log.lastOfProducer(producerId),
-        onExpired: (offset) => log.compaction.onExpired(offset),
+        tryExpire: log.compaction.startExpiry(),
         scratch: this.#scratch,
       });
       passes += 1;

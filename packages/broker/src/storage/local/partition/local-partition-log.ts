@@ -19,6 +19,7 @@ import {
   type PartitionId,
   type PartitionLog,
   type ReadLimits,
+  type TombstoneHold,
 } from '../../partition-log.ts';
 import type { Tail } from '../../tail.ts';
 import type { PartitionCheckpoint, WalRange } from '../checkpoint-file.ts';
@@ -111,6 +112,10 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
 
   get expiredBelow(): number {
     return this.state.compaction.expiredBelow;
+  }
+
+  holdTombstones(hold: TombstoneHold): void {
+    this.state.compaction.hold = hold;
   }
 
   get offlineError(): LogError | undefined {

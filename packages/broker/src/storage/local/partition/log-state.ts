@@ -27,6 +27,7 @@ import {
   type LogObserver,
   type PartitionId,
   type ProducerLastRecord,
+  type TombstoneHold,
 } from '../../partition-log.ts';
 import { Tail } from '../../tail.ts';
 import type { CompactionMark, PartitionCheckpoint, SnapshotMark } from '../checkpoint-file.ts';
@@ -290,6 +291,7 @@ export class CompactionProgress {
   passes = 0;
   /** See `PartitionLog.expiredBelow`. */
   expiredBelow = 0;
+  hold: TombstoneHold | undefined;
   #cleanedTo: number;
   #gapsBelow: number;
   #running: Mutex | undefined;
@@ -314,8 +316,14 @@ export class CompactionProgress {
     this.#gapsBelow = Math.max(this.#gapsBelow, offset);
   }
 
-  onExpired(offset: number): void {
-    this.expiredBelow = Math.max(this.expiredBelow, offset + 1);
+  /** Returns `FilterRules.tryExpire` for one pass. */
+  startExpiry(): (offset: number, bytes: number) => boolean {
+    const keeps = this.hold?.startPass();
+    return (offset, bytes) => {
+      if (keeps?.(offset, bytes) === true) return false;
+      this.expiredBelow = Math.max(this.expiredBelow, offset + 1);
+      return true;
+    };
   }
 
   advanceTo(offset: number): void {
