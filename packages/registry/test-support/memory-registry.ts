@@ -1,6 +1,7 @@
 // A registry whose log is an array, for the tests of the state machine and the REST API.
 
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import { Mutex } from '@moldau/primitives';
 import { SimulatedClock } from '@moldau/runtime/simulated';
 import type { SchemaAnalyzer } from '@moldau/schemas/analyzer/analyzer';
@@ -41,8 +42,16 @@ export class MemoryRegistry {
     const { state, clock } = this;
     this.records.push(...records);
     this.#catchUp();
+    const createReceiptKey = options.authorizer && randomUUID;
     const log = { sync: () => this.#sync(), update: this.#update.bind(this) };
-    this.registry = new Registry({ state, log, clock, analyzer: this.#countingAnalyzer(), maxStateBytes });
+    this.registry = new Registry({
+      state,
+      log,
+      clock,
+      analyzer: this.#countingAnalyzer(),
+      maxStateBytes,
+      createReceiptKey,
+    });
     const logger = { error: ({ err }: Record<string, unknown>) => assert.ifError(err) };
     this.api = new RegistryApi({
       registry: this.registry,
@@ -92,8 +101,8 @@ export class MemoryRegistry {
   }
 
   /** Returns a registry that has loaded the compacted log. */
-  restartAfterCompaction(): MemoryRegistry {
-    return new MemoryRegistry({ records: compactRecords(this.records) });
+  restartAfterCompaction(options: Options = {}): MemoryRegistry {
+    return new MemoryRegistry({ ...options, records: compactRecords(this.records) });
   }
 
   async #sync(): Promise<void> {

@@ -43,13 +43,37 @@ test('requires permission on the registry to import a schema with an id', async 
   assert.equal(await registry.register('mine', { ...highest, id: 7 }), 7);
 });
 
-test("does not let the writer of one subject take a lost id, which can be another's", async () => {
-  const subjects = new Set<string | undefined>(['mine']);
-  const registry = new MemoryRegistry({ authorizer: () => (_, subject) => subjects.has(subject) });
-  const restore = () => registry.errorCode('POST /subjects/mine/lost-ids', { ...avroRecord('a'), id: 7 });
-  assert.equal(await restore(), 40301);
-  subjects.add('_lost-ids');
-  assert.equal(await restore(), undefined);
+test('restores a lost id only for the subject and the schema that had it', async () => {
+  const primary = new MemoryRegistry({ authorizer });
+  const headers = { ...EVE, 'moldau-accept-receipts': 'true' };
+  const inner = (type: string) => ({
+    schema: JSON.stringify({ type: 'fixed', name: 'Inner', size: type.length }),
+  });
+  await primary.register('inner', inner('long'));
+  await primary.register('forged', inner('int'));
+  const standby = new MemoryRegistry({ authorizer, records: primary.records });
+  const referring = (subject: string) => ({
+    schema: '{"type":"array","items":"Inner"}',
+    references: [{ name: 'Inner', subject, version: 1 }],
+  });
+  const own = referring('inner');
+  const { id, receipts } = (await primary.request('POST /subjects/mine/versions', own, headers)).json;
+  const foreignId = await primary.register('secret', avroRecord('a'));
+  const restore = (subject: string, body: object, registry = standby) =>
+    registry.errorCode(`POST /subjects/${subject}/lost-ids?receipts=${receipts}`, body, EVE);
+  assert.equal(await restore('mine', { ...own, id: foreignId }), 40301);
+  assert.equal(await restore('mine', { ...avroRecord('b'), id }), 40301);
+  assert.equal(await restore('mine', { ...referring('forged'), id }), 40301);
+  assert.equal(await restore('mine', { ...own, id, metadata: { properties: { a: 'b' } } }), 40301);
+  assert.equal(await restore('other', { ...own, id }), 40301);
+  const unrelated = new MemoryRegistry({ authorizer });
+  await unrelated.register('inner', inner('long'));
+  assert.equal(await restore('mine', { ...own, id }, unrelated), 40301);
+  assert.equal(
+    await restore('mine', { ...own, id }, standby.restartAfterCompaction({ authorizer })),
+    undefined,
+  );
+  assert.equal((await primary.request(`GET /schemas/ids/${id}`, undefined, EVE)).json.receipts, undefined);
 });
 
 test('restores no id during an import, which can still bring that id', async () => {

@@ -27,6 +27,7 @@ const TEXTS = [
   'referenceFormat',
   // confluent-kafka for Python sends this spelling.
   'reference_format',
+  'receipts',
   'ruleType',
   'subject',
   'subjectPrefix',

@@ -161,6 +161,8 @@ export class RegistryApi {
       owner,
       auditChange,
       allows: (scope) => isAllowed(route.operation, scope),
+      getsReceipts: (scope) =>
+        request.headers['moldau-accept-receipts'] === 'true' && isAllowed('WRITE', scope),
       require,
       deny: () => deny(route.operation, undefined, `every subject of schema ${params.id ?? params.guid}`),
     });

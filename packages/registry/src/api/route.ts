@@ -38,6 +38,8 @@ export interface Call {
   readonly owner: string;
   /** True if the caller has the route's operation on the subject. */
   readonly allows: (subject: string) => boolean;
+  /** True if the client wants the receipts of an id, and may restore ids of the subject. */
+  readonly getsReceipts: (subject: string) => boolean;
   /** Throws and audits a denial unless the caller has the operation on the subject or context scope. */
   readonly require: (operation: Operation, scope: string) => void;
   /** Throws and audits a denial of the schema in the path. */

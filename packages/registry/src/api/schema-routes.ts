@@ -8,7 +8,7 @@ import { schemaNotFound } from '../state/registry-error.ts';
 import { isLive } from '../state/registry-state.ts';
 import { contextOf, qualify, splitSubject } from '../state/subject-name.ts';
 import type { Call, Route } from './route.ts';
-import { formatText, listSubjects, schemaView, versionView } from './schema-views.ts';
+import { formatText, listSubjects, receiptsView, schemaView, versionView } from './schema-views.ts';
 
 export const schemaRoutes: readonly Route[] = [
   {
@@ -27,7 +27,8 @@ export const schemaRoutes: readonly Route[] = [
       const isNamed = entry.subject === qualify(subjectHint(call));
       const text = await formatText(call, entry);
       const names = isNamed ? { subject: entry.subject, version: entry.version } : {};
-      return { json: { ...names, ...schemaView(call, entry, text), maxId } };
+      const receipts = receiptsView(call, findVersions(call), entry.schema);
+      return { json: { ...names, ...schemaView(call, entry, text), maxId, ...receipts } };
     },
   },
   {

@@ -1,11 +1,13 @@
 // Builds the JSON representations of stored schemas, and filters lists of subjects.
 
-import type { SubjectVersion } from '../state/model.ts';
+import type { StoredSchema, SubjectVersion } from '../state/model.ts';
+import type { SchemaRequest } from '../state/registration.ts';
 import { contextOf, DEFAULT_CONTEXT, qualify, splitSubject } from '../state/subject-name.ts';
 import type { Call } from './route.ts';
 
 /** A subject prefix that selects all contexts. */
 export const ALL_CONTEXTS = ':*:';
+const MAX_RECEIPTS = 16;
 
 /** Returns the schema's text in the format that the request asks for. */
 export async function formatText(
@@ -36,6 +38,23 @@ export function schemaView({ query }: Call, { schema }: SubjectVersion, text: st
 export function versionView(call: Call, entry: SubjectVersion, text = entry.schema.text): object {
   const { subject, version, id, ts, deleted } = entry;
   return { subject, version, id, ...schemaView(call, entry, text), ts, deleted: deleted || undefined };
+}
+
+/** Returns the receipts with which the caller can restore the id, if it sends `schema` in that request. */
+export function receiptsView(
+  { registry, getsReceipts }: Call,
+  versions: readonly SubjectVersion[],
+  schema: SchemaRequest | StoredSchema,
+): { readonly receipts?: readonly string[] } {
+  const own = versions
+    .values()
+    .filter(({ subject }) => getsReceipts(subject))
+    .take(MAX_RECEIPTS)
+    .toArray();
+  const receipts = own.length === 0 ? undefined : registry.receiptsFor(schema);
+  return receipts === undefined
+    ? {}
+    : { receipts: own.map(({ subject, id }) => receipts.issue(subject, id)) };
 }
 
 /** Returns the sorted subjects that match `subjectPrefix` and that the caller may see. */

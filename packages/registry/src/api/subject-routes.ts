@@ -8,10 +8,7 @@ import { contextOf, qualify } from '../state/subject-name.ts';
 import { parseVersion } from './parameters.ts';
 import { parseSchemaBody } from './request-bodies.ts';
 import type { Call, Reply, Route } from './route.ts';
-import { ALL_CONTEXTS, formatText, listSubjects, versionView } from './schema-views.ts';
-
-/** WRITE on this subject permits restoring the ids of its context. */
-const LOST_IDS_SUBJECT = '_lost-ids';
+import { ALL_CONTEXTS, formatText, listSubjects, receiptsView, versionView } from './schema-views.ts';
 
 export const subjectRoutes: readonly Route[] = [
   {
@@ -36,8 +33,10 @@ export const subjectRoutes: readonly Route[] = [
     path: '/subjects/{subject}',
     operation: 'READ',
     resource: 'subject',
-    handle: async (call) =>
-      replyWith(call, await call.registry.lookUp(readRequest(call), call.query.flag('deleted'))),
+    async handle(call) {
+      const request = readRequest(call);
+      return replyWith(call, await call.registry.lookUp(request, call.query.flag('deleted')), request);
+    },
   },
   {
     action: 'DeleteSubject',
@@ -92,7 +91,7 @@ export const subjectRoutes: readonly Route[] = [
         call.require('ALTER_CONFIGS', qualify('', contextOf(call.subject)));
       const { result: entry, changed } = await call.registry.register(request);
       if (changed) call.auditChange({ id: entry.id, version: entry.version });
-      return replyWith(call, entry);
+      return replyWith(call, entry, request);
     },
   },
   {
@@ -102,13 +101,20 @@ export const subjectRoutes: readonly Route[] = [
     operation: 'WRITE',
     resource: 'subject',
     async handle(call) {
-      // The registry cannot know whose id it was, so the caller can decide how any topic's records decode.
-      const context = contextOf(call.subject);
-      call.require('WRITE', qualify(LOST_IDS_SUBJECT, context));
-      const contextScope = qualify('', context);
-      if ([call.subject, contextScope].some((scope) => call.registry.state.effectiveMode(scope) === 'IMPORT'))
+      const { registry, subject, query } = call;
+      const request = readRequest(call);
+      const contextScope = qualify('', contextOf(subject));
+      const receipts = query.text('receipts')?.split(',') ?? [];
+      const isProven =
+        request.id !== undefined &&
+        registry.receiptsFor(request)?.verify(subject, request.id, receipts) === true;
+      // Without a receipt, the caller could decide how any topic's records decode, as with an import.
+      if (
+        !isProven ||
+        [subject, contextScope].some((scope) => registry.state.effectiveMode(scope) === 'IMPORT')
+      )
         call.require('ALTER_CONFIGS', contextScope);
-      const { result, changed } = await call.registry.restoreId(readRequest(call));
+      const { result, changed } = await registry.restoreId(request);
       return { json: { id: result.id }, change: changed && { id: result.id, version: result.version } };
     },
   },
@@ -190,8 +196,10 @@ function readRequest({ body, subject, query, owner, require }: Call): SchemaRequ
   return { ...request, subject, normalize: query.flag('normalize'), owner };
 }
 
-async function replyWith(call: Call, entry: SubjectVersion): Promise<Reply> {
-  return { json: versionView(call, entry, await formatText(call, entry)) };
+/** @param request the client's form of the schema, if it has sent one */
+async function replyWith(call: Call, entry: SubjectVersion, request?: SchemaRequest): Promise<Reply> {
+  const receipts = receiptsView(call, [entry], request ?? entry.schema);
+  return { json: { ...versionView(call, entry, await formatText(call, entry)), ...receipts } };
 }
 
 function requireVersion({ registry, subject, params, query }: Call): SubjectVersion {

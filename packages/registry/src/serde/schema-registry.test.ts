@@ -6,6 +6,7 @@ import { z } from 'zod';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { writePrefix } from '@moldau/schemas/client/wire-format';
 import { avroRecord, MemoryRegistry } from '../../test-support/memory-registry.ts';
+import type { Authorizer } from '../api/access.ts';
 import { SchemaRegistry } from './schema-registry.ts';
 
 function open(path = '', server = new MemoryRegistry()) {
@@ -13,11 +14,12 @@ function open(path = '', server = new MemoryRegistry()) {
   const registry = new SchemaRegistry({
     url: `http://registry${path}`,
     clock: server.clock,
-    async transport(url, { method, body }) {
+    async transport(url, { method, body, headers: sent }) {
       requests.push(`${method} ${url.slice('http://registry'.length)}`);
       const { status, text, isRetriable } = await server.request(
         requests.at(-1)!,
         Buffer.from((body as string | undefined) ?? ''),
+        sent as Record<string, string>,
       );
       const headers = isRetriable === true ? { 'retry-after': '1' } : {};
       return new Response(status === 204 ? null : text, { status, headers });
@@ -133,8 +135,7 @@ test('writes with a registered schema, a fixed id or the latest version, and reg
 });
 
 /** Returns a client whose server can be replaced. Without a server, the registry is unavailable. */
-function openReplaceable() {
-  const first = new MemoryRegistry();
+function openReplaceable(first = new MemoryRegistry()) {
   const { clock } = first;
   const current: { server: MemoryRegistry | undefined } = { server: first };
   const request: MemoryRegistry['request'] = (...args) =>
@@ -162,6 +163,22 @@ for (const options of [V1, { ...V1, autoRegister: false }, { useLatest: true }, 
     await advanceUntil(async () => (await registry.listSubjects()).length === 1);
     assert.deepEqual(await registry.avro().decode(bytes), { id: 1 });
     assert.equal(await writer.prepare('t'), 2);
+  });
+
+for (const options of [V1, { ...V1, autoRegister: false }, { useLatest: true }, { schemaId: 2 }])
+  test(`a producer with access only to its topic restores its id (${Object.keys(options).join()})`, async () => {
+    const authorizer: Authorizer = () => (_, subject) => subject === 't-value';
+    const primary = new MemoryRegistry({ authorizer });
+    const { registry, current, advanceUntil } = openReplaceable(primary);
+    await primary.register('t-value', V2);
+    const standby = new MemoryRegistry({ authorizer, records: primary.records });
+    await primary.register('t-value', V1);
+    const writer = registry.avro(options);
+    await writer.prepare('t');
+    current.server = standby;
+    const bytes = await writer.encode({ id: 1 }, 't');
+    await advanceUntil(() => standby.state.versions('t-value').length === 2);
+    assert.deepEqual(await registry.avro().decode(bytes), { id: 1 });
   });
 
 test('a producer stops using an id that cannot be restored', async () => {

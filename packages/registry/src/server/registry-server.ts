@@ -33,6 +33,7 @@ export { type Acls, type AclSource, cacheAcls } from './subject-acls.ts';
 const REQUEST_TIMEOUT_MS = 5000;
 /** Health checks can run every second, and each failed load logs an error. */
 const HEALTH_RETRY_MS = 5000;
+const RECEIPT_KEY_BYTES = 32;
 
 interface Actor {
   readonly principal: string;
@@ -211,8 +212,11 @@ export class RegistryServer extends BaseService {
       await log.close();
       throw error;
     }
+    const { random } = this.#kafka.cluster;
+    const createReceiptKey =
+      authorization && (() => Buffer.from(random.bytes(RECEIPT_KEY_BYTES)).toString('hex'));
     const api = new RegistryApi({
-      registry: new Registry({ state, log, analyzer: this.#analyzer, clock }),
+      registry: new Registry({ state, log, analyzer: this.#analyzer, clock, createReceiptKey }),
       clusterId: this.#kafka.cluster.image.clusterId ?? '',
       clock,
       logger,

@@ -7,7 +7,7 @@
 //   CONTEXT          tenant, context    the same
 //   DELETE_SUBJECT   subject            version: soft-deletes the earlier records up to this version
 //   CLEAR_SUBJECT    subject or null    removes the soft-deleted versions (read, but never written)
-//   NOOP             subject            none, except for our record of a context's highest id
+//   NOOP             subject            none, except for a context's highest id and the key of receipts
 //
 // Invariant: we write only these key types, so that the other registries can read our topic.
 
@@ -29,10 +29,11 @@ import {
   SCHEMA_TYPES,
   type SubjectVersion,
 } from './model.ts';
-import { contextOf, qualify, splitSubject, toContext } from './subject-name.ts';
+import { contextOf, GLOBAL_CONTEXT, qualify, splitSubject, toContext } from './subject-name.ts';
 
 /** The subject of the NOOP record that stores a context's highest id. Other registries ignore the record. */
 const MAX_ID_SUBJECT = '__moldau_max_id';
+const RECEIPT_KEY_SUBJECT = qualify('__moldau_receipt_key', GLOBAL_CONTEXT);
 const NO_REFERENCES: readonly Reference[] = [];
 
 /** Identifies an entry of the state. `subject` is a context scope for the entries of a whole context. */
@@ -49,6 +50,7 @@ export type Value =
   | { readonly type: 'MODE'; readonly mode: Mode }
   | { readonly type: 'DELETE_SUBJECT'; readonly upToVersion: number }
   | { readonly type: 'NOOP'; readonly maxId: number; readonly deletedUpTo: number }
+  | { readonly type: 'RECEIPT_KEY'; readonly key: string }
   | { readonly type: 'CONTEXT' | 'CLEAR_SUBJECT' };
 
 const keyShape = z.object({
@@ -77,6 +79,7 @@ const schemaShape = idShape.extend({
 });
 const modeShape = z.object({ mode: z.enum(MODES) });
 const deleteSubjectShape = z.object({ version: z.int32().nullish() });
+const receiptKeyShape = z.object({ key: z.string() });
 const maxIdShape = z.object({ maxId: z.int32(), deletedUpTo: z.int32().optional() });
 
 /**
@@ -106,6 +109,8 @@ export function decodeValue(key: Key, text: string, isRedpanda: boolean): Value 
       return { type: key.type, upToVersion: isRedpanda ? Infinity : (version ?? Infinity) };
     }
     case 'NOOP': {
+      if (key.subject === RECEIPT_KEY_SUBJECT)
+        return { type: 'RECEIPT_KEY', key: receiptKeyShape.parse(JSON.parse(text)).key };
       if (splitSubject(key.subject).name !== MAX_ID_SUBJECT)
         return { type: key.type, maxId: 0, deletedUpTo: 0 };
       const { maxId, deletedUpTo = maxId } = maxIdShape.parse(JSON.parse(text));
@@ -203,6 +208,9 @@ export const contextRecord = (context: string): LogRecord =>
 
 export const deleteSubjectRecord = (subject: string, version: number): LogRecord =>
   encode({ type: 'DELETE_SUBJECT', subject }, { subject, version });
+
+export const receiptKeyRecord = (key: string): LogRecord =>
+  encode({ type: 'NOOP', subject: RECEIPT_KEY_SUBJECT }, { key });
 
 /** @param deletedUpTo see `RegistryState.deletedUpTo`. Default: `maxId`. */
 export const maxIdRecord = (context: string, maxId: number, deletedUpTo?: number): LogRecord =>

@@ -67,6 +67,7 @@ export class RegistryState {
   #sortedSubjects: readonly string[] | undefined;
   /** The lowest offset that Redpanda's next record can have had in the topic that Redpanda wrote. */
   #nextSeq = 0;
+  #receiptKey: string | undefined;
   #revision = 0;
   #versions = 0;
   #bytes = 0;
@@ -104,6 +105,11 @@ export class RegistryState {
   /** Increases with every applied record. */
   get revision(): number {
     return this.#revision;
+  }
+
+  /** See receipts.ts. Undefined until a registry with ACLs has added a version. */
+  get receiptKey(): string | undefined {
+    return this.#receiptKey;
   }
 
   /** The estimated memory of the state. */
@@ -272,6 +278,9 @@ export class RegistryState {
         return;
       case 'CLEAR_SUBJECT':
         return this.#clear(subject);
+      case 'RECEIPT_KEY':
+        this.#receiptKey = value.key;
+        return;
       case 'NOOP':
         if (value.deletedUpTo > 0) this.#context(contextOf(subject)).deletedUpTo = value.deletedUpTo;
         return this.#raiseMaxId(contextOf(subject), value.maxId);

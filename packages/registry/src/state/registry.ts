@@ -16,6 +16,8 @@ import { type CachedAnalyzer, withCache, withTimeSlices } from './cached-analyze
 import { CapacityReserve } from './capacity-reserve.ts';
 import { deleteContext, deleteSubject, deleteVersion } from './deletion.ts';
 import type { Config, ConfigChange, Mode, StoredSchema, SubjectVersion } from './model.ts';
+import { Receipts } from './receipts.ts';
+import { receiptKeyRecord } from './records.ts';
 import { resolveSource } from './references.ts';
 import { Registration, type SchemaRequest } from './registration.ts';
 import { RegistryError, subjectNotFound, versionNotFound } from './registry-error.ts';
@@ -42,6 +44,8 @@ export interface RegistryOptions {
   readonly clock: Pick<Clock, 'now' | 'monotonic' | 'setTimer' | 'defer'>;
   /** The limit for the estimated memory of the state. Default: 512 MiB, or less with a small heap. */
   readonly maxStateBytes?: number | undefined;
+  /** Returns a random secret. Without it, the registry creates no key for receipts. */
+  readonly createReceiptKey?: (() => string) | undefined;
 }
 
 export interface Written<T> {
@@ -160,14 +164,33 @@ export class Registry {
     return this.#addVersion(request, (now) => this.#registration.restoreId(request, now));
   }
 
+  /** Returns undefined if the registry has no key, or if the schema's references cannot be resolved. */
+  receiptsFor(schema: SchemaRequest | StoredSchema): Receipts | undefined {
+    const { receiptKey } = this.state;
+    if (receiptKey === undefined || schema.text === undefined) return undefined;
+    try {
+      const source =
+        'context' in schema
+          ? resolveSource(this.state, schema, schema.context)
+          : this.#registration.resolve(schema);
+      return new Receipts(receiptKey, source, schema);
+    } catch (error) {
+      if (error instanceof RegistryError) return undefined;
+      throw error;
+    }
+  }
+
   async #addVersion(
     request: SchemaRequest,
     plan: (now: number) => Promise<Update<SubjectVersion>>,
   ): Promise<Written<SubjectVersion>> {
     const decide = async (): Promise<Update<SubjectVersion>> => {
       const update = await plan(this.#options.clock.now());
-      if (update.records.length > 0) this.#checkSubjectSize(request.subject);
-      return this.#checkSize(update, request.owner);
+      if (update.records.length === 0) return update;
+      this.#checkSubjectSize(request.subject);
+      const key = this.state.receiptKey === undefined ? this.#options.createReceiptKey?.() : undefined;
+      const records = key === undefined ? update.records : [receiptKeyRecord(key), ...update.records];
+      return this.#checkSize({ ...update, records }, request.owner);
     };
     const { records, result } = await decide();
     return records.length === 0 ? { result, changed: false } : this.#writeFor(request.owner, decide);

@@ -1,7 +1,7 @@
 // A typed client for Confluent's schema registry API, which Moldau and other registries implement.
 //
 // Invariants:
-// - The client caches nothing.
+// - The client caches no response. It only keeps the receipts that `restoreId` needs.
 // - Every method rejects with a RegistryError if its request fails.
 // - Optional parts of a response get their defaults here: `schemaType` is AVRO, and `references` is empty.
 
@@ -166,10 +166,16 @@ const SCHEMA = {
 const isSchema = shape(SCHEMA);
 const isVersion = shape({ ...SCHEMA, ...SUBJECT_VERSION, id: isInteger });
 const isMode = shape({ mode: isString });
+const isReceipts = arrayOf((value) => typeof value === 'string' && /^[\w-]{1,64}$/.test(value));
+
+const MAX_IDS_WITH_RECEIPTS = 10_000;
+const MAX_RECEIPTS_PER_ID = 64;
 
 /** A client for any schema registry that has Confluent's REST API. It holds nothing that must be closed. */
 export class RegistryClient {
   readonly #connection: RegistryConnection;
+  /** By id, least recently received first. */
+  readonly #receipts = new Map<number, readonly string[]>();
 
   /** @throws MoldauError INVALID_ARGUMENT if an option is invalid */
   constructor(options: RegistryClientOptions) {
@@ -217,7 +223,10 @@ export class RegistryClient {
     checkOptions('getSchema()', options, { subject: true, format: true });
     const schema =
       typeof id === 'number'
-        ? this.#get<StoredSchema>(`/schemas/ids/${id}`, options, isSchema)
+        ? this.#send<StoredSchema>(
+            { method: 'GET', path: `/schemas/ids/${id}`, query: options, isValid: isSchema },
+            id,
+          )
         : this.#get<StoredSchema>(`/schemas/guids/${segment(id)}`, { format: options.format }, isSchema);
     return withDefaults(await schema);
   }
@@ -259,11 +268,20 @@ export class RegistryClient {
 
   /**
    * Gives a schema back the id that was lost in a failover or a restore. Only Moldau supports this.
+   * With ACLs, this client must have registered or read the schema before the loss, in the same form.
+   * Otherwise the user needs `alter-configs` on the cluster.
    */
   async restoreId(subject: string, id: number, schema: SchemaDefinition): Promise<void> {
     checkOptions<SchemaDefinition>('the schema of restoreId()', schema, DEFINITION_RULES);
     const path = `/subjects/${segment(subject)}/lost-ids`;
-    await this.#send({ method: 'POST', path, body: { ...toBody(schema), id }, isValid: isPlainObject });
+    const query = { receipts: this.#receipts.get(id)?.join(',') };
+    await this.#send({
+      method: 'POST',
+      path,
+      query,
+      body: { ...toBody(schema), id },
+      isValid: isPlainObject,
+    });
   }
 
   /** Returns the version of a subject that has this schema. Rejects with NOT_FOUND if there is none. */
@@ -404,8 +422,21 @@ export class RegistryClient {
     return this.#send({ method: 'GET', path, query, isValid });
   }
 
-  #send<Body>(request: RegistryRequest): Promise<Body> {
-    return this.#connection.send(request) as Promise<Body>;
+  /** @param knownId the schema id, if the response does not repeat it */
+  async #send<Body>(request: RegistryRequest, knownId?: number): Promise<Body> {
+    const body = await this.#connection.send(request);
+    if (!isPlainObject(body) || !isReceipts(body.receipts)) return body as Body;
+    const { receipts, ...rest } = body;
+    this.#keepReceipts(knownId ?? Number(body.id), receipts as string[]);
+    return rest as Body;
+  }
+
+  #keepReceipts(id: number, received: readonly string[]): void {
+    const receipts = new Set([...received, ...(this.#receipts.get(id) ?? [])]);
+    this.#receipts.delete(id);
+    this.#receipts.set(id, [...receipts].slice(0, MAX_RECEIPTS_PER_ID));
+    if (this.#receipts.size > MAX_IDS_WITH_RECEIPTS)
+      this.#receipts.delete(this.#receipts.keys().next().value!);
   }
 }
 

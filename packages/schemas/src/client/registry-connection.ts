@@ -204,6 +204,7 @@ export class RegistryConnection {
       headers: {
         accept: `${CONTENT_TYPE}, application/json`,
         ...(method === 'GET' ? {} : { 'content-type': CONTENT_TYPE }),
+        'moldau-accept-receipts': 'true',
         ...(authorization === undefined ? {} : { authorization }),
         ...headers,
       },
