@@ -12,12 +12,15 @@ import {
   simulateBackup,
 } from '../../test-support/backup/backup-fixture.ts';
 import { createTopic, deleteTopic } from '../../test-support/requests/topics.ts';
+import type { SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
 import type { SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 import { LogError } from '../storage/partition-log.ts';
 import { CHECKPOINT_INTERVAL, manifestKey } from './manifest.ts';
 import { Ownership } from './ownership.ts';
 
 const MAX_RETRY_DELAY_MS = 60_000;
+/** Longer than the wait for another broker's answer after a crash, and a round. */
+const TAKEOVER_MS = 20_000;
 const COMPACTED = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'delete.retention.ms': '0' };
 const NO_CLEANER_RUNS = ['log.cleaner.backoff.ms=100000000'];
 
@@ -52,6 +55,7 @@ describe('uploads', () => {
       fixture.crash('powerCut');
       await primary.start();
       await put(primary, 't', 'last');
+      await primary.sleep(1000);
       await primary.stop();
       const { manifests } = fixture;
       assert(manifests.length > CHECKPOINT_INTERVAL);
@@ -70,7 +74,9 @@ describe('uploads', () => {
       await primary.sleep(POINT_MS);
       const before = { ...store.requests };
       await primary.sleep(3.5 * HOUR_MS);
-      assert.deepEqual(store.requests, { ...before, get: before.get + 3, list: before.list + 3 * 6 });
+      const polls = store.requests.get - before.get - 3;
+      assert(polls <= (3.5 * HOUR_MS) / 5000, `${polls} polls`);
+      assert.deepEqual(store.requests, { ...before, get: store.requests.get, list: before.list + 3 * 6 });
       assert.equal(await backupProblem(primary), undefined);
     }));
 
@@ -119,7 +125,7 @@ describe('uploads', () => {
       }));
 
   test('copies a partition again if a power failure has taken back backed-up records', () =>
-    simulateBackup({ durability: 'os' }, async (fixture, client) => {
+    simulateBackup({ durability: 'os', seed: 3 }, async (fixture, client) => {
       const { primary, store } = fixture;
       await createTopic(client, 't');
       await put(primary, 't', 'synced');
@@ -282,7 +288,7 @@ describe('generations', () => {
       fixture.crash('processCrash');
       await primary.start();
       await put(primary, 't', 'recent');
-      await primary.sleep(2 * POINT_MS);
+      await primary.sleep(TAKEOVER_MS);
       assert.equal(fixture.manifests.at(-1)!.point, null);
       assert.equal((await fixture.restoreValues('t')).at(-1), 'recent');
       store.faults.clear();
@@ -430,6 +436,68 @@ describe('ownership', () => {
       assert.match((await restartOn('drill'))!, /or machine/);
       assert.equal(store.requests.put, puts);
       assert.equal(await restartOn('original'), undefined);
+    }));
+
+  /** Returns a node with a snapshot of the running primary, whose topic `t` has the record `a`. */
+  async function createClone(fixture: BackupFixture, client: SimulatedClient): Promise<SimulatedCluster> {
+    await createTopic(client, 't');
+    await put(fixture.primary, 't', 'a');
+    await fixture.primary.sleep(2 * POINT_MS);
+    const clone = fixture.createNode(true);
+    await fixture.snapshotInto(clone);
+    return clone;
+  }
+
+  test('an up-to-date snapshot does not take the backup from the idle original, even if that stops', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const { primary } = fixture;
+      const clone = await createClone(fixture, client);
+      const { manifests } = fixture;
+      await clone.start();
+      await put(clone, 't', 'drill');
+      await clone.sleep(TAKEOVER_MS);
+      assert.deepEqual(fixture.manifests, manifests);
+      assert.match((await backupProblem(clone))!, /not being backed up.*written by a running broker/);
+      assert.equal(await backupProblem(primary), undefined);
+      await primary.stop();
+      await clone.sleep(600_000);
+      await primary.start();
+      await put(primary, 't', 'b');
+      await primary.sleep(POINT_MS);
+      assert.deepEqual(await fixture.restoreValues('t'), ['a', 'b']);
+    }));
+
+  test('an idle original reports that a snapshot has taken the backup while it could not reach the store', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const { primary } = fixture;
+      const clone = await createClone(fixture, client);
+      const reconnect = fixture.cutOffFromStore(primary);
+      await clone.start();
+      await put(clone, 't', 'clone');
+      await clone.sleep(90_000);
+      assert.match((await backupProblem(primary))!, /cut off/);
+      reconnect();
+      await primary.sleep(MAX_RETRY_DELAY_MS + POINT_MS);
+      assert.match((await backupProblem(primary))!, /not being backed up.*another data directory/);
+      await put(primary, 't', 'original');
+      await primary.sleep(2 * MAX_RETRY_DELAY_MS);
+      assert.equal(await backupProblem(clone), undefined);
+      assert.deepEqual(await fixture.restoreValues('t'), ['a', 'clone']);
+    }));
+
+  test('one of two brokers on the same stopped snapshot gets the backup, and the other reports that', () =>
+    simulateBackup({}, async (fixture, client) => {
+      await createTopic(client, 't');
+      await fixture.primary.stop();
+      const nodes = [fixture.primary, fixture.createNode(true)];
+      await fixture.snapshotInto(nodes[1]!);
+      await Promise.all(nodes.map((node) => node.start()));
+      await Promise.all(nodes.map((node, index) => put(node, 't', `node ${index}`)));
+      await fixture.primary.sleep(3 * POINT_MS);
+      const problems = await Promise.all(nodes.map(backupProblem));
+      const owner = problems.indexOf(undefined);
+      assert.match(problems[1 - owner]!, /not being backed up/);
+      assert.deepEqual(await fixture.restoreValues('t'), [`node ${owner}`]);
     }));
 
   test('only one of two nodes that start together gets an empty location', () =>

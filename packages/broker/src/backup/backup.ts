@@ -2,7 +2,7 @@
 //
 //   check the ownership --> every interval: take a consistent point, and write one round of each generation
 //            ^                                        |
-//            +---- hourly, and if a manifest exists --+
+//            +----------------------------------------+  hourly, and if another broker appears
 //
 // The next generation starts when the current one is as old as the retention period, or consists mostly of
 // deleted records. The current one keeps getting points until the next one has its first.
@@ -34,6 +34,7 @@ import { BackupStore, ignoreDamage } from './backup-store.ts';
 import { GenerationWriter, type RoundOutcome, type WriterContext } from './generation-writer.ts';
 import { BackupError, isDamage, type Manifest } from './manifest.ts';
 import { Ownership } from './ownership.ts';
+import { Presence } from './presence.ts';
 import { encodeMetadata } from './stored-metadata.ts';
 import { TombstoneHolds } from './tombstone-holds.ts';
 
@@ -78,6 +79,14 @@ export interface BackupSources {
   readonly dir: string;
 }
 
+/**
+ * Whether another running broker has the same tokens:
+ * - `unknown`: the store has not been asked yet.
+ * - `none`: there is none, or it did not answer.
+ * - `running`: it has answered. This process leaves the backup alone, even if that broker stops.
+ */
+type Twin = 'unknown' | 'none' | 'running';
+
 interface NextFailure {
   readonly error: string;
   readonly count: number;
@@ -96,6 +105,9 @@ export class Backup {
   readonly #running: Promise<void>;
   readonly #holds = new TombstoneHolds((log) => this.#findFirstNeededTombstone(log));
   #context: WriterContext | undefined;
+  #presence: Presence | undefined;
+  #twin: Twin = 'unknown';
+  #isForeign = false;
   #isProbed = false;
   /** The generation that has the newest point, or else the first one. Undefined until the first check. */
   #current: GenerationWriter | undefined;
@@ -127,6 +139,7 @@ export class Backup {
     return {
       ageMs: nowMs - this.#upToDateMs,
       hasPoint: hasPoint(this.#current?.head),
+      isForeign: this.#isForeign,
       error: this.#error,
       fullCopyError:
         failure !== undefined && nowMs - failure.sinceMs > REPORTED_FAILURE_MS ? failure.error : undefined,
@@ -151,7 +164,10 @@ export class Backup {
     this.#closing.abort();
     await Promise.race([this.#running, sleep(clock, CLOSE_TIMEOUT_MS, this.#closed.signal)]);
     this.#closed.abort();
+    this.#presence?.stopAnswering();
     this.#context?.objects.close();
+    // Without the mark, the next startup only waits longer for its first point.
+    if (this.#twin === 'none') await this.#context!.ownership.markStopped().catch(() => {});
     if (this.#upToDateMs < startMs)
       logger.warn(
         { event: 'backup.incomplete', ageMs: Math.round(this.status.ageMs), reason: this.#error },
@@ -191,7 +207,14 @@ export class Backup {
     const space = await disk.space(dir).catch(() => undefined);
     if (space !== undefined) this.#holds.limitBytes = space.free * HELD_SPACE_FRACTION;
     this.#holds.releaseUnneeded();
-    if (clock.monotonic() >= this.#nextCheckMs) await this.#check(context);
+    if (clock.monotonic() >= this.#nextCheckMs) {
+      // Another check can be requested during this one.
+      this.#nextCheckMs = clock.monotonic() + CHECK_INTERVAL_MS;
+      await this.#check(context).catch((error: unknown) => {
+        this.#nextCheckMs = -Infinity;
+        throw error;
+      });
+    }
     const current = this.#current!;
     const { outcome, point } = await this.#write(current);
     if (outcome !== 'complete' || isLast) return outcome;
@@ -225,6 +248,7 @@ export class Backup {
   async #write(writer: GenerationWriter): Promise<{ outcome: RoundOutcome; point: ConsistentPoint }> {
     const { clock, logger } = this.#sources;
     const point = await this.#takePoint();
+    const isNewGeneration = writer.head === undefined;
     const takenMs = clock.monotonic();
     const isFirstPoint = !hasPoint(writer.head);
     const outcome = await writer.write(point).catch((error: unknown) => {
@@ -232,6 +256,9 @@ export class Backup {
       if (error instanceof ObjectStoreError && error.code === 'EXISTS') this.#nextCheckMs = -Infinity;
       throw error;
     });
+    // An operator can have emptied the store, so a new generation needs a new announcement.
+    if (isNewGeneration) this.#presence!.stopAnswering();
+    if (!this.#closed.signal.aborted) this.#presence!.startAnswering();
     if (outcome !== 'complete') return { outcome, point };
     this.#upToDateMs = takenMs;
     this.#hasStoredPoint = true;
@@ -261,6 +288,7 @@ export class Backup {
   }
 
   #findFirstNeededTombstone(log: PartitionLog): number {
+    if (this.#isForeign) return Infinity;
     if (this.#sources.partitions.get(log.id.topicId, log.id.partition)?.log !== log) return Infinity;
     const writers = [this.#current, this.#next];
     return Math.min(...writers.map((writer) => writer?.findFirstNeededTombstone(log) ?? Infinity));
@@ -298,15 +326,26 @@ export class Backup {
   async #check(context: WriterContext): Promise<void> {
     const { clock, random } = this.#sources;
     const store = new BackupStore(context.objects);
-    const [current, next] = await this.#findWriters(store, context);
+    const presence = (this.#presence ??= new Presence({
+      objects: context.objects,
+      clock,
+      intervalMs: this.#limits.intervalMs,
+      onContested: () => void (this.#nextCheckMs = -Infinity),
+    }));
+    let [current, next] = await this.#findWriters(store, context);
     if (!this.#isProbed) await probeObjectStore(context.objects, { clock, random });
     this.#isProbed = true;
     const point = current.head?.point ?? null;
     if (this.#current === undefined && point !== null)
       this.#upToDateMs = clock.monotonic() - Math.max(0, clock.now() - point.timeMs);
+    if (this.#twin === 'unknown' && current.head !== undefined && !context.ownership.wasStopped) {
+      this.#twin = (await presence.isOwnerRunning(this.#closing.signal)) ? 'running' : 'none';
+      [current, next] = await this.#findWriters(store, context);
+    }
+    this.#twin = 'none';
+    this.#isForeign = false;
     this.#current = current;
     this.#next = next;
-    this.#nextCheckMs = clock.monotonic() + CHECK_INTERVAL_MS;
     if (!this.#isExpiring) void this.#expire(store);
   }
 
@@ -325,6 +364,11 @@ export class Backup {
       if (newest !== undefined) break;
     }
     if (newest === undefined) return [this.#findNewWriter(1) ?? new GenerationWriter(context, 1)];
+    if (this.#twin === 'running')
+      throw notOwnerError(
+        context,
+        'is written by a running broker, of whose data directory this one is a copy.',
+      );
     if (!context.ownership.isOwn(newest.manifest))
       throw notOwnerError(
         context,
@@ -388,7 +432,12 @@ export class Backup {
   #reportFailure(err: unknown): void {
     if (this.#closed.signal.aborted) return;
     this.#failures += 1;
-    if (this.#error === undefined)
+    const isNewlyForeign = !this.#isForeign && err instanceof BackupError && err.code === 'NOT_OWNER';
+    if (isNewlyForeign) {
+      this.#isForeign = true;
+      this.#presence?.stopAnswering();
+    }
+    if (this.#error === undefined || isNewlyForeign)
       this.#sources.logger.warn({ event: 'backup.failed', err }, 'backup failed, will retry');
     this.#error = (err as Error).message;
   }

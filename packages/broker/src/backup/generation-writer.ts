@@ -14,7 +14,7 @@
 //   again.
 // - A copy is continued only if the log has the copy's last batch and all tombstones after it.
 import type { CooperativeScheduler } from '@moldau/primitives';
-import { batchCrc, batchLastOffset, batchPositions } from '@moldau/protocol/records';
+import { batchCrc, batchLastOffset, batchLeaderEpoch, batchPositions } from '@moldau/protocol/records';
 import type { MetadataImage } from '../metadata-image/image.ts';
 import {
   type ConsistentPoint,
@@ -165,7 +165,7 @@ export class GenerationWriter {
     if (this.#copies.get(key)?.log !== log) this.#context.holds.attach(log);
     if (copy.since === round.sequence) this.#started.set(log, cleanedAtStart);
     let endOffset = Math.max(copy.endOffset, startOffset);
-    let { lastCrc } = copy;
+    let { lastCrc, lastEpoch }: PartitionCopy = copy;
     const readBytes = Math.min(READ_BYTES, this.#context.objectBytes);
     while (endOffset < point.endOffset) {
       if (round.uploads.bytes >= this.#context.roundBytes) {
@@ -178,6 +178,7 @@ export class GenerationWriter {
       const last = describeLastBatch(read.slice);
       endOffset = last?.endOffset ?? point.endOffset;
       lastCrc = last?.crc ?? lastCrc;
+      lastEpoch = last?.epoch ?? lastEpoch;
       try {
         if (last !== undefined) await round.uploads.addBatches(key, read.slice, endOffset);
       } finally {
@@ -185,7 +186,7 @@ export class GenerationWriter {
       }
     }
     round.updates.set(key, {
-      copy: { ...copy, startOffset, endOffset, lastCrc },
+      copy: { ...copy, startOffset, endOffset, lastCrc, lastEpoch },
       log,
       cleanedAtStart,
     });
@@ -267,21 +268,30 @@ export class GenerationWriter {
   }
 }
 
-async function hasLastBatch(log: PartitionLog, { endOffset, lastCrc }: PartitionCopy): Promise<boolean> {
+async function hasLastBatch(
+  log: PartitionLog,
+  { endOffset, lastCrc, lastEpoch }: PartitionCopy,
+): Promise<boolean> {
   // A corrupt log cannot be compared. It accepts no appends, and its copy is better than none.
   if (log.offlineError !== undefined) return true;
   const slice = await log.read(endOffset - 1, { maxBytes: 1, atLeastOneBatch: true, upToOffset: endOffset });
   const last = describeLastBatch(slice);
   release(slice);
-  return last?.endOffset === endOffset && last.crc === lastCrc;
+  return last?.endOffset === endOffset && last.crc === lastCrc && last.epoch === (lastEpoch ?? last.epoch);
 }
 
-function describeLastBatch({ buffers }: LogSlice): { endOffset: number; crc: number } | undefined {
+function describeLastBatch({
+  buffers,
+}: LogSlice): { endOffset: number; crc: number; epoch: number } | undefined {
   const bytes = buffers.at(-1);
   if (bytes === undefined) return undefined;
   let position = 0;
   for (const next of batchPositions(bytes)) position = next;
-  return { endOffset: batchLastOffset(bytes, position) + 1, crc: batchCrc(bytes, position) };
+  return {
+    endOffset: batchLastOffset(bytes, position) + 1,
+    crc: batchCrc(bytes, position),
+    epoch: batchLeaderEpoch(bytes, position),
+  };
 }
 
 function release({ memory = [] }: LogSlice): void {

@@ -58,6 +58,8 @@ export interface PartitionCopy {
   readonly endOffset: number;
   /** The CRC of the last batch, by which a restarted broker checks that its log continues the copy. */
   readonly lastCrc: number;
+  /** The leader epoch of that batch, which the CRC does not cover. Older manifests lack it. */
+  readonly lastEpoch?: number | undefined;
 }
 
 export interface DataObject {
@@ -188,7 +190,8 @@ function isCopy(copy: PartitionCopy, maxSequence: number): boolean {
     isInteger(copy.since, maxSequence) &&
     isInteger(copy.endOffset, MAX_OFFSET) &&
     isInteger(copy.startOffset, copy.endOffset) &&
-    isInteger(copy.lastCrc)
+    isInteger(copy.lastCrc) &&
+    Number.isInteger(copy.lastEpoch ?? 0)
   );
 }
 

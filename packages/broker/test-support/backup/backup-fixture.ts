@@ -1,6 +1,7 @@
 // A simulated broker with a continuous backup, and further brokers on restores of that backup.
 import assert from 'node:assert/strict';
 import { batchLastOffset, batchPositions, buildBatch, openBatch } from '@moldau/protocol/records';
+import { ObjectStoreError, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
 import { SimulatedNetwork, SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { restore, type RestoreOptions, type RestoreReport } from '@moldau/storage-tools/restore';
 import { Backup, type BackupOptions } from '../../src/backup/backup.ts';
@@ -39,7 +40,7 @@ export class BackupFixture {
   readonly primary: SimulatedCluster;
   readonly #network: SimulatedNetwork;
   readonly #options: FixtureOptions;
-  readonly #views = new Map<SimulatedCluster, { kill(): void }>();
+  readonly #views = new Map<SimulatedCluster, ReturnType<SimulatedObjectStore['forProcess']>>();
   #nodes = 0;
 
   constructor(options: FixtureOptions = {}) {
@@ -78,9 +79,29 @@ export class BackupFixture {
     return node;
   }
 
+  /** Makes every request of one node fail, until the returned function is called. */
+  cutOffFromStore(node: SimulatedCluster): () => void {
+    const view = this.#views.get(node)!;
+    const fail = () => Promise.reject(new ObjectStoreError('UNAVAILABLE', 'cut off'));
+    const working = { put: view.put.bind(view), get: view.get.bind(view), list: view.list.bind(view) };
+    Object.assign(view, { put: fail, get: fail, list: fail });
+    return () => void Object.assign(view, working);
+  }
+
   crash(kind: 'powerCut' | 'processCrash', node = this.primary): void {
     this.#views.get(node)?.kill();
     node[kind]();
+  }
+
+  /** Copies the primary's data directory as a volume snapshot would. The primary must be idle or stopped. */
+  async snapshotInto(node: SimulatedCluster, path = '/data'): Promise<void> {
+    const { disk } = this.primary;
+    await node.disk.makeDirectory(path);
+    for (const { name, kind } of await disk.list(path)) {
+      const child = `${path}/${name}`;
+      if (kind === 'directory') await this.snapshotInto(node, child);
+      else await replaceFileAtomically(node.disk, child, (await readFileIfExists(disk, child))!);
+    }
   }
 
   restoreInto(node: SimulatedCluster, request: RestoreRequest = {}): Promise<RestoreReport> {

@@ -64,6 +64,8 @@ export interface BackupFacts {
   readonly ageMs: number;
   /** False until the backup is known to have a point that can be restored. */
   readonly hasPoint: boolean;
+  /** True if the backup belongs to another broker. `error` then has the reason. */
+  readonly isForeign: boolean;
   /** Why the last attempt failed. Undefined once a later one has succeeded. */
   readonly error: string | undefined;
   /** Why the next full copy has been failing for several minutes. */
@@ -264,7 +266,14 @@ function checkRegistry({ registryError }: HealthFacts): HealthProblem | undefine
 
 function checkBackup({ backup }: HealthFacts): HealthProblem | undefined {
   if (backup === undefined) return undefined;
-  const { ageMs, hasPoint, error, fullCopyError } = backup;
+  const { ageMs, hasPoint, isForeign, error, fullCopyError } = backup;
+  if (isForeign)
+    return {
+      id: 'backup',
+      severity: 'warning',
+      message: `This broker is not being backed up. ${error}`,
+      action: 'Restart the broker with a new prefix in --backup, or without --backup if it is a drill.',
+    };
   // A short outage is no problem, unless the backup has not worked since the startup.
   if (ageMs <= MAX_BACKUP_AGE_MS && (hasPoint || error === undefined)) {
     if (fullCopyError === undefined) return undefined;
