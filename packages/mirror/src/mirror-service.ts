@@ -133,6 +133,7 @@ export class MirrorService extends BaseService implements HostedMirrors {
         brokers: [...brokers],
         security,
         sourceClusterId,
+        tookOverAtMs: mirror.tookOverAtMs ?? -1,
         definition,
         notices,
         topics,

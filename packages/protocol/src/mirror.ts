@@ -54,6 +54,8 @@ export interface Mirror {
   readonly sourceClusterId: string;
   /** Every partition had the records that the source had at this time, in ms since the Unix epoch. */
   readonly completeAsOfMs: number;
+  /** When the promotion, the failover or the switch began, in ms since the Unix epoch. */
+  readonly tookOverAtMs?: number | undefined;
   /** The topics that were made writable ahead of the others. The mirror does not copy them again. */
   readonly releasedTopics: readonly string[];
   /** The switch that has fenced this node, or in which it has taken over. Absent while the mirror follows. */

@@ -22,7 +22,7 @@ import {
   writeKeys,
 } from '../mirror/pair.ts';
 import type { Side } from '../mirror/side.ts';
-import { MINUTE, SECOND } from '../world.ts';
+import { DAY, MINUTE, SECOND } from '../world.ts';
 
 const GROUP = { groupId: 'copier', generationId: -1, memberId: '', groupInstanceId: null };
 
@@ -241,6 +241,24 @@ test('saves a lost transaction and a lost topic, and truncates nothing before th
     await expectSoon(() => readValues(source), ['common', 'new']);
     assert.deepEqual(await source.listPartitions(), await target.listPartitions());
     assert.deepEqual(await source.readOffsets(), new Map());
+  }));
+
+test('fails back a former primary that has also taken over before, and whose restart has higher epochs', () =>
+  simulatePair({}, async ({ source, target, world, expectSoon }) => {
+    await send(source, ['common']);
+    await target.follow(source, { standby: true });
+    await expectSoon(() => readValues(target), ['common']);
+    await target.alter('failover');
+    await failBack(source, target);
+    await world.sleep(10 * SECOND);
+    await localCluster(target).stop();
+    await source.alter('failover');
+    await send(source, ['new']);
+    await world.skip(2 * DAY);
+    await localCluster(target).start();
+    await assert.rejects(failBack(source, target), /on the former primary instead/);
+    assert.deepEqual(await failBack(target, source), []);
+    await expectSoon(() => readValues(target), ['common', 'new']);
   }));
 
 test('keeps the id of a topic whose divergent records are compacted', () =>

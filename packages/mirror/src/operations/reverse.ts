@@ -209,13 +209,19 @@ async function compareWithPrimary(context: FollowContext): Promise<Comparison> {
     throw invalidRequest(`${address} has no topic in common with this node, so it has not been its standby.`);
   const hasTakenOver = ({ name, state }: { name: string; state: string }): boolean =>
     name === mirror.name && (state === 'promoted' || state === 'failed-over');
-  const isSourceNewer = described.mirrors.some(hasTakenOver);
-  const isAmbiguous = isSourceNewer === target.image.mirrors.values().some(hasTakenOver);
-  // Taking over raises the leader epochs. That is weaker evidence, because a restore does too.
+  const ofSource = described.mirrors.find(hasTakenOver);
+  const ofTarget = target.image.mirrors.values().find(hasTakenOver);
+  const sourceMs = ofSource?.tookOverAtMs ?? -1;
+  const targetMs = ofTarget?.tookOverAtMs ?? -1;
+  // Taking over raises the leader epochs. That is the weakest evidence, because a restart does too.
   const hasNewerEpoch = (name: string): boolean =>
     metadata.topics.get(name)!.partitions[0]!.leaderEpoch >=
     target.image.topics.get(name)!.partitions[0]!.leaderEpoch;
-  if (isAmbiguous ? comparison.relatedTopics.values().every(hasNewerEpoch) : isSourceNewer) return comparison;
+  let isSourceNewer = ofSource !== undefined;
+  if (sourceMs >= 0 && targetMs >= 0) isSourceNewer = sourceMs > targetMs;
+  else if (isSourceNewer === (ofTarget !== undefined))
+    isSourceNewer = comparison.relatedTopics.values().every(hasNewerEpoch);
+  if (isSourceNewer) return comparison;
   throw invalidRequest(
     `This node has taken over from ${address}. Run the failback on the former primary instead.`,
   );

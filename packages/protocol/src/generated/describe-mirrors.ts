@@ -128,6 +128,7 @@ export interface DescribedMirror extends Flexible {
   brokers: string[];
   security: string;
   sourceClusterId: string;
+  tookOverAtMs: number;
   definition: DescribedDefinition;
   notices: DescribedNotice[];
   topics: DescribedTopic[];
@@ -261,6 +262,7 @@ export function newDescribedMirror(init: Partial<DescribedMirror> = {}): Describ
     brokers: init.brokers ?? [],
     security: init.security ?? '',
     sourceClusterId: init.sourceClusterId ?? '',
+    tookOverAtMs: init.tookOverAtMs ?? -1,
     definition: init.definition ?? newDescribedDefinition(),
     notices: init.notices ?? [],
     topics: init.topics ?? [],
@@ -324,7 +326,7 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
     nextProducerId: r.int64('nextProducerId'),
     topicCount: r.int32('topicCount'),
     endpoints: readArray(r, v, readListenerEndpoint, r.compactArrayLength('endpoints', 11), 'endpoints'),
-    mirrors: readArray(r, v, readDescribedMirror, r.compactArrayLength('mirrors', 24), 'mirrors'),
+    mirrors: readArray(r, v, readDescribedMirror, r.compactArrayLength('mirrors', 32), 'mirrors'),
     users: readArray(r, v, readExportedCredential, r.compactArrayLength('users', 10), 'users'),
     overriddenUsers: readArray(
       r,
@@ -528,6 +530,7 @@ function readDescribedMirror(r: Reader, v: number): DescribedMirror {
     brokers: r.stringArray(r.compactArrayLength('brokers', 1), 'brokers', true),
     security: r.compactString('security'),
     sourceClusterId: r.compactString('sourceClusterId'),
+    tookOverAtMs: r.int64('tookOverAtMs'),
     definition: readDescribedDefinitionField(r, v, 'definition'),
     notices: readArray(r, v, readDescribedNotice, r.compactArrayLength('notices', 10), 'notices'),
     topics: readArray(r, v, readDescribedTopic, r.compactArrayLength('topics', 7), 'topics'),
@@ -544,6 +547,7 @@ function writeDescribedMirror(w: Writer, m: DescribedMirror, v: number): void {
   w.stringArray(m.brokers, 'brokers', true);
   w.compactString(m.security, 'security');
   w.compactString(m.sourceClusterId, 'sourceClusterId');
+  w.int64(m.tookOverAtMs, 'tookOverAtMs');
   writeDescribedDefinitionField(w, m.definition, v, 'definition');
   w.compactArrayLength(m.notices, 'notices');
   writeArray(w, v, writeDescribedNotice, m.notices, 'notices');

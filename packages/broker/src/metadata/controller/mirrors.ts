@@ -329,7 +329,10 @@ function closeTopics(
     ...raised,
     {
       kind: 'mirrors-changed',
-      mirrors: 'state' in scope ? [[mirror.name, { ...mirror, state: scope.state }]] : [],
+      mirrors:
+        'state' in scope
+          ? [[mirror.name, { ...mirror, state: scope.state, tookOverAtMs: Math.floor(nowMs) }]]
+          : [],
       topics: closed.map(([name, topic]) => [
         name,
         { ...topic, isClosing: true, ...(failover && { failover }) },

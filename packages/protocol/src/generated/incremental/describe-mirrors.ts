@@ -112,6 +112,7 @@ function* writeDescribedMirror(w: Writer, m: DescribedMirror, v: number): Genera
   yield* writeElements(m.brokers, (chunk) => w.stringArray(chunk, 'brokers', true));
   w.compactString(m.security, 'security');
   w.compactString(m.sourceClusterId, 'sourceClusterId');
+  w.int64(m.tookOverAtMs, 'tookOverAtMs');
   yield* writeDescribedDefinitionField(w, m.definition, v, 'definition');
   w.compactArrayLength(m.notices, 'notices');
   yield* writeArray(w, v, writeDescribedNotice, m.notices, 'notices');
