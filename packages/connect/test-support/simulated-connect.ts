@@ -34,9 +34,8 @@ export class SimulatedConnect {
   static async run(
     body: (simulation: SimulatedConnect) => Promise<void>,
     brokerConfig: readonly string[] = [],
-    wrapDisk = (disk: Disk): Disk => disk,
   ): Promise<void> {
-    const cluster = new SimulatedCluster({ config: [...BROKER_CONFIG, ...brokerConfig], wrapDisk });
+    const cluster = new SimulatedCluster({ config: [...BROKER_CONFIG, ...brokerConfig] });
     const work = cluster.start().then(() => body(new SimulatedConnect(cluster)));
     await cluster.scheduler.run(work, { limitMs: DAY });
   }

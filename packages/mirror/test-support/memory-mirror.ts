@@ -193,6 +193,7 @@ export class MemoryMirror {
         });
       return { name, partitionCount: partitions.length, partitions };
     });
-    return { ...this.image.mirrors.get(MIRROR)!, switchId: '', brokers: [], notices: [], topics };
+    const mirror = this.image.mirrors.get(MIRROR)!;
+    return { ...mirror, switchId: '', tookOverAtMs: -1, brokers: [], notices: [], topics };
   }
 }

@@ -79,8 +79,6 @@ export interface Disk {
   exists(path: string): Promise<boolean>;
   /** Returns the size of a file in bytes without opening it. Throws NOT_FOUND if the file does not exist. */
   fileSize(path: string): Promise<number>;
-  /** Returns a text that stays the same if the file is renamed, and differs for a copy of the file. */
-  fileId?(path: string): Promise<string>;
   /** Atomically renames a file or directory. Replaces an existing file at `to`. */
   rename(from: string, to: string): Promise<void>;
   /** Creates a hard link `to` for the file at `from`. `to` must not exist. */

@@ -109,6 +109,8 @@ export async function readTree(
 export async function backUp(side: Side): Promise<() => Promise<void>> {
   const cluster = localCluster(side);
   await cluster.stop();
+  // Without this file, both runs continue the same leader epochs, as after a restore of Apache Kafka.
+  await cluster.disk.remove('/data/clock.json');
   const backup = `/backup-${++backups}`;
   await copyTree(cluster.disk, '/data', backup);
   await cluster.start();

@@ -208,8 +208,8 @@ describe('compaction', () => {
       store.setAvailable(false);
       const values = Array.from({ length: 60 }, (_, index) => `v${index}`);
       for (const value of values) await put(primary, 't', value);
-      const { put: putObject } = store;
-      store.put = (...args) => primary.sleep(1000).then(() => putObject.apply(store, args));
+      const putObject = store.put.bind(store);
+      store.put = (...args) => primary.sleep(1000).then(() => putObject(...args));
       store.setAvailable(true);
       const deleteOldest = async (): Promise<void> => {
         await put(primary, 't', null, values.shift());

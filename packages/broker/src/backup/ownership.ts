@@ -104,7 +104,7 @@ export class Ownership {
   async markStopped(): Promise<void> {
     const last = this.#claims.at(-1);
     if (last === undefined || last.isStopped === true) return;
-    this.#claims = this.#claims.with(-1, { ...last, isStopped: true });
+    this.#claims = [...this.#claims.slice(0, -1), { ...last, isStopped: true }];
     await this.#save();
   }
 

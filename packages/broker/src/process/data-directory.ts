@@ -2,7 +2,6 @@
 //
 //   <data>/.lock        held while a broker runs
 //   <data>/moldau.json  { "format": 1 }, written on first use
-//   <data>/file-id      the file id of moldau.json, which changes if the directory is copied
 //   <data>/clock.json   the wall clock at the last checkpoint (time/local-clock.ts)
 //   <data>/mirror.key   encrypts the credentials of mirrors (mirror-target.ts)
 //   <data>/*.point      the consistent point of a standby (point-files.ts)

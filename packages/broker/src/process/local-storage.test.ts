@@ -9,6 +9,7 @@ import {
   newDeleteRecordsRequest,
   newDeleteRecordsTopic,
 } from '@moldau/protocol/messages/delete-records';
+import { simulateBackup } from '../../test-support/backup/backup-fixture.ts';
 import { setConfig, topicResource } from '../../test-support/requests/configs.ts';
 import { commitOffset, joinAsOnlyMember } from '../../test-support/requests/groups.ts';
 import type { SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
@@ -27,8 +28,10 @@ test('a broker restarts repeatedly and serves reads on a full disk', () =>
       await cluster.start();
       const { errorCode, highWatermark } = await fetch(await cluster.connect(), 'topic', 0);
       assert.deepEqual([errorCode, highWatermark], [0, 1]);
+      assert.equal(cluster.running.brokers[0]!.context.metadata.image.nextProducerId, 0);
       cluster.processCrash();
     }
+    assert.match(cluster.logged.join('\n'), /continuing the previous leader epochs/);
   }));
 
 const MB = 1024 * 1024;
@@ -105,3 +108,28 @@ test('a new broker restarts, and keeps serving groups, while another program tak
     }
     assert.equal(await deleteTopic(client, 'topic'), ErrorCode.NONE);
   }));
+
+function readCounters(node: SimulatedCluster): { epoch: number; producerId: number } {
+  const { topics, nextProducerId } = node.running.brokers[0]!.context.metadata.image;
+  return { epoch: topics.get('t')!.partitions[0]!.leaderEpoch, producerId: nextProducerId };
+}
+
+for (const config of [[], ['moldau.clock.jump.delay.ms=0']])
+  test(`a snapshot starts above the epochs and producer ids of all earlier runs, with [${config.join()}]`, () =>
+    simulateBackup({ config }, async (fixture, client) => {
+      const { primary } = fixture;
+      await createTopic(client, 't');
+      const clones = [fixture.createNode(false), fixture.createNode(false)];
+      await primary.sleep(10_000);
+      for (const clone of clones) await fixture.snapshotInto(clone);
+      let previous = readCounters(primary);
+      for (const node of [primary, primary, ...clones]) {
+        await primary.sleep(10_000);
+        if (node === primary) fixture.crash('processCrash');
+        await node.start();
+        const counters = readCounters(node);
+        assert(counters.epoch > previous.epoch, `epoch ${counters.epoch} follows ${previous.epoch}`);
+        assert(counters.producerId > previous.producerId);
+        previous = counters;
+      }
+    }));

@@ -1,23 +1,25 @@
 // Opens the local storage engine: the metadata log and the partitions in a data directory that this process
 // owns.
-import { DiskError, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
 import { openDataDirectory } from './data-directory.ts';
 import { openLocalLogStore } from '../storage/local/local-log-store.ts';
 import { DEFAULT_LOCAL_LOG_CONFIG } from '../storage/local/config.ts';
 import { SpaceReserve } from '../storage/local/space-reserve.ts';
 import { planMembershipChange } from '../metadata/controller/membership.ts';
-import { NewHistory } from '../metadata/controller/new-history.ts';
+import { planRestart } from '../metadata/controller/new-history.ts';
 import { openLocalMetadataStore } from '../metadata/local/local-metadata-store.ts';
 import { planClusterCreation } from '../metadata/ids.ts';
+import type { MetadataChange } from '../metadata-image/change.ts';
 import { MetadataError, type MetadataStore } from '../metadata/metadata-store.ts';
 import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
 import { GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC } from '../config/internal-topics.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
-import { openLocalClock } from '../storage/time/local-clock.ts';
+import { type LocalClock, openLocalClock } from '../storage/time/local-clock.ts';
 import { CleanupStack } from './cleanup-stack.ts';
 
 /** Groups keep working on a full disk, so that applications can read records before they are deleted. */
 const ESSENTIAL_TOPICS = new Set([GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC]);
+/** More than a change of a partition takes in the metadata log. */
+const MAX_CHANGE_BYTES = 512;
 
 /**
  * Returns a function that opens the local storage engine. That function rejects with a DataDirectoryError,
@@ -84,7 +86,7 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
       logDir: directory.logs,
       async join(brokers) {
         await registerBrokers(options, metadata, brokers);
-        await startNewHistoryIfCopied(options, metadata).catch(ignoreFullDisk);
+        await startNewEpochs(options, metadata, localClock);
       },
       onClusterUnreachable: () => {},
       holdsLease: () => true,
@@ -120,39 +122,29 @@ async function registerBrokers(
   }
 }
 
-/**
- * A copy of a data directory can be a restored backup, whose original has accepted more records. New leader
- * epochs show every reader where the two diverge. A snapshot of a volume looks like the original.
- */
-async function startNewHistoryIfCopied(
-  { disk, dir, clock, logger }: StorageOptions,
+/** Any start can be that of a restored copy, whose original has accepted more records (`planRestart`). */
+async function startNewEpochs(
+  { disk, dir, logger }: StorageOptions,
   metadata: MetadataStore,
+  localClock: LocalClock,
 ): Promise<void> {
-  const id = await disk.fileId?.(`${dir}/moldau.json`);
-  if (id === undefined) return;
-  const path = `${dir}/file-id`;
-  const stored = await readFileIfExists(disk, path);
-  if (stored !== undefined) {
-    if (Buffer.from(stored).toString() === id) return;
-    const history = new NewHistory(clock.now(), clock.now());
-    await metadata.propose((image) => ({
-      // The history of a mirrored topic is that of its source.
-      changes: history
-        .planMetadataChanges(image)
-        .filter((change) => change.kind !== 'partition-changed' || !image.mirroredTopics.has(change.topic)),
-      response: undefined,
-    }));
-    logger.info(
-      { event: 'storage.directory_copied' },
-      'data directory is a copy, starting new leader epochs',
-    );
-  }
-  await replaceFileAtomically(disk, path, Buffer.from(id));
-  await disk.syncDirectory(dir);
+  const { lastRunMs, clock } = localClock;
+  if (lastRunMs === undefined) return;
+  // A broker with a full disk must start, and needs its reserve to delete records.
+  const { free } = await disk.space(dir).catch(() => ({ free: Infinity }));
+  const changes = planRestart(metadata.image, lastRunMs, clock.now());
+  const isStored = free >= changes.length * MAX_CHANGE_BYTES && (await tryPropose(metadata, changes));
+  // Without the save, each start that fails after this step would count the same downtime again.
+  if (isStored) await localClock.save();
+  else logger.warn({ event: 'storage.epochs_reused' }, 'disk is full, continuing the previous leader epochs');
 }
 
-/** A broker with a full disk must start, so that records can be read and deleted. */
-function ignoreFullDisk(error: unknown): void {
-  if (error instanceof DiskError && error.code === 'NO_SPACE') return;
-  if (!(error instanceof MetadataError && error.code === 'UNAVAILABLE')) throw error;
+/** Returns false if the disk is full. */
+async function tryPropose(metadata: MetadataStore, changes: readonly MetadataChange[]): Promise<boolean> {
+  try {
+    return await metadata.propose(() => ({ changes, response: true }));
+  } catch (error) {
+    if (error instanceof MetadataError && error.code === 'UNAVAILABLE') return false;
+    throw error;
+  }
 }

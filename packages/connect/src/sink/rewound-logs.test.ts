@@ -88,24 +88,22 @@ for (const added of [[5], [5, 6], [5, 6, 7]])
       await running.close();
     }));
 
-void test('a sink repeats no record if the broker notices that its files are copies', () => {
-  let fileId = 'original';
-  const body = async (simulation: SimulatedConnect): Promise<void> => {
+void test('a sink repeats no record if a snapshot is restored, even for the second time', () =>
+  SimulatedConnect.run(async (simulation) => {
     const destination = new Destination();
-    const values = Array.from({ length: 200 }, (_, index) => index);
+    const range = (from: number, to: number) => Array.from({ length: to - from }, (_, index) => from + index);
     await simulation.createTopic('clicks');
-    await simulation.produce('clicks', ...values.slice(0, 50));
+    await simulation.produce('clicks', ...range(0, 50));
     const backup = await simulation.backUp();
-    await simulation.produce('clicks', ...values.slice(50));
+    await simulation.produce('clicks', ...range(50, 200));
     const running = await run(simulation, destination.sink);
     await simulation.sleep(20 * SECOND);
-    fileId = 'copy';
-    await restore(simulation, backup, 200);
-    assert.deepEqual(destination.records.slice(values.length), [`200@${NEW + 50}`]);
+    await restore(simulation, backup, 200, 201);
+    await restore(simulation, backup, 202);
+    const expected = [`200@${NEW + 50}`, `201@${NEW + 51}`, `202@${2 * NEW + 50}`];
+    assert.deepEqual(destination.records.slice(200), expected);
     await running.close();
-  };
-  return SimulatedConnect.run(body, [], (disk) => Object.assign(disk, { fileId: async () => fileId }));
-});
+  }));
 
 void test('a sink reads its buffered records again if the log is rewound to a later offset', () =>
   SimulatedConnect.run(async (simulation) => {

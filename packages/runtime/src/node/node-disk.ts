@@ -93,12 +93,6 @@ export class NodeDisk implements Disk {
     return (await diskCall<fs.Stats>(path, 'stat', (done) => fs.stat(path, done))).size;
   }
 
-  /** A new file often gets the inode of one that was just removed, so the inode alone is not enough. */
-  async fileId(path: string): Promise<string> {
-    const { ino, birthtimeMs } = await diskCall<fs.Stats>(path, 'stat', (done) => fs.stat(path, done));
-    return `${ino} ${birthtimeMs}`;
-  }
-
   async rename(from: string, to: string): Promise<void> {
     await diskCall(from, `rename to ${to} from`, (done) =>
       fs.rename(from, to, (error) => done(error, undefined)),

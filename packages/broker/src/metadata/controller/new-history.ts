@@ -10,7 +10,7 @@ import { MAX_INT32, SCHEMA_ID_FLOOR_KEY } from '@moldau/protocol';
 import { buildBatch, openBatch } from '@moldau/protocol/records';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
-import { raiseEpochs } from './mirrored-topics.ts';
+import { MAX_SOURCE_EPOCH, raiseEpochs } from './mirrored-topics.ts';
 
 const ORIGIN_MS = Date.UTC(2020, 0, 1);
 /** Covers bursts, and a wrong clock. */
@@ -19,6 +19,10 @@ const MAX_LOST_SECONDS = 2 ** 27;
 const PRODUCER_IDS_PER_SECOND = 2 ** 20;
 /** Above the ranges to which a mirror moves the producer ids of a new cluster (producer-ids.ts). */
 const FIRST_PRODUCER_ID = 2 ** 49;
+/** A year. It limits the effect of a wrong clock. */
+const MAX_DOWN_SECONDS = 2 ** 25;
+/** With this rate, a node stays in its range of producer ids (producer-ids.ts) for two years of downtime. */
+const PRODUCER_IDS_PER_DOWN_SECOND = 64;
 
 export class NewHistory {
   readonly #nowMs: number;
@@ -76,6 +80,25 @@ export class NewHistory {
   #skip(highest: number): number {
     return Math.min(Math.max(this.#clockSeconds, highest + this.#skippedSeconds), MAX_INT32);
   }
+}
+
+/**
+ * Returns the changes for a start of the local engine. A restored snapshot has the bytes that a crash or a
+ * shutdown leaves, so its original can have run for the whole apparent downtime. The counters advance with
+ * that time. A later start of the same state therefore gets higher values than any earlier one has used.
+ * There is no margin, which a crash loop would multiply.
+ *
+ * @param lastRunMs when the broker is last known to have run
+ */
+export function planRestart(image: MetadataImage, lastRunMs: number, nowMs: number): MetadataChange[] {
+  const downSeconds = Math.floor(nowMs / 1000) - Math.floor(lastRunMs / 1000);
+  const steps = 1 + Math.min(Math.max(0, downSeconds), MAX_DOWN_SECONDS);
+  // The history of a mirrored topic is that of its source.
+  const topics = image.topics.values().filter(({ name }) => !image.mirroredTopics.has(name));
+  return [
+    ...topics.flatMap((topic) => raiseEpochs(topic, (epoch) => Math.min(epoch + steps, MAX_SOURCE_EPOCH))),
+    { kind: 'producer-ids-allocated', next: image.nextProducerId + steps * PRODUCER_IDS_PER_DOWN_SECOND },
+  ];
 }
 
 /** Returns the id of a schema or the highest id of a context, or 0 for any other record. */

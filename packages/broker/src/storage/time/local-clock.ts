@@ -33,6 +33,10 @@ export interface LocalClockOptions {
 
 export interface LocalClock {
   readonly clock: Clock;
+  /** The wall time at which the previous run last saved the checkpoint. Undefined if there is none. */
+  readonly lastRunMs: number | undefined;
+  /** Saves the checkpoint once. */
+  save(): Promise<void>;
   /** Saves the checkpoint now and periodically. Offline tools do not call this method. */
   startSaving(): Promise<void>;
   /** Saves a final checkpoint if saving was started. */
@@ -45,19 +49,21 @@ export interface LocalClock {
  */
 export async function openLocalClock(options: LocalClockOptions): Promise<LocalClock> {
   const { clock, disk, directory, limits, logger } = options;
-  if (limits.delayMs === 0) return { clock, startSaving: async () => {}, close: async () => {} };
   const path = `${directory}/clock.json`;
   const guard = new JumpGuard(clock, limits, logger);
   const saved = await readFileIfExists(disk, path);
   const checkpoint = saved && parseCheckpoint(saved);
+  const isGuarded = limits.delayMs > 0;
   if (checkpoint !== undefined) {
-    guard.resumeFrom(checkpoint, 'the broker was stopped for a long time, or the clock is wrong');
+    if (isGuarded)
+      guard.resumeFrom(checkpoint, 'the broker was stopped for a long time, or the clock is wrong');
   } else if (saved !== undefined) {
     logger.warn({ event: 'clock.checkpoint_invalid', path }, 'clock checkpoint is invalid and is replaced');
   }
   const save = async (): Promise<void> => {
+    const current: ClockCheckpoint = isGuarded ? guard.checkpoint() : { wallMs: clock.now(), holds: [] };
     try {
-      await replaceFileAtomically(disk, path, Buffer.from(`${JSON.stringify(guard.checkpoint())}\n`));
+      await replaceFileAtomically(disk, path, Buffer.from(`${JSON.stringify(current)}\n`));
       await disk.syncDirectory(directory);
     } catch (err) {
       if (!(err instanceof DiskError)) throw err;
@@ -72,7 +78,9 @@ export async function openLocalClock(options: LocalClockOptions): Promise<LocalC
     return saving;
   };
   return {
-    clock: guard,
+    clock: isGuarded ? guard : clock,
+    lastRunMs: checkpoint?.wallMs,
+    save,
     startSaving: savePeriodically,
     close: async () => {
       timer?.cancel();
