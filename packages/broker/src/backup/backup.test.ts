@@ -19,7 +19,7 @@ import { CHECKPOINT_INTERVAL, manifestKey } from './manifest.ts';
 import { Ownership } from './ownership.ts';
 
 const MAX_RETRY_DELAY_MS = 60_000;
-/** Longer than the wait for another broker's answer after a crash, and a round. */
+/** Longer than the wait for another broker's response after a crash, and a round. */
 const TAKEOVER_MS = 20_000;
 const COMPACTED = { 'cleanup.policy': 'compact', 'segment.ms': '1', 'delete.retention.ms': '0' };
 const NO_CLEANER_RUNS = ['log.cleaner.backoff.ms=100000000'];

@@ -82,10 +82,10 @@ export interface BackupSources {
 /**
  * Whether another running broker has the same tokens:
  * - `unknown`: the store has not been asked yet.
- * - `none`: there is none, or it did not answer.
- * - `running`: it has answered. This process leaves the backup alone, even if that broker stops.
+ * - `none`: there is none, or it did not respond.
+ * - `running`: it has responded. This process leaves the backup alone, even if that broker stops.
  */
-type Twin = 'unknown' | 'none' | 'running';
+type Duplicate = 'unknown' | 'none' | 'running';
 
 interface NextFailure {
   readonly error: string;
@@ -106,7 +106,7 @@ export class Backup {
   readonly #holds = new TombstoneHolds((log) => this.#findFirstNeededTombstone(log));
   #context: WriterContext | undefined;
   #presence: Presence | undefined;
-  #twin: Twin = 'unknown';
+  #duplicate: Duplicate = 'unknown';
   #isForeign = false;
   #isProbed = false;
   /** The generation that has the newest point, or else the first one. Undefined until the first check. */
@@ -164,10 +164,10 @@ export class Backup {
     this.#closing.abort();
     await Promise.race([this.#running, sleep(clock, CLOSE_TIMEOUT_MS, this.#closed.signal)]);
     this.#closed.abort();
-    this.#presence?.stopAnswering();
+    this.#presence?.stopResponding();
     this.#context?.objects.close();
     // Without the mark, the next startup only waits longer for its first point.
-    if (this.#twin === 'none') await this.#context!.ownership.markStopped().catch(() => {});
+    if (this.#duplicate === 'none') await this.#context!.ownership.markStopped().catch(() => {});
     if (this.#upToDateMs < startMs)
       logger.warn(
         { event: 'backup.incomplete', ageMs: Math.round(this.status.ageMs), reason: this.#error },
@@ -257,8 +257,8 @@ export class Backup {
       throw error;
     });
     // An operator can have emptied the store, so a new generation needs a new announcement.
-    if (isNewGeneration) this.#presence!.stopAnswering();
-    if (!this.#closed.signal.aborted) this.#presence!.startAnswering();
+    if (isNewGeneration) this.#presence!.stopResponding();
+    if (!this.#closed.signal.aborted) this.#presence!.startResponding();
     if (outcome !== 'complete') return { outcome, point };
     this.#upToDateMs = takenMs;
     this.#hasStoredPoint = true;
@@ -338,11 +338,11 @@ export class Backup {
     const point = current.head?.point ?? null;
     if (this.#current === undefined && point !== null)
       this.#upToDateMs = clock.monotonic() - Math.max(0, clock.now() - point.timeMs);
-    if (this.#twin === 'unknown' && current.head !== undefined && !context.ownership.wasStopped) {
-      this.#twin = (await presence.isOwnerRunning(this.#closing.signal)) ? 'running' : 'none';
+    if (this.#duplicate === 'unknown' && current.head !== undefined && !context.ownership.wasStopped) {
+      this.#duplicate = (await presence.isOwnerRunning(this.#closing.signal)) ? 'running' : 'none';
       [current, next] = await this.#findWriters(store, context);
     }
-    this.#twin = 'none';
+    this.#duplicate = 'none';
     this.#isForeign = false;
     this.#current = current;
     this.#next = next;
@@ -364,7 +364,7 @@ export class Backup {
       if (newest !== undefined) break;
     }
     if (newest === undefined) return [this.#findNewWriter(1) ?? new GenerationWriter(context, 1)];
-    if (this.#twin === 'running')
+    if (this.#duplicate === 'running')
       throw notOwnerError(
         context,
         'is written by a running broker, of whose data directory this one is a copy.',
@@ -435,7 +435,7 @@ export class Backup {
     const isNewlyForeign = !this.#isForeign && err instanceof BackupError && err.code === 'NOT_OWNER';
     if (isNewlyForeign) {
       this.#isForeign = true;
-      this.#presence?.stopAnswering();
+      this.#presence?.stopResponding();
     }
     if (this.#error === undefined || isNewlyForeign)
       this.#sources.logger.warn({ event: 'backup.failed', err }, 'backup failed, will retry');

@@ -3,7 +3,7 @@
 //
 // A restored directory and a second node have no token. A token is valid only at the path and on the machine
 // where it was stored. Containers have no machine id. There, a copy of the directory has an outdated token as
-// soon as the original writes its next manifest. Until then, the original answers it (presence.ts).
+// soon as the original writes its next manifest. Until then, the original responds to it (presence.ts).
 //
 // Invariants:
 // - A token is durable before a manifest has it.

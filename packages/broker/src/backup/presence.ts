@@ -1,21 +1,21 @@
-// Tells a broker whether another one with the same tokens (ownership.ts) is running. A snapshot of a running
+// Finds out whether another broker with the same tokens (ownership.ts) is running. A snapshot of a running
 // broker's volume has the bytes that a crash would have left, so only the store can tell the two apart.
 //
 // A broker announces itself by creating the next of the objects `presence/0000000001`, ... The owner
-// polls the number after its own, and answers an announcement with another one.
+// polls the number after its own, and responds to an announcement with another one.
 //
 //   the owner                 1 ......................... sees 2, creates 3, checks its ownership
 //   after a crash or a copy        creates 2, waits ......................... sees 3, leaves the backup alone
 //
 // Invariants:
-// - A broker answers only after it has stored a manifest, and only until it has lost the backup.
-// - The conditional write of a manifest decides who owns the backup. A missed answer corrupts nothing.
+// - A broker responds only after it has stored a manifest, and only until it has lost the backup.
+// - The conditional write of a manifest decides who owns the backup. A missed response corrupts nothing.
 import { sleep } from '@moldau/primitives';
 import { type Clock, type ObjectStore, ObjectStoreError } from '@moldau/runtime';
 
 const PREFIX = 'presence/';
-/** How many intervals the owner has to answer. */
-const ANSWER_INTERVALS = 3;
+/** How many intervals the owner has to respond. */
+const RESPONSE_INTERVALS = 3;
 
 export interface PresenceOptions {
   readonly objects: ObjectStore;
@@ -28,37 +28,37 @@ export interface PresenceOptions {
 
 export class Presence {
   readonly #options: PresenceOptions;
-  #answering: AbortController | undefined;
+  #responding: AbortController | undefined;
 
   constructor(options: PresenceOptions) {
     this.#options = options;
   }
 
   /**
-   * Announces this broker, and waits for an answer.
+   * Announces this broker, and waits for a response.
    * @throws ObjectStoreError, or the reason of `signal`
    */
   async isOwnerRunning(signal: AbortSignal): Promise<boolean> {
     const { clock, intervalMs } = this.#options;
     const number = await this.#announce(signal);
-    await sleep(clock, ANSWER_INTERVALS * intervalMs, signal);
+    await sleep(clock, RESPONSE_INTERVALS * intervalMs, signal);
     signal.throwIfAborted();
     return await this.#exists(number + 1, signal);
   }
 
-  /** Announces this broker as the owner, and answers other brokers. Does nothing if it already does so. */
-  startAnswering(): void {
-    if (this.#answering !== undefined) return;
-    this.#answering = new AbortController();
-    void this.#answer(this.#answering.signal);
+  /** Announces this broker as the owner, and responds to other brokers. A repeated call does nothing. */
+  startResponding(): void {
+    if (this.#responding !== undefined) return;
+    this.#responding = new AbortController();
+    void this.#respond(this.#responding.signal);
   }
 
-  stopAnswering(): void {
-    this.#answering?.abort();
-    this.#answering = undefined;
+  stopResponding(): void {
+    this.#responding?.abort();
+    this.#responding = undefined;
   }
 
-  async #answer(signal: AbortSignal): Promise<void> {
+  async #respond(signal: AbortSignal): Promise<void> {
     const { clock, intervalMs, onContested } = this.#options;
     let number: number | undefined;
     let checkedMs = clock.monotonic();
@@ -72,7 +72,7 @@ export class Presence {
         checkedMs = clock.monotonic();
       } catch {
         // The check of the ownership then reports the failure.
-        if (clock.monotonic() - checkedMs > ANSWER_INTERVALS * intervalMs) onContested();
+        if (clock.monotonic() - checkedMs > RESPONSE_INTERVALS * intervalMs) onContested();
       }
       await sleep(clock, intervalMs, signal);
     }

@@ -153,7 +153,12 @@ test('raises the epochs when it closes the topics, and erases the credentials wh
   assert.deepEqual(target.epochs, [20_000, 20_007]);
   assert.throws(() => target.follow({ name: 'late' }), /already failing-over/);
   target.apply({ kind: 'release', topics: ['orders'] });
-  assert.deepEqual(target.image.mirrors.get('old'), { ...MIRROR, state: 'failed-over', encryptedSource: '', tookOverAtMs: 1 });
+  assert.deepEqual(target.image.mirrors.get('old'), {
+    ...MIRROR,
+    state: 'failed-over',
+    encryptedSource: '',
+    tookOverAtMs: 1,
+  });
   assert.equal(target.image.mirroredTopics.size, 0);
 });
 
