@@ -6,8 +6,9 @@ import type { Kafka } from '@moldau/client';
 import type { GroupDescription } from '@moldau/client/admin';
 import { codeOf, describeTopics } from './runtime/environment.ts';
 import { listInternalTopics } from './runtime/internal-topics.ts';
-import { MetadataTopic } from './runtime/metadata-topic.ts';
 import type { StateInput } from './topology/dependents.ts';
+import { MetadataTopic, parseOffsetMetadata } from './runtime/metadata-topic.ts';
+import type { WatermarkReport } from './time/survey.ts';
 import type { Description } from './topology/description.ts';
 
 export interface ApplicationDescription {
@@ -17,6 +18,8 @@ export interface ApplicationDescription {
   /** The internal topics that exist. The metadata topic is the last one. */
   readonly topics: readonly string[];
   readonly instances: readonly InstanceDescription[];
+  /** As of each task's last commit. */
+  readonly tasks: readonly (WatermarkReport & { readonly id: string })[];
 }
 
 type InstanceDescription = Pick<
@@ -49,9 +52,14 @@ export async function describeApplication(
     signal,
   );
   const group = await kafka.admin.groups.describe(id, call).catch(ignore('GROUP_ID_NOT_FOUND'));
+  const offsets = group === undefined ? [] : await kafka.admin.groups.committed(id, call);
   return {
     id,
     description,
+    tasks: offsets.flatMap((offset) => {
+      const report = parseOffsetMetadata(offset.metadata)?.progress?.report;
+      return report === undefined ? [] : { ...report, id: `${offset.topic}-${offset.partition}` };
+    }),
     topics: [...internal.keys(), metadata.name],
     instances: (group?.members ?? []).map(({ memberId, clientId, clientHost, assignment }) => ({
       memberId,

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { json, string, topic } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
+import { describeApplication } from '@moldau/streams/admin';
 import { Application, StateDatabase } from '@moldau/streams/test-support';
 import { MINUTE, SECOND, simulate, type World } from '../world.ts';
 
@@ -44,6 +45,28 @@ it('reports a held watermark and a late record, and commits nothing while it is 
     assert.match(holds.join(), /^payments-0: The input has no new records.*`idleTimeout`/);
     await producer.send(payments, { key: 'a', value: 0, timestamp: time - SECOND });
     assert(await world.until(MINUTE, () => warnings.includes('streams.records_late')));
+  }));
+
+it('commits what a task waits for, although its offset does not move', () =>
+  simulate({}, async (world) => {
+    const { app, producer } = await setUp(world);
+    app
+      .stream(orders)
+      .groupBy(() => 'a')
+      .count({ name: 'counts' });
+    await world.within(MINUTE, app.start());
+    const kafka = world.connect();
+    const listHolders = async () => {
+      await world.sleep(3 * SECOND);
+      const { tasks } = (await describeApplication(kafka, 'shop'))!;
+      return tasks.flatMap(({ heldBy }) => heldBy ?? []);
+    };
+    await kafka.producer({ transactionalId: 'slow' }).transaction(async (transaction) => {
+      await transaction.send(orders, { partition: 1, key: 'd', value: 0 });
+      await producer.send(orders, { partition: 0, key: 'a', value: 0 });
+      assert.deepEqual(await listHolders(), ['orders-1']);
+    });
+    assert.deepEqual(await listHolders(), []);
   }));
 
 it('does not wait forever for a repartitioned table that has the time 0 and keeps changing', () =>

@@ -102,6 +102,13 @@ test('describes an application, and does not reset it while it runs', async () =
   assert.equal(missing.status, EXIT.notFound);
 });
 
+test('describes the watermark of each task', async () => {
+  await using f = await setUp();
+  await f.send(0, 'a');
+  await f.expectCounts({ a: 1 });
+  assert.match((await f.moldau('streams describe stats')).out, /^clicks-0 +\d{4}-\d\d-\d\dT\S+ +-$/m);
+});
+
 test('a running application suggests a reset if an internal topic is deleted', async () => {
   await using f = await setUp();
   const { app } = f.createApp();

@@ -11,7 +11,7 @@ import {
 } from '../command/client-command.ts';
 import { CommandFailure, notFound } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { formatNames, pluralize } from '../output/format.ts';
+import { formatNames, formatTimestamp, pluralize } from '../output/format.ts';
 
 interface ResetOptions {
   readonly dryRun?: boolean;
@@ -20,11 +20,13 @@ interface ResetOptions {
 
 export function addStreamsDescribe(parent: Command): void {
   clientCommand(parent, 'describe <id>')
-    .description('Show the topics, stores and running instances of a @moldau/streams application.')
+    .description(
+      'Show the topics, stores, watermarks and running instances of a @moldau/streams application.',
+    )
     .option('--mermaid', 'print only the topology, as a Mermaid flowchart')
     .action(
       commandAction<{ readonly mermaid?: boolean }>(async (context, options, id: string) => {
-        const { description, topics, instances } = await findApplication(context, id);
+        const { description, topics, instances, tasks } = await findApplication(context, id);
         if (options.mermaid === true) {
           if (description === undefined)
             throw notFound(`The application ${id} has no topology, because it has never completed a start.`);
@@ -35,7 +37,7 @@ export function addStreamsDescribe(parent: Command): void {
         }
         const { revision = null, inputs = [], outputs = [], stores = [] } = description ?? {};
         await context.output.show({
-          data: { id, revision, inputs, outputs, stores, internalTopics: topics, instances },
+          data: { id, revision, inputs, outputs, stores, internalTopics: topics, instances, tasks },
           tables: [
             {
               fields: [
@@ -51,6 +53,15 @@ export function addStreamsDescribe(parent: Command): void {
               empty: 'The application has no stores.',
             },
             { columns: ['internal topic'], rows: topics.map((topic) => [topic]) },
+            {
+              columns: ['task', 'watermark', 'held back by'],
+              rows: tasks.map((task) => [
+                task.id,
+                formatTimestamp(task.watermark ?? -1),
+                task.heldBy ?? null,
+              ]),
+              empty: 'No task has committed a watermark.',
+            },
             {
               columns: [{ head: 'instance', shrinkTo: 20 }, 'host', { head: 'partitions', align: 'right' }],
               rows: instances.map(({ memberId, clientHost, assignment }) => [

@@ -11,7 +11,7 @@ import { formatShortPosition, type LogHistory, type RawRecord } from '@moldau/cl
 import type { SealedChanges } from '../state/store.ts';
 import { type Input, LinkInput } from '../task/input.ts';
 import type { Task } from '../task/task.ts';
-import type { InputProgress } from '../time/survey.ts';
+import type { InputProgress, WatermarkReport } from '../time/survey.ts';
 import { isQueue, type Output } from '../topology/node.ts';
 import type { Subtopology } from '../topology/topology.ts';
 import type { Coverage } from './coverage.ts';
@@ -48,6 +48,8 @@ interface Channel {
 
 /** Reading the clock costs as much as a simple step. */
 const STEPS_PER_CHECK = new InternalLimit('streams.steps-per-check', 16);
+/** A changed watermark alone causes a commit only this long after the previous one. */
+const REPORT_INTERVAL_MS = 1000;
 
 export class AssignedTask implements TaskToRecover {
   readonly id: string;
@@ -64,6 +66,10 @@ export class AssignedTask implements TaskToRecover {
   #channels: readonly Channel[] = [];
   /** Whether the task had nothing to do at its last step. */
   #isBlocked = false;
+  /** The input whose offset has the task's watermark. The id of a task names the same one. */
+  readonly #reportTopic: string;
+  /** The monotonic time of the start, or of the last transaction. */
+  #sealedAtMs = 0;
 
   constructor(
     consumer: InputConsumer,
@@ -75,6 +81,7 @@ export class AssignedTask implements TaskToRecover {
     this.partition = definition.partition;
     this.inputs = definition.inputs;
     this.replicas = definition.replicas;
+    this.#reportTopic = this.inputs.map(({ topic }) => topic).sort()[0]!;
   }
 
   get lag(): number {
@@ -87,6 +94,7 @@ export class AssignedTask implements TaskToRecover {
       invariant(store.isConsistent, 'task starts with a store that differs from its header');
     this.task = task;
     this.coverage = coverage;
+    this.#sealedAtMs = task.monotonic;
     this.hasTentativeStart = offsets.some(({ isTentative }) => isTentative === true);
     this.#channels = this.inputs.map((place, index) => {
       const { offset, marks = [], isInGroup, progress } = offsets[index]!;
@@ -178,18 +186,22 @@ export class AssignedTask implements TaskToRecover {
       stores[name] = header.version;
       checksums[name] = header.checksum;
     }
-    const next = this.#channels.map(({ input }) => ({
+    const report = task.timeline.status;
+    const next = this.#channels.map(({ place, input }) => ({
       offset: input.position,
-      progress: task.progressOf(input),
+      progress: { ...task.progressOf(input), ...(place.topic === this.#reportTopic && { report }) },
     }));
     const isAwaited = this.lag > 0 || task.timeline.isPaused || next[0]!.progress.isBusy === true;
-    const hasMoved = this.#channels.some(({ sealed }, index) => hasNews(sealed, next[index]!, isAwaited));
+    const hasMoved =
+      this.#isReportDue(report, task.monotonic) ||
+      this.#channels.some(({ sealed }, index) => hasNews(sealed, next[index]!, isAwaited));
     for (const channel of this.#channels)
       if (channel.handle?.signal.aborted === false)
         channel.history = channel.handle.history ?? channel.history;
     const hasScanned = this.coverage!.seal();
     if (!hasMoved && !hasScanned && outputs.size === 0 && changes.length === 0) return undefined;
     for (const [index, channel] of this.#channels.entries()) channel.sealed = next[index];
+    this.#sealedAtMs = task.monotonic;
     const waiting = this.subtopology.stores.filter(isQueue).flatMap(({ name }) => {
       const progress = task.stores.get(name)?.progress;
       return progress !== undefined && progress.head < progress.sequence ? name : [];
@@ -206,6 +218,12 @@ export class AssignedTask implements TaskToRecover {
       this.hasTentativeStart = false;
     };
     return { outputs, changes, offsets, onCommitted };
+  }
+
+  #isReportDue(report: WatermarkReport, nowMs: number): boolean {
+    if (nowMs < this.#sealedAtMs + REPORT_INTERVAL_MS) return false;
+    const sealed = this.#channelOf(this.#reportTopic)!.sealed?.progress.report;
+    return report.watermark !== sealed?.watermark || report.heldBy !== sealed?.heldBy;
   }
 
   #channelOf(topic: string): Channel | undefined {

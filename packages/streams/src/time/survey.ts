@@ -9,6 +9,7 @@
 // Invariant: the ends are listed after the commits are read. Whatever the writers had committed is therefore
 // before the ends of their links.
 
+import type { TaskStatus } from '../api/application.ts';
 import type { Source } from '../topology/node.ts';
 import type { Links } from '../topology/links.ts';
 import type { SortCursor } from './sort-buffer.ts';
@@ -29,7 +30,11 @@ export interface InputProgress {
   /** Set while the processed records have yet to produce some of their immediate results. */
   readonly isBusy?: true;
   readonly cursor?: SortCursor;
+  /** For the console and the CLI. Only one input of each task has it. */
+  readonly report?: WatermarkReport;
 }
+
+export type WatermarkReport = Pick<TaskStatus, 'watermark' | 'heldBy'>;
 
 export interface SurveyedPartition {
   readonly offset: number;
@@ -126,7 +131,9 @@ export class Survey {
 }
 
 /** Checks the progress in the metadata of an offset, which any program can have written. */
-export function isValidProgress({ time, highest, due = 0, holds = {}, cursor }: InputProgress): boolean {
+export function isValidProgress(progress: InputProgress): boolean {
+  const { time, highest, due = 0, holds = {}, cursor, report = {} } = progress;
+  if (!Number.isFinite(report.watermark ?? 0) || typeof (report.heldBy ?? '') !== 'string') return false;
   const held = Object.values(holds).flatMap(([watermark, ceiling]) => [watermark, ceiling]);
   const sorted = cursor === undefined ? [] : [cursor.order, cursor.offset, cursor.end];
   return [time, highest, due, ...held, ...sorted].every(Number.isFinite);
