@@ -92,6 +92,7 @@ const ENDPOINTS: Readonly<Record<string, Row>> = {
   'DELETE /groups/{group}': {},
   'GET /groups/{group}/members': {},
   'GET /groups/{group}/offsets': {},
+  'GET /groups/{group}/watermarks': {},
   'GET /groups/{group}/offsets/preview': { query: 'to=earliest' },
   'PUT /groups/{group}/offsets': { body: { offsets: [{ ...PARTITION, offset: 0 }] } },
 

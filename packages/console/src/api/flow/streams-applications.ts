@@ -17,10 +17,13 @@ export interface StreamsApplication {
 
 /** Returns no outputs if the group is empty, is rebalancing or belongs to another library. */
 export function toStreamsApplication(group: GroupDescription | undefined): StreamsApplication {
-  const members = group?.assignor === ASSIGNOR_NAME ? group.members : [];
+  const members = group !== undefined && isStreamsApplication(group) ? group.members : [];
   const outputs = new Set(members.flatMap(({ userData }) => parseOutputs(userData)));
   return { clientIds: members.map(({ clientId }) => clientId), outputs: [...outputs].slice(0, MAX_OUTPUTS) };
 }
+
+/** Whether the group's members are instances of an application. */
+export const isStreamsApplication = ({ assignor }: GroupDescription): boolean => assignor === ASSIGNOR_NAME;
 
 /** Returns the topic that every application has from its first start until it is reset. */
 export const metadataTopicOf = (id: string): string => `${id}.streams.internal`;

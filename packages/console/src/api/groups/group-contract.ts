@@ -20,6 +20,7 @@ export const GroupListQuery = listQuery([
 
 export const Group = GroupActivity.extend({
   assignor: z.string().describe('Empty if the group has no members.'),
+  hasWatermarks: z.boolean().describe('Whether the members are instances of a @moldau/streams application.'),
   history: z.array(LagSample).describe('The recent total lag, oldest first.'),
 }).openapi('Group');
 export type Group = z.infer<typeof Group>;
@@ -47,6 +48,15 @@ export const GroupPosition = TopicPartition.extend({
   clientIds: z.array(z.string()).describe('The members to which the partition is assigned.'),
 }).openapi('GroupPosition');
 export type GroupPosition = z.infer<typeof GroupPosition>;
+
+export const WatermarkListQuery = listQuery(['task', 'watermark', 'heldBy']);
+
+/** The topic and the partition are those of the task's first input. */
+export const TaskWatermark = TopicPartition.extend({
+  watermark: z.number().nullable().describe('In ms since the Unix epoch. Null until the task has one.'),
+  heldBy: z.string().nullable().describe('The partition or the topic for which the task waits.'),
+}).openapi('TaskWatermark');
+export type TaskWatermark = z.infer<typeof TaskWatermark>;
 
 export const ResetQuery = z.object({
   to: z.enum(['earliest', 'latest', 'time', 'offset', 'shift']),

@@ -1,10 +1,12 @@
 // Lists, describes and deletes groups of all four types, and resets their offsets.
 import { createRoute, z } from '@hono/zod-openapi';
+import type { TopicPartition } from '@moldau/client';
 import type { GroupDescription, SeekTarget } from '@moldau/client/admin';
 import { GroupActivity } from '../../activity/activity-contract.ts';
 import { lagOf, partitionName, withTotals } from '../../activity/activity-source.ts';
 import { ApiError } from '../api-error.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
+import { isStreamsApplication } from '../flow/streams-applications.ts';
 import { listPage, listQuery, selectPage } from '../list.ts';
 import {
   Group,
@@ -16,13 +18,17 @@ import {
   PositionListQuery,
   ResetQuery,
   ResetStep,
+  TaskWatermark,
+  WatermarkListQuery,
 } from './group-contract.ts';
+import { toWatermarks } from './watermarks.ts';
 
 const tags = ['Groups'];
 
 export function groupEndpoints(): Endpoints {
   const endpoints = createEndpoints();
   addQueries(endpoints);
+  addWatermarks(endpoints);
   addChanges(endpoints);
   return endpoints;
 }
@@ -59,13 +65,12 @@ function addQueries(endpoints: Endpoints): void {
     async (c) => {
       const { kafka, call, activity } = c.var;
       const name = c.req.valid('param').group;
-      const { type, state, members, assignor } = await kafka.admin.groups.describe(name, call);
+      const described = await kafka.admin.groups.describe(name, call);
+      const { type, state, members, assignor } = described;
       const [groups, history] = await Promise.all([activity.groups(), activity.groupHistory(name)]);
       const topics = groups.find((group) => group.name === name)?.topics ?? [];
-      return c.json(
-        { ...withTotals({ name, type, state, members: members.length, topics }), assignor, history },
-        200,
-      );
+      const totals = withTotals({ name, type, state, members: members.length, topics });
+      return c.json({ ...totals, assignor, hasWatermarks: isStreamsApplication(described), history }, 200);
     },
   );
 
@@ -115,7 +120,7 @@ function addQueries(endpoints: Endpoints): void {
       const positions = (await listPositions(c.var, c.req.valid('param').group)).map((row) => ({
         row,
         lag: row.lag,
-        position: `${row.topic} ${String(row.partition).padStart(10)}`,
+        position: toSortKey(row),
       }));
       const { items, total } = selectPage(positions, c.req.valid('query'), ({ row }) => partitionName(row));
       return c.json({ items: items.map(({ row }) => row), total }, 200);
@@ -147,6 +152,25 @@ function addQueries(endpoints: Endpoints): void {
         steps.map((step) => ({ ...step, from: step.from ?? null })),
         200,
       );
+    },
+  );
+}
+
+function addWatermarks(endpoints: Endpoints): void {
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/groups/{group}/watermarks',
+      tags,
+      summary: 'List the committed watermark of each task of a @moldau/streams application',
+      request: { params: GroupParams, query: WatermarkListQuery },
+      responses: returnsJson('One page of tasks. Other groups have none.', listPage(TaskWatermark)),
+    }),
+    async (c) => {
+      const offsets = await c.var.kafka.admin.groups.committed(c.req.valid('param').group, c.var.call);
+      const tasks = toWatermarks(offsets).map((row) => ({ ...row, row, task: toSortKey(row) }));
+      const { items, total } = selectPage(tasks, c.req.valid('query'), partitionName);
+      return c.json({ items: items.map(({ row }) => row), total }, 200);
     },
   );
 }
@@ -190,6 +214,10 @@ function addChanges(endpoints: Endpoints): void {
       return c.json({ name }, 200);
     },
   );
+}
+
+function toSortKey({ topic, partition }: TopicPartition): string {
+  return `${topic} ${String(partition).padStart(10)}`;
 }
 
 function toSeekTarget({ to, value }: z.infer<typeof ResetQuery>): SeekTarget {

@@ -15,6 +15,7 @@ import { path, request, useApi } from '../../data/api.ts';
 import { formatCompact, formatCount, formatDuration, formatRate } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
 import { ResetOffsets } from './reset-offsets.tsx';
+import { Watermarks } from './watermarks.tsx';
 
 const t = defineMessages({
   en: {
@@ -31,6 +32,7 @@ const t = defineMessages({
     lagSeconds: 'Lag in time',
     collecting: 'The lag history appears after a few seconds.',
     partitions: 'Partitions',
+    watermarks: 'Watermarks',
     topic: 'Topic',
     partition: 'Partition',
     offset: 'Position',
@@ -62,6 +64,7 @@ const t = defineMessages({
     lagSeconds: '랙 (시간)',
     collecting: '몇 초 후에 랙 기록이 나타납니다.',
     partitions: '파티션',
+    watermarks: '워터마크',
     topic: '토픽',
     partition: '파티션',
     offset: '위치',
@@ -192,6 +195,11 @@ export function GroupPage({ name, tab, listTitle }: GroupPageProps) {
       empty={<EmptyState icon={Users} title={t.noMembers} description={t.noMembersDetail} />}
     />
   );
+  const watermarksTab = {
+    id: 'watermarks',
+    label: t.watermarks,
+    content: <Watermarks url={`${url}/watermarks`} label={t.watermarks} />,
+  };
   return (
     <Page
       title={name}
@@ -229,6 +237,8 @@ export function GroupPage({ name, tab, listTitle }: GroupPageProps) {
               tabs={[
                 { id: 'partitions', label: t.partitions, content: positions },
                 { id: 'members', label: t.members, content: members },
+                // The open tab stays while the application rebalances or is stopped.
+                ...(loaded.hasWatermarks || tab === watermarksTab.id ? [watermarksTab] : []),
               ]}
             />
           </>
