@@ -734,3 +734,39 @@ tests:
           - labels: '{alertname="MoldauMirrorStopped",severity="warning",job="m",mirror="old",topic="t"}'
             value: 1
       - { eval_time: 7m, expr: *firing, exp_samples: [] }
+
+  - name: one record is late in a stream processing application, and none in another
+    interval: 1m
+    input_series:
+      - series: 'moldau_streams_records_late_total{job="s",instance="a",messaging_consumer_group_name="shop"}'
+        values: 0x4 1x15
+      - series: 'moldau_streams_records_late_total{job="s",instance="b",messaging_consumer_group_name="ads"}'
+        values: 7x20
+    promql_expr_test:
+      - { eval_time: 6m, expr: *firing, exp_samples: [] }
+      - eval_time: 7m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauStreamsRecordsLate",severity="warning",job="s",messaging_consumer_group_name="shop"}'
+            value: 1
+      - { eval_time: 11m, expr: *firing, exp_samples: [] }
+
+  - name: two watermarks stand still, and a third waits briefly after an idle hour
+    interval: 1m
+    input_series:
+      - series: 'moldau_streams_task_held_seconds{job="s",messaging_consumer_group_name="shop",moldau_streams_held_by="p-0"}'
+        values: 0+60x12 0x7
+      - series: 'moldau_streams_task_held{job="s",messaging_consumer_group_name="ads",moldau_streams_held_by="c-1"}'
+        values: 0+60x12 0x7
+      - series: 'moldau_streams_task_held_seconds{job="s",messaging_consumer_group_name="rare",moldau_streams_held_by="r-0"}'
+        values: 0x5 3600 0x13
+    promql_expr_test:
+      - { eval_time: 8m, expr: *firing, exp_samples: [] }
+      - eval_time: 9m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauStreamsWatermarkHeld",severity="warning",job="s",messaging_consumer_group_name="shop",moldau_streams_held_by="p-0"}'
+            value: 1
+          - labels: '{alertname="MoldauStreamsWatermarkHeld",severity="warning",job="s",messaging_consumer_group_name="ads",moldau_streams_held_by="c-1"}'
+            value: 1
+      - { eval_time: 15m, expr: *firing, exp_samples: [] }

@@ -456,3 +456,34 @@ groups:
           summary: PostgreSQL keeps a large amount of WAL for a source.
           description: 'Connector {{ $labels.connector }} retains more than 1 GiB of WAL, or is not running.'
           runbook_url: docs/operations/runbook.md#moldausourceretainswal
+
+  # An application exports these metrics itself. Some OpenTelemetry exporters append the unit to a name.
+  - name: moldau-streams
+    rules:
+      - alert: MoldauStreamsRecordsLate
+        expr: |
+          sum by (namespace, job, messaging_consumer_group_name) (
+            increase(moldau_streams_records_late_total[5m])
+          ) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The results of a stream processing application lack late records.
+          description: >-
+            In five minutes, about {{ $value | humanize }} records have missed their windows in application
+            {{ $labels.messaging_consumer_group_name }}.
+          runbook_url: docs/operations/runbook.md#moldaustreamsrecordslate
+
+      - alert: MoldauStreamsWatermarkHeld
+        expr: |
+          max by (namespace, job, messaging_consumer_group_name, moldau_streams_held_by) (
+            max_over_time({__name__=~"moldau_streams_task_held(_seconds)?"}[2m])
+          ) > 5 * 60
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: The watermark of a stream processing application does not advance.
+          description: >-
+            Application {{ $labels.messaging_consumer_group_name }} has waited
+            {{ $value | humanizeDuration }} for {{ $labels.moldau_streams_held_by }}.
+          runbook_url: docs/operations/runbook.md#moldaustreamswatermarkheld

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';
+import { PrometheusReader } from '../test-support/prometheus-reader.ts';
 import { instrumentStreams, type ObservedApplication } from './instrument-streams.ts';
 
 const STATUS: ObservedApplication['status'] = {
@@ -25,16 +25,10 @@ const STATUS: ObservedApplication['status'] = {
   cacheBytes: 9,
 };
 
-class Reader extends MetricReader {
-  protected override async onShutdown(): Promise<void> {}
-  protected override async onForceFlush(): Promise<void> {}
-}
-
 function setUp() {
-  const reader = new Reader();
-  const meter = new MeterProvider({ readers: [reader] }).getMeter('test');
+  const reader = new PrometheusReader();
   const app = { id: 'stats', status: STATUS };
-  const stop = instrumentStreams(app, { meter });
+  const stop = instrumentStreams(app, { meter: reader.meter });
   const collect = async () =>
     (await reader.collect()).resourceMetrics.scopeMetrics.flatMap(({ metrics }) => metrics);
   /** Returns the series that are not 0, as `NAME ATTRIBUTES VALUE`. */
@@ -85,9 +79,31 @@ test('reports 0 for a task that has moved to another instance', async () => {
   );
 });
 
+test('reports how long a watermark stands still, but only while its task waits', async (t) => {
+  const { app, listSeries } = setUp();
+  const now = t.mock.method(performance, 'now');
+  const listHeld = async (
+    seconds: number,
+    task: { watermark: number; heldBy?: string },
+  ): Promise<string[]> => {
+    now.mock.mockImplementation(() => 1000 * seconds);
+    app.status = { ...STATUS, tasks: [{ id: 'orders-0', state: 'running', lag: 0, entries: {}, ...task }] };
+    return (await listSeries()).filter((series) => series.startsWith('task.held'));
+  };
+  const heldBy = 'payments-2';
+  assert.deepEqual(await listHeld(10, { watermark: 1, heldBy }), []);
+  assert.deepEqual(await listHeld(20, { watermark: 1 }), []);
+  assert.deepEqual(await listHeld(40, { watermark: 1, heldBy }), ['task.held stats orders-0 payments-2 30']);
+  assert.deepEqual(await listHeld(50, { watermark: 2, heldBy }), []);
+  assert.deepEqual(await listHeld(55, { watermark: 2, heldBy }), ['task.held stats orders-0 payments-2 5']);
+});
+
 test('the metrics reference lists every metric and attribute', async () => {
   const page = readFileSync(new URL('../../../docs/reference/metrics.md', import.meta.url), 'utf8');
-  for (const { descriptor, dataPoints } of await setUp().collect())
+  const { app, collect } = setUp();
+  app.status = { ...STATUS, tasks: STATUS.tasks.map((task) => ({ ...task, heldBy: 'clicks-2' })) };
+  await collect();
+  for (const { descriptor, dataPoints } of await collect())
     for (const name of [descriptor.name, ...Object.keys(dataPoints[0]!.attributes)])
       assert.ok(page.includes(`\`${name}\``), name);
 });

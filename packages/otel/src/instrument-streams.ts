@@ -40,6 +40,7 @@ const PREFIX = 'moldau.streams';
 const STATE = `${PREFIX}.state`;
 const TASK = `${PREFIX}.task.id`;
 const TASK_STATE = `${PREFIX}.task.state`;
+const HELD_BY = `${PREFIX}.held_by`;
 const STORE = `${PREFIX}.store.name`;
 
 /** The result of `streams()` in @moldau/streams, on which this package does not depend. */
@@ -52,11 +53,18 @@ export interface ObservedApplication {
       readonly state: string;
       readonly lag: number;
       readonly watermark?: number;
+      readonly heldBy?: string;
       readonly entries: Readonly<Record<string, number>>;
     }[];
     readonly counters: Readonly<Record<keyof typeof COUNTERS, number>>;
     readonly cacheBytes: number;
   };
+}
+
+/** A task's watermark, and the monotonic time of the first collection that saw it. */
+interface SeenWatermark {
+  readonly watermark: number | undefined;
+  readonly sinceMs: number;
 }
 
 /**
@@ -82,6 +90,7 @@ export function instrumentStreams(
     tasks: gauge('tasks', '{task}', 'The tasks of the instance in each state.'),
     lag: gauge('task.lag', '{record}', 'The input or changelog offsets that a task has yet to read.'),
     watermark: gauge('task.watermark', 's', 'The event time of a running task, since the Unix epoch.'),
+    held: gauge('task.held', 's', 'How long the watermark of a task that waits has not advanced.'),
     entries: gauge('store.entries', '{entry}', 'The committed entries of a store in one task.'),
     cache: gauge('cache.size', 'By', "The memory that the stores' caches use."),
   };
@@ -90,6 +99,22 @@ export function instrumentStreams(
   const taskSeries = new Map<string, { instrument: Observable; attributes: Attributes; value: number }>();
   const setSeries = (instrument: Observable, attributes: Attributes, value: number): unknown =>
     taskSeries.set(JSON.stringify(attributes), { instrument, attributes, value });
+
+  let seenWatermarks = new Map<string, SeenWatermark>();
+  const setHeldSeries = (tasks: ObservedApplication['status']['tasks'], common: Attributes): void => {
+    const nowMs = performance.now();
+    const previous = seenWatermarks;
+    seenWatermarks = new Map();
+    for (const { id, state, watermark, heldBy } of tasks) {
+      if (state !== 'running') continue;
+      const seen = previous.get(id);
+      const standsStill = seen !== undefined && seen.watermark === watermark;
+      seenWatermarks.set(id, standsStill ? seen : { watermark, sinceMs: nowMs });
+      // A task that advances waits briefly for many partitions, and each would leave a series.
+      if (standsStill && heldBy !== undefined)
+        setSeries(gauges.held, { ...common, [TASK]: id, [HELD_BY]: heldBy }, (nowMs - seen.sinceMs) / 1000);
+    }
+  };
 
   const observe: BatchObservableCallback = (result) => {
     const { status } = app;
@@ -103,6 +128,7 @@ export function instrumentStreams(
       result.observe(gauges.tasks, length, { ...common, [TASK_STATE]: state });
     }
     for (const series of taskSeries.values()) series.value = 0;
+    setHeldSeries(status.tasks, common);
     for (const { id, state, lag, watermark, entries } of status.tasks) {
       if (watermark !== undefined) setSeries(gauges.watermark, { ...common, [TASK]: id }, watermark / 1000);
       setSeries(gauges.lag, { ...common, [TASK]: id, [TASK_STATE]: state }, lag);

@@ -57,9 +57,16 @@ test('the rules, the runbook and the monitoring guide name only metrics of the c
   const names = files.flatMap(
     (file) => read(file).match(/\b(?:kafka|moldau|nodejs|process)_\w+_\w*[a-z]\b/g) ?? [],
   );
+  // The reference has the OpenTelemetry names of the metrics and attributes of streams.
+  const streamsNames = reference
+    .match(/(?<=`)moldau\.streams\.[\w.]+/g)!
+    .map((name) => name.replaceAll('.', '_'));
+  const isListed = (name: string): boolean =>
+    reference.includes(`| \`${name.replace(/_bucket$/, '')}\` |`) ||
+    streamsNames.includes(name.replace(/_total$/, ''));
   assert.ok(names.length > 30, 'the names were found');
   assert.deepEqual(
-    names.filter((name) => !reference.includes(`| \`${name.replace(/_bucket$/, '')}\` |`)),
+    names.filter((name) => !isListed(name)),
     [],
   );
 });

@@ -10,7 +10,7 @@ export interface Fault {
   readonly on: readonly DeploymentName[];
   readonly fullFormOnly?: true;
   /** The Prometheus job of the alerts. Default: the deployment's. */
-  readonly job?: 'connect';
+  readonly job?: 'connect' | 'streams';
   /** All of these alerts must fire, and then clear. */
   readonly fires: readonly string[];
   /** Alerts for true consequences of the fault, which may fire as well. Any other alert fails the test. */

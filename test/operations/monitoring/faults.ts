@@ -14,6 +14,7 @@ import type { Deployment } from './deployment.ts';
 import { BLOCKED_WRITES, DELAYED_CONSUMERS, type Fault, type InjectedFault, RESTART } from './fault.ts';
 import { MIRROR_FAULTS } from './mirror-faults.ts';
 import { RESOURCE_FAULTS } from './resource-faults.ts';
+import { STREAMS_FAULTS } from './streams-faults.ts';
 import { GROUP, LARGE, PARTITIONS, RETRY_MS, SHARE_GROUP, type Workload } from './workload.ts';
 
 /** Far above the producer ids that the broker assigns in a run. */
@@ -437,6 +438,7 @@ export const FAULTS: readonly Fault[] = [
   ...RESOURCE_FAULTS,
   ...CONNECT_FAULTS,
   ...MIRROR_FAULTS,
+  ...STREAMS_FAULTS,
 ];
 
 async function killBroker({ brokers }: Deployment): Promise<InjectedFault> {

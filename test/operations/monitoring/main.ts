@@ -13,6 +13,7 @@ import { Deployment, type DeploymentName } from './deployment.ts';
 import type { Fault, Monitors } from './fault.ts';
 import { FAULTS } from './faults.ts';
 import { installPrometheus, Prometheus, promtool, RULES_FILE, type Sample } from './prometheus.ts';
+import { serveStreamsMetrics } from './streams-faults.ts';
 import { Workload } from './workload.ts';
 
 const suite = new Suite('monitoring', {
@@ -157,7 +158,7 @@ await suite.run(async () => {
   const startedAt = Date.now();
   const prometheus = await Prometheus.start(
     directory,
-    { ...Object.fromEntries(jobs), connect: [worker] },
+    { ...Object.fromEntries(jobs), connect: [worker], streams: [await serveStreamsMetrics()] },
     SPEEDUP,
   );
   print(`Prometheus: ${prometheus.url}, logs: ${directory}`);

@@ -2,6 +2,7 @@
 // the fix. The monitoring suite checks that the alerts fire and clear.
 import assert from 'node:assert/strict';
 import { eventually } from '@moldau/runtime/test-support';
+import { root } from '../../../harness/install-cache.ts';
 import { serviceScripts } from '../../../harness/services.ts';
 import type { Command } from '../blocks.ts';
 import { POLLING, type RunOptions } from '../fixture/host.ts';
@@ -295,6 +296,23 @@ const retainedWal = defineProcedure({
   },
 });
 
+const streamProcessing = defineProcedure({
+  name: 'runbook-streams',
+  modes: ['local'],
+  blocks: { late: 'runbook.md#moldaustreamsrecordslate', held: 'runbook.md#moldaustreamswatermarkheld' },
+  async run(site, { late, held }) {
+    await site.startBroker();
+    const program = `
+      import { connect } from '@moldau/client';
+      import { startHeldApplication } from './test/harness/held-application.ts';
+      await startHeldApplication(connect({ brokers: ['localhost:9092'] }), 'unpaid');
+      console.log('READY now');`;
+    await site.host.start(`env -C '${root}' /opt/moldau/libexec/node --input-type=module -e "${program}"`);
+    await assertShows(site, late, /inputs +unpaid-orders, unpaid-payments[^]*unpaid-orders-1 +\d{4}-/);
+    await assertShows(site, held, /unpaid-orders-0 +\S+ +unpaid-payments-0[^]*unpaid-payments +0 +1 +1 /);
+  },
+});
+
 export const RUNBOOK_PROCEDURES: readonly Procedure[] = [
   lostBroker,
   outages,
@@ -305,4 +323,5 @@ export const RUNBOOK_PROCEDURES: readonly Procedure[] = [
   expiringCertificate,
   connectors,
   retainedWal,
+  streamProcessing,
 ];
