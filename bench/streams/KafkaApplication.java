@@ -35,10 +35,12 @@ public class KafkaApplication {
   static KafkaStreams create(Job job) {
     Duration grace = Duration.ofMillis(job.grace);
     StreamsBuilder builder = new StreamsBuilder();
-    KStream<String, Click> clicks = builder.stream(job.clicks, Consumed.with(KEY, json(Click.class)))
-        .peek((key, click) -> {
-          if (click.id % job.size == job.mark) System.out.println(click.id);
-        });
+    KStream<String, Click> input = builder.stream(job.clicks, Consumed.with(KEY, json(Click.class)));
+    if (job.workload.equals("repartition"))
+      input = input.repartition(Repartitioned.with(KEY, json(Click.class)));
+    KStream<String, Click> clicks = input.peek((key, click) -> {
+      if (click.id % job.size == job.mark) System.out.println(click.id);
+    });
     switch (job.workload) {
       case "count" -> clicks.groupByKey()
           .windowedBy(TimeWindows.ofSizeAndGrace(Duration.ofMillis(job.size), grace))
@@ -47,7 +49,7 @@ public class KafkaApplication {
           .toStream()
           .map((key, count) -> KeyValue.pair(key.key(), new Count(key.window().start(), count)))
           .to(job.id, Produced.with(KEY, json(Count.class)));
-      case "join" -> clicks
+      case "join", "repartition" -> clicks
           .join(builder.table(job.users, Consumed.with(KEY, json(User.class))),
               (click, user) -> new Joined(click.id, click.page, user.name))
           .to(job.id, Produced.with(KEY, json(Joined.class)));

@@ -6,7 +6,7 @@ import { installJava, installPythonEnvironment, root } from '../../test/harness/
 import { resetPeak } from '../../test/harness/process-tree.ts';
 import { type Child, startChild } from '../child.ts';
 import { onLoadCore } from '../systems/system.ts';
-import type { Job, SystemName } from './workloads.ts';
+import type { BacklogJob, BacklogPeaks, Job, SystemName } from './workloads.ts';
 
 interface Application {
   readonly child: Child;
@@ -34,7 +34,7 @@ export class Applications {
     if (system === 'kafka') return await this.#startInJvm(job, onLine);
     const command =
       system === 'moldau'
-        ? await this.#nodeCommand(job)
+        ? await this.#nodeCommand('moldau-application', job.id, job.workload === 'ten-million')
         : [
             await installPythonEnvironment('bench-quix', file('requirements.txt')),
             file('quix_application.py'),
@@ -43,15 +43,24 @@ export class Applications {
     return { child, stop: () => child.stop(STOP_TIMEOUT_MS) };
   }
 
+  async processBacklog(job: BacklogJob): Promise<BacklogPeaks> {
+    const command = await this.#nodeCommand('backlog-application', job.id, false);
+    const report = Promise.withResolvers<string>();
+    const child = startChild(onLoadCore(...command, JSON.stringify(job)), { onLine: report.resolve });
+    const { code } = await child.exited;
+    if (code !== 0) throw new Error(`${job.id} has failed. The end of its output:\n${child.tail()}`);
+    return JSON.parse(await report.promise) as BacklogPeaks;
+  }
+
   async close(): Promise<void> {
     await this.#jvm?.stop(0);
   }
 
   /** Bundles the sources, as in a published package. Node.js needs much memory to strip their types. */
-  async #nodeCommand({ id, workload }: Job): Promise<string[]> {
+  async #nodeCommand(program: string, id: string, limitsOldSpace: boolean): Promise<string[]> {
     const outdir = join(this.#dataDir, 'bundle');
     await build({
-      entryPoints: [file('moldau-application.ts')],
+      entryPoints: [file(`${program}.ts`)],
       bundle: true,
       splitting: true,
       format: 'esm',
@@ -63,11 +72,11 @@ export class Applications {
     return [
       process.execPath,
       ...(this.#hasSmallHeap ? ['--max-semi-space-size=8', '--max-old-space-size=160'] : []),
-      ...(workload === 'ten-million' ? ['--max-old-space-size=256'] : []),
+      ...(limitsOldSpace ? ['--max-old-space-size=256'] : []),
       ...(profileDir
         ? ['--cpu-prof', `--cpu-prof-dir=${profileDir}`, `--cpu-prof-name=${id}.cpuprofile`]
         : []),
-      join(outdir, 'moldau-application.mjs'),
+      join(outdir, `${program}.mjs`),
     ];
   }
 

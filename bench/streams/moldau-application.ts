@@ -8,7 +8,9 @@ const { id, stateDirectory, size, gap, grace } = job;
 await using kafka = connect({ brokers: [job.broker] });
 const app = streams(kafka, { id, stateDirectory });
 const output = jsonTopic<object>(id);
-const clicks = app.stream(jsonTopic<Click>(job.clicks)).peek((click) => {
+const input = app.stream(jsonTopic<Click>(job.clicks));
+const keyed = job.workload === 'repartition' ? input.repartition({ name: 'clicks' }) : input;
+const clicks = keyed.peek((click) => {
   if (click.id % size === job.mark) process.stdout.write(`${click.id}\n`);
 });
 
@@ -24,6 +26,7 @@ switch (job.workload) {
       .to(output);
     break;
   case 'join':
+  case 'repartition':
     clicks
       .join(app.table(jsonTopic<User>(job.users)), (click, { name }) => ({
         id: click.id,

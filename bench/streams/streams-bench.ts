@@ -25,6 +25,8 @@ import { log, number, page, readNote, table, today, writeReport } from '../repor
 import { moldau } from '../systems/moldau.ts';
 import { SERVER_CORE } from '../systems/system.ts';
 import { Applications } from './applications.ts';
+import { measureBacklogs, measureLatency, measureMembers } from './costs.ts';
+import { fill } from './fill.ts';
 import {
   expectedOutputs,
   type Job,
@@ -40,11 +42,12 @@ import {
 const TITLES = { moldau: 'Moldau', kafka: 'Kafka Streams', quix: 'Quix Streams' } as const;
 
 const FLAGS = {
-  only: flag.choices('the workloads', WORKLOADS),
+  only: flag.choices('the workloads', [...WORKLOADS, 'latency', 'backlog', 'members']),
   keys: flag.choices('the numbers of distinct keys', ['1000', '100000', '1000000']),
   systems: flag.choices('the systems', ['moldau', 'kafka', 'quix']),
   seconds: flag.integer('the minimum CPU time of each measurement', 6),
   windows: flag.integer('the length of the input, in windows of 100,000 clicks', 20, 3),
+  'daily-clicks': flag.integer('the clicks of one day in a backlog', 100_000, 10_000),
   profile: flag.text('write CPU profiles of @moldau/streams to this directory', 'DIR'),
   'small-heap': flag.boolean('run @moldau/streams with the heap flags of its guide'),
   out: OUT_FLAG,
@@ -86,7 +89,7 @@ interface Range {
 /** Returns the path of the report. */
 export async function streamsBench(args: readonly string[], dataDir: string): Promise<string> {
   const options = readOptions('npm run bench -- streams [FLAG...]', FLAGS, args);
-  const cases = options.only.flatMap((workload) =>
+  const cases = WORKLOADS.filter((workload) => options.only.includes(workload)).flatMap((workload) =>
     (workload === 'ten-million' ? [TEN_MILLION] : options.keys.map(Number)).map((keys) => ({
       workload,
       keys,
@@ -99,12 +102,14 @@ export async function streamsBench(args: readonly string[], dataDir: string): Pr
   const applications = new Applications(dataDir, options.profile, options['small-heap']);
   const results: Result[] = [];
   for (const [keys, workloads] of Map.groupBy(cases, (each) => each.keys)) {
-    const [clicks, users] = [`clicks-${keys}`, `users-${keys}`];
+    const clicks = `clicks-${keys}`;
+    const users = `users-${keys}`;
     const last = (keys === TEN_MILLION ? TEN_MILLION_WINDOWS : options.windows) * WINDOW_MS + MARK;
     await fill(kafka, clicks, last + 1, (id) => toClick(keys, id));
-    if (workloads.some(({ workload }) => workload === 'join')) await fill(kafka, users, keys, toUser);
+    if (workloads.some(({ workload }) => workload === 'join' || workload === 'repartition'))
+      await fill(kafka, users, keys, toUser);
     for (const { workload } of workloads)
-      for (const system of workload === 'ten-million' ? (['moldau'] as const) : options.systems) {
+      for (const system of systemsOf(workload, options.systems)) {
         const id = `${system}-${workload}-${keys}`;
         const times = { size: WINDOW_MS, gap: Math.min(2 * keys, MAX_GAP_MS), grace: GRACE_MS, mark: MARK };
         const stateDirectory = join(dataDir, id);
@@ -129,23 +134,21 @@ export async function streamsBench(args: readonly string[], dataDir: string): Pr
       }
   }
   await applications.close();
+  const setup = { kafka, broker: server.address, dataDir, applications };
+  const sections: string[] = [];
+  if (options.only.includes('latency')) sections.push(await measureLatency(setup));
+  if (options.only.includes('backlog')) sections.push(await measureBacklogs(setup, options['daily-clicks']));
+  if (options.only.includes('members')) sections.push(await measureMembers());
   await kafka.close();
   await server.stop();
-  return writeReport(options.out, `${today()}-streams`, { md: render(results, dataDir, options.note) });
+  return writeReport(options.out, `${today()}-streams`, {
+    md: render(results, sections, dataDir, options.note),
+  });
 }
 
-async function fill(
-  kafka: Kafka,
-  name: string,
-  count: number,
-  toRecord: (index: number) => { key: string; value: object; timestamp: number },
-): Promise<void> {
-  await kafka.admin.topics.create({ topic: name, partitions: 1 });
-  await using producer = kafka.producer();
-  for (let from = 0; from < count; from += 20_000) {
-    const records = Array.from({ length: Math.min(20_000, count - from) }, (_, at) => toRecord(from + at));
-    await producer.sendMany(jsonTopic<object>(name), records);
-  }
+function systemsOf(workload: Job['workload'], selected: readonly SystemName[]): readonly SystemName[] {
+  if (workload === 'ten-million') return ['moldau'];
+  return workload === 'repartition' ? selected.filter((system) => system !== 'quix') : selected;
 }
 
 async function measure(
@@ -165,7 +168,8 @@ async function measure(
     if (reading !== undefined && (id === range.last || reading.cpuSeconds >= range.seconds))
       result ??= reading;
     if (id !== range.first) return;
-    const [startMs, startSeconds] = [performance.now(), cpuSeconds(pids)];
+    const startMs = performance.now();
+    const startSeconds = cpuSeconds(pids);
     const readCompiler = startThreadMeter(compilerThreads(pids));
     read = (end) => ({
       job,
@@ -189,16 +193,12 @@ async function measure(
 
 /** Compares the committed outputs with a batch computation of the committed input, in any order. */
 async function checkOutputs(kafka: Kafka, { job, system, records }: Result): Promise<void> {
-  const { offset } = (await kafka.admin.groups.committed(job.id)).find(({ topic }) => topic === job.clicks)!;
-  const [expected, actual] = [
-    { outputs: 0, checksum: 0 },
-    { outputs: 0, checksum: 0 },
-  ];
+  const expected = { outputs: 0, checksum: 0 };
+  const actual = { outputs: 0, checksum: 0 };
   const add = (digest: typeof actual, fields: readonly unknown[]): void => {
     digest.outputs++;
     digest.checksum = (digest.checksum + crc32(fields.join())) >>> 0;
   };
-  for (const fields of expectedOutputs(job, offset, system)) add(expected, fields);
   const output = jsonTopic<object>(job.id);
   await using producer = kafka.producer();
   await producer.send(output, { key: END_KEY, value: {} });
@@ -212,7 +212,12 @@ async function checkOutputs(kafka: Kafka, { job, system, records }: Result): Pro
       if (key !== END_KEY) add(actual, [key, ...Object.values(value)]);
     if (batch.records.at(-1)!.key === END_KEY) break;
   }
-  const [wanted, found] = [JSON.stringify(expected), JSON.stringify(actual)];
+  const committed = (await kafka.admin.groups.committed(job.id)).find(({ topic }) => topic === job.clicks)!;
+  // Some committed clicks are still in the repartition topic. Each of the others has one output.
+  const offset = job.workload === 'repartition' ? actual.outputs : committed.offset;
+  for (const fields of expectedOutputs(job, offset, system)) add(expected, fields);
+  const wanted = JSON.stringify(expected);
+  const found = JSON.stringify(actual);
   if (offset < records || found !== wanted)
     throw new Error(
       `${job.id} has committed ${offset} clicks, which give ${wanted}, but has written ${found}`,
@@ -235,7 +240,12 @@ function toRow(result: Result): string[] {
   ];
 }
 
-function render(results: readonly Result[], dataDir: string, note: string | undefined): string {
+function render(
+  results: readonly Result[],
+  sections: readonly string[],
+  dataDir: string,
+  note: string | undefined,
+): string {
   const sorted = WORKLOADS.flatMap((workload) => results.filter(({ job }) => job.workload === workload));
   const ratios = sorted.flatMap((ours) => {
     const { workload, keys } = ours.job;
@@ -243,11 +253,9 @@ function render(results: readonly Result[], dataDir: string, note: string | unde
       results.find(({ job, system }) => system === name && job.workload === workload && job.keys === keys),
     );
     if (ours.system !== 'moldau' || kafka === undefined) return [];
-    const [speed, size, overQuix] = [
-      cpuRate(ours) / cpuRate(kafka),
-      ours.peakBytes / kafka.peakBytes,
-      quix && cpuRate(ours) / cpuRate(quix),
-    ];
+    const speed = cpuRate(ours) / cpuRate(kafka);
+    const size = ours.peakBytes / kafka.peakBytes;
+    const overQuix = quix && cpuRate(ours) / cpuRate(quix);
     const cell = (ratio: number, isMet: boolean): string =>
       `${number(ratio, 2)}${isMet ? '' : ' **missed**'}`;
     return [
@@ -273,7 +281,8 @@ function render(results: readonly Result[], dataDir: string, note: string | unde
       'Exactly-once on one core, one run of each case. The ratios compare records per CPU second.\n' +
       'See [the method](../README.md#stream-processing).',
     ratios.length > 0 ? table(['Workload', 'Keys', ...targets], ratios) : '',
-    table(['Workload', 'Keys', 'System', ...columns], sorted.map(toRow)),
+    sorted.length > 0 ? table(['Workload', 'Keys', 'System', ...columns], sorted.map(toRow)) : '',
+    ...sections,
     readNote(note),
   );
 }

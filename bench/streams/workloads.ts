@@ -3,7 +3,7 @@
 // Invariant: a click depends only on its offset, so the check of an output needs no copy of the input.
 import { json, string, topic } from '@moldau/client';
 
-export const WORKLOADS = ['count', 'join', 'session', 'ten-million'] as const;
+export const WORKLOADS = ['count', 'join', 'repartition', 'session', 'ten-million'] as const;
 type Workload = (typeof WORKLOADS)[number];
 
 export type SystemName = 'moldau' | 'kafka' | 'quix';
@@ -36,6 +36,29 @@ export interface Job {
   readonly mark: number;
 }
 
+/** A click of the backlogs. */
+export interface Visit {
+  readonly visitor: string;
+  readonly page: string;
+}
+
+export interface BacklogJob extends Pick<Job, 'broker' | 'id' | 'stateDirectory' | 'clicks'> {
+  readonly records: number;
+}
+
+export interface BacklogPeaks {
+  /** The number of closed sessions. */
+  readonly sessions: number;
+  readonly late: number;
+  /** The committed entries of the sessions' store, in all tasks. */
+  readonly entries: number;
+  readonly heapBytes: number;
+  readonly residentBytes: number;
+  readonly cpuSeconds: number;
+}
+
+export const CLICKS_PER_VISIT = 10;
+const CONCURRENT_VISITS = 50;
 /** Event time advances by 1 ms per click, so this is also the number of clicks in a window. */
 export const WINDOW_MS = 100_000;
 export const TEN_MILLION = 10_000_000;
@@ -47,6 +70,12 @@ export const jsonTopic = <V>(name: string) => topic(name, { key: string(), value
 export function toClick(keys: number, id: number) {
   const value: Click = { id, page: pageOf(id), amount: amountOf(id) };
   return { key: toKey(userOf(keys, id)), value, timestamp: START_MS + id };
+}
+
+export function toVisit(id: number, intervalMs: number) {
+  const round = Math.floor(id / (CONCURRENT_VISITS * CLICKS_PER_VISIT));
+  const value: Visit = { visitor: `visitor-${round}-${id % CONCURRENT_VISITS}`, page: pageOf(id) };
+  return { key: value.page, value, timestamp: START_MS + Math.floor(id * intervalMs) };
 }
 
 export function toUser(user: number) {
@@ -66,7 +95,8 @@ export function* expectedOutputs(job: Job, end: number, system: SystemName): Gen
     const user = userOf(keys, id);
     counts[user]!++;
     if (workload === 'ten-million') yield [toKey(user), counts[user]];
-    else if (workload === 'join') yield [toKey(user), id, pageOf(id), toUser(user).value.name];
+    else if (workload === 'join' || workload === 'repartition')
+      yield [toKey(user), id, pageOf(id), toUser(user).value.name];
     else if ((id + 1) % size === 0 && id + 1 + grace < end) {
       for (let each = 0; each < keys; each++)
         if (counts[each]! > 0) yield [toKey(each), START_MS + id + 1 - size, counts[each]];
