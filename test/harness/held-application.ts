@@ -29,6 +29,7 @@ export async function startHeldApplication(kafka: Kafka, id: string): Promise<He
   const pay = (key: string, timestamp: number) => producer.send(payments, { key, value: 'paid', timestamp });
   await pay('a', now - minutes(25));
   await pay('d', now);
+  await producer.send(orders, { key: 'a', value: 'ordered', timestamp: now - minutes(20) });
   for (const key of ['a', 'd']) await producer.send(orders, { key, value: 'ordered', timestamp: now });
 
   const app = stack.use(streams(kafka, { id, stateDirectory: directory.path }));

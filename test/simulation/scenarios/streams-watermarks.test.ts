@@ -36,7 +36,8 @@ it('reports a held watermark and a late record, and commits nothing while it is 
     await world.within(MINUTE, app.start());
     const time = Math.floor(world.clock.now()) - MINUTE;
     await producer.send(payments, { key: 'a', value: 0, timestamp: time });
-    await producer.send(orders, { key: 'a', value: 0, timestamp: time + SECOND });
+    for (const delay of [SECOND / 2, SECOND])
+      await producer.send(orders, { key: 'a', value: 0, timestamp: time + delay });
     await world.sleep(3 * SECOND);
     const { tasks, counters } = app.status;
     assert.equal(tasks.find(({ heldBy }) => heldBy === 'payments-0')?.watermark, time);
@@ -45,6 +46,22 @@ it('reports a held watermark and a late record, and commits nothing while it is 
     assert.match(holds.join(), /^payments-0: The input has no new records.*`idleTimeout`/);
     await producer.send(payments, { key: 'a', value: 0, timestamp: time - SECOND });
     assert(await world.until(MINUTE, () => warnings.includes('streams.records_late')));
+  }));
+
+it('reports a quiet partition only until the idle timeout has released its results', () =>
+  simulate({}, async (world) => {
+    const { app, producer } = await setUp(world);
+    const options = { name: 'paid', within: 10, grace: 0, idleTimeout: 10 * SECOND };
+    app.stream(orders).leftJoinStream(app.stream(payments), () => 0, options);
+    await world.within(MINUTE, app.start());
+    const time = Math.floor(world.clock.now()) - MINUTE;
+    for (const timestamp of [time, time + SECOND])
+      await producer.send(orders, { key: 'a', value: 0, timestamp });
+    const listHolders = (): string[] => app.status.tasks.flatMap(({ heldBy }) => heldBy ?? []);
+    await world.sleep(3 * SECOND);
+    assert.deepEqual(listHolders(), ['payments-0']);
+    await world.sleep(20 * SECOND);
+    assert.deepEqual(listHolders(), []);
   }));
 
 it('commits what a task waits for, although its offset does not move', () =>

@@ -243,8 +243,8 @@ export class Timeline {
     if (awaited !== undefined) return { heldBy: nameOf(awaited), heldBecause: 'lag' };
     const reached = Math.min(this.time, Math.max(...this.#timedInputs.map(({ highest }) => highest)));
     if (slowest === undefined || slowest.watermark >= reached) return {};
-    // The partitions of a topic rarely end at the same time, which matters only once a result waits.
-    if (this.#timedInputs.length === 1 && !this.#isResultHeld(reached)) return {};
+    // Partitions rarely end at the same time, and an idle timeout passes a quiet one. Only results matter.
+    if (!this.#isResultHeld(reached)) return {};
     return { heldBy: nameOf(slowest), heldBecause: slowest.ceiling > slowest.watermark ? 'quiet' : 'lag' };
   }
 

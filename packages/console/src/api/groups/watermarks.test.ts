@@ -20,7 +20,8 @@ test('lists the watermark of a running application, and the partition that holds
   const producer = api.kafka.producer();
   const time = Date.now() - 60_000;
   await producer.send(payments, { key: 'a', value: '', timestamp: time });
-  await producer.send(orders, { key: 'a', value: '', timestamp: time + 1000 });
+  for (const delay of [500, 1000])
+    await producer.send(orders, { key: 'a', value: '', timestamp: time + delay });
   await using app = streams(api.kafka, { id: 'shop', stateDirectory: directory.path });
   app.stream(orders).leftJoinStream(app.stream(payments), () => 0, { name: 'paid', within: 10, grace: 0 });
   await app.start();
