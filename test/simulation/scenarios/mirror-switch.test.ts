@@ -251,8 +251,9 @@ test('fails back a former primary that has also taken over before, and whose res
     await target.alter('failover');
     await failBack(source, target);
     await world.sleep(10 * SECOND);
+    // Unlike a failover, a promotion does not fence the former primary.
+    await source.alter('promote');
     await localCluster(target).stop();
-    await source.alter('failover');
     await send(source, ['new']);
     await world.skip(2 * DAY);
     await localCluster(target).start();
