@@ -230,6 +230,8 @@ interface WorkloadOptions {
   readonly timeout?: number;
   /** Adds a store, as a later deployment would. */
   readonly hasExtraStore?: boolean;
+  /** Leaves out the aggregate of a table, as an earlier deployment would. */
+  readonly lacksTableAggregate?: boolean;
 }
 
 /**
@@ -303,7 +305,7 @@ export function defineWorkload(
   if (hasExtraStore) stream.groupBy(({ page }) => page).count({ name: 'extra' });
 
   const productTable = app.table(products);
-  productTable
+  if (options.lacksTableAggregate !== true) productTable
     .groupBy((category) => category)
     .count({ name: 'sizes' })
     .mapValues(String)

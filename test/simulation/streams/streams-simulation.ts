@@ -53,6 +53,7 @@ class StreamsSystem {
   readonly #onFailure: 'dead-letter' | 'skip' | 'stop';
   #sending: Promise<void> = Promise.resolve();
   #isUpgraded = false;
+  #isFirstVersion = false;
 
   constructor(world: World, swarm: Swarm, journal: Journal) {
     this.#world = world;
@@ -67,7 +68,9 @@ class StreamsSystem {
   async run(): Promise<void> {
     const [world, swarm] = [this.#world, this.#swarm];
     await this.#workload.start((error) => this.#journal.fail(`reader: ${formatError(error)}`, error));
+    this.#isFirstVersion = swarm.enables('backfill');
     if (this.#from === 'latest') await this.#startAtLatest(this.#slots[0]!);
+    if (this.#isFirstVersion) await this.#runFirstVersion(this.#slots[0]!);
     // A backlog makes the partitions advance at different speeds.
     if (swarm.enables('backlog')) for (let round = 0; round < 25; round++) await this.#workload.send(8);
     for (const slot of this.#slots.slice(0, 1 + world.random.integer(SLOTS))) this.#start(slot);
@@ -91,6 +94,15 @@ class StreamsSystem {
     this.#start(slot);
     await this.#world.within(PROGRESS_BOUND_MS, slot.running!.app.start());
     this.#kill(slot, false);
+  }
+
+  /** Leaves a table from which the later instances fill an aggregate, while faults interrupt them. */
+  async #runFirstVersion(slot: Slot): Promise<void> {
+    this.#start(slot);
+    for (let round = 0; round < 10; round++) await this.#workload.send(8);
+    await this.#world.sleep(20 * SECOND);
+    await this.#stop(slot);
+    this.#isFirstVersion = false;
   }
 
   #sendSome(): void {
@@ -144,6 +156,7 @@ class StreamsSystem {
     };
     const counts = defineWorkload(app, lookUp, {
       hasExtraStore: this.#isUpgraded,
+      lacksTableAggregate: this.#isFirstVersion,
       concurrency: swarm.limit('concurrency', 4, 2, 50),
       timeout: swarm.limit('call-timeout', 30 * SECOND, failsCalls ? SECOND : 5 * MINUTE),
     });
