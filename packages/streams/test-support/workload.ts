@@ -305,11 +305,12 @@ export function defineWorkload(
   if (hasExtraStore) stream.groupBy(({ page }) => page).count({ name: 'extra' });
 
   const productTable = app.table(products);
-  if (options.lacksTableAggregate !== true) productTable
-    .groupBy((category) => category)
-    .count({ name: 'sizes' })
-    .mapValues(String)
-    .to(rows);
+  if (options.lacksTableAggregate !== true)
+    productTable
+      .groupBy((category) => category)
+      .count({ name: 'sizes' })
+      .mapValues(String)
+      .to(rows);
   productTable
     .joinByForeignKey(
       app.table(categories),

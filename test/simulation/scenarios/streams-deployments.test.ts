@@ -1,6 +1,8 @@
+// Tier: ci, because each case runs several deployments.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { json, nullable, string, topic } from '@moldau/client';
+import { createLogger } from '@moldau/client/logger';
 import type { StreamsOptions } from '@moldau/streams';
 import { describeApplication, findUnrebuildableInputs } from '@moldau/streams/admin';
 import { Application, collect, StateDatabase } from '@moldau/streams/test-support';
@@ -212,6 +214,7 @@ it('fills a new aggregate, join and output from changing tables, in a rolling de
     const crashing = create(defineReports, { commitInterval: 0, sessionTimeout: 6 * SECOND });
     await world.within(MINUTE, crashing.app.start());
     await older.app.close();
+    await world.sleep(2 * SECOND);
     await change(50);
     crashing.process.kill();
     const { app } = create(defineReports);
@@ -266,6 +269,24 @@ it('continues an interrupted backfill, also after an idle rollback', () =>
     assert.equal(await run(define(-1), (rows) => rows.get('all')), 702);
   }));
 
+it('writes the rows of a table once to a topic that another table already writes', () =>
+  simulate({}, async (world) => {
+    const { kafka, producer, run } = await setUp(world);
+    await producer.send(customers, { key: 'c', value: 'customer' });
+    await producer.send(notes, { key: 'n', value: 'note' });
+    for (const writesNotes of [false, true, true])
+      await run((app) => {
+        const { names, noteRows } = defineTables(app);
+        names.to(results('named'));
+        if (writesNotes) noteRows.to(results('named'));
+      });
+    const written: string[] = [];
+    const consumer = kafka.consumer({ group: 'reader', topics: [results('named')], from: 'earliest' });
+    void consumer.run({ handler: ({ key }) => void written.push(key) });
+    await world.sleep(10 * SECOND);
+    assert.deepEqual(written.sort(), ['c', 'n']);
+  }));
+
 for (const kind of ['table', 'stream'])
   it(`stops if an aggregate of a ${kind} has missed records in a rollback, and works with the remedies`, () =>
     simulate({}, async (world) => {
@@ -285,7 +306,10 @@ for (const kind of ['table', 'stream'])
         code: 'INCOMPATIBLE_CHANGE',
         message: /counts has missed offsets/,
       });
-      assert.equal(await count('counts', { acceptGaps: ['counts'] }), 2);
+      const events: unknown[] = [];
+      const logger = createLogger((_, { event }) => events.push(event));
+      assert.equal(await count('counts', { acceptGaps: ['counts'], logger }), 2);
+      assert(events.includes('streams.store_has_gap'));
       assert.equal(await count('counts'), 2);
       assert.equal(await count('renamed'), kind === 'table' ? 3 : undefined);
     }));

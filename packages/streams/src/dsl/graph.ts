@@ -108,10 +108,11 @@ export class Graph {
     this.#requireTopic(topic);
   }
 
-  /** Returns the id of the backfill of a table's output. Several tables can write to one topic. */
-  nameOutputBackfill(topic: string): string {
-    const earlier = this.#nodes.filter(({ backfill, sinks }) => backfill && sinks?.includes(topic));
-    return earlier.length === 0 ? `topic ${topic}` : `topic ${topic} (${earlier.length + 1})`;
+  /** Returns the id of the backfill of a table's output. Several views of a table can write to one topic. */
+  nameOutputBackfill(roots: readonly string[], topic: string): string {
+    const name = `${roots.join(' and ')} to ${topic}`;
+    const earlier = this.#nodes.filter(({ backfill }) => backfill?.id.split(' (')[0] === name);
+    return earlier.length === 0 ? name : `${name} (${earlier.length + 1})`;
   }
 
   findStore(name: string): StoreDefinition | undefined {

@@ -484,7 +484,9 @@ export class DslTable {
   to(topic: AnyTopic): void {
     checkTopic('to()', topic);
     const { graph, node } = this;
-    graph.add(withBackfill(sinkNode(node, topic, true), node, graph.nameOutputBackfill(topic.name)));
+    graph.add(
+      withBackfill(sinkNode(node, topic, true), node, graph.nameOutputBackfill(node.roots, topic.name)),
+    );
   }
 
   #join(kind: JoinKind, other: DslTable, joiner: Callback): DslTable {

@@ -42,8 +42,10 @@ export interface Description {
   readonly repartitionTopics: readonly string[];
   readonly stores: readonly StoreDescription[];
   readonly mermaid: string;
-  /** The operators that were added to existing tables. Older descriptions lack it, and the next two. */
+  /** The operators that were added to existing tables. Older descriptions lack it, and the next three. */
   readonly backfills?: readonly string[];
+  /** The ids that the `to()` of each table in the latest topology has for its backfill. */
+  readonly tableOutputs?: readonly string[];
   /** The inputs from which the latest topology computes its stores. */
   readonly stateInputs?: readonly StateInput[];
   /** Where the latest topology starts to read a new stream. */
@@ -104,6 +106,7 @@ export function describeTopology(
     stores: [...byName.values()],
     mermaid: toMermaid(topology),
     backfills,
+    tableOutputs: topology.nodes.flatMap(({ backfill, sinks }) => (backfill && sinks ? backfill.id : [])),
     stateInputs: listStateInputs(topology),
     from: config.from ?? 'earliest',
   };
@@ -119,7 +122,11 @@ export function parseDescription(text: string): Description | undefined {
     const { format, revision, inputs, outputs, repartitionTopics, stores, mermaid } = parsed;
     const isValid =
       (format === 1 || format === 2) &&
-      areStrings([...(parsed.backfills ?? []), ...(parsed.stateInputs ?? []).map(({ topic }) => topic)]) &&
+      areStrings([
+        ...(parsed.backfills ?? []),
+        ...(parsed.tableOutputs ?? []),
+        ...(parsed.stateInputs ?? []).map(({ topic }) => topic),
+      ]) &&
       Number.isSafeInteger(revision) &&
       [inputs, outputs, parsed.queues, repartitionTopics, [mermaid]].every(areStrings) &&
       parsed.initialPartitions.every(([, count]) => Number.isSafeInteger(count)) &&
@@ -138,7 +145,9 @@ function findBackfills({ nodes }: Topology, previous: Description): string[] {
   const isKnown = (store: string): boolean => previous.stores.some(({ name }) => name === store);
   return nodes.flatMap(({ backfill, sinks = [] }) => {
     if (backfill?.roots.some(isKnown) !== true) return [];
-    return isKnown(backfill.id) || sinks.some((topic) => previous.outputs.includes(topic)) ? [] : backfill.id;
+    const isWritten =
+      previous.tableOutputs?.includes(backfill.id) ?? sinks.some((topic) => previous.outputs.includes(topic));
+    return isKnown(backfill.id) || isWritten ? [] : backfill.id;
   });
 }
 
