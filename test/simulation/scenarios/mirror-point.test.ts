@@ -268,3 +268,15 @@ function openRegistry({ world }: Pair, { brokers }: Side) {
       ((await request('POST', `/subjects/${type}/versions`, { schema: `"${type}"` })) as { id: number }).id,
   };
 }
+
+test('expects no point from a cluster, and follows its deleted records', () =>
+  simulateStandby(
+    async ({ source, target, expectSoon }) => {
+      await send(source, ['a', 'b']);
+      await expectSoon(() => readValues(target), ['a', 'b']);
+      await source.kafka.admin.topics.deleteRecords({ ...ORDERS, before: 1 });
+      await expectSoon(() => readValues(target), ['b']);
+      assert.match((await target.status()).notices[0]!.message, /source uses the cluster engine/);
+    },
+    { engine: 'cluster' },
+  ));

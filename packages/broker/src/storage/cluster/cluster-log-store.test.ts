@@ -26,7 +26,7 @@ describe('ClusterLogStore', () => {
       [0, 0],
     );
     await fixture.runFor();
-    assert.equal(process.store.commits, 1);
+    assert.equal(process.store.commitCount, 1);
     for (const [partition, log] of logs.entries()) {
       assert.equal(log.durableEndOffset, 3);
       assert.deepEqual(process.observers[partition]!.drainEvents(), ['restore nothing at 0', 'durable 3']);

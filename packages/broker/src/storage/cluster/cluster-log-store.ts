@@ -242,7 +242,7 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   /** The number of group commits since startup. */
-  get commits(): number {
+  get commitCount(): number {
     return this.#commit.count;
   }
 
