@@ -28,3 +28,15 @@ test('keeps schemas that fit in the cache with their built-in imports', (t) => {
 test('evicts a schema when the copies of descriptor.proto exceed the limit', (t) => {
   assert.equal(keepsFirstSchema(t, 'import "confluent/meta.proto";'), false);
 });
+
+test('reports a stack overflow as an invalid schema, and throws any other RangeError', (t) => {
+  const schema = { type: 'PROTOBUF', text: '', references: [] } as const;
+  const analyze = () => new AnalysisJobs().run({ kind: 'analyze', schema, isNew: false });
+  const recurse = (): never => recurse();
+  const parse = t.mock.method(protobufLanguage, 'parse', recurse);
+  assert.match(JSON.stringify(analyze()), /^{"invalid":"The schema is nested too deeply/);
+  parse.mock.mockImplementation(() => {
+    throw new RangeError('Invalid array length');
+  });
+  assert.throws(analyze, /Invalid array length/);
+});

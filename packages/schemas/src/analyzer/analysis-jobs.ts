@@ -33,6 +33,7 @@ export class AnalysisJobs {
       return { result: this.#run(job) };
     } catch (error) {
       if (error instanceof InvalidSchemaError) return { invalid: error.message };
+      // V8 has no code for a stack overflow, so only the message distinguishes it from other RangeErrors.
       if (error instanceof RangeError && error.message.includes('call stack'))
         return { invalid: 'The schema is nested too deeply. Use fewer levels of nesting and references.' };
       throw error;

@@ -135,12 +135,10 @@ test('names the URL if the response is not that of a registry', async () => {
 
 test('says how to correct a TLS mismatch', async () => {
   for (const [url, message, code, expected] of [
-    [
-      'https://a',
-      'SSL routines:wrong version number',
-      'ERR_SSL_WRONG_VERSION_NUMBER',
-      /Use an http:\/\/ URL/,
-    ],
+    ['https://a', 'any text', 'ERR_SSL_WRONG_VERSION_NUMBER', /Use an http:\/\/ URL/],
+    ['https://a', 'any text', 'ERR_SSL_PACKET_LENGTH_TOO_LONG', /Use an http:\/\/ URL/],
+    ['https://a', 'SSL routines:wrong version number', 'EPROTO', /Use an http:\/\/ URL/],
+    ['https://a', 'alert handshake failure', 'EPROTO', /handshake failure$/],
     ['http://a', 'other side closed', 'UND_ERR_SOCKET', /use an https:\/\/ URL/],
     ['https://a', 'other side closed', 'UND_ERR_SOCKET', /closed$/],
     [

@@ -327,12 +327,18 @@ function systemReason(error: unknown, endpoint: Endpoint): string {
   const root = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   if (root instanceof AggregateError) return systemReason(root.errors[0], endpoint);
   if (!(root instanceof Error)) return String(root);
+  if (isPlaintextResponse(root)) return 'it does not use TLS. Use an http:// URL.';
   const { message, code } = root as NodeJS.ErrnoException;
-  // node:https reports this as EPROTO, so only OpenSSL's text identifies it.
-  if (message.includes('wrong version number')) return 'it does not use TLS. Use an http:// URL.';
   if (/SELF_SIGNED|^UNABLE_TO_(?:VERIFY|GET)/.test(code ?? ''))
     return `${message}. Configure the client to trust the registry's CA.`;
   if ((code === 'UND_ERR_SOCKET' || code === 'ECONNRESET') && endpoint.base.startsWith('http:'))
     return `${message}. Check the port, and use an https:// URL if the registry uses TLS.`;
   return message;
+}
+
+/** Returns whether the server has responded to the TLS handshake with something other than TLS. */
+function isPlaintextResponse({ code, message }: NodeJS.ErrnoException): boolean {
+  if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'ERR_SSL_PACKET_LENGTH_TOO_LONG') return true;
+  // node:https reports every failed handshake as EPROTO, and has OpenSSL's reason only in the message.
+  return code === 'EPROTO' && /wrong version number|packet length too long/.test(message);
 }
