@@ -16,6 +16,7 @@ import { sleep } from '@moldau/primitives';
 import type { SeededRandom, SimulatedClock, SimulatedNetwork } from '@moldau/runtime/simulated';
 import { ApplicationProcess } from './application-process.ts';
 import { type Brokers, type BrokersOptions, createBrokers } from './brokers.ts';
+import type { BusyLoopDetector } from './busy-loop-detector.ts';
 
 export const SECOND = 1000;
 export const MINUTE = 60 * SECOND;
@@ -36,10 +37,9 @@ export class World {
   readonly network: SimulatedNetwork;
   /** The random source for the body's own choices. */
   readonly random: SeededRandom;
-  /** The run fails if this many callbacks run within a simulated minute, which indicates a busy loop. */
-  maxCallbacksPerMinute = Infinity;
+  /** If set, a busy loop fails the run. */
+  busyLoopDetector: BusyLoopDetector | undefined;
   readonly #clusters: Brokers[];
-  #minute = { index: 0, callbacks: 0 };
   #processes = 0;
   #hangsAtMs = HANG_MS;
 
@@ -130,7 +130,7 @@ export class World {
             else if (!this.clock.advanceToNextTimer(this.#hangsAtMs))
               throw new Error(`the simulation has waited for ${HANG_MS / HOUR} hours without a result`);
           }
-          this.#checkCallbackRate();
+          this.busyLoopDetector?.check(this.clock.monotonic(), CALLBACKS_PER_TURN);
           setImmediate(turn);
         } catch (error) {
           reject(error);
@@ -138,14 +138,6 @@ export class World {
       };
       setImmediate(turn);
     });
-  }
-
-  #checkCallbackRate(): void {
-    const index = Math.floor(this.clock.monotonic() / MINUTE);
-    if (index !== this.#minute.index) this.#minute = { index, callbacks: 0 };
-    this.#minute.callbacks += CALLBACKS_PER_TURN;
-    if (this.#minute.callbacks > this.maxCallbacksPerMinute)
-      throw new Error(`busy loop: more than ${this.maxCallbacksPerMinute} callbacks have run in one minute`);
   }
 
   #allow(ms: number): void {

@@ -5,9 +5,8 @@ import { mock } from 'node:test';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import type { Clock } from '@moldau/runtime';
 import type { BrokersOptions } from '../brokers.ts';
+import { BusyLoopDetector } from '../busy-loop-detector.ts';
 import { DAY, HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
-
-const MAX_CALLBACKS_PER_MINUTE = 300_000;
 
 export class Journal {
   readonly lines: string[] = [];
@@ -47,7 +46,7 @@ export async function runWithJournal(
   try {
     await simulate(options, async (world) => {
       journal = new Journal(world.clock);
-      world.maxCallbacksPerMinute = MAX_CALLBACKS_PER_MINUTE;
+      world.busyLoopDetector = new BusyLoopDetector();
       const run = Promise.race([journal.failed, body(world, journal)]);
       await run.finally(() => journal!.lines.push(...world.brokers.cluster.logged.slice(-5)));
     });

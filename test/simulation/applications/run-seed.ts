@@ -3,6 +3,7 @@
 // Invariant: the same seed gives the same history.
 import { mock } from 'node:test';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
+import { BusyLoopDetector } from '../busy-loop-detector.ts';
 import { useSynchronousCrypto } from '../synchronous-crypto.ts';
 import { simulate } from '../world.ts';
 import { SINK_BUG } from './connect-roles.ts';
@@ -12,9 +13,6 @@ import { formatError, Journal } from './journal.ts';
 import { checkLeaks } from './leaks.ts';
 import { choosePlan, type Plan } from './plan.ts';
 import { System } from './system.ts';
-
-/** Several times the rate of the busiest healthy seeds. */
-const MAX_CALLBACKS_PER_MINUTE = 300_000;
 
 interface SeedResult {
   readonly plan: Plan;
@@ -42,7 +40,7 @@ export async function runSeed(swarm: Swarm, plan = choosePlan(swarm.seed)): Prom
       { seed, engine: plan.engine, brokers: plan.brokers, ...securityOptions(plan) },
       (world) => {
         journal = new Journal(world.clock);
-        world.maxCallbacksPerMinute = MAX_CALLBACKS_PER_MINUTE;
+        world.busyLoopDetector = new BusyLoopDetector();
         brokerLog = world.brokers.cluster.logged;
         return Promise.race([journal.failed, operate(new System(plan, world, journal), swarm)]);
       },

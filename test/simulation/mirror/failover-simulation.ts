@@ -9,6 +9,7 @@ import { Bank } from '@moldau/broker/test-support';
 import type { Swarm } from '@moldau/broker/test-support/swarm';
 import { loadAdminModules } from '../admin-modules.ts';
 import { type Journal, runWithJournal } from '../applications/journal.ts';
+import { BusyLoopDetector } from '../busy-loop-detector.ts';
 import { HOUR, MINUTE, SECOND, type World } from '../world.ts';
 import { findPointTime, localCluster } from './pair.ts';
 import { Side } from './side.ts';
@@ -52,7 +53,7 @@ class FailoverSystem {
   async run(): Promise<void> {
     const world = this.#world;
     // Unlike that of the other simulations, this workload never pauses.
-    world.maxCallbacksPerMinute *= 3;
+    world.busyLoopDetector = new BusyLoopDetector(() => this.#bank.commitCount + this.#scheduledAtMs.length);
     for (const topic of ['orders', 'invoices'])
       await this.#primary.kafka.admin.topics.create({ topic, partitions: PARTITIONS.length });
     await this.#bank.start(HOUR);

@@ -12,6 +12,7 @@ import { loadAdminModules } from '../admin-modules.ts';
 import type { ApplicationProcess } from '../application-process.ts';
 import { formatDuration, formatError, type Journal, runWithJournal } from '../applications/journal.ts';
 import { pick } from '../applications/plan.ts';
+import { BusyLoopDetector } from '../busy-loop-detector.ts';
 import { DAY, HOUR, MINUTE, SECOND, type World } from '../world.ts';
 
 const ID = 'shop';
@@ -67,6 +68,8 @@ class StreamsSystem {
 
   async run(): Promise<void> {
     const [world, swarm] = [this.#world, this.#swarm];
+    // With shrunk limits, an instance commits after every record of a backlog.
+    world.busyLoopDetector = new BusyLoopDetector(() => this.#workload.resultCount);
     await this.#workload.start((error) => this.#journal.fail(`reader: ${formatError(error)}`, error));
     this.#isFirstVersion = swarm.enables('backfill');
     if (this.#from === 'latest') await this.#startAtLatest(this.#slots[0]!);

@@ -58,6 +58,11 @@ export class Bank {
     this.#primary = primary;
   }
 
+  /** The number of transfers whose commit was acknowledged. */
+  get commitCount(): number {
+    return this.#transfers.flat().filter(({ acknowledgedMs }) => acknowledgedMs < Infinity).length;
+  }
+
   async start(tombstoneRetentionMs: number): Promise<void> {
     const client = await this.#primary.connect();
     const compacted = {
