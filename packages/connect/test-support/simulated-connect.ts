@@ -1,7 +1,7 @@
 // Runs workers against the real broker in simulated time, with the default configs of the worker.
 
 import { connect, type Kafka } from '@moldau/client';
-import { SimulatedCluster } from '@moldau/broker/test-support';
+import { backUpDataDirectory, SimulatedCluster } from '@moldau/broker/test-support';
 import type { Disk } from '@moldau/runtime';
 import { workerAccess } from '../src/connector-access.ts';
 import type { ConnectorDefinition } from '../src/connector.ts';
@@ -87,17 +87,8 @@ export class SimulatedConnect {
   }
 
   /** Copies the data directory while the broker is stopped. Returns a function that restores the copy. */
-  async backUp(): Promise<() => Promise<void>> {
-    const { cluster } = this;
-    await cluster.stop();
-    await copyTree(cluster.disk, '/data', '/backup');
-    await cluster.start();
-    return async () => {
-      await cluster.stop();
-      await cluster.disk.removeTree('/data');
-      await copyTree(cluster.disk, '/backup', '/data');
-      await cluster.start();
-    };
+  backUp(): Promise<() => Promise<void>> {
+    return backUpDataDirectory(this.cluster);
   }
 
   /** Creates a topic that keeps its records forever. */
@@ -108,21 +99,5 @@ export class SimulatedConnect {
   async produce(topic: string, ...values: readonly number[]): Promise<void> {
     await using producer = this.kafka.producer();
     for (const value of values) await producer.send(topic, { value: String(value) });
-  }
-}
-
-async function copyTree(disk: Disk, from: string, to: string): Promise<void> {
-  await disk.makeDirectory(to);
-  for (const { name, kind } of await disk.list(from)) {
-    if (kind === 'directory') {
-      await copyTree(disk, `${from}/${name}`, `${to}/${name}`);
-      continue;
-    }
-    const source = await disk.open(`${from}/${name}`, { mode: 'read' });
-    const target = await disk.open(`${to}/${name}`, { mode: 'create' });
-    const content = new Uint8Array(await source.size());
-    await source.read(content, 0);
-    await target.write([content], 0);
-    await Promise.all([source.close(), target.close()]);
   }
 }

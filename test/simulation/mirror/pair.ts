@@ -3,7 +3,7 @@
 // Invariant: both clusters use their real defaults, apart from the configs that a scenario passes.
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import { SimulatedCluster } from '@moldau/broker/test-support';
+import { backUpDataDirectory, SimulatedCluster } from '@moldau/broker/test-support';
 import type { ConnectOptions } from '@moldau/client';
 import type { MirrorFinding } from '@moldau/mirror/admin';
 import { type Disk, readFileIfExists } from '@moldau/runtime';
@@ -14,9 +14,6 @@ import { toText } from './logs.ts';
 import { Side } from './side.ts';
 
 export const ORDERS = { topic: 'orders', partition: 0 };
-
-const ZEROS = Buffer.alloc(256 * 1024);
-let backups = 0;
 
 export interface Pair {
   readonly world: World;
@@ -106,42 +103,10 @@ export async function readTree(
 }
 
 /** Copies the data directory, and returns a function that restores it. */
-export async function backUp(side: Side): Promise<() => Promise<void>> {
+export function backUp(side: Side): Promise<() => Promise<void>> {
   const cluster = localCluster(side);
-  await cluster.stop();
   // Without this file, both runs continue the same leader epochs, as after a restore of Apache Kafka.
-  await cluster.disk.remove('/data/clock.json');
-  const backup = `/backup-${++backups}`;
-  await copyTree(cluster.disk, '/data', backup);
-  await cluster.start();
-  return async () => {
-    await cluster.stop();
-    await cluster.disk.removeTree('/data');
-    await copyTree(cluster.disk, backup, '/data');
-    await cluster.start();
-  };
-}
-
-async function copyTree(disk: Disk, from: string, to: string): Promise<void> {
-  await disk.makeDirectory(to);
-  for (const { name, kind } of await disk.list(from)) {
-    const copy = kind === 'directory' ? copyTree : copySparseFile;
-    await copy(disk, `${from}/${name}`, `${to}/${name}`);
-  }
-}
-
-/** Skips blocks of zeros, of which the preallocated write-ahead log has many megabytes. */
-async function copySparseFile(disk: Disk, from: string, to: string): Promise<void> {
-  const source = await disk.open(from, { mode: 'read' });
-  const target = await disk.open(to, { mode: 'create' });
-  const size = await source.size();
-  const block = Buffer.alloc(Math.min(size, ZEROS.length));
-  await target.truncate(size);
-  for (let position = 0; position < size; position += block.length) {
-    const bytes = block.subarray(0, await source.read(block, position));
-    if (!bytes.equals(ZEROS)) await target.write([Buffer.from(bytes)], position);
-  }
-  await Promise.all([source.close(), target.close()]);
+  return backUpDataDirectory(cluster, () => cluster.disk.remove('/data/clock.json'));
 }
 
 /** Creates the compacted topic `state`, whose segments are compacted soon after the next write. */
