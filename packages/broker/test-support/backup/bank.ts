@@ -51,6 +51,7 @@ export class Bank {
   readonly #transfers: Change[][] = Array.from({ length: TELLERS }, () => []);
   /** The value is the new start offset of QUEUE. */
   readonly #deletions: Change[] = [];
+  #topicsCreatedMs = Infinity;
   #isStopping = false;
   #workers: Promise<void>[] = [];
 
@@ -72,6 +73,7 @@ export class Bank {
     };
     await createTopic(client, 'accounts', PARTITIONS, { ...SMALL_SEGMENTS, ...compacted });
     await createTopic(client, QUEUE, 1, SMALL_SEGMENTS);
+    this.#topicsCreatedMs = this.#primary.now();
     await findCoordinator(client, 'tellers');
     this.#workers = [
       ...this.#transfers.map((_, teller) => this.#repeat((next) => this.#runTeller(next, teller))),
@@ -87,6 +89,8 @@ export class Bank {
   /** @throws AssertionError unless the node has the state of the time `atMs` */
   async check(node: SimulatedCluster, atMs: number): Promise<void> {
     const { topics } = node.running.brokers[0]!.context.metadata.image;
+    for (const name of ['accounts', QUEUE])
+      assert(topics.has(name) || atMs <= this.#topicsCreatedMs, `the topic ${name} is missing at ${atMs}`);
     if (topics.has('accounts')) await this.#checkAccounts(node, atMs);
     if (topics.has(QUEUE)) await this.#checkQueue(node, atMs);
   }
