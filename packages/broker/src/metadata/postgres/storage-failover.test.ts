@@ -97,6 +97,7 @@ test('returns without object storage when the last other broker has left', async
   const { state, fail, runFor } = createFixture();
   fail();
   await runFor(2 * PERIOD_MS);
+  assert.equal(state.isWithdrawn, true);
   Object.assign(state, { hasOtherBrokers: false, successors: [] });
   await runFor(1500);
   assert.equal(state.isWithdrawn, false);
