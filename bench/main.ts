@@ -15,7 +15,6 @@ import { JavaLoad } from './load/java.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
 import { checkDataDir, coresInUse, machine, UnsuitableDisk } from './machine.ts';
 import { type Failure, type Group, GROUPS, type Measurement, type Sample, summarize } from './measurement.ts';
-import { backupBench } from './scale/backup-bench.ts';
 import { mirrorBench } from './mirror/mirror-bench.ts';
 import { applyDefaults, comparisonFlags, type ComparisonOptions, readOptions } from './options.ts';
 import { pairedBench } from './paired/paired-bench.ts';
@@ -33,6 +32,7 @@ import {
   today,
   writeResult,
 } from './report.ts';
+import { backupBench } from './scale/backup-bench.ts';
 import { consoleBench } from './scale/console-bench.ts';
 import { growthBench } from './scale/growth-bench.ts';
 import { registryBench } from './scale/registry-bench.ts';
@@ -202,10 +202,10 @@ async function bench(
 type Benchmark = (args: readonly string[], dataDir: string) => Promise<string>;
 
 const SUBCOMMANDS = new Map<string, Benchmark>([
+  ['backup', backupBench],
   ['cdc', cdcBench],
   ['client', clientBench],
   ['compressed', compressedBench],
-  ['backup', backupBench],
   ['connect', connectorBench],
   ['console', consoleBench],
   ['growth', growthBench],

@@ -45,7 +45,10 @@ async function checkRestore(t: TestContext, location: string, ...flags: string[]
   assert.equal(await moldau(consume), 'one\ntwo\n');
   assert.equal(await register(registry, 'orders-value'), id);
   for (const subject of ['new-value', ':.new-context:value'])
-    assert((await register(registry, subject)) > id + 10_000, `${subject} can have got a lost id`);
+    assert(
+      (await register(registry, subject)) > id + 10_000,
+      `${subject} has an id that a lost schema can have`,
+    );
 }
 
 test('restores records and schemas from a directory, and skips the lost schema ids', (t) =>

@@ -254,16 +254,16 @@ describe('generations', () => {
       await put(primary, 'personal', 'erase me');
       await primary.sleep(POINT_MS);
       await deleteTopic(client, 'personal');
-      const hasErased = () => store.objects.values().some((bytes) => Buffer.from(bytes).includes('erase me'));
+      const isStored = () => store.objects.values().some((bytes) => Buffer.from(bytes).includes('erase me'));
       for (let hour = 0; hour < 6; hour++) {
-        if (hour < 4) assert(hasErased());
+        if (hour < 4) assert(isStored());
         await put(primary, 't', `hour ${hour}`);
         await primary.sleep(HOUR_MS);
         if (hour < 2) continue;
         const values = await fixture.restoreValues('t', { atMs: primary.now() - 2 * HOUR_MS });
         assert.equal(values.at(-1), `hour ${hour - 2}`);
       }
-      assert(!hasErased());
+      assert(!isStored());
       await assert.rejects(fixture.restore({ atMs: primary.now() - 6 * HOUR_MS }), /Its earliest point is/);
     }));
 
