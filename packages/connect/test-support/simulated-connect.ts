@@ -2,7 +2,6 @@
 
 import { connect, type Kafka } from '@moldau/client';
 import { backUpDataDirectory, SimulatedCluster } from '@moldau/broker/test-support';
-import type { Disk } from '@moldau/runtime';
 import { workerAccess } from '../src/connector-access.ts';
 import type { ConnectorDefinition } from '../src/connector.ts';
 import { ConnectWorker, type WorkerOptions } from '../src/worker/worker.ts';
