@@ -31,7 +31,8 @@ const CLIENT_ON_OLDEST_KAFKA =
 const APPLICATION_IN_CI = 'kill-services,kill-worker,failover,failback,switch';
 const APPLICATION_ON_ALL_SINKS =
   '--sinks table,files,bucket,search,hdfs --events 500 --operations ' +
-  'kill-worker,kill-services,kill-primary,deploy,failover,failback,switch,recreate-topic,idle,restore,migrate';
+  'kill-worker,kill-services,kill-primary,deploy,failover,failback,switch,recreate-topic,idle,restore,' +
+  'restore-without-wal,migrate';
 
 const SUITES: Readonly<Record<string, SuiteEntry>> = {
   unit: {
@@ -285,12 +286,12 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
   cdc: {
     program: 'features/cdc/main.ts',
     description: 'The PostgreSQL source: events, snapshots and faults, and a comparison with Debezium',
-    needs: `micromamba; for the part debezium: ${JAVA}`,
+    needs: `micromamba; for the parts debezium and search: ${JAVA}`,
     short: '--short --only stream,ddl,safety,security,outbox,commands',
     runs: [
       ['ci', 60, '--short --only stream,safety,repair'],
       ['nightly', 60, '--short --only ddl,security,outbox,commands'],
-      ['nightly', 90, '--only recovery'],
+      ['nightly', 150, '--only recovery,replicas,search'],
       ['nightly', 90, '--only snapshots,docs,fidelity'],
       ['nightly', 400, '--only servers,debezium'],
       ['nightly', 700, '--only faults'],

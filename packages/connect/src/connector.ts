@@ -67,7 +67,33 @@ export interface SinkWriter {
   write(records: readonly SinkRecord[], context: WriteContext): Promise<void>;
   /** Provide it if ids or versions in the destination come from offsets, and use `uniqueOffset` for them. */
   readonly histories?: HistoryStore | undefined;
+  /** Provide it, with `histories`, to delete the rows that lost records have inserted. */
+  readonly trackInserts?: ((partition: TopicPartition, signal: AbortSignal) => InsertTracker) | undefined;
   close?(): Promise<void> | void;
+}
+
+/** Remembers the rows that the records of one partition insert. See `PartitionWriter.undoInserts`. */
+export interface InsertTracker {
+  /** Called before the records are written. */
+  add(records: readonly SinkRecord[], generation: number): Promise<void>;
+  undo(lost: LostRecords, generation: number): Promise<UndoneInserts | undefined>;
+}
+
+/** The records that a destination has received, but that the log has lost or aborted since. */
+export interface LostRecords {
+  readonly offset: number;
+  /** Where the destination continues. The records from `offset` up to here are aborted. */
+  readonly resumeOffset: number;
+  /** False if the log has only aborted the records, so that the generation stays. */
+  readonly isRewind: boolean;
+}
+
+export interface UndoneInserts {
+  readonly deletedRows: number;
+  /** True if the destination can still have rows that lost records have inserted. */
+  readonly keepsRows: boolean;
+  /** True if this call or an earlier one has deleted rows. The runtime then reads from the rewind on. */
+  readonly hasEverDeleted: boolean;
 }
 
 /** Keeps one text for each partition in the destination. The runtime stores it before it writes records. */
@@ -97,6 +123,8 @@ export interface WriterStart {
 export interface BufferingSinkWriter {
   /** Called when a partition is assigned to this worker, and again after a failure. */
   openPartition(partition: TopicPartition, signal: AbortSignal): Promise<PartitionWriter>;
+  /** If true, a partition is opened for `undoInserts` even if it has no new record. */
+  readonly undoesInserts?: boolean | undefined;
   close?(): Promise<void> | void;
 }
 
@@ -114,6 +142,13 @@ export interface PartitionWriter {
    * when the log ends before that position.
    */
   start?(start: WriterStart): void;
+  /**
+   * Stores the history, and deletes the rows that lost records have inserted, if their source sends them
+   * again. It is called between start() and the first put(), possibly several times for the same records.
+   *
+   * @returns undefined if the destination has never had such a row
+   */
+  undoInserts?(lost: LostRecords): Promise<UndoneInserts | undefined>;
   /**
    * Buffers records. If this method throws, the writer is discarded. After a RetriableError, a new writer
    * receives all records starting at the last durable offset.
@@ -361,6 +396,8 @@ export interface SourceTransactions {
    */
   findRecoveryPoints(): Promise<readonly RecoveryPoint[]>;
   readonly topics: SourceTopics;
+  /** The id of the latest transaction's producer. A failover always changes it, and a restart rarely does. */
+  readonly producerId: number;
 }
 
 export interface RecoveryPoint {
@@ -378,12 +415,28 @@ export interface SourceTopics {
   readKeys(topic: string): AsyncIterator<readonly StoredKey[], void>;
   /** Checks records that the source has committed. It fetches only those whose leader epoch has changed. */
   checkRecords(records: readonly WrittenRecord[]): Promise<readonly RecordCheck[]>;
+  /**
+   * Finds the committed transactions of the producers other than the source's current one.
+   *
+   * @param starts the first offset to read, by partition. Default: the start of the log.
+   * @returns undefined if the source may not read the topic, or if that would take too long
+   */
+  findCommitted(topic: string, starts: ReadonlyMap<number, number>): Promise<CommittedRange[] | undefined>;
+}
+
+/** The first and the last record of a producer in a partition. */
+export interface CommittedRange {
+  readonly partition: number;
+  readonly producerId: number;
+  readonly firstOffset: number;
+  readonly lastOffset: number;
 }
 
 export interface WrittenRecord {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
+  /** -1 if the record is known to be `cleaned`. Only the end of the log is then checked. */
   readonly producerId: number;
   /** The partition's leader epoch when it was known to have the record, or -1 if that is unknown. */
   readonly leaderEpoch: number;

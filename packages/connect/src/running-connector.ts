@@ -242,6 +242,7 @@ function describeRewinds(rewinds: readonly string[]): Pick<ConnectorStatus, 'war
 /** Makes each call of a sink's writers run in `scope`. */
 function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): BufferingSinkWriter {
   return {
+    undoesInserts: writer.undoesInserts,
     async openPartition(partition, signal): Promise<PartitionWriter> {
       const writing = `Writing ${partition.topic}-${partition.partition} to the destination`;
       const opened = await scope.call(writing, () => writer.openPartition(partition, scope.bind(signal)));
@@ -251,6 +252,7 @@ function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): Buffering
         },
         history: opened.history,
         ...(opened.start && { start: (start) => opened.start!(start) }),
+        undoInserts: (lost) => scope.call(writing, () => opened.undoInserts?.(lost)),
         put: (records, nextOffset, reject, flushDeadLetters) =>
           scope.call(writing, () =>
             opened.put(records, nextOffset, reject, () => scope.callRuntime(flushDeadLetters)),

@@ -65,6 +65,46 @@ export const CASES: CaseTable = {
     );
   },
 
+  async 'a failover that keeps the events but not the offset reports the events that it repeats'(f) {
+    const { primary, standby, data } = await startPair(f);
+    const config = { 'outbox.topics': 'events,refunds' };
+    for (const topic of ['events', 'refunds']) await f.kafka.admin.topics.create({ topic, partitions: 1 });
+    await f.sql(TABLE);
+    const client = await f.connect();
+    await f.start(config);
+    await sendToOutbox(client, 'events', { value: '1' });
+    await insertAndConfirm(f, 1);
+    await f.stopAndRelease();
+    // On Apache Kafka, the slot is behind the position only for a moment.
+    await f.sql(`select pg_copy_logical_replication_slot('${f.slot}', '${f.slot}_old')`);
+    const failOver = (...flags: readonly string[]) =>
+      moldau('mirror', 'failover', 'standby', '--yes', '-b', standby.bootstrap, ...flags);
+    await failOver('--topics', '.*connect.*offsets');
+
+    await f.start(config);
+    await sendToOutbox(client, 'events', { value: '2' });
+    await sendToOutbox(client, 'refunds', { value: '3' });
+    await insertAndConfirm(f, 2);
+    await f.stopAndRelease();
+    await primary.kill();
+    await f.sql(`select pg_drop_replication_slot('${f.slot}')`);
+    await f.sql(`select pg_copy_logical_replication_slot('${f.slot}_old', '${f.slot}')`);
+    await failOver('--keep-newer');
+    await standby.stop();
+    await f.startBroker(data, [], primary.port);
+
+    await f.start(config);
+    const events = f.follow('events');
+    const refunds = f.follow('refunds');
+    await f.until(() => events.length === 3 && refunds.length === 2);
+    for (const { topic, offset } of [events[1]!, refunds[0]!])
+      assert.match(
+        f.status.warning ?? '',
+        new RegExp(`twice.* offsets ${offset} to ${offset} of ${topic}-0`),
+      );
+    assert.doesNotMatch(f.status.warning!, /lost|repair/);
+  },
+
   async 'a running source resumes exactly after a restore from a backup that was behind'(f) {
     const directory = f.options.scratch();
     const backup = join(directory, 'backup');
@@ -172,7 +212,7 @@ async function checkExact(f: Fixture, recovery: Recovery): Promise<void> {
   assert.equal(f.status.warning, undefined);
 }
 
-async function startPair(
+export async function startPair(
   f: Fixture,
 ): Promise<{ primary: BrokerProcess; standby: BrokerProcess; data: string }> {
   const directory = f.options.scratch();
@@ -205,6 +245,6 @@ async function breakBackup(directory: string): Promise<void> {
   await writeFile(directory, '');
 }
 
-function moldau(...args: readonly string[]): Promise<unknown> {
+export function moldau(...args: readonly string[]): Promise<unknown> {
   return runCommand(process.execPath, [join(root, 'packages/cli/src/main.ts'), ...args]);
 }

@@ -25,7 +25,7 @@ interface Operation {
 export const IDLE_MS = 8 * 86_400_000;
 
 const hasStandby = (earlier: readonly string[]): boolean =>
-  earlier.findLast((name) => ['failover', 'failback', 'restore'].includes(name)) !== 'failover';
+  earlier.findLast((name) => /^(?:failover|failback|restore)/.test(name)) !== 'failover';
 
 export const OPERATIONS: Readonly<Record<string, Operation>> = {
   'kill-primary': { weight: 2, run: (deployment) => killBroker(deployment, deployment.primary) },
@@ -41,6 +41,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   failover: { weight: 4, run: failOver, canFollow: hasStandby },
   failback: { weight: 16, run: failBack, canFollow: (earlier) => !hasStandby(earlier) },
   restore: { weight: 3, run: restore },
+  'restore-without-wal': { weight: 2, run: (deployment) => restore(deployment, releaseWal) },
   migrate: { weight: 2, run: migrate, service: 's3' },
   'recreate-topic': { weight: 2, run: recreateTopic },
   deploy: { weight: 4, run: deploy, canFollow: (earlier) => !earlier.includes('deploy') },
@@ -157,7 +158,7 @@ async function failBack(deployment: Deployment): Promise<void> {
 }
 
 /** Both hosts lose their data. See "Restoring" in docs/operations/continuous-backup.md. */
-async function restore(deployment: Deployment): Promise<void> {
+async function restore(deployment: Deployment, duringOutage?: Operation['run']): Promise<void> {
   const { primary, standby } = deployment;
   const sinceMs = deployment.now();
   await deployment.eventually('the backup', async () => {
@@ -169,6 +170,7 @@ async function restore(deployment: Deployment): Promise<void> {
   const atMs = deployment.now();
   await losePrimary(deployment, async () => {
     await deployment.process(standby.name).kill();
+    await duringOutage?.(deployment);
     const backup = `${primary.disk}/backup`;
     primary.disk = deployment.newDisk();
     standby.disk = deployment.newDisk();
@@ -177,6 +179,16 @@ async function restore(deployment: Deployment): Promise<void> {
     return parseTime(output, /as of (\S+Z)/);
   });
   await createStandby(deployment);
+}
+
+/** Deletes the newest orders, and advances the slot as the source does if the backup is too far behind. */
+async function releaseWal(deployment: Deployment): Promise<void> {
+  await deployment.sql('delete from orders where id in (select id from orders order by id desc limit 6)');
+  const ownSlot = 'from pg_replication_slots where database = current_database()';
+  await deployment.eventually('the slot to advance', async () => {
+    await deployment.sql(`select pg_terminate_backend(active_pid, 5000) ${ownSlot}`);
+    await deployment.sql(`select pg_replication_slot_advance(slot_name, pg_current_wal_lsn()) ${ownSlot}`);
+  });
 }
 
 /**

@@ -29,15 +29,23 @@ export interface LogRewind {
 export class DestinationHistory {
   /** Set if the check has found that the log was rewound. */
   readonly rewind: LogRewind | undefined;
+  /** True if the check has found a topic that was deleted and created again. */
+  readonly isRecreated: boolean;
   readonly #checked: LogPosition;
   readonly #branches: readonly number[];
   #current: LogPosition;
 
-  private constructor(position: LogPosition, branches: readonly number[], rewind?: LogRewind) {
+  private constructor(
+    position: LogPosition,
+    branches: readonly number[],
+    rewind?: LogRewind,
+    isRecreated = false,
+  ) {
     this.#checked = position;
     this.#current = position;
     this.#branches = branches;
     this.rewind = rewind;
+    this.isRecreated = isRecreated;
   }
 
   /**
@@ -55,7 +63,17 @@ export class DestinationHistory {
     const checked = await checkPosition(log, position);
     if (checked.outcome === 'intact') return new DestinationHistory(checked.position, stored.branches);
     const rewind = { offset: checked.position.offset, previousOffset: position.offset };
-    return new DestinationHistory(checked.position, [...stored.branches, rewind.offset], rewind);
+    // A standby's copy of a topic has another id too, but a failover increases the leader epoch.
+    const isRecreated =
+      checked.outcome === 'replaced' &&
+      checked.position.topicId !== position.topicId &&
+      (await log.describe()).leaderEpoch <= (position.marks.at(-1)?.leaderEpoch ?? 0);
+    return new DestinationHistory(checked.position, [...stored.branches, rewind.offset], rewind, isRecreated);
+  }
+
+  /** True if the destination has received no record since the last rewind, which is at `checkedOffset`. */
+  get isAtRewind(): boolean {
+    return this.#branches.at(-1) === this.#checked.offset;
   }
 
   /** The offset up to which the destination had received this log when it was checked. */

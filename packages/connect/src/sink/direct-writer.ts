@@ -4,10 +4,13 @@
 import type { TopicPartition } from '@moldau/client';
 import {
   type BufferingSinkWriter,
+  type InsertTracker,
+  type LostRecords,
   type PartitionWriter,
   type RejectRecord,
   type SinkRecord,
   type SinkWriter,
+  type UndoneInserts,
   uniqueOffset,
   type WriterStart,
 } from '../connector.ts';
@@ -18,6 +21,7 @@ export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): Buf
   return {
     openPartition: async (partition, signal) =>
       new DirectWriter(writer, partition, await writer.histories?.read(partition, signal), signal),
+    undoesInserts: writer.trackInserts !== undefined,
     close: () => writer.close?.(),
   };
 }
@@ -28,6 +32,7 @@ class DirectWriter implements PartitionWriter {
   readonly #writer: SinkWriter;
   readonly #partition: TopicPartition;
   readonly #signal: AbortSignal;
+  readonly #inserts: InsertTracker | undefined;
   #start: WriterStart | undefined;
   #records: readonly SinkRecord[] = [];
   #next = 0;
@@ -43,10 +48,16 @@ class DirectWriter implements PartitionWriter {
     this.#partition = partition;
     this.history = history;
     this.#signal = signal;
+    this.#inserts = writer.trackInserts?.(partition, signal);
   }
 
   start(start: WriterStart): void {
     this.#start = start;
+  }
+
+  async undoInserts(lost: LostRecords): Promise<UndoneInserts | undefined> {
+    await this.#storeHistory(lost.resumeOffset);
+    return await this.#inserts?.undo(lost, this.#start!.generation);
   }
 
   put(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<void> {
@@ -58,7 +69,8 @@ class DirectWriter implements PartitionWriter {
 
   async flush(): Promise<number> {
     if (this.#records.length > 0) {
-      await this.#storeHistory();
+      await this.#inserts?.add(this.#records, this.#start?.generation ?? 0);
+      await this.#storeHistory(this.#next);
       // Rejections are reported only after a successful attempt. Otherwise a retry would report them twice.
       const rejected = new Map<SinkRecord, unknown>();
       const attempt = async (records: readonly SinkRecord[]): Promise<void> => {
@@ -75,12 +87,12 @@ class DirectWriter implements PartitionWriter {
   }
 
   /** The history is stored first, so that it covers every record that the destination can have. */
-  async #storeHistory(): Promise<void> {
+  async #storeHistory(offset: number): Promise<void> {
     const { histories } = this.#writer;
     if (histories === undefined || this.#start === undefined) return;
     const text = this.#start.history();
     if (text === this.history) return;
-    const version = uniqueOffset({ generation: this.#start.generation, offset: this.#next });
+    const version = uniqueOffset({ generation: this.#start.generation, offset });
     await histories.write(this.#partition, { text, version }, this.#signal);
     this.history = text;
   }

@@ -3,7 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import { defineSink, type PartitionWriter, type SinkDefinition, uniqueOffset } from '../connector.ts';
+import {
+  defineSink,
+  type PartitionWriter,
+  type SinkDefinition,
+  type SinkWriter,
+  type UndoneInserts,
+  uniqueOffset,
+} from '../connector.ts';
 import { startConnectors, type RunningConnectors } from '../start-connectors.ts';
 
 /** A destination that stores its offset and history with the records, which are `value@uniqueOffset`. */
@@ -43,6 +50,32 @@ class Destination {
       discard: async () => {},
     };
     return writer;
+  }
+}
+
+/** A replica whose rows are the values of its records. It deletes the rows of lost records. */
+class Replica {
+  readonly rows = new Map<string, number>();
+  #history: string | undefined;
+
+  get sink(): SinkDefinition {
+    const writer: SinkWriter = {
+      write: async (records) => {
+        for (const { value, offset } of records) this.rows.set(String(value), offset);
+      },
+      histories: {
+        read: async () => this.#history,
+        write: async (_, { text }) => void (this.#history = text),
+      },
+      trackInserts: () => ({ add: async () => {}, undo: async ({ offset }) => this.#undo(offset) }),
+    };
+    return defineSink({ name: 'own', doc: '', configDef: {}, open: () => writer });
+  }
+
+  #undo(from: number): UndoneInserts {
+    const { size } = this.rows;
+    for (const [row, offset] of this.rows) if (offset >= from) this.rows.delete(row);
+    return { deletedRows: size - this.rows.size, keepsRows: false, hasEverDeleted: true };
   }
 }
 
@@ -197,5 +230,61 @@ void test('a destination that has only an offset continues there', () =>
     const running = await run(simulation, destination.sink);
     await simulation.sleep(20 * SECOND);
     assert.deepEqual([destination.records, running.status.connectors[0]!.warning], [['3@2'], undefined]);
+    await running.close();
+  }));
+
+for (const isRunning of [true, false])
+  void test(`a ${isRunning ? 'running' : 'stopped'} replica deletes lost rows, although no record follows`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const replica = new Replica();
+      const values = Array.from({ length: 200 }, (_, index) => index);
+      await simulation.createTopic('clicks');
+      await simulation.produce('clicks', ...values.slice(0, 50));
+      let running = await run(simulation, replica.sink);
+      await simulation.sleep(90 * SECOND);
+      const backup = await simulation.backUp();
+      // The marks are then too sparse for an exact rewind, so the sink goes back before its committed offset.
+      for (const value of values.slice(50)) await simulation.produce('clicks', value);
+      await simulation.sleep(20 * SECOND);
+      if (!isRunning) await running.close();
+      await restore(simulation, backup);
+      if (!isRunning) running = await run(simulation, replica.sink);
+      await simulation.sleep(60 * SECOND);
+      assert.deepEqual([...replica.rows.keys()].map(Number), values.slice(0, 50));
+      assert.match(running.status.connectors[0]!.warning!, /has deleted \d+ of the rows/);
+      await running.close();
+    }));
+
+void test('a replica deletes the rows of a transaction that a restore has aborted', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const replica = new Replica();
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const running = await run(simulation, replica.sink);
+    const backup = await simulation.kafka.producer({ transactionalId: 'source' }).transaction(async (tx) => {
+      await tx.send('clicks', { value: '2' });
+      await tx.send('clicks', { value: '3' });
+      return await simulation.backUp();
+    });
+    await simulation.sleep(20 * SECOND);
+    assert.equal(replica.rows.size, 3);
+    await restore(simulation, backup);
+    await simulation.sleep(90 * SECOND);
+    assert.deepEqual([...replica.rows.keys()], ['1']);
+    await running.close();
+  }));
+
+void test('a replica keeps its rows if the topic is recreated', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const replica = new Replica();
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const running = await run(simulation, replica.sink);
+    await simulation.sleep(20 * SECOND);
+    await simulation.kafka.admin.topics.delete('clicks');
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 2);
+    await simulation.sleep(60 * SECOND);
+    assert.deepEqual([...replica.rows.keys()], ['1', '2']);
     await running.close();
   }));

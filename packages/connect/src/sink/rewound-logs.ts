@@ -1,12 +1,21 @@
 // Opens a sink's partition writers at the point where the destination and the log agree, and reports the
-// partitions whose logs have lost records that the sink had received.
+// partitions whose logs have lost records that the sink had received. It lets the writer delete the rows
+// that those records have inserted.
 //
 // Invariant: a writer gets no record before its history has been checked against the log.
 
 import type { Kafka, Logger, TopicPartition } from '@moldau/client';
+import { fetchPartition } from '@moldau/client/cluster';
 import { checkPosition, type LogPosition, openLogReader } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
-import { type BufferingSinkWriter, ConnectorFailure, RetriableError } from '../connector.ts';
+import { ErrorCode } from '@moldau/protocol';
+import { batchIsControl, batchProducerId, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
+import {
+  type BufferingSinkWriter,
+  ConnectorFailure,
+  RetriableError,
+  type UndoneInserts,
+} from '../connector.ts';
 import { DestinationHistory, type LogRewind } from './destination-history.ts';
 import type { OpenedWriter } from './partition-pipeline.ts';
 import { errorMessage, isRetriableKafkaError } from './retry.ts';
@@ -17,12 +26,19 @@ export interface RewoundLogsOptions {
   readonly logger: Logger;
 }
 
+export interface CheckedWriter extends OpenedWriter {
+  /** If set, the destination lacks the rows of the records from this offset on, whatever was committed. */
+  readonly rereadOffset: number | undefined;
+}
+
 export class RewoundLogs {
   readonly #options: RewoundLogsOptions;
   /** The last rewind of each partition. */
   readonly #rewinds = new Map<string, TopicPartition & LogRewind>();
   /** The partitions whose destination has stored a rewind, possibly before this task started. */
   readonly #withStoredRewind = new Set<string>();
+  /** What the writer has done about the last rewind of each partition. */
+  readonly #undone = new Map<string, UndoneInserts>();
 
   constructor(options: RewoundLogsOptions) {
     this.#options = options;
@@ -32,20 +48,24 @@ export class RewoundLogs {
     const earlier = Array.from(
       this.#withStoredRewind.difference(this.#rewinds),
       (name) =>
-        `The log of ${name} was rewound or recreated earlier. The destination keeps the lost records.`,
+        `The log of ${name} was rewound or recreated earlier. The destination can still have lost records.`,
     );
     const recent = Array.from(
       this.#rewinds.values(),
       ({ topic, partition, offset, previousOffset }) =>
         `The log of ${topic}-${partition} was rewound or recreated. The sink had reached offset ` +
-        `${previousOffset}, and continued at ${offset}. Of the records that the log has lost, the destination ` +
-        'keeps those that it had already stored.',
+        `${previousOffset}, and continued at ${offset}. ` +
+        describeLostRecords(this.#undone.get(partitionKey({ topic, partition }))),
     );
-    return [...recent, ...earlier];
+    const aborted = Array.from(
+      new Set(this.#undone.keys()).difference(this.#rewinds),
+      (name) => `The log of ${name} has lost records. ${describeLostRecords(this.#undone.get(name))}`,
+    );
+    return [...recent, ...aborted, ...earlier];
   }
 
   /** @throws RetriableError, ConnectorFailure, or the error of the sink */
-  async open(partition: TopicPartition, signal: AbortSignal): Promise<OpenedWriter> {
+  async open(partition: TopicPartition, signal: AbortSignal): Promise<CheckedWriter> {
     const writer = await this.#options.writer.openPartition(partition, signal);
     try {
       const log = openLogReader(this.#options.kafka.cluster, partition, { signal });
@@ -60,7 +80,9 @@ export class RewoundLogs {
       if (generation > 0) this.#withStoredRewind.add(partitionKey(partition));
       const position = Math.min(writer.position, history.checkedOffset);
       writer.start?.({ position, generation, history: () => history.text });
-      return { writer, history };
+      const undone = await this.#undoInserts(partition, { writer, history }, signal);
+      const rereads = history.isAtRewind && undone?.hasEverDeleted === true;
+      return { writer, history, rereadOffset: rereads ? history.checkedOffset : undefined };
     } catch (error) {
       await writer.discard();
       throw toSinkError(error);
@@ -89,11 +111,75 @@ export class RewoundLogs {
     const known = this.#rewinds.get(partitionKey(fields));
     if (known?.offset === rewind.offset && known.previousOffset >= rewind.previousOffset) return;
     this.#rewinds.set(partitionKey(fields), fields);
+    if (known?.offset !== rewind.offset) this.#undone.delete(partitionKey(fields));
     this.#options.logger.warn(
       { event: 'sink.log_rewound', ...fields },
       'the log was rewound or recreated, continuing with its new records',
     );
   }
+
+  async #undoInserts(
+    partition: TopicPartition,
+    { writer, history }: OpenedWriter,
+    signal: AbortSignal,
+  ): Promise<UndoneInserts | undefined> {
+    const { kafka, logger, writer: sink } = this.#options;
+    // Nothing shows that the source still writes to a recreated topic.
+    if (sink.undoesInserts !== true || history.isRecreated) return undefined;
+    const { checkedOffset: resumeOffset, isAtRewind: isRewind } = history;
+    const offset = await findAbortedStart(kafka, partition, resumeOffset, signal);
+    if (!isRewind && offset === resumeOffset) return undefined;
+    const undone = await writer.undoInserts?.({ offset, resumeOffset, isRewind });
+    if (
+      undone === undefined ||
+      (history.rewind === undefined && undone.deletedRows === 0 && !undone.keepsRows)
+    )
+      return undone;
+    const { deletedRows, keepsRows } = undone;
+    this.#undone.set(partitionKey(partition), undone);
+    if (deletedRows > 0 || keepsRows)
+      logger.warn(
+        { event: 'sink.inserts_undone', ...partition, deletedRows, keepsRows },
+        'deleted the rows that lost records had inserted',
+      );
+    return undone;
+  }
+}
+
+/**
+ * A failover can keep the records of a committed transaction, but abort it. Returns the first offset of the
+ * aborted transaction that has the record before `offset`, or else `offset`.
+ *
+ * @throws RetriableError or KafkaError
+ */
+async function findAbortedStart(
+  { cluster }: Kafka,
+  { topic, partition }: TopicPartition,
+  offset: number,
+  signal: AbortSignal,
+): Promise<number> {
+  if (offset === 0) return offset;
+  const leader = cluster.image.topics.get(topic)?.partitions[partition]?.leader ?? -1;
+  if (leader < 0) throw new RetriableError(`The partition ${topic}-${partition} has no leader.`);
+  const request = { topic, partition, leader, offset: offset - 1, maxBytes: 1, isolationLevel: 1 };
+  const result = await fetchPartition(cluster, request, { signal });
+  if (!result.ok && result.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE) return offset;
+  if (!result.ok || result.bytes.length < RECORD_BATCH_OVERHEAD) {
+    const reason = result.ok ? 'its transaction is open' : `Kafka error ${result.errorCode}`;
+    throw new RetriableError(`The sink cannot check its last record in ${topic}-${partition}: ${reason}.`);
+  }
+  const producerId = batchProducerId(result.bytes, 0);
+  const aborted = result.aborted.find((each) => each.producerId === producerId && each.firstOffset < offset);
+  return aborted === undefined || batchIsControl(result.bytes, 0) ? offset : aborted.firstOffset;
+}
+
+function describeLostRecords(undone: UndoneInserts | undefined): string {
+  if (undone === undefined)
+    return 'Of the records that the log has lost, the destination keeps those that it had already stored.';
+  const deleted = `The sink has deleted ${undone.deletedRows} of the rows that the lost records had inserted`;
+  return undone.keepsRows
+    ? `${deleted}, but not all of them. Delete the rows that the source table no longer has.`
+    : `${deleted}, which are all. The source sends those again that still exist.`;
 }
 
 function toSinkError(error: unknown): unknown {

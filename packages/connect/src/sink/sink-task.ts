@@ -36,6 +36,7 @@ import type { Conversion } from '../conversion.ts';
 import { DeadLetters, type DeadLettersOptions, type RejectedRecord } from './dead-letters.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
 import { createRetryLoop, errorMessage, retry, type RetryOptions } from './retry.ts';
+import { RewindFollower } from './rewind-follower.ts';
 import { RewoundLogs } from './rewound-logs.ts';
 import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
 import { type SinkConfig, sinkGroupId } from './sink-config.ts';
@@ -104,6 +105,7 @@ export class SinkTask {
   readonly #pipelines = new Map<string, PartitionPipeline>();
   readonly #deadLetters: DeadLetters;
   readonly #rewoundLogs: RewoundLogs;
+  readonly #follower: RewindFollower;
   readonly #abortController = new AbortController();
   readonly #inFlight = new Set<Promise<void>>();
   #failure: unknown;
@@ -154,6 +156,14 @@ export class SinkTask {
       protocol: 'classic',
       onRebalance: { assigned: () => this.#onAssigned() },
       onOffsetReset: (reset) => this.#onOffsetReset(reset),
+    });
+    this.#follower = new RewindFollower({
+      logs: this.#rewoundLogs,
+      consumer: this.#consumer,
+      pipelines: this.#pipelines,
+      commitMetadata: this.#metadataPrefix,
+      retryOptions: this.#retryOptions('idle partitions'),
+      signal: this.#abortController.signal,
     });
     this.#deadLetters = new DeadLetters({
       name,
@@ -345,7 +355,7 @@ export class SinkTask {
     const pipeline = new PartitionPipeline({
       partition,
       startOffset,
-      open: (signal) => this.#rewoundLogs.open({ topic, partition: number }, signal),
+      open: (signal) => this.#follower.open({ topic, partition: number }, signal),
       retryOptions: this.#retryOptions(name),
       deadLetters: this.#deadLetters,
     });
@@ -364,6 +374,14 @@ export class SinkTask {
       void pipeline.discard();
       void this.#checkBufferedRecords(pipeline);
     }
+    this.#checkForLostInserts(this.#consumer.assignment);
+  }
+
+  #checkForLostInserts(partitions: readonly TopicPartition[]): void {
+    if (this.#options.writer.undoesInserts !== true) return;
+    this.#follower.check(partitions).catch((error: unknown) => {
+      if (!this.#abortController.signal.aborted) this.#fail(error);
+    });
   }
 
   /** If the log has lost the records that a dropped pipeline had buffered, only this task can notice it. */
@@ -390,6 +408,7 @@ export class SinkTask {
     const { logger, config, topicsWithLostOffsets } = this.#options;
     const partition = { topic, partition: index };
     const pipeline = this.#pipelines.get(partitionKey(partition));
+    this.#checkForLostInserts([partition]);
     const wasReading = pipeline !== undefined && hasMoved(pipeline.partition);
     if (reason === 'topic-recreated' && wasReading && pipeline.position.marks.length > 0) {
       // After a failback, the topic has another id but the same records.
@@ -426,12 +445,12 @@ export class SinkTask {
     const signal = AbortSignal.any([done.signal, this.#abortController.signal]);
     this.#consumer.pause([partition]);
     const { writer, history } = await retry(this.#retryOptions(name), signal, () =>
-      this.#rewoundLogs.open(partition, signal),
+      this.#follower.open(partition, signal),
     );
     await writer.discard();
     done.abort();
     if (!this.#consumer.paused.some((paused) => partitionKey(paused) === name)) return;
-    if (history.rewind !== undefined) this.#consumer.seek(partition, history.rewind.offset);
+    if (history.isAtRewind) this.#consumer.seek(partition, history.checkedOffset);
     this.#consumer.resume([partition]);
   }
 
@@ -569,7 +588,7 @@ export class SinkTask {
     const advanced = pipelines.filter(
       ({ partition, durable, committed }) => !partition.signal.aborted && durable > committed,
     );
-    const prefix = this.#options.storesOffsets === true ? EXTERNAL_OFFSETS_METADATA : '';
+    const prefix = this.#metadataPrefix;
     const durable = advanced.map(({ partition: { topic, partition }, position }) => ({
       topic,
       partition,
@@ -584,6 +603,10 @@ export class SinkTask {
     this.#options.backup.onCommit();
     advanced.forEach((pipeline, index) => (pipeline.committed = durable[index]!.offset));
     for (const start of starts) this.#unstarted.delete(partitionKey(start));
+  }
+
+  get #metadataPrefix(): string {
+    return this.#options.storesOffsets === true ? EXTERNAL_OFFSETS_METADATA : '';
   }
 
   /** Moves a partition that has no committed offset to its expired one. Returns false if there is none. */

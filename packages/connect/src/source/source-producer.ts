@@ -39,7 +39,7 @@ import { findRecoveryPoints } from './recovery-points.ts';
 import type { SourceConfig } from './source-config.ts';
 import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
 import { classifyRecordError, type SerializedRecord, serializeRecord } from './source-record.ts';
-import { checkRecords, describeExtents, readKeys } from './source-topics.ts';
+import { checkRecords, describeExtents, findCommitted, readKeys } from './source-topics.ts';
 import type { SourceWrites } from './source-writes.ts';
 
 /** The topic's `max.message.bytes` is the effective limit. The producer allocates on demand. */
@@ -72,6 +72,7 @@ export class SourceProducer {
   readonly #options: SourceProducerOptions;
   readonly #knownTopics = new Set<string>();
   #producer: TransactionalProducer | undefined;
+  #producerId = -1;
   /** The monotonic time at which the previous transaction was ready to commit. */
   #commitStartedAtMs = -Infinity;
 
@@ -93,7 +94,7 @@ export class SourceProducer {
         maxBlock: SEND_TIMEOUT_MS,
         deliveryTimeout: SEND_TIMEOUT_MS,
       }));
-      const producerId = await this.#explainFailure(() =>
+      this.#producerId = await this.#explainFailure(() =>
         producer.transaction((tx) => tx.producerId, { signal: scope.signal }),
       );
       const offsets = await this.#explainFailure(async () => {
@@ -105,7 +106,11 @@ export class SourceProducer {
       });
       const committed = new CommittedOffsets(offsets, connector);
       this.#commitStartedAtMs = -Infinity;
+      const getProducerId = (): number => this.#producerId;
       return {
+        get producerId() {
+          return getProducerId();
+        },
         get: (partition) => committed.get(partition),
         findRecoveryPoints: () =>
           this.#read(async () => {
@@ -114,7 +119,7 @@ export class SourceProducer {
             await committed.verify();
             return points;
           }),
-        topics: this.#openTopics(producerId),
+        topics: this.#openTopics(),
         createTopic: (topic) =>
           writes.run(async () => {
             if (conversion.transform === undefined)
@@ -132,12 +137,15 @@ export class SourceProducer {
     await producer?.close();
   }
 
-  #openTopics(producerId: number): SourceTopics {
+  #openTopics(): SourceTopics {
     const { kafka, conversion, scope } = this.#options;
     return {
       findTransformEffect: (topic) => conversion.transform?.findEffect(topic) ?? 'keeps-keys',
       describe: (topics) => this.#read(() => describeExtents(kafka, topics, scope.signal)),
-      checkRecords: (records) => this.#read(() => checkRecords(kafka, records, producerId, scope.signal)),
+      checkRecords: (records) =>
+        this.#read(() => checkRecords(kafka, records, this.#producerId, scope.signal)),
+      findCommitted: (topic, starts) =>
+        this.#read(() => findCommitted(kafka, { topic, starts, producerId: this.#producerId }, scope.signal)),
       readKeys: (topic) => {
         const keys = readKeys(kafka, topic, conversion.key, scope.signal);
         return { next: () => this.#read(() => keys.next()) };
@@ -168,6 +176,7 @@ export class SourceProducer {
     const changed: Offsets = new Map();
     let stored: StoredRecord[] = [];
     const write = async (tx: Transaction): Promise<T> => {
+      this.#producerId = tx.producerId;
       let sent: Promise<unknown> = Promise.resolve();
       const written = new Map<string, WrittenRecord>();
       const sendBatch = async (name: string, batch: readonly SerializedRecord['record'][]): Promise<void> => {

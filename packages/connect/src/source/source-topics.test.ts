@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import type { WrittenRecord } from '../connector.ts';
-import { checkRecords } from './source-topics.ts';
+import { checkRecords, findCommitted } from './source-topics.ts';
 
 const AUTHORIZER = [
   'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
@@ -32,6 +32,16 @@ test('a record is lost if it is missing, aborted or replaced, but not after rete
     };
     const first = await write('commit');
     assert.equal(await check([first, await write('abort'), await write('commit')]), 'present,lost,present');
+    const find = (start: number, producerId = OTHER_ID) =>
+      findCommitted(
+        kafka,
+        { topic: 't', starts: new Map([[0, start]]), producerId },
+        new AbortController().signal,
+      );
+    const committed = { partition: 0, producerId: first.producerId, lastOffset: 6 };
+    assert.deepEqual(await find(0), [{ ...committed, firstOffset: 0 }]);
+    assert.deepEqual(await find(1), [{ ...committed, firstOffset: 6 }]);
+    assert.deepEqual([await find(7), await find(0, first.producerId)], [[], []]);
     assert.equal(await check([1, 2, 9].map((offset) => ({ ...first, offset }))), 'lost,lost,lost');
     assert.equal(await check([{ ...first, partition: 1 }]), 'lost');
     assert.equal(await check([{ ...first, topic: 'other' }]), 'no-topic');
@@ -49,5 +59,6 @@ test('a record is lost if it is missing, aborted or replaced, but not after rete
     const { leaderEpoch } = (await kafka.admin.topics.describe('t')).partitions[0]!;
     assert.equal(await check([last, { ...last, leaderEpoch }]), 'denied,present');
     assert.equal(await check([last], last.producerId), 'present');
+    assert.equal(await find(0), undefined);
   }, AUTHORIZER);
 });

@@ -7,9 +7,13 @@ import type { TopicDescription } from '@moldau/client/admin';
 import { fetchPartition } from '@moldau/client/cluster';
 import { recordsOf, StateReader } from '@moldau/client/service';
 import { ErrorCode } from '@moldau/protocol';
+import type { AbortedTransaction } from '@moldau/protocol/messages/fetch';
 import {
   batchBaseOffset,
   batchIsControl,
+  batchIsTransactional,
+  batchLastOffset,
+  batchPositions,
   batchProducerId,
   batchRecordCount,
   RECORD_BATCH_OVERHEAD,
@@ -17,6 +21,7 @@ import {
 import { DataError } from '@moldau/schemas/data/data-error';
 import { parseJsonBytes } from '@moldau/schemas/data/json';
 import {
+  type CommittedRange,
   type RecordCheck,
   RetriableError,
   type StoredKey,
@@ -27,6 +32,16 @@ import {
 import type { Converter } from '../converters/converter.ts';
 
 const ABSENT_TOPIC_ERRORS = ['UNKNOWN_TOPIC_OR_PARTITION', 'TOPIC_AUTHORIZATION_FAILED'];
+/** `findCommitted` runs within a transaction, which must not time out. */
+const MAX_SEARCHED_BYTES = 32 * 1024 * 1024;
+const FETCH_BYTES = 1024 * 1024;
+
+interface CommittedSearch {
+  readonly topic: string;
+  readonly starts: ReadonlyMap<number, number>;
+  /** The current one of the source. */
+  readonly producerId: number;
+}
 
 /** @throws KafkaError */
 export async function describeExtents(
@@ -98,6 +113,7 @@ export async function checkRecords(
     if (current === undefined) return { state: topics.has(topic) ? 'lost' : 'no-topic', leaderEpoch: -1 };
     const { leader, leaderEpoch } = current;
     if (offset >= ends.get(topic)![partition]!) return { state: 'lost', leaderEpoch };
+    if (record.producerId < 0) return { state: 'cleaned', leaderEpoch };
     if (leaderEpoch >= 0 && leaderEpoch === record.leaderEpoch) return { state: 'present', leaderEpoch };
     const state = await fetchState(kafka, { ...record, leaderEpoch }, leader, signal);
     return { state: state === 'denied' && !canHaveFailedOver ? 'present' : state, leaderEpoch };
@@ -129,6 +145,74 @@ async function fetchState(
   if (aborted.some((each) => each.producerId === producerId && each.firstOffset <= offset)) return 'lost';
   if (batchBaseOffset(bytes, 0) > offset || batchRecordCount(bytes, 0) === 0) return 'cleaned';
   return batchProducerId(bytes, 0) === producerId && !batchIsControl(bytes, 0) ? 'present' : 'lost';
+}
+
+/**
+ * Reads only batch headers. See `SourceTopics.findCommitted`.
+ *
+ * @throws KafkaError or RetriableError
+ */
+export async function findCommitted(
+  kafka: Kafka,
+  { topic, starts, producerId }: CommittedSearch,
+  signal: AbortSignal,
+): Promise<CommittedRange[] | undefined> {
+  const described = await describeExisting(kafka, [topic], signal);
+  const logStarts = (await listOffsets(kafka, described, 'earliest', signal)).get(topic);
+  const logEnds = (await listOffsets(kafka, described, 'latest', signal)).get(topic);
+  const found: CommittedRange[] = [];
+  let searchedBytes = 0;
+  for (const { partition, leader } of described[0]?.partitions ?? []) {
+    const ranges = new Map<number, CommittedRange>();
+    let offset = Math.max(starts.get(partition) ?? 0, logStarts![partition]!);
+    while (offset < logEnds![partition]!) {
+      const request = { topic, partition, leader, offset, maxBytes: FETCH_BYTES, isolationLevel: 1 };
+      const result = await fetchPartition(kafka.cluster, request, { signal });
+      if (!result.ok) {
+        if (result.errorCode === ErrorCode.TOPIC_AUTHORIZATION_FAILED) return undefined;
+        throw new RetriableError(
+          `The source cannot read ${topic}-${partition}: Kafka error ${result.errorCode}.`,
+        );
+      }
+      // An open transaction follows. It has begun after the failover, which ends all earlier ones.
+      if (result.bytes.length < RECORD_BATCH_OVERHEAD) break;
+      searchedBytes += result.bytes.length;
+      if (searchedBytes > MAX_SEARCHED_BYTES) return undefined;
+      const next = addCommitted(ranges, partition, result);
+      if (next <= offset) return undefined;
+      offset = next;
+    }
+    ranges.delete(producerId);
+    found.push(...ranges.values());
+  }
+  return found;
+}
+
+/** Extends each producer's range with its committed batches. Returns the offset after the batches. */
+function addCommitted(
+  ranges: Map<number, CommittedRange>,
+  partition: number,
+  { bytes, aborted }: { readonly bytes: Uint8Array; readonly aborted: readonly AbortedTransaction[] },
+): number {
+  const upcoming = aborted.toSorted((a, b) => b.firstOffset - a.firstOffset);
+  const aborting = new Set<number>();
+  let lastOffset = -1;
+  for (const at of batchPositions(bytes)) {
+    const producerId = batchProducerId(bytes, at);
+    lastOffset = batchLastOffset(bytes, at);
+    while (upcoming.length > 0 && upcoming.at(-1)!.firstOffset <= lastOffset)
+      aborting.add(upcoming.pop()!.producerId);
+    if (batchIsControl(bytes, at)) aborting.delete(producerId);
+    else if (
+      batchIsTransactional(bytes, at) &&
+      batchRecordCount(bytes, at) > 0 &&
+      !aborting.has(producerId)
+    ) {
+      const firstOffset = ranges.get(producerId)?.firstOffset ?? batchBaseOffset(bytes, at);
+      ranges.set(producerId, { partition, producerId, firstOffset, lastOffset });
+    }
+  }
+  return lastOffset + 1;
 }
 
 async function decodeKey(

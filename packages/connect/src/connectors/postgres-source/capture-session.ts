@@ -17,6 +17,7 @@ import {
   type SourceProgress,
   type SourceTransaction,
   type SourceTransactions,
+  type WrittenRecord,
 } from '../../connector.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import { toUuid } from '../unavailable-values.ts';
@@ -27,9 +28,10 @@ import { TableFormat } from './events/table-format.ts';
 import type { CONFIG_DEF } from './postgres-source-configs.ts';
 import { inspectDatabase } from './preflight.ts';
 import { Repairs } from './repair/repairs.ts';
+import { RepeatCheck } from './repair/repeat-check.ts';
 import { findSlotGap } from './repair/slot-gap.ts';
 import { WrittenPartitions } from './repair/written-partitions.ts';
-import type { CurrentTable } from './server/catalog.ts';
+import type { CurrentTable, Table } from './server/catalog.ts';
 import { type Connection, Server, stateOf } from './server/connection.ts';
 import { extendPublication, inspectPublication, type PublicationState } from './server/publication.ts';
 import { ReplicationStream } from './server/replication-stream.ts';
@@ -82,6 +84,7 @@ export class CaptureSession {
   #transactions!: SourceTransactions;
   #states!: StoredStates;
   #written!: WrittenPartitions;
+  #repeats!: RepeatCheck;
   #work!: SnapshotContext;
   #retention!: WalRetention;
   #monitor: SlotMonitor | undefined;
@@ -194,8 +197,7 @@ export class CaptureSession {
       repairs.onMissingOffsets(extents, start.position.lsn, start.endLsn);
     else if (stored === undefined) repairs.onFirstStart(extents);
     repairs.checkTopics(extents);
-    // A transaction that was published in part commits after the position.
-    await this.#checkEarlierCommits(stored?.partial === undefined ? start.position.lsn : start.endLsn);
+    await this.#checkEarlierCommits(start, stored?.partial !== undefined);
     const confirmedLsn = (await readSlot(this.#catalog, config.slot))?.confirmedLsn ?? start.position.lsn;
     this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
     await this.#updateRetention();
@@ -205,13 +207,32 @@ export class CaptureSession {
     return { replication, start };
   }
 
-  async #checkEarlierCommits(toLsn: number): Promise<void> {
+  async #checkEarlierCommits({ position, endLsn }: SlotStart, isInTransaction: boolean): Promise<void> {
     const { repairs, topics } = this.#work;
     const states = this.#states;
-    const stored = { recent: states.position?.['moldau_partitions'], all: states.get('partitions') };
+    const stored = { recent: states.position?.['moldau_partitions'], all: states.getPages('partitions') };
     this.#written = new WrittenPartitions(topics, stored);
-    repairs.onLosses(await this.#written.findLosses('starting'), toLsn);
-    repairs.onMismatchedStates(states.findMismatched(), toLsn);
+    const { producerId } = this.#transactions;
+    const startLsn = position.lsn;
+    this.#repeats = new RepeatCheck({ topics, stored: states.position, producerId, startLsn, endLsn });
+    // A transaction that was published in part commits after the position.
+    const toLsn = isInTransaction ? endLsn : startLsn;
+    const phase = this.#repeats.canHaveFailedOver ? 'recovering' : 'restarting';
+    repairs.onLosses(await this.#written.findLosses(phase), toLsn);
+    repairs.onMismatchedStates(states.findMismatched(), toLsn, { fromLsn: startLsn, toLsn: endLsn });
+  }
+
+  /** Notes the transaction's last record in each partition, and reports the events that it can repeat. */
+  async #noteWritten(records: readonly WrittenRecord[]): Promise<void> {
+    const { position, plan, repairs } = this.#work;
+    for (const record of records) {
+      const { topic } = record;
+      const hasEvents = repairs.canHaveEvents(topic);
+      const repeated = hasEvents && (await this.#repeats.check(topic, () => this.#written.findEnds(topic)));
+      if (repeated) repairs.onRepeats(repeated);
+      this.#written.add(record, position, hasEvents);
+    }
+    if (plan.pending.length === 0) this.#repeats.reach(position.lsn);
   }
 
   async #updateRetention(): Promise<void> {
@@ -247,6 +268,7 @@ export class CaptureSession {
     const options = {
       config,
       formats: { ...config.configs, moneyScale },
+      canResend: (table: Table) => this.#work.repairs.canResend(table),
       onDiscarded: (reason: string) =>
         logger.warn(
           { event: 'postgres.value_discarded', reason },
@@ -407,12 +429,12 @@ export class CaptureSession {
       await tx.send(events.drain());
       await sendMore?.(tx);
       const standby = this.#retention.hasStandby && { moldau_standby: true };
-      for (const record of await tx.flush())
-        this.#written.add(record, position, repairs.canHaveEvents(record.topic));
+      await this.#noteWritten(await tx.flush());
+      const repeats = this.#repeats.toOffset(this.#transactions.producerId);
       const { recent, all } = this.#written.toOffsets();
       this.#states.store(
         tx,
-        { ...position.toOffset(), ...standby, moldau_partitions: recent },
+        { ...position.toOffset(), ...standby, ...repeats, moldau_partitions: recent },
         { ...plan.toOffsets(), ...repairs.toOffsets(), partitions: all },
       );
       return position.lsn;

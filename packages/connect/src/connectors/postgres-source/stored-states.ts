@@ -1,14 +1,22 @@
 // The source's offsets: its position, and the larger states that only some transactions change.
 //
 // The offsets are in different partitions, so a failover without a consistent point can keep only some of a
-// transaction's offsets. Each state therefore has a version.
+// transaction's offsets. Each state therefore has a version. A state that can exceed a record has several
+// pages. The first page has their number, and each has the version.
 //
 // Invariant: a position lists the versions that the states had when it was committed.
 
-import type { SourceOffset, SourceTransaction, SourceTransactions } from '../../connector.ts';
+import type {
+  SourceOffset,
+  SourcePartition,
+  SourceTransaction,
+  SourceTransactions,
+} from '../../connector.ts';
 
 /** The order is part of the stored format. */
 const STATE_NAMES = ['snapshots', 'tables', 'repairs', 'partitions'] as const;
+/** Enough for millions of partitions. It only guards against an edited offset. */
+const MAX_PAGES = 10_000;
 
 export type StateName = (typeof STATE_NAMES)[number];
 
@@ -29,27 +37,49 @@ export class StoredStates {
     return this.#committed.get({ server: this.#server, state });
   }
 
+  /** Returns the pages that exist. */
+  getPages(state: StateName): SourceOffset[] {
+    return this.#readPages(state).filter((page) => page !== undefined);
+  }
+
   /** Returns the states that are older or newer than the position. */
   findMismatched(): StateName[] {
     const listed = this.position?.['moldau_versions'];
     if (typeof listed !== 'string') return [];
     const versions = listed.split(',').map(Number);
-    return STATE_NAMES.filter((state, index) => this.#versionOf(state) !== versions[index]);
+    return STATE_NAMES.filter((state, index) =>
+      this.#readPages(state).some((page) => versionOf(page) !== versions[index]),
+    );
   }
 
   store(
     tx: Pick<SourceTransaction, 'setOffset'>,
     position: SourceOffset,
-    changed: Readonly<Partial<Record<StateName, SourceOffset | undefined>>>,
+    changed: Readonly<Partial<Record<StateName, SourceOffset | readonly SourceOffset[] | undefined>>>,
   ): void {
     const server = this.#server;
-    const versions = STATE_NAMES.map((state) => this.#versionOf(state) + (changed[state] ? 1 : 0));
+    const versions = STATE_NAMES.map((state) => versionOf(this.get(state)) + (changed[state] ? 1 : 0));
     tx.setOffset({ server }, { ...position, moldau_versions: versions.join() });
-    for (const [index, state] of STATE_NAMES.entries())
-      if (changed[state]) tx.setOffset({ server, state }, { ...changed[state], version: versions[index] });
+    for (const [index, state] of STATE_NAMES.entries()) {
+      if (changed[state] === undefined) continue;
+      const pages = [changed[state]].flat();
+      const fields = { version: versions[index], ...(pages.length > 1 && { pages: pages.length }) };
+      const count = Math.max(pages.length, this.#readPages(state).length);
+      for (let page = 0; page < count; page++)
+        tx.setOffset(this.#keyOf(state, page), page < pages.length ? { ...pages[page], ...fields } : null);
+    }
   }
 
-  #versionOf(state: StateName): number {
-    return Number(this.get(state)?.version) || 0;
+  #readPages(state: StateName): (SourceOffset | undefined)[] {
+    const length = Math.max(1, Math.min(Number(this.get(state)?.pages) || 1, MAX_PAGES));
+    return Array.from({ length }, (_, page) => this.#committed.get(this.#keyOf(state, page)));
   }
+
+  #keyOf(state: StateName, page: number): SourcePartition {
+    return { server: this.#server, state, ...(page > 0 && { page }) };
+  }
+}
+
+function versionOf(page: SourceOffset | undefined): number {
+  return Number(page?.version) || 0;
 }

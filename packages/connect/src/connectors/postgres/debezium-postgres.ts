@@ -155,7 +155,7 @@ export const debeziumPostgres = defineSink({
     }
   },
   supportsDryRun: true,
-  async open({ name, config, logger, dryRun, allowedPaths, countPartitions }) {
+  async open({ name, config, logger, dryRun, allowedPaths, clock, countPartitions }) {
     const rules = changeRules(config);
     const evolves = config['schema.evolution'] === 'basic';
     const hint = evolves ? undefined : 'Create it, or set "schema.evolution" to basic.';
@@ -165,6 +165,7 @@ export const debeziumPostgres = defineSink({
         database: await openDatabase(config, allowedPaths),
         offsetsTable: config['offsets.table'],
         mode: config['insert.mode'],
+        deletes: rules.deletes,
         toChange: (record) => eventToChange(record, rules, config),
         async checkTruncate({ topic, originalTopic = topic }) {
           if ((await countPartitions(originalTopic)) > 1)
@@ -177,7 +178,7 @@ export const debeziumPostgres = defineSink({
         creationHint: hint,
         evolutionHint: hint,
       },
-      { logger, dryRun },
+      { logger, dryRun, clock, countPartitions },
     );
   },
 });

@@ -14,7 +14,7 @@ export interface StoredOffset {
   readonly history: string | undefined;
 }
 
-const WHERE_PARTITION = 'where connector = $1 and topic = $2 and "partition" = $3';
+export const WHERE_PARTITION = 'where connector = $1 and topic = $2 and "partition" = $3';
 
 export class OffsetRow {
   readonly #table: string;

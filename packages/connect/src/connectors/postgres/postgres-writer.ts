@@ -30,19 +30,23 @@ import {
   type BufferingSinkWriter,
   ConnectorFailure,
   type DryRun,
+  type LostRecords,
   type PartitionWriter,
   RecordError,
   type RejectRecord,
   RetriableError,
   type SinkContext,
   type SinkRecord,
+  type UndoneInserts,
   type WriterStart,
 } from '../../connector.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
+import { INSERT_HEADER, InsertJournal } from '../../sink/insert-journal.ts';
 import { errorMessage, probeDestination } from '../../sink/retry.ts';
 import type { Change } from './changes.ts';
 import { parseTimeZone, type TimeZone } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
+import { hasCascadingDeletes, InsertsTable, toDelete, toInsertedRow } from './inserts-table.ts';
 import { checkHistoryColumn, OffsetRow, type StoredOffset } from './offset-row.ts';
 import { rethrowAsConnectorFailure, type PostgresDatabase, type Query } from './postgres-database.ts';
 import {
@@ -61,6 +65,8 @@ export interface WriterOptions extends RowOptions {
   readonly database: Pick<PostgresDatabase, 'use'>;
   readonly offsetsTable: string;
   readonly mode: InsertMode;
+  /** Whether records can delete rows by their key. */
+  readonly deletes: boolean;
   /**
    * Converts a record to a row change. Returns undefined for a record that is skipped.
    *
@@ -77,6 +83,8 @@ export interface WriterOptions extends RowOptions {
    */
   readonly creationHint: string | undefined;
 }
+
+type WriterContext = Pick<SinkContext<never>, 'clock' | 'countPartitions'>;
 
 interface Pending {
   readonly record: SinkRecord;
@@ -104,6 +112,8 @@ const MAX_DDL_ROUNDS = 3;
 class PostgresWriter implements PartitionWriter {
   readonly #options: WriterOptions;
   readonly #offset: OffsetRow;
+  readonly #inserts: InsertsTable;
+  readonly #journal: InsertJournal;
   #start: WriterStart | undefined;
   #position = 0;
   #next = 0;
@@ -112,9 +122,11 @@ class PostgresWriter implements PartitionWriter {
   #reject: RejectRecord = () => {};
   #flushDeadLetters: () => Promise<void> = () => Promise.resolve();
 
-  constructor(options: WriterOptions, partition: TopicPartition) {
+  constructor(options: WriterOptions, partition: TopicPartition, { clock, countPartitions }: WriterContext) {
     this.#options = options;
     this.#offset = new OffsetRow(options.offsetsTable, options.connector, partition);
+    this.#inserts = new InsertsTable(options.offsetsTable, options.connector, partition);
+    this.#journal = new InsertJournal({ clock, countPartitions: () => countPartitions(partition.topic) });
   }
 
   async open(): Promise<this> {
@@ -134,6 +146,47 @@ class PostgresWriter implements PartitionWriter {
   start(start: WriterStart): void {
     this.#start = start;
     this.#position = start.position;
+  }
+
+  async undoInserts(lost: LostRecords): Promise<UndoneInserts | undefined> {
+    const { generation, history } = this.#start!;
+    const stored = { next: this.#position, history: history() };
+    const undo = async (query: Query): Promise<UndoneInserts | undefined> => {
+      if (!(await this.#inserts.exists(query))) return undefined;
+      await query('begin; set constraints all immediate');
+      if (!(await this.#offset.advance(query, stored)))
+        throw new RetriableError('Another worker has deleted the rows of the lost records.');
+      const undone = await this.#journal.undo(this.#inserts.store(query), {
+        ...lost,
+        generation,
+        deleteRows: (rows) => this.#deleteRows(query, rows.map(toDelete)),
+      });
+      await query('commit');
+      this.#offset.onCommitted(stored);
+      return undone;
+    };
+    return await this.#options.database.use(undo).catch(rethrowAsConnectorFailure);
+  }
+
+  /** Returns the number of rows that it could not delete. */
+  async #deleteRows(query: Query, deletes: readonly Row[]): Promise<number> {
+    let keptRows = 0;
+    for (const [table, rows] of Map.groupBy(deletes, (row) => row.table)) {
+      const existing = await readTable(query, table);
+      if (existing === undefined) continue;
+      const hasKeys = rows.every(({ columns }) => columns.every((name) => existing.columns.has(name)));
+      if (!hasKeys || (await hasCascadingDeletes(query, table))) {
+        keptRows += rows.length;
+        continue;
+      }
+      const plans = new Map([[table, new TablePlan(existing, this.#options)]]);
+      await bisectBatch(
+        rows.toReversed(),
+        (part) => this.#write(query, part, plans),
+        () => keptRows++,
+      );
+    }
+    return keptRows;
   }
 
   async put(
@@ -258,13 +311,29 @@ class PostgresWriter implements PartitionWriter {
   }
 
   async #commit(query: Query, batch: Batch, stored: StoredOffset): Promise<void> {
+    const inserts = undoesInserts(this.#options) ? batch.rows.filter(isMarkedInsert) : [];
+    if (inserts.length > 0) await this.#inserts.create(query);
     // A deferred constraint would fail at commit, where the record that violates it cannot be identified.
     await query('begin; set constraints all immediate');
     if (!(await this.#offset.advance(query, stored))) return;
     await bisectBatch(
       batch.rows,
-      (part) => this.#write(query, part, batch.plans),
+      (part) =>
+        this.#write(
+          query,
+          part.map(({ row }) => row),
+          batch.plans,
+        ),
       ({ pending }, error) => batch.rejected.set(pending, error),
+    );
+    // An operator has deleted the offset, so the journal can be from another log.
+    if (undoesInserts(this.#options) && this.history === undefined) await this.#inserts.clear(query);
+    await this.#journal.add(
+      this.#inserts.store(query),
+      this.#start?.generation ?? 0,
+      inserts
+        .filter(({ pending }) => !batch.rejected.has(pending))
+        .map(({ pending, row }) => toInsertedRow(pending.record.offset, row)),
     );
     // The writes now hold table locks, so a table definition that is unchanged here cannot change before the
     // commit.
@@ -282,9 +351,9 @@ class PostgresWriter implements PartitionWriter {
    *
    * @throws RecordError if PostgreSQL rejects a row. The transaction is first rolled back to the savepoint.
    */
-  async #write(query: Query, part: Batch['rows'], plans: Batch['plans']): Promise<void> {
+  async #write(query: Query, part: readonly Row[], plans: Batch['plans']): Promise<void> {
     await query('savepoint part');
-    for (const group of groupRows(part.map(({ row }) => row))) {
+    for (const group of groupRows(part)) {
       const { table } = group[0]!;
       const { existing } = plans.get(table)!;
       const statement = writeStatement(group, this.#options.mode, existing!);
@@ -304,6 +373,15 @@ class PostgresWriter implements PartitionWriter {
     }
     await query('release part');
   }
+}
+
+/** With the mode `update`, no later record would insert a deleted row again. */
+function undoesInserts({ deletes, mode }: WriterOptions): boolean {
+  return deletes && mode !== 'update';
+}
+
+function isMarkedInsert({ pending, row }: Batch['rows'][number]): boolean {
+  return row.action === 'write' && row.keyCount > 0 && pending.record.headers.has(INSERT_HEADER);
 }
 
 /**
@@ -399,19 +477,20 @@ export function urlWarnings(url: string): readonly string[] {
 /** Opens the sink. The sink takes ownership of `options.database` and closes it. */
 export async function openPostgresSink(
   options: WriterOptions & { readonly database: PostgresDatabase },
-  context: Pick<SinkContext<never>, 'logger' | 'dryRun'>,
+  context: WriterContext & Pick<SinkContext<never>, 'logger' | 'dryRun'>,
 ): Promise<BufferingSinkWriter> {
   const { database } = options;
   try {
     await probeDestination(() => database.ping(), context);
     if (context.dryRun !== undefined)
-      await new PostgresWriter(options, { topic: '', partition: 0 }).verify(context.dryRun);
+      await new PostgresWriter(options, { topic: '', partition: 0 }, context).verify(context.dryRun);
   } catch (error) {
     await database.close();
     throw error;
   }
   return {
-    openPartition: (partition) => new PostgresWriter(options, partition).open(),
+    openPartition: (partition) => new PostgresWriter(options, partition, context).open(),
+    undoesInserts: undoesInserts(options),
     close: () => database.close(),
   };
 }

@@ -172,7 +172,7 @@ export const postgres = defineSink({
     }
   },
   supportsDryRun: true,
-  async open({ name, config, logger, dryRun, allowedPaths }) {
+  async open({ name, config, logger, dryRun, allowedPaths, clock, countPartitions }) {
     const rules = changeRules(config);
     return openPostgresSink(
       {
@@ -180,6 +180,7 @@ export const postgres = defineSink({
         database: await openDatabase(config, allowedPaths),
         offsetsTable: offsetsTable(config),
         mode: config['insert.mode'],
+        deletes: rules.deletes,
         toChange: (record) => toChange(record, rules),
         tableOf: (topic) => tableFor({ topic } as SinkRecord, rules),
         zone: config['db.timezone'] ?? UTC,
@@ -189,7 +190,7 @@ export const postgres = defineSink({
           ? undefined
           : 'Add it, set "auto.evolve" to true, or select fields with "fields.whitelist".',
       },
-      { logger, dryRun },
+      { logger, dryRun, clock, countPartitions },
     );
   },
 });

@@ -199,7 +199,7 @@ export function withTimestamp(
 }
 
 /** Returns the item's lines of the request body. */
-export function formatItem({ type, index, id, version, source }: BulkItem): string {
+export function formatItem({ type, index, id, version, source }: Omit<BulkItem, 'record'>): string {
   let metadata = `"_index":${JSON.stringify(index)}`;
   if (id !== undefined) metadata += `,"_id":${JSON.stringify(id)}`;
   if (version !== undefined) metadata += `,"version":${version},"version_type":"external_gte"`;
@@ -243,7 +243,10 @@ const MISCONFIGURED = /no write index|op_type of create|pipeline with id|routing
  * @throws RetriableError if any item failed with a temporary error
  * @throws ConnectorFailure if the response is malformed, or shows that the connector is misconfigured
  */
-export function readResponse(response: unknown, sent: readonly BulkAction[]): readonly ItemResult[] {
+export function readResponse(
+  response: unknown,
+  sent: readonly Pick<BulkAction, 'type' | 'version'>[],
+): readonly ItemResult[] {
   const { items } = (response ?? {}) as { items?: readonly Record<string, ItemResponse | undefined>[] };
   return sent.map(({ type, version }, index) => {
     const item = items?.length === sent.length ? items[index]?.[type] : undefined;

@@ -1,5 +1,5 @@
 // Stores the history of each partition in a hidden index, so that the search sink notices a rewound log even
-// if the cluster has lost its committed offsets too.
+// if the cluster has lost its committed offsets too. The index also has the pages of each InsertJournal.
 //
 // Invariants:
 // - A stored history is never replaced by an earlier one, because the document has an external version.
@@ -16,6 +16,9 @@ export interface HistoryIndexOptions {
   readonly connector: string;
 }
 
+/** Without a page, it names the partition's history. */
+type Place = TopicPartition & { readonly page?: number };
+
 const INDEX_DEFINITION = JSON.stringify({
   settings: { hidden: true, number_of_shards: 1, auto_expand_replicas: '0-1' },
   mappings: { dynamic: false },
@@ -29,7 +32,7 @@ export class HistoryIndex implements HistoryStore {
     this.#options = options;
   }
 
-  async read(partition: TopicPartition, signal: AbortSignal): Promise<string | undefined> {
+  async read(partition: Place, signal: AbortSignal): Promise<string | undefined> {
     const { engine, index } = this.#options;
     const response = await engine.send({ method: 'GET', path: this.#path(partition), signal });
     if (response.status === 404) {
@@ -42,11 +45,7 @@ export class HistoryIndex implements HistoryStore {
     return typeof history === 'string' ? history : undefined;
   }
 
-  async write(
-    partition: TopicPartition,
-    { text, version }: StoredHistory,
-    signal: AbortSignal,
-  ): Promise<void> {
+  async write(partition: Place, { text, version }: StoredHistory, signal: AbortSignal): Promise<void> {
     const { engine, index } = this.#options;
     if (this.#isMissing) {
       const path = `/${encodeURIComponent(index)}`;
@@ -60,9 +59,16 @@ export class HistoryIndex implements HistoryStore {
     if (response.status !== 409) this.#requireSuccess(response, 'write');
   }
 
-  #path({ topic, partition }: TopicPartition): string {
+  async delete(page: Place, version: bigint, signal: AbortSignal): Promise<void> {
+    const path = `${this.#path(page)}?version=${version}&version_type=external_gte`;
+    const response = await this.#options.engine.send({ method: 'DELETE', path, signal });
+    if (response.status !== 404 && response.status !== 409) this.#requireSuccess(response, 'write');
+  }
+
+  #path({ topic, partition, page }: Place): string {
     const { index, connector } = this.#options;
-    return `/${encodeURIComponent(index)}/_doc/${encodeURIComponent(`${connector}+${topic}+${partition}`)}`;
+    const id = `${connector}+${topic}+${partition}${page === undefined ? '' : `#${page}`}`;
+    return `/${encodeURIComponent(index)}/_doc/${encodeURIComponent(id)}`;
   }
 
   #requireSuccess({ status, text }: HttpResponse, action: 'create' | 'read' | 'write'): void {

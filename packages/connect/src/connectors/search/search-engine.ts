@@ -12,7 +12,7 @@ import { exchange, type HttpEndpoint, type HttpResponse } from '../http-client.t
 import type { MappingNode } from './index-mapping.ts';
 
 export interface SearchRequest {
-  readonly method: 'GET' | 'POST' | 'PUT';
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly path: string;
   readonly body?: string;
   readonly signal?: AbortSignal | undefined;

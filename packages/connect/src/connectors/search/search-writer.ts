@@ -49,6 +49,7 @@ export interface SearchWriterOptions {
   readonly engine: SearchEngine;
   readonly catalog: IndexCatalog;
   readonly histories: HistoryStore | undefined;
+  readonly trackInserts?: SinkWriter['trackInserts'];
   readonly bulk: BulkOptions;
   readonly documentOptions: (topic: string) => DocumentOptions;
   readonly maxRequestBytes: number;
@@ -78,11 +79,13 @@ const MAX_COMPARED_DEPTH = 20;
 
 export class SearchWriter implements SinkWriter {
   readonly histories: HistoryStore | undefined;
+  readonly trackInserts: SinkWriter['trackInserts'];
   readonly #options: SearchWriterOptions;
 
   constructor(options: SearchWriterOptions) {
     this.#options = options;
     this.histories = options.histories;
+    this.trackInserts = options.trackInserts;
   }
 
   async write(records: readonly SinkRecord[], { reject: rejectRecord, signal }: WriteContext): Promise<void> {

@@ -12,6 +12,7 @@
 import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import type { SourceRecord } from '../../../connector.ts';
+import { INSERT_HEADER } from '../../../sink/insert-journal.ts';
 import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import type { CaptureConfig } from '../capture-config.ts';
 import type { LogicalMessage, RowChange, Tuple } from '../server/pgoutput.ts';
@@ -36,6 +37,12 @@ type SnapshotMarker =
   | 'last'
   | 'false'
   | 'incremental';
+
+interface Read {
+  readonly marker: SnapshotMarker;
+  /** True if the topic has no earlier record of the row. */
+  readonly isFirstCopy: boolean;
+}
 
 /** A database transaction, or a read of a snapshot. */
 export interface Origin {
@@ -65,6 +72,7 @@ type Header = readonly [string, string | Uint8Array];
 export const BATCH_RECORDS = 500;
 
 const PHYSICAL = {};
+const INSERT_MARK: Header = [INSERT_HEADER, Buffer.from('1')];
 const NO_ROW: ConvertedRow = { row: null as never, unavailable: undefined };
 
 export class EventWriter {
@@ -73,6 +81,7 @@ export class EventWriter {
   readonly #config: CaptureConfig;
   readonly #database: string;
   readonly #headers: readonly Header[];
+  readonly #insertHeaders: readonly Header[];
   #now = toEventTime(0);
 
   /** @param runId identifies this run of the connector in the headers */
@@ -88,6 +97,7 @@ export class EventWriter {
     this.#headers = config.hasContextHeaders
       ? Object.entries(context).map(([name, value]) => [`__debezium.context.${name}`, Buffer.from(value)])
       : [];
+    this.#insertHeaders = [...this.#headers, INSERT_MARK];
   }
 
   /** Sets the processing time of the following events. */
@@ -101,9 +111,24 @@ export class EventWriter {
     return records;
   }
 
-  addRead(format: TableFormat, tuple: Tuple, origin: Origin, lsn: number, marker: SnapshotMarker): void {
+  addRead(
+    format: TableFormat,
+    tuple: Tuple,
+    origin: Origin,
+    lsn: number,
+    { marker, isFirstCopy }: Read,
+  ): void {
     const source = this.#toSource(format.table, origin, lsn, marker);
-    this.#add(format, 'r', format.toKey(tuple), null, format.toRow(tuple), source, null);
+    this.#add(
+      format,
+      'r',
+      format.toKey(tuple),
+      null,
+      format.toRow(tuple),
+      source,
+      null,
+      isFirstCopy && format.marksInserts ? INSERT_MARK : null,
+    );
   }
 
   addChange(format: TableFormat, { kind, lsn, old, row }: RowChange, origin: Origin): void {
@@ -187,7 +212,7 @@ export class EventWriter {
     header?: Header | null,
   ): void {
     const { ms, us, ns } = this.#now;
-    let headers = this.#headers;
+    let headers = op === 'c' && format.marksInserts ? this.#insertHeaders : this.#headers;
     if (header) headers = [header, ...headers];
     if (unavailable !== undefined) headers = [...headers, [UNAVAILABLE_HEADER, JSON.stringify(unavailable)]];
     const { topic, keySchema, valueSchema } = format;

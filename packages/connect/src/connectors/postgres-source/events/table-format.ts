@@ -29,6 +29,8 @@ export interface ConvertedRow {
 export interface TableFormatOptions {
   readonly config: CaptureConfig;
   readonly formats: FormatOptions;
+  /** Returns whether the source sends a table's rows again if the log loses them. */
+  readonly canResend: (table: Table) => boolean;
   /** Called for the first value of each column that becomes null because it cannot be converted. */
   readonly onDiscarded: (reason: string) => void;
 }
@@ -50,6 +52,8 @@ const CONSTANT = /^\(*(?:'((?:[^']|'')*)'|(-?[\d.]+(?:e[+-]?\d+)?|true|false))\)
 export class TableFormat {
   readonly table: Table;
   readonly topic: string;
+  /** Whether the events of new rows get INSERT_HEADER. */
+  readonly marksInserts: boolean;
   keySchema: DataSchema | undefined;
   valueSchema!: DataSchema;
   readonly #options: TableFormatOptions;
@@ -60,6 +64,7 @@ export class TableFormat {
   constructor(table: Table, options: TableFormatOptions) {
     const { config } = options;
     this.table = table;
+    this.marksInserts = table.key.length > 0 && options.canResend(table);
     this.topic = config.topicOf(table);
     this.#options = options;
     this.#fields = table.columns.flatMap(({ name }, index) =>

@@ -121,6 +121,7 @@ test('a partition that has lost records repairs its table, or reports its events
     [OUTBOX, 'shop.public.t', 'lost', /^The repair of public\.t/],
     [OUTBOX, 'events', 'lost', /^Outbox events may be lost .* 0\/10 and 0\/20.*again\.$/],
     [OUTBOX, 'events', 'denied', /may be lost.*may not read events/],
+    [OUTBOX, 'events', 'cleaned', /may be lost.*events no longer retains/],
     [OUTBOX, '__debezium-heartbeat.shop', 'lost', /^$/],
     [routed, 'all', 'lost', /^The repair of public\.t/],
   ] as const) {
@@ -134,19 +135,21 @@ test('the tables are repaired if only some offsets of a transaction are left', a
   for (const [lost, warning] of [
     ['nothing', /^$/],
     ['snapshots', /^The repair/],
-    ['partitions', /may be lost.*The repair/],
+    ['partitions', /published twice.*may be lost.*The repair/],
+    ['partitions1', /published twice.*may be lost.*The repair/],
     ['position', /The repair/],
   ] as const) {
     const offsets = new Map<unknown, SourceOffset>();
-    const states = new StoredStates({ get: ({ state = 'position' }) => offsets.get(state) }, 'shop');
+    const nameOf = ({ state = 'position', page }: SourceOffset): string => [state, page].join('');
+    const states = new StoredStates({ get: (key) => offsets.get(nameOf(key)) }, 'shop');
     for (const omitted of ['nothing', lost]) {
-      const setOffset = ({ state = 'position' }: SourceOffset, offset: SourceOffset | null): void => {
-        if (state !== omitted) offsets.set(state, offset!);
+      const setOffset = (key: SourceOffset, offset: SourceOffset | null): void => {
+        if (nameOf(key) !== omitted) offsets.set(nameOf(key), offset!);
       };
-      states.store({ setOffset }, {}, { snapshots: {}, partitions: {} });
+      states.store({ setOffset }, {}, { snapshots: {}, partitions: [{}, {}] });
     }
     const { repairs } = await open(OUTBOX);
-    repairs.onMismatchedStates(states.findMismatched(), 32);
+    repairs.onMismatchedStates(states.findMismatched(), 32, { fromLsn: 32, toLsn: 48 });
     assert.match(repairs.warnings.join(), warning);
   }
 });

@@ -21,11 +21,14 @@ import { formatLsn } from '../server/pgoutput.ts';
 import type { CapturedTable } from '../server/publication.ts';
 import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
 import type { StateName } from '../stored-states.ts';
+import type { RepeatedEvents } from './repeat-check.ts';
 import type { PartitionLoss } from './written-partitions.ts';
 
 /** The status keeps a warning for this long, also across restarts. */
 const WARNING_MS = 7 * 24 * 60 * 60 * 1000;
 const MAX_WARNINGS = 10;
+/** The log has all of them. */
+const MAX_LISTED_RANGES = 10;
 
 const REQUEST = 'repair the table with "snapshot.request.tables"';
 const REBUILD = 'Remove those rows from the destinations yourself.';
@@ -45,10 +48,14 @@ export interface RepairsOptions {
   readonly logger: Logger;
 }
 
-/** The transactions that the topics can lack, because the slot no longer sends them. */
-interface LostRange {
+/** The transactions that commit between two LSNs. */
+interface LsnRange {
   readonly fromLsn: number;
   readonly toLsn: number;
+}
+
+/** The transactions that the topics can lack, because the slot no longer sends them. */
+interface LostRange extends LsnRange {
   /** When the last transaction before the range has committed, in ms since the Unix epoch. */
   readonly fromTimeMs: number | undefined;
 }
@@ -151,7 +158,11 @@ export class Repairs {
 
   /** Called if the slot exists, but the offsets were reset or lost. */
   onMissingOffsets(extents: TopicExtents, slotLsn: number, endLsn: number): void {
-    this.#reportRepeatedEvents(slotLsn, endLsn);
+    // The slot is behind what was published, above all while it keeps WAL for a standby or the backup.
+    this.#reportRepeatedEvents(
+      { fromLsn: slotLsn, toLsn: endLsn },
+      'the source has started from its slot without a stored offset.',
+    );
     if (!this.#options.config.repairsGaps) return this.onFirstStart(extents);
     this.#reportLostEvents({ fromLsn: 0, toLsn: slotLsn, fromTimeMs: undefined });
     this.repair(this.#findTablesWithRecords(extents), 'The source has a slot, but no stored offset.');
@@ -160,6 +171,13 @@ export class Repairs {
   /** Nothing shows that the records in a topic are from its table, so none of them is deleted. */
   onFirstStart(extents: TopicExtents): void {
     for (const table of this.#findTablesWithRecords(extents)) this.reportMissingDeletes(table, 'foreign');
+  }
+
+  /** Returns whether the source sends the table's rows again after any loss, and sends its deletes. */
+  canResend(table: TableName): boolean {
+    const { config } = this.#options;
+    if (this.#effectOn(table) === 'makes-events' || config.skippedOperations.includes('d')) return false;
+    return config.repairsGaps && config.includesInSnapshot(table);
   }
 
   /** Returns false for the topics of tables and heartbeats. A transform can send events to any other. */
@@ -180,9 +198,7 @@ export class Repairs {
     const damaged = plan.tables.filter((table) =>
       this.#effectOn(table) === 'keeps-keys' ? topics.has(config.topicOf(table)) : otherTopics.size > 0,
     );
-    const denied = losses.find(({ cause }) => cause === 'denied');
-    const doubt =
-      denied && `The source may not read ${denied.topic}, so it assumes that a failover has lost records.`;
+    const doubt = losses.map(describeDoubt).find((text) => text !== undefined);
     if (doubt !== undefined) this.#addWarning(undefined, doubt);
     this.repair(damaged, doubt ?? 'A partition has lost records that the source had committed.');
     const [earliest] = losses
@@ -192,10 +208,28 @@ export class Repairs {
   }
 
   /** Called with the stored states that are not from the same moment as the position. */
-  onMismatchedStates(states: readonly StateName[], toLsn: number): void {
+  onMismatchedStates(states: readonly StateName[], toLsn: number, replayed: LsnRange): void {
     if (states.length === 0) return;
     this.repair(this.#options.plan.tables, 'The brokers have lost some of the offsets of the source.');
-    if (states.includes('partitions')) this.#reportLostEvents({ fromLsn: 0, toLsn, fromTimeMs: undefined });
+    if (!states.includes('partitions')) return;
+    this.#reportLostEvents({ fromLsn: 0, toLsn, fromTimeMs: undefined });
+    this.#reportRepeatedEvents(replayed, 'the brokers have lost some of the offsets of the source.');
+  }
+
+  /** Called when the source publishes to a topic that a failover has left ahead of the position. */
+  onRepeats({ topic, ranges, ...replayed }: RepeatedEvents): void {
+    if (ranges === undefined) {
+      const reason = `the source cannot check whether a failover has kept them in ${topic}.`;
+      return this.#reportRepeatedEvents(replayed, reason, { topic });
+    }
+    const places = ranges.map(
+      ({ partition, firstOffset, lastOffset }) => `${firstOffset} to ${lastOffset} of ${topic}-${partition}`,
+    );
+    const more = places.length > MAX_LISTED_RANGES ? ' The log lists further partitions.' : '';
+    const reason =
+      'a failover has kept them, but not the position of the source. Their first copies are at the offsets ' +
+      `${places.slice(0, MAX_LISTED_RANGES).join(', ')}.${more}`;
+    this.#reportRepeatedEvents(replayed, reason, { topic, offsets: places.join(', ') });
   }
 
   /** Repairs the tables whose topics were deleted since the last check. */
@@ -250,11 +284,10 @@ export class Repairs {
     return this.#options.plan.tables.filter((table) => this.#effectOn(table) === 'keeps-keys');
   }
 
-  get #hasOutbox(): boolean {
+  get #hasEvents(): boolean {
     const { config, plan } = this.#options;
-    return (
-      config.outbox !== undefined || plan.tables.some((table) => this.#effectOn(table) === 'makes-events')
-    );
+    if (config.outbox !== undefined || config.readsMessages) return true;
+    return plan.tables.some((table) => this.#effectOn(table) === 'makes-events');
   }
 
   #effectOn(table: TableName): TransformEffect {
@@ -268,8 +301,8 @@ export class Repairs {
 
   /** Reports the events of the range as possibly lost, if the source publishes any. */
   #reportLostEvents(range: LostRange): void {
-    const { config, clock, logger } = this.#options;
-    if (!this.#hasOutbox && !config.readsMessages) return;
+    const { clock, logger } = this.#options;
+    if (!this.#hasEvents) return;
     const fromLsn = formatLsn(range.fromLsn);
     const toLsn = formatLsn(range.toLsn);
     const fromTime = range.fromTimeMs === undefined ? undefined : new Date(range.fromTimeMs).toISOString();
@@ -286,19 +319,18 @@ export class Repairs {
     );
   }
 
-  /** The slot is behind what was published, above all while it keeps WAL for a standby or the backup. */
-  #reportRepeatedEvents(slotLsn: number, endLsn: number): void {
-    if (!this.#hasOutbox || slotLsn >= endLsn) return;
-    const fromLsn = formatLsn(slotLsn);
-    const toLsn = formatLsn(endLsn);
+  #reportRepeatedEvents(range: LsnRange, reason: string, fields: object = {}): void {
+    if (!this.#hasEvents || range.fromLsn >= range.toLsn) return;
+    const fromLsn = formatLsn(range.fromLsn);
+    const toLsn = formatLsn(range.toLsn);
     this.#options.logger.warn(
-      { event: 'postgres.events_repeated', fromLsn, toLsn },
+      { event: 'postgres.events_repeated', ...fields, fromLsn, toLsn },
       'outbox events may be published twice',
     );
     this.#addWarning(
       undefined,
       `Outbox events may be published twice if their transactions committed between LSN ${fromLsn} and ` +
-        `${toLsn}, because the source has started from its slot without a stored offset.`,
+        `${toLsn}, because ${reason}`,
     );
   }
 
@@ -319,4 +351,12 @@ export class Repairs {
       .slice(0, MAX_WARNINGS);
     this.isChanged = true;
   }
+}
+
+/** Explains why the source assumes a loss that it could not confirm. */
+function describeDoubt({ topic, cause }: PartitionLoss): string | undefined {
+  if (cause === 'lost') return undefined;
+  const obstacle =
+    cause === 'denied' ? `may not read ${topic}` : `cannot check a record that ${topic} no longer retains`;
+  return `The source ${obstacle}, so it assumes that a failover has lost records.`;
 }

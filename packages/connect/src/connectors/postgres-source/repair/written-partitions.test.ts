@@ -16,7 +16,7 @@ test('a restart after any commit knows each last record, although a commit store
       checked.set(record.partition, record.offset);
       return 'present';
     };
-    assert.deepEqual(await source.restart().findLosses('starting'), []);
+    assert.deepEqual(await source.restart().findLosses('recovering'), []);
     assert.deepEqual(checked, expected);
   }
   assert.ok(source.storedBytes / 400 < 1500, `${source.storedBytes}`);
@@ -31,11 +31,11 @@ test('a loss is reported once, from an earlier record that the partition has', a
     const source = new Source();
     for (let offset = 0; offset < 30; offset++) source.commit(0, offset);
     source.stateOf = ({ offset }) => (offset < lostFrom ? 'present' : 'lost');
-    assert.deepEqual(await source.written.findLosses('starting'), [
+    assert.deepEqual(await source.written.findLosses('recovering'), [
       { topic: 't', cause: 'lost', fromLsn, fromTimeMs: fromLsn * MINUTE_MS || undefined },
     ]);
     source.commit(1, 0);
-    assert.deepEqual(await source.restart().findLosses('starting'), []);
+    assert.deepEqual(await source.restart().findLosses('recovering'), []);
   }
 });
 
@@ -45,19 +45,37 @@ test('a missing or unreadable topic is a loss only at the start, which waits for
   for (const state of ['no-topic', 'denied', 'undecided'] as const) {
     source.stateOf = () => state;
     assert.deepEqual(await source.restart().findLosses('running'), []);
-    const starting = source.restart().findLosses('starting');
+    const starting = source.restart().findLosses('recovering');
     if (state === 'undecided') await assert.rejects(starting, { name: 'RetriableError' });
     else assert.equal((await starting).length, 1);
   }
 });
 
-test('the offsets fit into a record, and keep the newest partitions', () => {
-  const { written } = new Source();
+test('after a failover, a removed record counts as lost unless the source had seen its removal', async () => {
+  for (const earlier of [undefined, 'running', 'restarting'] as const) {
+    const source = new Source();
+    source.commit(0, 0);
+    // With an unchanged leader epoch, a check does not fetch the record.
+    source.stateOf = ({ leaderEpoch }) =>
+      earlier === 'running' && leaderEpoch === 0 ? 'present' : 'cleaned';
+    if (earlier !== undefined) assert.deepEqual(await source.written.findLosses(earlier), []);
+    source.store();
+    source.stateOf = () => 'cleaned';
+    assert.deepEqual(
+      (await source.restart().findLosses('recovering')).map(({ cause }) => cause),
+      earlier === undefined ? ['cleaned'] : [],
+    );
+  }
+});
+
+test('a loss is found in the first of many partitions, whose offsets each fit into a record', async () => {
+  const source = new Source();
   const record = { topic: 't'.repeat(249), offset: 0, producerId: 1, leaderEpoch: 0 };
   for (let partition = 0; partition < 5000; partition++)
-    written.add({ ...record, partition }, { lsn: 0, commitMicros: 0 }, false);
-  const text = JSON.stringify(written.toOffsets());
-  assert.ok(text.length < 1_000_000 && text.includes(',4999,'));
+    source.written.add({ ...record, partition }, { lsn: 0, commitMicros: 0 }, false);
+  assert.ok(source.store().all!.every((page) => JSON.stringify(page).length < 1_000_000));
+  source.stateOf = ({ partition }) => (partition % 4999 === 0 ? 'lost' : 'present');
+  assert.equal((await source.restart().findLosses('recovering')).length, 2);
 });
 
 /** The LSN of a record, and its time in minutes, equal its offset. */
@@ -76,8 +94,13 @@ class Source {
   commit(partition: number, offset: number): void {
     const position = { lsn: offset, commitMicros: offset * MINUTE_MS * 1000 };
     this.written.add({ topic: 't', partition, offset, producerId: 1, leaderEpoch: 0 }, position, true);
+    this.store();
+  }
+
+  store(): StoredPartitions {
     const { recent, all } = this.written.toOffsets();
     this.storedBytes += JSON.stringify([recent, all]).length;
     this.#stored = { recent, all: all ?? this.#stored.all };
+    return this.#stored;
   }
 }

@@ -2,12 +2,16 @@
 // failover without a consistent point can keep the position of a transaction, but lose or abort its records.
 //
 // Each position carries the recently written partitions. Once repeating them costs more than storing all
-// partitions, they move to an offset of their own.
+// partitions, they move to offsets of their own.
+//
+// A record that retention or compaction has removed cannot be checked. The source therefore notes which
+// records are removed while it runs. If another one is missing after a failover, it assumes a loss.
 //
 // Invariants:
-// - The offsets of a transaction name its last record in each partition, up to MAX_STORED_BYTES.
+// - The offsets of a transaction name its last record in each partition.
 // - The range of a loss starts at or before the first lost record.
 
+import type { TopicPartition } from '@moldau/client';
 import { partitionKey } from '@moldau/primitives';
 import {
   ConnectorFailure,
@@ -18,12 +22,17 @@ import {
 } from '../../../connector.ts';
 import type { StreamPosition } from '../stream-position.ts';
 
-/** Less than the default of `max.message.bytes`. The least recently written partitions are forgotten. */
-const MAX_STORED_BYTES = 768 * 1024;
+/** The size of one offset. It is less than the default of `max.message.bytes`, also with escaped quotes. */
+const MAX_PAGE_BYTES = 512 * 1024;
 /** This many partitions can stay in the position, so that a small source needs no further offset. */
 const FEW_PARTITIONS = 8;
 const MAX_MARKS = 3;
 const MARK_SPACING_MS = 5 * 60 * 1000;
+/** A running source checks every ten seconds, so it fetches each record at most once per hour. */
+const CHECKS_PER_ROUND = 360;
+const FETCHES_PER_CHECK = 20;
+/** Replaces the producer id of a record that was removed before any failover. */
+const CLEANED = -1;
 
 /** A record, and the position after its transaction. The time is 0 until the stream has seen a commit. */
 type Mark = readonly [offset: number, producerId: number, lsn: number, timeMs: number];
@@ -33,8 +42,8 @@ type Entry = readonly [topic: string, partition: number, leaderEpoch: number, ..
 
 export interface PartitionLoss {
   readonly topic: string;
-  /** With `denied`, the source could not find out whether the records are lost. */
-  readonly cause: 'lost' | 'denied';
+  /** With `denied` and `cleaned`, the source could not find out whether the records are lost. */
+  readonly cause: 'lost' | 'denied' | 'cleaned';
   /** The partition has the transactions before this position. */
   readonly fromLsn: number;
   readonly fromTimeMs: number | undefined;
@@ -43,24 +52,32 @@ export interface PartitionLoss {
 export interface StoredPartitions {
   /** A field of the position. It is text, because Kafka Connect allows only flat offsets. */
   readonly recent: unknown;
-  readonly all: SourceOffset | undefined;
+  /** One offset for each page. */
+  readonly all: readonly SourceOffset[] | undefined;
 }
+
+/** A session is `recovering` if it starts after what can have been a failover. */
+export type SessionPhase = 'restarting' | 'recovering' | 'running';
 
 export class WrittenPartitions {
   /** True until the next call of `toOffsets`, if a check has changed an entry. */
   isChanged = false;
   readonly #topics: Pick<SourceTopics, 'checkRecords'>;
-  /** The least recently written partition comes first. */
   readonly #entries = new Map<string, Entry>();
   readonly #recent = new Map<string, Entry>();
   /** How many entries the positions have carried since all entries were stored. */
   #carriedCount = 0;
+  /** The partitions in which this session has found a loss, and has not written since. */
+  readonly #lost = new Map<string, TopicPartition>();
+  /** The partitions whose records the current round has not fetched yet. */
+  #unfetched: string[] = [];
+  #checksUntilRound = 0;
 
   /** @throws ConnectorFailure if the stored offsets are malformed */
   constructor(topics: Pick<SourceTopics, 'checkRecords'>, { recent = '[]', all }: StoredPartitions) {
     this.#topics = topics;
     try {
-      for (const entry of (all?.entries ?? []) as Entry[]) this.#set(entry);
+      for (const { entries } of all ?? []) for (const entry of entries as Entry[]) this.#set(entry);
       this.#recent.clear();
       for (const entry of JSON.parse(recent as string) as Entry[]) this.#set(entry);
     } catch (cause) {
@@ -81,6 +98,16 @@ export class WrittenPartitions {
     const known = this.#entries.get(partitionKey(record));
     const earlier = hasEvents && known !== undefined ? thinMarks(marksOf(known)) : [];
     this.#set([topic, partition, leaderEpoch, mark, ...earlier]);
+    this.#lost.delete(partitionKey(record));
+  }
+
+  /** Returns, by partition, the offset after the records that the stored position includes. */
+  findEnds(topic: string): Map<number, number> {
+    const ends = new Map<number, number>();
+    for (const [name, partition, , mark] of this.#entries.values())
+      if (name === topic) ends.set(partition, mark![0] + 1);
+    for (const lost of this.#lost.values()) if (lost.topic === topic) ends.set(lost.partition, Infinity);
+    return ends;
   }
 
   /**
@@ -91,9 +118,13 @@ export class WrittenPartitions {
    *
    * @throws RetriableError or KafkaError
    */
-  async findLosses(session: 'starting' | 'running'): Promise<PartitionLoss[]> {
+  async findLosses(session: SessionPhase): Promise<PartitionLoss[]> {
     const entries = [...this.#entries.values()];
-    const checks = await this.#topics.checkRecords(entries.map(toLastRecord));
+    const fetched = new Set(session === 'running' ? this.#takeUnfetched() : []);
+    const records = entries
+      .map(toLastRecord)
+      .map((record) => (fetched.has(partitionKey(record)) ? { ...record, leaderEpoch: -1 } : record));
+    const checks = await this.#topics.checkRecords(records);
     const losses: PartitionLoss[] = [];
     for (const [index, { state, leaderEpoch }] of checks.entries()) {
       const entry = entries[index]!;
@@ -105,7 +136,13 @@ export class WrittenPartitions {
           `The source cannot check its last record in ${topic}-${partition} until an open transaction ends.`,
         );
       }
-      if (state === 'present' || state === 'cleaned' || (state === 'denied' && session === 'running')) {
+      const [offset, producerId, ...position] = marks[0]!;
+      if (state === 'cleaned' && (session !== 'recovering' || producerId === CLEANED)) {
+        this.#entries.set(key, [topic, partition, leaderEpoch, [offset, CLEANED, ...position]]);
+        this.isChanged ||= producerId !== CLEANED;
+        continue;
+      }
+      if (state === 'present' || (state === 'denied' && session === 'running')) {
         this.#entries.set(key, [topic, partition, leaderEpoch, ...marks]);
         this.isChanged ||= leaderEpoch !== knownEpoch;
         continue;
@@ -114,32 +151,35 @@ export class WrittenPartitions {
       this.isChanged = true;
       if (state === 'no-topic' && session === 'running') continue;
       const [, , fromLsn = 0, timeMs] = (await this.#findPresentMark(entry)) ?? [];
-      const cause = state === 'denied' ? 'denied' : 'lost';
+      const cause = state === 'denied' || state === 'cleaned' ? state : 'lost';
+      if (cause === 'lost') this.#lost.set(key, { topic, partition });
       losses.push({ topic, cause, fromLsn, fromTimeMs: timeMs || undefined });
     }
     return losses;
   }
 
-  /** Call it once for each transaction. `all` is undefined if the stored offset stays. */
+  /** Call it once for each transaction. `all` is undefined if the stored pages stay. */
   toOffsets(): StoredPartitions {
     this.#carriedCount += Math.max(0, this.#recent.size - FEW_PARTITIONS);
     const recent = JSON.stringify([...this.#recent.values()]);
-    if (!this.isChanged && this.#carriedCount <= this.#entries.size && recent.length <= MAX_STORED_BYTES)
+    if (!this.isChanged && this.#carriedCount <= this.#entries.size && recent.length <= MAX_PAGE_BYTES)
       return { recent, all: undefined };
-    let bytes = 0;
-    for (const [key, entry] of [...this.#entries].toReversed()) {
-      bytes += JSON.stringify(entry).length + 1;
-      if (bytes > MAX_STORED_BYTES) this.#entries.delete(key);
-    }
     this.isChanged = false;
     this.#carriedCount = 0;
     this.#recent.clear();
-    return { recent: undefined, all: { entries: [...this.#entries.values()] } };
+    return { recent: undefined, all: toPages(this.#entries.values()) };
+  }
+
+  #takeUnfetched(): string[] {
+    if (--this.#checksUntilRound <= 0 && this.#unfetched.length === 0) {
+      this.#unfetched = [...this.#entries.keys()];
+      this.#checksUntilRound = CHECKS_PER_ROUND;
+    }
+    return this.#unfetched.splice(0, FETCHES_PER_CHECK);
   }
 
   #set(entry: Entry): void {
     const key = partitionKey(toLastRecord(entry));
-    this.#entries.delete(key);
     this.#entries.set(key, entry);
     this.#recent.set(key, entry);
   }
@@ -149,6 +189,21 @@ export class WrittenPartitions {
     const checks = await this.#topics.checkRecords(records);
     return earlier.find((_, index) => checks[index]!.state === 'present');
   }
+}
+
+function toPages(entries: Iterable<Entry>): SourceOffset[] {
+  const pages: Entry[][] = [[]];
+  let bytes = 0;
+  for (const entry of entries) {
+    const size = JSON.stringify(entry).length + 1;
+    if (bytes + size > MAX_PAGE_BYTES) {
+      pages.push([]);
+      bytes = 0;
+    }
+    pages.at(-1)!.push(entry);
+    bytes += size;
+  }
+  return pages.map((page) => ({ entries: page }));
 }
 
 function marksOf([, , , ...marks]: Entry): Mark[] {

@@ -159,8 +159,10 @@ export class IncrementalSnapshot implements Disposable {
   }
 
   #addRows({ format, origin }: Pick<HeldChunk, 'format' | 'origin'>, rows: Iterable<TextRow>): void {
-    const { events, position } = this.#context;
-    for (const row of rows) events.addRead(format, row, origin, position.lsn, 'incremental');
+    const { events, position, plan } = this.#context;
+    const isFirstCopy = plan.pending.find(({ oid }) => oid === format.table.oid)?.isFirstCopy === true;
+    const read = { marker: 'incremental', isFirstCopy } as const;
+    for (const row of rows) events.addRead(format, row, origin, position.lsn, read);
   }
 
   /** Returns why the table cannot be read yet, if it cannot. */

@@ -50,13 +50,10 @@ export async function initialSnapshot(context: SnapshotContext, name: string): P
       await context.commit(async (tx) => {
         for (const [index, row] of rows.entries()) {
           const isEnd = index === rows.length - 1;
-          events.addRead(
-            format,
-            row,
-            origin,
-            position.lsn,
-            isLast && isEnd ? last : index === 0 ? first : 'true',
-          );
+          events.addRead(format, row, origin, position.lsn, {
+            marker: isLast && isEnd ? last : index === 0 ? first : 'true',
+            isFirstCopy: pending.isFirstCopy === true,
+          });
           if (isEnd || events.records.length === BATCH_RECORDS) await tx.send(events.drain());
         }
       });

@@ -18,6 +18,8 @@ export interface PendingTable {
   replaces?: boolean | undefined;
   /** Present in a repair, which first deletes the rows that only the topic has. */
   repair?: 'deleting' | 'copying' | undefined;
+  /** True if the source copies the table because it is new. It would do so again if the log lost the copy. */
+  isFirstCopy?: boolean | undefined;
   /** The number of rows that have been published. */
   rows?: number | undefined;
   /** The key of the last row that was published, and the columns and types of that key. */
@@ -94,8 +96,9 @@ export class SnapshotPlan {
         Object.entries(tables).map(([oid, table]) => [Number(oid), [...table]]),
       );
       this.#formerNames = [...formerNames];
-      this.pending = pending.map(({ oid, cursor, rows, replaces, repair }) => ({
+      this.pending = pending.map(({ oid, cursor, rows, replaces, repair, isFirstCopy }) => ({
         oid,
+        isFirstCopy,
         cursor,
         rows,
         replaces,
@@ -154,7 +157,7 @@ export class SnapshotPlan {
       changed.has(table.oid) ||
       (!known.has(table.oid) &&
         ((table.oid > this.#newestOid && !hasAllTables) || this.#config.includesInSnapshot(table)));
-    this.request((table) => isWanted(table) && !formerNames.has(qualify(table)));
+    this.request((table) => isWanted(table) && !formerNames.has(qualify(table)), 'first');
     this.request((table) => isWanted(table) && formerNames.has(qualify(table)), 'replace');
     // A new table can be captured late, for example once it has a primary key.
     this.#newestOid = Math.min(this.#newestOid, newestOid);
@@ -182,7 +185,10 @@ export class SnapshotPlan {
   }
 
   /** Copies the selected tables from their start. A truncate or deletes that are still due precede that. */
-  request(selects: (table: CapturedTable) => boolean, kind: 'copy' | 'repair' | 'replace' = 'copy'): void {
+  request(
+    selects: (table: CapturedTable) => boolean,
+    kind: 'first' | 'copy' | 'repair' | 'replace' = 'copy',
+  ): void {
     const tables = this.tables.filter(selects);
     if (tables.length === 0) return;
     const pending = new Map(this.pending.map((each) => [each.oid, each]));
@@ -191,6 +197,7 @@ export class SnapshotPlan {
       pending.delete(oid);
       pending.set(oid, {
         oid,
+        isFirstCopy: kind === 'first' || undefined,
         replaces: kind === 'replace' || earlier?.replaces,
         repair: kind === 'repair' ? 'deleting' : earlier?.repair,
       });

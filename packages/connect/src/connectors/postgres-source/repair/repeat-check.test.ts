@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { CommittedRange, SourceOffset } from '../../../connector.ts';
+import { RepeatCheck } from './repeat-check.ts';
+
+const BEFORE_FAILOVER = { moldau_producer: 1 };
+const range = (partition: number, producerId: number) => ({
+  partition,
+  producerId,
+  firstOffset: 5,
+  lastOffset: 6,
+});
+const findEnds = () => new Map([[0, 5]]);
+
+test('a topic is reported once, with the records that can be from the source', async () => {
+  const check = start(BEFORE_FAILOVER, [range(0, 7), range(1, 1), range(1, 7)]);
+  const ranges = [range(0, 7), range(1, 1)];
+  assert.deepEqual(await check.check('t', findEnds), { topic: 't', ranges, fromLsn: 10, toLsn: 20 });
+  assert.equal(await check.check('t', findEnds), undefined);
+});
+
+test('a topic is reported if it cannot be searched, but not if it has no later record', async () => {
+  assert.equal((await start(BEFORE_FAILOVER, undefined).check('t', findEnds))?.topic, 't');
+  assert.equal(await start(BEFORE_FAILOVER, []).check('t', findEnds), undefined);
+});
+
+test('a restart continues the check until the stream has passed the end of the WAL', async () => {
+  for (const lsn of [19, 20]) {
+    const first = start(BEFORE_FAILOVER, []);
+    first.reach(lsn);
+    const second = start(first.toOffset(2), [range(1, 1)]);
+    assert.equal(second.canHaveFailedOver, false);
+    assert.equal((await second.check('t', findEnds))?.toLsn, lsn === 19 ? 20 : undefined);
+  }
+});
+
+function start(stored: SourceOffset, found: CommittedRange[] | undefined): RepeatCheck {
+  const topics = { findCommitted: () => Promise.resolve(found) };
+  return new RepeatCheck({ topics, stored, producerId: 2, startLsn: 10, endLsn: 20 });
+}

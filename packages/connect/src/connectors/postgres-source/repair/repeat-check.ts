@@ -1,0 +1,96 @@
+// Finds the events that the source publishes twice. A failover without a consistent point can keep the
+// records of a transaction, but lose or abort its position. The source then reads those changes again.
+//
+// A transform can send an event to any topic, so a topic is checked when the source first writes to it.
+//
+// Invariants:
+// - A topic is checked in the transaction that can first repeat its events.
+// - The position keeps the check until the stream has passed everything that an earlier session can have
+//   published, so a restart does not end it.
+
+import {
+  ConnectorFailure,
+  type CommittedRange,
+  type SourceOffset,
+  type SourceTopics,
+} from '../../../connector.ts';
+
+export interface RepeatedEvents {
+  readonly topic: string;
+  /** The topic's records that the position does not include. Undefined if they are unknown. */
+  readonly ranges: readonly CommittedRange[] | undefined;
+  readonly fromLsn: number;
+  readonly toLsn: number;
+}
+
+export interface RepeatCheckOptions {
+  readonly topics: Pick<SourceTopics, 'findCommitted'>;
+  /** The stored position. */
+  readonly stored: SourceOffset | undefined;
+  readonly producerId: number;
+  readonly startLsn: number;
+  /** The end of the WAL. */
+  readonly endLsn: number;
+}
+
+/** The changes that can be published already, and the ids that the source had before the failover. */
+type Replay = readonly [fromLsn: number, toLsn: number, ...producerIds: number[]];
+
+const MAX_PRODUCER_IDS = 10;
+
+export class RepeatCheck {
+  /** True if the source has another producer id than at its last commit. */
+  readonly canHaveFailedOver: boolean;
+  readonly #topics: RepeatCheckOptions['topics'];
+  readonly #checked = new Set<string>();
+  #replay: Replay | undefined;
+
+  /** @throws ConnectorFailure if the stored position is malformed */
+  constructor({ topics, stored, producerId, startLsn, endLsn }: RepeatCheckOptions) {
+    this.#topics = topics;
+    this.#replay = parseReplay(stored?.['moldau_replay']);
+    const storedId = stored?.['moldau_producer'];
+    this.canHaveFailedOver = storedId !== producerId;
+    if (typeof storedId !== 'number' || storedId === producerId) return;
+    const [fromLsn = startLsn, , ...earlierIds] = this.#replay ?? [];
+    this.#replay = [fromLsn, endLsn, ...[...earlierIds, storedId].slice(-MAX_PRODUCER_IDS)];
+  }
+
+  /**
+   * Call it for each topic to which the open transaction has sent events.
+   *
+   * @param findEnds returns, by partition, the offset after the records that the stored position includes
+   * @throws RetriableError or KafkaError
+   */
+  async check(
+    topic: string,
+    findEnds: () => ReadonlyMap<number, number>,
+  ): Promise<RepeatedEvents | undefined> {
+    if (this.#replay === undefined || this.#checked.has(topic)) return undefined;
+    this.#checked.add(topic);
+    const [fromLsn, toLsn, ...producerIds] = this.#replay;
+    const ends = findEnds();
+    // A producer gets another id after 32,767 transactions, so any later one can have been the source.
+    const ranges = (await this.#topics.findCommitted(topic, ends))?.filter(
+      ({ partition, producerId }) => ends.has(partition) || producerIds.includes(producerId),
+    );
+    return ranges?.length === 0 ? undefined : { topic, ranges, fromLsn, toLsn };
+  }
+
+  /** Call it after the checks of a transaction, unless a snapshot can still repeat rows. */
+  reach(lsn: number): void {
+    if (this.#replay !== undefined && lsn >= this.#replay[1]) this.#replay = undefined;
+  }
+
+  /** Returns fields of the position. */
+  toOffset(producerId: number): SourceOffset {
+    return { moldau_producer: producerId, moldau_replay: this.#replay?.join() };
+  }
+}
+
+function parseReplay(text: unknown): Replay | undefined {
+  if (text === undefined) return undefined;
+  if (typeof text === 'string' && /^\d+(?:,\d+){2,}$/.test(text))
+    return text.split(',').map(Number) as unknown as Replay;
+  throw new ConnectorFailure('The field moldau_replay of the stored offset is malformed. Remove it.');
+}

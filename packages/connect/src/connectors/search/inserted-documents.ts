@@ -1,0 +1,96 @@
+// The InsertJournal of one partition of the search sink. Its pages are documents of the history index.
+//
+// Invariant: every request has a version, so a former owner of the partition replaces no later page, and
+// deletes no later document. With `write.method: upsert`, documents have no such version.
+
+import type { TopicPartition } from '@moldau/client';
+import { DataError } from '@moldau/schemas/data/data-error';
+import {
+  type InsertTracker,
+  type LostRecords,
+  RecordError,
+  type SinkRecord,
+  uniqueOffset,
+} from '../../connector.ts';
+import {
+  HEAD_PAGE,
+  INSERT_HEADER,
+  type InsertedRow,
+  type InsertJournal,
+  type JournalStore,
+} from '../../sink/insert-journal.ts';
+import { type BulkOptions, formatItem, readResponse, toAction } from './bulk-request.ts';
+import type { HistoryIndex } from './history-index.ts';
+import { requireJson, type SearchEngine } from './search-engine.ts';
+
+export interface InsertedDocumentsOptions {
+  readonly engine: SearchEngine;
+  readonly histories: HistoryIndex;
+  readonly bulk: BulkOptions;
+  readonly journal: InsertJournal;
+  readonly partition: TopicPartition;
+  readonly signal: AbortSignal;
+}
+
+export class InsertedDocuments implements InsertTracker {
+  readonly #options: InsertedDocumentsOptions;
+  /** Saves one request for each batch. */
+  #head: string | undefined;
+
+  constructor(options: InsertedDocumentsOptions) {
+    this.#options = options;
+  }
+
+  add(records: readonly SinkRecord[], generation: number): Promise<void> {
+    const rows = records.flatMap((record) => this.#toInsertedRows(record));
+    const version = uniqueOffset({ generation, offset: (rows.at(-1)?.[0] ?? 0) + 1 });
+    return this.#options.journal.add(this.#store(version), generation, rows);
+  }
+
+  undo(lost: LostRecords, generation: number): ReturnType<InsertTracker['undo']> {
+    const version = uniqueOffset({ generation, offset: lost.resumeOffset });
+    const deleteRows = (rows: readonly InsertedRow[]): Promise<number> => this.#delete(rows, version);
+    return this.#options.journal.undo(this.#store(version), { ...lost, generation, deleteRows });
+  }
+
+  #toInsertedRows(record: SinkRecord): InsertedRow[] {
+    const { bulk } = this.#options;
+    if (!record.headers.has(INSERT_HEADER) || record.key === null || record.value === null) return [];
+    if (bulk.idSource(record.topic) !== 'key') return [];
+    try {
+      const { index, id } = toAction(record, bulk)!;
+      return [[record.offset, index, id!]];
+    } catch (error) {
+      // The writer rejects this record.
+      if (error instanceof RecordError || error instanceof DataError) return [];
+      throw error;
+    }
+  }
+
+  async #delete(rows: readonly InsertedRow[], undoVersion: bigint): Promise<number> {
+    const { engine, bulk, signal } = this.#options;
+    const version = bulk.method === 'insert' ? undoVersion : undefined;
+    const items = rows.map(
+      ([, index, id]) => ({ type: 'delete', index: index!, id, version, source: undefined }) as const,
+    );
+    const body = items.map(formatItem).join('');
+    const response = await engine.send({ method: 'POST', path: '/_bulk', body, signal });
+    const results = readResponse(requireJson(response, 'delete documents'), items);
+    return results.filter(({ outcome }) => outcome !== 'stored').length;
+  }
+
+  #store(version: bigint): JournalStore {
+    const { histories, partition, signal } = this.#options;
+    return {
+      read: async (page) =>
+        page === HEAD_PAGE
+          ? (this.#head ??= await histories.read({ ...partition, page }, signal))
+          : await histories.read({ ...partition, page }, signal),
+      write: async (page, text) => {
+        await histories.write({ ...partition, page }, { text, version }, signal);
+        if (page === HEAD_PAGE) this.#head = text;
+      },
+      delete: (page) => histories.delete({ ...partition, page }, version, signal),
+    };
+  }
+}

@@ -1,0 +1,134 @@
+// Opens the writers of a sink task so that a rewind of the log takes effect in the destination. A sink that
+// deletes the rows of lost records must do that even if the partition gets no new record. It must then read
+// every record after the rewind, although the group can have committed a later offset.
+//
+// Invariants:
+// - A partition is never checked while a pipeline of this task can write to it.
+// - The group's offset is at or before the rewind until the destination has a later record.
+
+import { type Consumer, KafkaError, type TopicPartition } from '@moldau/client';
+import { Mutex, partitionKey } from '@moldau/primitives';
+import { RetriableError, RewindError } from '../connector.ts';
+import type { PartitionPipeline } from './partition-pipeline.ts';
+import { errorMessage, retry, type RetryOptions } from './retry.ts';
+import type { CheckedWriter, RewoundLogs } from './rewound-logs.ts';
+
+export interface RewindFollowerOptions {
+  readonly logs: RewoundLogs;
+  readonly consumer: Pick<Consumer, 'commit' | 'committed' | 'position' | 'seek'>;
+  readonly pipelines: ReadonlyMap<string, PartitionPipeline>;
+  readonly commitMetadata: string;
+  readonly retryOptions: RetryOptions;
+  /** Aborted when the task ends. */
+  readonly signal: AbortSignal;
+}
+
+export class RewindFollower {
+  readonly #options: RewindFollowerOptions;
+  readonly #locks = new Map<string, Mutex>();
+  readonly #unchecked = new Map<string, TopicPartition>();
+  /** The offset to which each partition was moved. Its first record can have a higher one. */
+  readonly #sought = new Map<string, number>();
+  #isChecking = false;
+
+  constructor(options: RewindFollowerOptions) {
+    this.#options = options;
+  }
+
+  /** @throws RetriableError, ConnectorFailure, or the error of the sink */
+  open(partition: TopicPartition, signal: AbortSignal): Promise<CheckedWriter> {
+    return this.#lock(partition).run(() => this.#open(partition, signal));
+  }
+
+  /**
+   * Checks partitions that were assigned or reset, one after the other.
+   *
+   * @throws the error that fails the task
+   */
+  async check(partitions: readonly TopicPartition[]): Promise<void> {
+    const { retryOptions, signal } = this.#options;
+    for (const { topic, partition } of partitions) {
+      const name = partitionKey({ topic, partition });
+      this.#unchecked.set(name, { topic, partition });
+      this.#sought.delete(name);
+    }
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    try {
+      for (const [name, partition] of this.#unchecked) {
+        this.#unchecked.delete(name);
+        await retry(retryOptions, signal, () => this.#checkIdle(partition));
+      }
+    } finally {
+      this.#isChecking = false;
+    }
+  }
+
+  async #checkIdle(partition: TopicPartition): Promise<void> {
+    const { pipelines, signal } = this.#options;
+    const pipeline = pipelines.get(partitionKey(partition));
+    // This waits for its last write.
+    if (pipeline?.isClosed === true) await pipeline.discard();
+    const done = new AbortController();
+    try {
+      await this.#lock(partition).run(async () => {
+        if (!this.#isAssigned(partition) || pipelines.get(partitionKey(partition))?.isClosed === false)
+          return;
+        const { writer } = await this.#open(partition, AbortSignal.any([done.signal, signal]));
+        await writer.discard();
+      });
+    } catch (cause) {
+      // The next owner checks the partition, unless its topic is gone.
+      if (!this.#isAssigned(partition)) return;
+      throw cause instanceof RewindError ? new RetriableError(cause.message, { cause }) : cause;
+    } finally {
+      done.abort();
+    }
+  }
+
+  async #open(partition: TopicPartition, signal: AbortSignal): Promise<CheckedWriter> {
+    signal.throwIfAborted();
+    const opened = await this.#options.logs.open(partition, signal);
+    if (opened.rereadOffset === undefined) return opened;
+    try {
+      await this.#reread(partition, opened.rereadOffset, signal);
+      // A seek closes the pipeline.
+      signal.throwIfAborted();
+      return opened;
+    } catch (cause) {
+      await opened.writer.discard();
+      throw new RetriableError(errorMessage(cause), { cause });
+    }
+  }
+
+  async #reread(partition: TopicPartition, offset: number, signal: AbortSignal): Promise<void> {
+    const { consumer, pipelines, commitMetadata: metadata } = this.#options;
+    const name = partitionKey(partition);
+    const [committed] = await consumer.committed([partition], { signal });
+    const isCommittedLater = committed !== undefined && committed.offset > offset;
+    if (isCommittedLater) await consumer.commit([{ ...partition, offset, metadata }], { signal });
+    const pipeline = pipelines.get(name);
+    const start = pipeline?.isClosed === false ? pipeline.durable : consumer.position(partition);
+    if (this.#sought.get(name) === offset || (start === undefined ? !isCommittedLater : start <= offset))
+      return;
+    this.#sought.set(name, offset);
+    consumer.seek(partition, offset);
+  }
+
+  /** Listing the assignment for each partition would take quadratic time. */
+  #isAssigned(partition: TopicPartition): boolean {
+    try {
+      this.#options.consumer.position(partition);
+      return true;
+    } catch (error) {
+      if (error instanceof KafkaError) return false;
+      throw error;
+    }
+  }
+
+  #lock(partition: TopicPartition): Mutex {
+    const name = partitionKey(partition);
+    if (!this.#locks.has(name)) this.#locks.set(name, new Mutex());
+    return this.#locks.get(name)!;
+  }
+}

@@ -1,0 +1,135 @@
+// A replica becomes equal to its table, although the log has lost the insert of a row that no longer exists.
+import assert from 'node:assert/strict';
+import { cp, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { startConnectors } from '@moldau/connect';
+import { recordInto } from '@moldau/connect/test-support';
+import { eventually } from '@moldau/runtime/test-support';
+import { KillableService } from '../../harness/killable-service.ts';
+import { type CaseTable, type Fixture, type Json, WITH_SCHEMAS } from './fixture.ts';
+import { moldau, startPair } from './recovery-cases.ts';
+
+const TABLE = 'create table t (id int primary key, v int not null)';
+
+interface Recovery {
+  /** The brokers lose what they receive afterwards. */
+  interrupt(): Promise<unknown>;
+  recover(): Promise<unknown>;
+}
+
+export const CASES: CaseTable = {
+  async 'a replica deletes a row whose insert a restore has lost'(f) {
+    await checkReplica(f, await prepareRestore(f), () => f.replicate(TABLE, ['t']));
+  },
+
+  async 'a replica deletes a row whose insert a failover has lost'(f) {
+    const { primary, standby, data } = await startPair(f);
+    const failOver = (...flags: readonly string[]) =>
+      moldau('mirror', 'failover', 'standby', '--yes', '-b', standby.bootstrap, ...flags);
+    const recovery = {
+      interrupt: () => failOver('--topics', `${f.name}.public.t`),
+      async recover() {
+        await primary.kill();
+        await failOver('--keep-newer');
+        await standby.stop();
+        await f.startBroker(data, [], primary.port);
+      },
+    };
+    await checkReplica(f, recovery, () => f.replicate(TABLE, ['t']));
+  },
+
+  async 'a replica keeps and reports the rows whose deletes would cascade'(f) {
+    const recovery = await prepareRestore(f);
+    await f.sql(TABLE);
+    await f.start(WITH_SCHEMAS);
+    const replica = await f.replicate(`${TABLE}; create table c (id int references t on delete cascade)`, [
+      't',
+    ]);
+    await recovery.interrupt();
+    await f.sql('insert into t values (1, 0)');
+    await replica.waitUntilEqual();
+    await f.loseChanges('delete from t');
+    await recovery.recover();
+    await f.until(() => /deleted 0 .* but not all of them/.test(replica.status().warning ?? ''));
+  },
+};
+
+export const SEARCH_CASES: CaseTable = {
+  async 'an index deletes a document whose insert a restore has lost'(f) {
+    const service = await KillableService.start('opensearch');
+    f.cleanup.defer(() => service.stop());
+    const url = `http://127.0.0.1:${service.port}`;
+    await checkReplica(f, await prepareRestore(f), async () => {
+      const connectors = Object.fromEntries(
+        ['insert', 'upsert'].map((method) => [
+          method,
+          {
+            'connector.class': 'search',
+            'connection.url': url,
+            topics: `${f.name}.public.t`,
+            index: method,
+            'write.method': method,
+            'behavior.on.null.values': 'delete',
+            ...WITH_SCHEMAS,
+          },
+        ]),
+      );
+      const running = f.cleanup.use(
+        await startConnectors({ kafka: f.kafka, connectors, logger: recordInto([]) }),
+      );
+      const assertEqual = async (): Promise<void> => {
+        const expected = await f.sql('select id, v from t order by id');
+        for (const index of Object.keys(connectors)) {
+          await fetch(`${url}/${index}/_refresh`);
+          const { hits }: Json = await (
+            await fetch(`${url}/${index}/_search?size=1000&sort=after.id`)
+          ).json();
+          const rows = hits?.hits.map(({ _source }: Json) => _source.after);
+          assert.deepEqual(rows, expected, `${rows?.length} documents: ${JSON.stringify(running.status)}`);
+        }
+      };
+      return { waitUntilEqual: () => eventually(assertEqual, { timeoutMs: 90_000, intervalMs: 300 }) };
+    });
+  },
+};
+
+async function checkReplica(
+  f: Fixture,
+  recovery: Recovery,
+  replicate: () => Promise<{ waitUntilEqual(): Promise<unknown> }>,
+): Promise<void> {
+  await f.sql(`${TABLE}; insert into t select generate_series(1, 10), 0`);
+  await f.start(WITH_SCHEMAS);
+  const replica = await replicate();
+  await f.sql('insert into t values (11, 0)');
+  await replica.waitUntilEqual();
+
+  await recovery.interrupt();
+  await f.sql('insert into t select generate_series(100, 500), 0; update t set id = 20 where id = 1');
+  await f.sql('update t set v = 1');
+  await replica.waitUntilEqual();
+  await f.loseChanges('delete from t where id = 20 or id > 110');
+  await recovery.recover();
+  await f.start(WITH_SCHEMAS);
+  await f.sql('update t set v = 2 where id = 2');
+  await replica.waitUntilEqual();
+}
+
+async function prepareRestore(f: Fixture): Promise<Recovery> {
+  const data = join(f.options.scratch(), 'data');
+  const broker = await f.startBroker(data);
+  await f.useBroker(broker);
+  return {
+    async interrupt() {
+      await broker.kill();
+      await cp(data, `${data}.copy`, { recursive: true });
+      await broker.start();
+    },
+    async recover() {
+      await broker.kill();
+      await rm(data, { recursive: true });
+      await cp(`${data}.copy`, data, { recursive: true });
+      await broker.start();
+    },
+  };
+}
