@@ -237,23 +237,41 @@ for (const isRunning of [true, false])
   void test(`a ${isRunning ? 'running' : 'stopped'} replica deletes lost rows, although no record follows`, () =>
     SimulatedConnect.run(async (simulation) => {
       const replica = new Replica();
-      const values = Array.from({ length: 200 }, (_, index) => index);
+      const values = Array.from({ length: 4 }, (_, index) => index);
       await simulation.createTopic('clicks');
-      await simulation.produce('clicks', ...values.slice(0, 50));
+      await simulation.produce('clicks', ...values.slice(0, 2));
       let running = await run(simulation, replica.sink);
-      await simulation.sleep(90 * SECOND);
+      await simulation.sleep(20 * SECOND);
       const backup = await simulation.backUp();
-      // The marks are then too sparse for an exact rewind, so the sink goes back before its committed offset.
-      for (const value of values.slice(50)) await simulation.produce('clicks', value);
+      await simulation.produce('clicks', ...values.slice(2));
       await simulation.sleep(20 * SECOND);
       if (!isRunning) await running.close();
       await restore(simulation, backup);
       if (!isRunning) running = await run(simulation, replica.sink);
       await simulation.sleep(60 * SECOND);
-      assert.deepEqual([...replica.rows.keys()].map(Number), values.slice(0, 50));
-      assert.match(running.status.connectors[0]!.warning!, /has deleted \d+ of the rows/);
+      assert.deepEqual([...replica.rows.keys()].map(Number), values.slice(0, 2));
+      assert.match(running.status.connectors[0]!.warning!, /has deleted 2 of the rows/);
       await running.close();
     }));
+
+void test('a replica that has deleted rows reads from the rewind, although its group is further', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const replica = new Replica();
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const backup = await simulation.backUp();
+    await simulation.produce('clicks', 2);
+    const first = await run(simulation, replica.sink);
+    await simulation.sleep(20 * SECOND);
+    await first.close();
+    await restore(simulation, backup, 2, 3);
+    const offsets = [{ topic: 'clicks', partition: 0, offset: 3 }];
+    (await simulation.kafka.admin.groups.alterOffsets('connect-shop', offsets)).orThrow();
+    const second = await run(simulation, replica.sink);
+    await simulation.sleep(20 * SECOND);
+    assert.deepEqual([...replica.rows.keys()], ['1', '2', '3']);
+    await second.close();
+  }));
 
 void test('a replica deletes the rows of a transaction that a restore has aborted', () =>
   SimulatedConnect.run(async (simulation) => {
