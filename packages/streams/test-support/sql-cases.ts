@@ -56,7 +56,8 @@ const SPAN = 100;
 const OPENING_END = 10;
 /** The time of the first closing round, and between two of them. */
 const ROUND = 10_000;
-const CLOSING_ROUNDS = 7;
+/** After a processor, each operator needs another round, because its time does not pass its own records. */
+const CLOSING_ROUNDS = { withTimers: 7, without: 1 };
 
 /** A closing record keeps the value 0, and therefore its key. */
 const add = (a: number, b: number | null): number => (a === 0 || b === 0 ? 0 : a + (b ?? 0));
@@ -248,12 +249,13 @@ export class SqlCase {
   /** Returns the inputs. Unless they are live, the first portion must be complete before it is processed. */
   portions(arrival: Arrival, partitions: number): Portion[] {
     const partitionOf = (key: string): number => partitionForKey(Buffer.from(key), partitions);
+    const firstClosing = this.#records.findIndex(({ timestamp }) => timestamp >= ROUND);
     const portions: Map<string, Row[]>[] = [];
     for (const [index, { topic: name, key, value, timestamp }] of this.#records.entries()) {
       const kind = this.#inputs.get(name);
       const canBeDelayed = kind === 'stream' && timestamp >= OPENING_END;
       const place = {
-        live: index,
+        live: timestamp < ROUND ? index : firstClosing + timestamp / ROUND - 1,
         backlog: 0,
         'delayed join': Number(canBeDelayed && name.startsWith('leftJoinStream')),
         'delayed main': Number(canBeDelayed && name === 'main'),
@@ -332,7 +334,8 @@ export class SqlCase {
       for (const name of names.filter(() => random.chance(0.7)))
         push(name, KEYS[random.integer(KEYS.length)]!, time - random.integer(this.#disorder + 1));
     }
-    for (let round = 1; round <= CLOSING_ROUNDS; round++)
+    const rounds = CLOSING_ROUNDS[this.description.includes('timers') ? 'withTimers' : 'without'];
+    for (let round = 1; round <= rounds; round++)
       for (const name of streams)
         for (const key of KEYS) this.#records.push({ topic: name, key, value: 0, timestamp: round * ROUND });
   }
