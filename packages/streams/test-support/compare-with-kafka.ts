@@ -162,7 +162,9 @@ function watermarkModel(generated: Case, node: CaseNode, followsDelay: boolean):
   const base = createModel(node);
   const upstream = node.from.flatMap((index) => upstreamOf(generated, index));
   const sources = upstream.filter((index) => generated.nodes[index]!.from.length === 0);
-  let isStreamTime = !followsDelay && sources.length === 1 && generated.nodes[sources[0]!]!.op === 'stream';
+  // An open session holds the watermark back for its tombstone.
+  const isHeldBack = followsDelay || upstream.some((index) => generated.nodes[index]!.op === 'session');
+  let isStreamTime = !isHeldBack && sources.length === 1 && generated.nodes[sources[0]!]!.op === 'stream';
   let isInOrder = true;
   let highest = -1;
   let streamTime = -1;
