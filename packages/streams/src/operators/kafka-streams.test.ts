@@ -12,11 +12,15 @@ import {
   runCase,
 } from '../../test-support/index.ts';
 
+/** The `streams` suite compares all cases with each ordering. */
+const SAMPLES = { arrival: { cases: 150, minRecords: 7000 }, time: { cases: 40, minRecords: 1500 } };
+
 for (const ordering of ORDERINGS)
   it(`emits the records and timestamps of Kafka Streams in the recorded cases, by ${ordering}`, async () => {
     const recorded = JSON.parse(gunzipSync(readFileSync(RECORDED_CASES)).toString()) as Outputs[];
+    const { cases, minRecords } = SAMPLES[ordering];
     let equalRecords = 0;
-    for (const [seed, theirs] of recorded.entries()) {
+    for (const [seed, theirs] of recorded.slice(0, cases).entries()) {
       const generated = generateCase(seed);
       const result = compareWithKafka(
         generated,
@@ -27,5 +31,5 @@ for (const ordering of ORDERINGS)
       assert.equal(result.violation, undefined, `seed ${seed}: ${result.violation}`);
       equalRecords += result.equalRecords;
     }
-    assert(equalRecords > 7000, `only ${equalRecords} records were compared`);
+    assert(equalRecords > minRecords, `only ${equalRecords} records were compared`);
   });

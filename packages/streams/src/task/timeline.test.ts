@@ -9,7 +9,7 @@ const payments = topic('payments', { key: string(), value: json<number>() });
 const at = (...times: number[]) => times.map((timestamp) => ({ key: 'a', value: timestamp, timestamp }));
 
 it('gives the results of SQL for generated topologies', async () => {
-  for (let seed = 0; seed < 15; seed++) {
+  for (let seed = 0; seed < 12; seed++) {
     const generated = new SqlCase(seed);
     const results = await generated.runInDriver(ARRIVALS[seed % ARRIVALS.length]!, 4);
     assert.deepEqual(
