@@ -20,11 +20,21 @@ export interface Replica {
   readonly partition: number;
 }
 
+/** Returns false for a key whose record is not applied. */
+type KeyFilter = (key: string) => boolean;
+
+type Goal =
+  | { readonly kind: 'standby' }
+  | {
+      readonly kind: 'restoration';
+      /** The store needs every record before this offset. */
+      readonly end: number;
+      readonly onRestored: () => void;
+      readonly shouldApply: KeyFilter | undefined;
+    };
+
 interface Followed extends Replica {
-  readonly end: number;
-  readonly onRestored?: () => void;
-  /** Returns false for a key whose record is not applied. */
-  readonly shouldApply?: ((key: string) => boolean) | undefined;
+  readonly goal: Goal;
 }
 
 type RawRecord = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
@@ -48,19 +58,22 @@ export class Restorer {
 
   /** Keeps a standby's store up to date. */
   follow(replica: Replica): void {
-    this.#add({ ...replica, end: Infinity });
+    this.#add({ ...replica, goal: { kind: 'standby' } });
   }
 
   /** Resolves when the store has every record before `end`. Never settles if the restorer is closed first. */
-  restore(replica: Replica, end: number, shouldApply?: Followed['shouldApply']): Promise<void> {
-    return new Promise((onRestored) => this.#add({ ...replica, end, onRestored, shouldApply }));
+  restore(replica: Replica, end: number, shouldApply?: KeyFilter): Promise<void> {
+    return new Promise((onRestored) =>
+      this.#add({ ...replica, goal: { kind: 'restoration', end, onRestored, shouldApply } }),
+    );
   }
 
   /** Returns the number of offsets that the store lacks, as far as it is known. */
   lagOf(replica: Replica): number {
     const followed = this.#followed.get(partitionKey(replica));
     if (followed === undefined) return 0;
-    if (followed.end !== Infinity) return Math.max(0, followed.end - positionOf(replica));
+    const { goal } = followed;
+    if (goal.kind === 'restoration') return Math.max(0, goal.end - positionOf(replica));
     return this.#feed!.consumer.lag.find((each) => partitionKey(each) === partitionKey(replica))?.lag ?? 0;
   }
 
@@ -73,10 +86,11 @@ export class Restorer {
       const position = feed.consumer.position(replica);
       if (position === undefined) continue;
       setPosition(replica, position);
-      if (position < replica.end) continue;
+      const { goal } = replica;
+      if (goal.kind === 'standby' || position < goal.end) continue;
       this.#followed.delete(key);
       this.#assign();
-      replica.onRestored?.();
+      goal.onRestored();
     }
     return hasWorked;
   }
@@ -115,11 +129,12 @@ export class Restorer {
     return new Feed(consumer, ({ partition, records, nextOffset }) => {
       const replica = this.#followed.get(partitionKey(partition));
       if (replica === undefined) return;
+      const shouldApply = replica.goal.kind === 'restoration' ? replica.goal.shouldApply : undefined;
       let headerOffset: number | undefined;
       for (const record of records) {
         const key = TEXT.deserialize(record.key) ?? '';
         if (key === HEADER_KEY) headerOffset = record.offset;
-        if (replica.shouldApply?.(key) !== false)
+        if (shouldApply?.(key) !== false)
           applyChangelogRecord(replica.store, key, TEXT.deserialize(record.value));
       }
       setPosition(replica, nextOffset, headerOffset);
