@@ -23,7 +23,7 @@ import {
   type Times,
   UNLIMITED_TIMES,
 } from '../topology/times.ts';
-import { ancestorsOf } from '../topology/ancestors.ts';
+import { ancestorsOf, reach } from '../topology/ancestors.ts';
 import type { Flow, Node, Operator, OperatorClock, Output, Receiver } from '../topology/node.ts';
 import { type Input, LinkInput, type TaskMark } from './input.ts';
 
@@ -88,7 +88,7 @@ export class Timeline {
     for (const [topic, { writers, isFeedback, isRepartition }] of links) {
       const upstream = this.#upstreamOf(writers);
       const window = isFeedback ? undefined : new SendWindow(SEND_WINDOW_BYTES.value / taskCount);
-      const hasChanges = ancestorsOf(writers).some((node) => 'roots' in node);
+      const hasChanges = reach(writers, parentsUnlessMerged).some((node) => 'roots' in node);
       if (upstream.inputs.length > 0)
         this.#written.set(topic, { ...upstream, window, isRepartition, hasChanges });
     }
@@ -303,4 +303,9 @@ export class Timeline {
     for (const clock of this.#clocks) if (clock.poll(this.time)) return true;
     return false;
   }
+}
+
+/** A merge does not keep the order of a table's changes, which can reach it through both of its parents. */
+function parentsUnlessMerged({ label, parents }: Node): readonly Node[] {
+  return label === 'merge' ? [] : parents;
 }
