@@ -50,7 +50,7 @@ export const CASES: CaseTable = {
     await replica.waitUntilEqual();
     await f.loseChanges('delete from t');
     await recovery.recover();
-    await f.until(() => /deleted 0 .* but not all of them/.test(replica.status().warning ?? ''));
+    await f.until(() => /deleted 0 .* but it may have kept others/.test(replica.status().warning ?? ''));
   },
 };
 

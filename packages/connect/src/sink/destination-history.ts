@@ -29,8 +29,8 @@ export interface LogRewind {
 export class DestinationHistory {
   /** Set if the check has found that the log was rewound. */
   readonly rewind: LogRewind | undefined;
-  /** True if the check has found a topic that was deleted and created again. */
-  readonly isRecreated: boolean;
+  /** True if neither a common batch nor the topic id shows that the log is the one that was read. */
+  readonly canBeRecreated: boolean;
   readonly #checked: LogPosition;
   readonly #branches: readonly number[];
   #current: LogPosition;
@@ -39,13 +39,13 @@ export class DestinationHistory {
     position: LogPosition,
     branches: readonly number[],
     rewind?: LogRewind,
-    isRecreated = false,
+    canBeRecreated = false,
   ) {
     this.#checked = position;
     this.#current = position;
     this.#branches = branches;
     this.rewind = rewind;
-    this.isRecreated = isRecreated;
+    this.canBeRecreated = canBeRecreated;
   }
 
   /**
@@ -63,12 +63,11 @@ export class DestinationHistory {
     const checked = await checkPosition(log, position);
     if (checked.outcome === 'intact') return new DestinationHistory(checked.position, stored.branches);
     const rewind = { offset: checked.position.offset, previousOffset: position.offset };
-    // A standby's copy of a topic has another id too, but a failover increases the leader epoch.
-    const isRecreated =
-      checked.outcome === 'replaced' &&
-      checked.position.topicId !== position.topicId &&
-      (await log.describe()).leaderEpoch <= (position.marks.at(-1)?.leaderEpoch ?? 0);
-    return new DestinationHistory(checked.position, [...stored.branches, rewind.offset], rewind, isRecreated);
+    // A leader epoch proves nothing, because a restart raises it too.
+    const hasSameId = position.topicId !== undefined && checked.position.topicId === position.topicId;
+    const canBeRecreated = checked.outcome === 'replaced' && !hasSameId;
+    const branches = [...stored.branches, rewind.offset];
+    return new DestinationHistory(checked.position, branches, rewind, canBeRecreated);
   }
 
   /** True if the destination has received no record since the last rewind, which is at `checkedOffset`. */

@@ -2,7 +2,7 @@
 // Tests running sinks while the broker is restored from a copy of its data directory, in simulated time.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
+import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
 import {
   defineSink,
   type PartitionWriter,
@@ -292,17 +292,69 @@ void test('a replica deletes the rows of a transaction that a restore has aborte
     await running.close();
   }));
 
-void test('a replica keeps its rows if the topic is recreated', () =>
+void test('a replica keeps its rows if the topic is recreated, and the broker restarts', () =>
   SimulatedConnect.run(async (simulation) => {
     const replica = new Replica();
     await simulation.createTopic('clicks');
     await simulation.produce('clicks', 1);
-    const running = await run(simulation, replica.sink);
+    const first = await run(simulation, replica.sink);
     await simulation.sleep(20 * SECOND);
+    await first.close();
     await simulation.kafka.admin.topics.delete('clicks');
     await simulation.createTopic('clicks');
+    await simulation.backUp();
     await simulation.produce('clicks', 2);
+    const second = await run(simulation, replica.sink);
     await simulation.sleep(60 * SECOND);
     assert.deepEqual([...replica.rows.keys()], ['1', '2']);
+    assert.match(second.status.connectors[0]!.warning!, /the destination keeps those/);
+    await second.close();
+  }));
+
+for (const policy of ['delete', 'compact'])
+  void test(`a restart after an idle week changes no replica of a topic with the policy ${policy}`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const { kafka } = simulation;
+      const replica = new Replica();
+      const configs = { 'cleanup.policy': policy };
+      await kafka.admin.topics.create({ topic: 'clicks', partitions: 1, configs });
+      const producer = kafka.producer({ transactionalId: 'source' });
+      const send = (value: string) => producer.transaction((tx) => tx.send('clicks', { key: 'k', value }));
+      await send('1');
+      await send('2');
+      const first = await run(simulation, replica.sink);
+      await simulation.sleep(20 * SECOND);
+      await first.close();
+      for (const days of [8, 2]) {
+        await simulation.skip(days * DAY);
+        await simulation.sleep(6 * MINUTE);
+      }
+      await simulation.backUp();
+      const second = await run(simulation, replica.sink);
+      await simulation.sleep(60 * SECOND);
+      const { state, warning } = second.status.connectors[0]!;
+      assert.deepEqual([[...replica.rows.keys()], state, warning], [['1', '2'], 'running', undefined]);
+      await second.close();
+    }));
+
+void test('a replica reports that deleted rows can be missing until a record follows, also after a restart', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const replica = new Replica();
+    await simulation.createTopic('clicks');
+    await simulation.produce('clicks', 1);
+    const backup = await simulation.backUp();
+    await simulation.produce('clicks', 2);
+    let running = await run(simulation, replica.sink);
+    const isWaiting = () => running.status.connectors[0]!.warning!.includes('No record has followed');
+    await simulation.sleep(20 * SECOND);
+    await restore(simulation, backup);
+    assert.equal(isWaiting(), true);
+    await running.close();
+    running = await run(simulation, replica.sink);
+    await simulation.sleep(20 * SECOND);
+    assert.equal(isWaiting(), true);
+    await simulation.produce('clicks', 2);
+    await simulation.sleep(20 * SECOND);
+    assert.equal(isWaiting(), false);
     await running.close();
   }));

@@ -39,6 +39,8 @@ export class RewoundLogs {
   readonly #withStoredRewind = new Set<string>();
   /** What the writer has done about the last rewind of each partition. */
   readonly #undone = new Map<string, UndoneInserts>();
+  /** The partitions that have had no record since the writer deleted rows. */
+  readonly #awaitingSource = new Set<string>();
 
   constructor(options: RewoundLogsOptions) {
     this.#options = options;
@@ -61,7 +63,18 @@ export class RewoundLogs {
       new Set(this.#undone.keys()).difference(this.#rewinds),
       (name) => `The log of ${name} has lost records. ${describeLostRecords(this.#undone.get(name))}`,
     );
-    return [...recent, ...aborted, ...earlier];
+    const awaiting = Array.from(
+      this.#awaitingSource,
+      (name) =>
+        `No record has followed the loss in ${name}, so the destination can lack rows that the sink has ` +
+        'deleted. Check that the source is running. If it has been removed, create it again.',
+    );
+    return [...recent, ...aborted, ...awaiting, ...earlier];
+  }
+
+  /** Called after a writer has received records. */
+  onRecords(partition: TopicPartition): void {
+    if (this.#awaitingSource.size > 0) this.#awaitingSource.delete(partitionKey(partition));
   }
 
   /** @throws RetriableError, ConnectorFailure, or the error of the sink */
@@ -124,19 +137,26 @@ export class RewoundLogs {
     signal: AbortSignal,
   ): Promise<UndoneInserts | undefined> {
     const { kafka, logger, writer: sink } = this.#options;
+    const name = partitionKey(partition);
+    if (sink.undoesInserts !== true) return undefined;
     // Nothing shows that the source still writes to a recreated topic.
-    if (sink.undoesInserts !== true || history.isRecreated) return undefined;
+    if (history.canBeRecreated) {
+      this.#undone.delete(name);
+      return undefined;
+    }
     const { checkedOffset: resumeOffset, isAtRewind: isRewind } = history;
     const offset = await findAbortedStart(kafka, partition, resumeOffset, signal);
     if (!isRewind && offset === resumeOffset) return undefined;
     const undone = await writer.undoInserts?.({ offset, resumeOffset, isRewind });
+    if (undone !== undefined && (isRewind ? undone.hasEverDeleted : undone.deletedRows > 0))
+      this.#awaitingSource.add(name);
     if (
       undone === undefined ||
       (history.rewind === undefined && undone.deletedRows === 0 && !undone.keepsRows)
     )
       return undone;
     const { deletedRows, keepsRows } = undone;
-    this.#undone.set(partitionKey(partition), undone);
+    this.#undone.set(name, undone);
     if (deletedRows > 0 || keepsRows)
       logger.warn(
         { event: 'sink.inserts_undone', ...partition, deletedRows, keepsRows },
@@ -177,9 +197,14 @@ function describeLostRecords(undone: UndoneInserts | undefined): string {
   if (undone === undefined)
     return 'Of the records that the log has lost, the destination keeps those that it had already stored.';
   const deleted = `The sink has deleted ${undone.deletedRows} of the rows that the lost records had inserted`;
-  return undone.keepsRows
-    ? `${deleted}, but not all of them. Delete the rows that the source table no longer has.`
-    : `${deleted}, which are all. The source sends those again that still exist.`;
+  const extent = undone.keepsRows
+    ? 'but it may have kept others. Delete the rows that the source table no longer has.'
+    : 'which are all.';
+  if (undone.deletedRows === 0) return `${deleted}, ${extent}`;
+  return (
+    `${deleted}, ${extent} The rows that still exist are missing until the source sends them again. ` +
+    "Check that the source's status has no failure and no warning."
+  );
 }
 
 function toSinkError(error: unknown): unknown {

@@ -177,6 +177,8 @@ export class Repairs {
   canResend(table: TableName): boolean {
     const { config } = this.#options;
     if (this.#effectOn(table) === 'makes-events' || config.skippedOperations.includes('d')) return false;
+    // With `trust_slot`, the source skips a gap, even if `snapshot.mode` would repair it.
+    if (config.configs['offset.mismatch.strategy'] === 'trust_slot') return false;
     return config.repairsGaps && config.includesInSnapshot(table);
   }
 
