@@ -38,6 +38,24 @@ export const CASES: CaseTable = {
     await checkReplica(f, recovery, () => f.replicate(TABLE, ['t']));
   },
 
+  async 'a replica deletes a row that only a lost repair has added, and keeps the other rows of that repair'(
+    f,
+  ) {
+    const recovery = await prepareRestore(f);
+    await f.sql(`${TABLE}; insert into t select generate_series(1, 10), 0`);
+    await f.start(WITH_SCHEMAS);
+    const replica = await f.replicate(TABLE, ['t']);
+    await replica.waitUntilEqual();
+    await f.loseChanges('insert into t values (11, 0); update t set v = 1');
+    await recovery.interrupt();
+    await f.start(WITH_SCHEMAS);
+    await replica.waitUntilEqual();
+    await f.loseChanges('delete from t where id = 11');
+    await recovery.recover();
+    // The table is equal before the source sends any row again.
+    await replica.waitUntilEqual();
+  },
+
   async 'a replica keeps and reports the rows whose deletes would cascade'(f) {
     const recovery = await prepareRestore(f);
     await f.sql(TABLE);

@@ -49,6 +49,15 @@ test('rows stay if the topic has other partitions, or if the journal has missed 
   }
 });
 
+test('a lost record that can have added a row is reported, and deletes nothing', async () => {
+  const destination = new Destination();
+  await destination.insert(1);
+  await destination.copy();
+  await destination.insert(2);
+  assert.deepEqual(await destination.undo(3), { deletedRows: 1, keepsRows: false, hasEverDeleted: true });
+  assert.deepEqual(await destination.undo(1), { deletedRows: 1, keepsRows: true, hasEverDeleted: true });
+});
+
 test('the first rows of a recreated topic replace those of the former one', async () => {
   const destination = new Destination();
   await destination.insert(100);
@@ -72,6 +81,10 @@ class Destination implements JournalStore {
     const rows = Array.from({ length: count }, () => [this.end, `${this.end++}/${this.generation}`] as const);
     await this.#open().add(this, this.generation, rows);
     for (const [, row] of rows) this.rows.add(row);
+  }
+
+  copy(): Promise<void> {
+    return this.#open().add(this, this.generation, [[this.end++]]);
   }
 
   undo(offset: number): ReturnType<InsertJournal['undo']> {

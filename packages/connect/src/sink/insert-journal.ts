@@ -20,7 +20,13 @@ import { ConnectorFailure, type LostRecords, type UndoneInserts } from '../conne
 /** Marks the record of a new row. If the log loses it, the source sends the row again if it still exists. */
 export const INSERT_HEADER = '__moldau.insert';
 
-/** The offset of a record, and what the sink needs to delete its row. */
+/** Like INSERT_HEADER, but the source is copying the table, and the destination can already have the row. */
+export const COPY_HEADER = '__moldau.copy';
+
+/**
+ * The offset of a record, and what the sink needs to delete its row. Without an address, it stands for
+ * records up to that offset that can have added rows. Those rows are never deleted.
+ */
 export type InsertedRow = readonly [offset: number, ...address: string[]];
 
 /** Keeps numbered texts in the destination. */
@@ -125,11 +131,13 @@ export class InsertJournal {
     let page: Page = head;
     for (;;) {
       const lost = page.rows.filter((row) => row[0] >= offset);
-      if (lost.length > 0) {
+      const known = lost.filter((row) => row.length > 1);
+      keepsRows ||= known.length < lost.length;
+      if (known.length > 0) {
         // Another partition can have the key now, and can already have written the row again.
         const ownsKeys = page.partitions === (await this.#countPartitions());
-        const keptRows = ownsKeys ? await deleteRows(lost) : lost.length;
-        deletedRows += lost.length - keptRows;
+        const keptRows = ownsKeys ? await deleteRows(known) : known.length;
+        deletedRows += known.length - keptRows;
         keepsRows ||= keptRows > 0;
       }
       if (lost.length < page.rows.length || next === head.first) break;

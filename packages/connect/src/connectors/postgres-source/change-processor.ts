@@ -152,16 +152,16 @@ export class ChangeProcessor {
     const { old } = change;
     checkWidth(format.table, change);
     if (isNew) this.#snapshot.beforeChange(format, xid, change);
-    if (change.row?.includes(undefined) !== true) return events.addChange(format, change, transaction);
+    const isCopying = plan.pending.some(({ oid }) => oid === change.oid);
+    if (change.row?.includes(undefined) !== true)
+      return events.addChange(format, change, transaction, isCopying);
     const row = change.row.map((text, index) => (text === undefined ? (old?.[index] ?? undefined) : text));
-    const needsAll =
-      (old !== undefined && !format.hasSameKey(old, row)) ||
-      plan.pending.some(({ oid }) => oid === change.oid);
+    const needsAll = (old !== undefined && !format.hasSameKey(old, row)) || isCopying;
     const missing = isNew ? format.findMissing(row, needsAll || change.kind === 'insert') : [];
-    if (missing.length === 0) return events.addChange(format, { ...change, row }, transaction);
+    if (missing.length === 0) return events.addChange(format, { ...change, row }, transaction, isCopying);
     return this.#toast
       .complete(format.table, row, missing, xid)
-      .then((completed) => events.addChange(format, { ...change, row: completed }, transaction));
+      .then((completed) => events.addChange(format, { ...change, row: completed }, transaction, isCopying));
   }
 
   /** Only the change of a captured table stops the source, because its event would be missing. */

@@ -4,11 +4,12 @@
 import type { TopicPartition } from '@moldau/client';
 import { sqlState } from '@moldau/postgres';
 import { ConnectorFailure } from '../../connector.ts';
+import { bisectBatch } from '../../sink/bisect-batch.ts';
 import type { InsertedRow, JournalStore } from '../../sink/insert-journal.ts';
 import { WHERE_PARTITION } from './offset-row.ts';
 import type { Query } from './postgres-database.ts';
-import type { Row } from './rows.ts';
-import { quoteTable, runDdl, tableExists } from './table-definition.ts';
+import { missingKeysStatement, type Row } from './rows.ts';
+import { quoteTable, runDdl, type TableDefinition, tableExists } from './table-definition.ts';
 
 const WHERE_PAGE = `${WHERE_PARTITION} and page = $4`;
 const INSUFFICIENT_PRIVILEGE = '42501';
@@ -63,6 +64,24 @@ export class InsertsTable {
       delete: async (page) => void (await query(`delete from ${table} ${WHERE_PAGE}`, [...this.#id, page])),
     };
   }
+}
+
+/** Returns the rows whose keys their tables lack. A failed query would end a transaction. */
+export async function findAddedRows(
+  query: Query,
+  rows: Iterable<Row>,
+  getDefinition: (table: string) => TableDefinition,
+): Promise<Set<Row>> {
+  const shapeOf = ({ table, columns, keyCount }: Row): string =>
+    [table, ...columns.slice(0, keyCount)].join('\0');
+  const added = new Set<Row>();
+  const find = async (part: readonly Row[]): Promise<void> => {
+    const { text, values } = missingKeysStatement(part, getDefinition(part[0]!.table));
+    for (const { index } of (await query<{ index: number }>(text, values)).rows) added.add(part[index]!);
+  };
+  // The write also rejects a key that PostgreSQL cannot read.
+  for (const group of Map.groupBy(rows, shapeOf).values()) await bisectBatch(group, find, () => {});
+  return added;
 }
 
 /** The address is the table, the names of the key columns, and their values. */

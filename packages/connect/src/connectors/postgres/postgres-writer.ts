@@ -41,12 +41,18 @@ import {
   type WriterStart,
 } from '../../connector.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
-import { INSERT_HEADER, InsertJournal } from '../../sink/insert-journal.ts';
+import { COPY_HEADER, INSERT_HEADER, InsertJournal } from '../../sink/insert-journal.ts';
 import { errorMessage, probeDestination } from '../../sink/retry.ts';
 import type { Change } from './changes.ts';
 import { parseTimeZone, type TimeZone } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
-import { hasCascadingDeletes, InsertsTable, toDelete, toInsertedRow } from './inserts-table.ts';
+import {
+  findAddedRows,
+  hasCascadingDeletes,
+  InsertsTable,
+  toDelete,
+  toInsertedRow,
+} from './inserts-table.ts';
 import { checkHistoryColumn, OffsetRow, type StoredOffset } from './offset-row.ts';
 import { rethrowAsConnectorFailure, type PostgresDatabase, type Query } from './postgres-database.ts';
 import {
@@ -311,7 +317,7 @@ class PostgresWriter implements PartitionWriter {
   }
 
   async #commit(query: Query, batch: Batch, stored: StoredOffset): Promise<void> {
-    const inserts = undoesInserts(this.#options) ? batch.rows.filter(isMarkedInsert) : [];
+    const inserts = undoesInserts(this.#options) ? await findInserts(query, batch) : [];
     if (inserts.length > 0) await this.#inserts.create(query);
     // A deferred constraint would fail at commit, where the record that violates it cannot be identified.
     await query('begin; set constraints all immediate');
@@ -380,8 +386,20 @@ function undoesInserts({ deletes, mode }: WriterOptions): boolean {
   return deletes && mode !== 'update';
 }
 
-function isMarkedInsert({ pending, row }: Batch['rows'][number]): boolean {
-  return row.action === 'write' && row.keyCount > 0 && pending.record.headers.has(INSERT_HEADER);
+/** Returns the marked inserts, and the copies that add a row. Call it outside of a transaction. */
+async function findInserts(query: Query, { rows, plans }: Batch): Promise<Batch['rows']> {
+  const isCopy = ({ pending }: Batch['rows'][number]): boolean => pending.record.headers.has(COPY_HEADER);
+  const writes = rows.filter(({ row }) => row.action === 'write' && row.keyCount > 0);
+  // Only the first write of a key can add its row.
+  const copies = writes.some(isCopy)
+    ? Map.groupBy(writes, ({ row }) => row.identity)
+        .values()
+        .map(([first]) => first!)
+        .filter(isCopy)
+        .map(({ row }) => row)
+    : [];
+  const added = await findAddedRows(query, copies, (table) => plans.get(table)!.existing!);
+  return writes.filter(({ pending, row }) => added.has(row) || pending.record.headers.has(INSERT_HEADER));
 }
 
 /**

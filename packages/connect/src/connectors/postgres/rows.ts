@@ -203,7 +203,7 @@ export function writeStatement(
   const casts = columns.map((name, index) => `u.c${index}::${definition.columns.get(name)!.cast}`);
   const keyCasts = casts.slice(0, keyCount).join(', ');
   const selected = casts.map((cast, index) => `${cast} as ${names[index]}`).join(', ');
-  const from = `from unnest(${columns.map((_, index) => `$${index + 1}::text[]`).join(', ')}) with ordinality as u(${columns.map((_, index) => `c${index}`).join(', ')}, position)`;
+  const from = fromArrays(columns);
   const selectAll = `select ${selected} ${from}`;
   // If several rows have the same key, select only the last one. PostgreSQL compares the keys, so the
   // equality rules of the column's type apply.
@@ -221,6 +221,26 @@ export function writeStatement(
       : { text: `update ${table} t set ${assign('r')} from (${selectLatest}) r where ${sameKey}`, values };
   const resolution = fields.length === 0 ? 'nothing' : `update set ${assign('excluded')}`;
   return { text: `${insert} ${selectLatest} on conflict (${keys.join(', ')}) do ${resolution}`, values };
+}
+
+/**
+ * Builds a query for the rows whose keys the table lacks. It returns their indexes in the column `index`. The
+ * rows must have the same table and key columns.
+ */
+export function missingKeysStatement(rows: readonly Row[], definition: TableDefinition): Statement {
+  const { table, columns, keyCount } = rows[0]!;
+  const keys = columns.slice(0, keyCount);
+  const sameKey = keys
+    .map((name, index) => `t.${quoteIdentifier(name)} = u.c${index}::${definition.columns.get(name)!.cast}`)
+    .join(' and ');
+  return {
+    text: `select u.position::int - 1 as index ${fromArrays(keys)} where not exists (select from ${quoteTable(table)} t where ${sameKey})`,
+    values: keys.map((_, index) => rows.map((row) => row.values[index])),
+  };
+}
+
+function fromArrays(columns: readonly string[]): string {
+  return `from unnest(${columns.map((_, index) => `$${index + 1}::text[]`).join(', ')}) with ordinality as u(${columns.map((_, index) => `c${index}`).join(', ')}, position)`;
 }
 
 /** Returns the CREATE TABLE or ALTER TABLE statement of a plan, or undefined if the table needs no change. */

@@ -13,6 +13,7 @@ import {
   uniqueOffset,
 } from '../../connector.ts';
 import {
+  COPY_HEADER,
   HEAD_PAGE,
   INSERT_HEADER,
   type InsertedRow,
@@ -43,6 +44,10 @@ export class InsertedDocuments implements InsertTracker {
 
   add(records: readonly SinkRecord[], generation: number): Promise<void> {
     const rows = records.flatMap((record) => this.#toInsertedRows(record));
+    // Only the response would show which copies add documents, but the journal is written first.
+    const lastCopy = records.findLast(({ headers }) => headers.has(COPY_HEADER));
+    if (lastCopy !== undefined) rows.push([lastCopy.offset]);
+    rows.sort(([a], [b]) => a - b);
     const version = uniqueOffset({ generation, offset: (rows.at(-1)?.[0] ?? 0) + 1 });
     return this.#options.journal.add(this.#store(version), generation, rows);
   }

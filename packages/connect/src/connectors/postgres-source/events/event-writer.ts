@@ -12,7 +12,7 @@
 import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import type { SourceRecord } from '../../../connector.ts';
-import { INSERT_HEADER } from '../../../sink/insert-journal.ts';
+import { COPY_HEADER, INSERT_HEADER } from '../../../sink/insert-journal.ts';
 import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import type { CaptureConfig } from '../capture-config.ts';
 import type { LogicalMessage, RowChange, Tuple } from '../server/pgoutput.ts';
@@ -73,6 +73,7 @@ export const BATCH_RECORDS = 500;
 
 const PHYSICAL = {};
 const INSERT_MARK: Header = [INSERT_HEADER, Buffer.from('1')];
+const COPY_MARK: Header = [COPY_HEADER, Buffer.from('1')];
 const NO_ROW: ConvertedRow = { row: null as never, unavailable: undefined };
 
 export class EventWriter {
@@ -119,27 +120,28 @@ export class EventWriter {
     { marker, isFirstCopy }: Read,
   ): void {
     const source = this.#toSource(format.table, origin, lsn, marker);
-    this.#add(
-      format,
-      'r',
-      format.toKey(tuple),
-      null,
-      format.toRow(tuple),
-      source,
-      null,
-      isFirstCopy && format.marksInserts ? INSERT_MARK : null,
-    );
+    const mark = isFirstCopy ? INSERT_MARK : COPY_MARK;
+    const header = format.marksInserts ? mark : null;
+    this.#add(format, 'r', format.toKey(tuple), null, format.toRow(tuple), source, null, header);
   }
 
-  addChange(format: TableFormat, { kind, lsn, old, row }: RowChange, origin: Origin): void {
+  /** @param isCopying true while the table waits for a copy, so that an update can be a row's first event */
+  addChange(
+    format: TableFormat,
+    { kind, lsn, old, row }: RowChange,
+    origin: Origin,
+    isCopying: boolean,
+  ): void {
     const { skippedOperations, emitsTombstones } = this.#config;
     const op = kind === 'insert' ? 'c' : kind === 'update' ? 'u' : 'd';
     if (skippedOperations.includes(op)) return;
     const source = this.#toSource(format.table, origin, lsn, 'false');
     const block = (): Row | null => this.#count(`${format.table.schema}.${format.table.name}`, origin, lsn);
     const before = old === undefined ? null : format.toOldRow(old);
-    if (row !== undefined && (old === undefined || format.hasSameKey(old, row)))
-      return this.#add(format, op, format.toKey(row), before, format.toRow(row), source, block());
+    if (row !== undefined && (old === undefined || format.hasSameKey(old, row))) {
+      const header = isCopying && op === 'u' && format.marksInserts ? COPY_MARK : null;
+      return this.#add(format, op, format.toKey(row), before, format.toRow(row), source, block(), header);
+    }
     const oldKey = format.toKey(old!);
     const newKey = row && format.toKey(row);
     const keyHeader = (name: string, key: Row | null): Header => [
