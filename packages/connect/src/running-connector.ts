@@ -17,6 +17,7 @@ import { whenAborted } from './sink/partition-pipeline.ts';
 import { toBufferingWriter } from './sink/direct-writer.ts';
 import { isRetriableKafkaError, errorMessage, asSentence } from './sink/retry.ts';
 import { sinkGroupId } from './sink/sink-config.ts';
+import { type RewindReport, rewindWarning } from './sink/rewind-warning.ts';
 import { SinkTask } from './sink/sink-task.ts';
 import type { OffsetsTopic } from './source/source-offsets.ts';
 import { SourceProducer, toTransactionalId } from './source/source-producer.ts';
@@ -233,10 +234,9 @@ async function openSink(
   };
 }
 
-function describeRewinds(rewinds: readonly string[]): Pick<ConnectorStatus, 'warning'> {
-  if (rewinds.length === 0) return {};
-  const others = rewinds.length === 1 ? '' : ` ${rewinds.length - 1} more partitions were rewound too.`;
-  return { warning: `${rewinds[0]}${others}` };
+function describeRewinds(reports: readonly RewindReport[]): Pick<ConnectorStatus, 'warning'> {
+  const warning = rewindWarning(reports);
+  return warning === undefined ? {} : { warning };
 }
 
 /** Makes each call of a sink's writers run in `scope`. */

@@ -19,6 +19,7 @@ import {
 import { DestinationHistory, type LogRewind } from './destination-history.ts';
 import type { OpenedWriter } from './partition-pipeline.ts';
 import { errorMessage, isRetriableKafkaError } from './retry.ts';
+import type { RewindReport } from './rewind-warning.ts';
 
 export interface RewoundLogsOptions {
   readonly kafka: Kafka;
@@ -46,30 +47,14 @@ export class RewoundLogs {
     this.#options = options;
   }
 
-  get descriptions(): readonly string[] {
-    const earlier = Array.from(
-      this.#withStoredRewind.difference(this.#rewinds),
-      (name) =>
-        `The log of ${name} was rewound or recreated earlier. The destination can still have lost records.`,
-    );
-    const recent = Array.from(
-      this.#rewinds.values(),
-      ({ topic, partition, offset, previousOffset }) =>
-        `The log of ${topic}-${partition} was rewound or recreated. The sink had reached offset ` +
-        `${previousOffset}, and continued at ${offset}. ` +
-        describeLostRecords(this.#undone.get(partitionKey({ topic, partition }))),
-    );
-    const aborted = Array.from(
-      new Set(this.#undone.keys()).difference(this.#rewinds),
-      (name) => `The log of ${name} has lost records. ${describeLostRecords(this.#undone.get(name))}`,
-    );
-    const awaiting = Array.from(
-      this.#awaitingSource,
-      (name) =>
-        `No record has followed the loss in ${name}, so the destination can lack rows that the sink has ` +
-        'deleted. Check that the source is running. If it has been removed, create it again.',
-    );
-    return [...recent, ...aborted, ...awaiting, ...earlier];
+  get reports(): readonly RewindReport[] {
+    const names = new Set([...this.#rewinds.keys(), ...this.#undone.keys(), ...this.#withStoredRewind]);
+    return Array.from(names, (name) => ({
+      name,
+      rewind: this.#rewinds.get(name),
+      undone: this.#undone.get(name),
+      awaitsSource: this.#awaitingSource.has(name),
+    }));
   }
 
   /** Called after a writer has received records. */
@@ -191,20 +176,6 @@ async function findAbortedStart(
   const producerId = batchProducerId(result.bytes, 0);
   const aborted = result.aborted.find((each) => each.producerId === producerId && each.firstOffset < offset);
   return aborted === undefined || batchIsControl(result.bytes, 0) ? offset : aborted.firstOffset;
-}
-
-function describeLostRecords(undone: UndoneInserts | undefined): string {
-  if (undone === undefined)
-    return 'Of the records that the log has lost, the destination keeps those that it had already stored.';
-  const deleted = `The sink has deleted ${undone.deletedRows} of the rows that the lost records had inserted`;
-  const extent = undone.keepsRows
-    ? 'but it may have kept others. Delete the rows that the source table no longer has.'
-    : 'which are all.';
-  if (undone.deletedRows === 0) return `${deleted}, ${extent}`;
-  return (
-    `${deleted}, ${extent} The rows that still exist are missing until the source sends them again. ` +
-    "Check that the source's status has no failure and no warning."
-  );
 }
 
 function toSinkError(error: unknown): unknown {

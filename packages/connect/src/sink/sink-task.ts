@@ -37,6 +37,7 @@ import { DeadLetters, type DeadLettersOptions, type RejectedRecord } from './dea
 import { PartitionPipeline } from './partition-pipeline.ts';
 import { createRetryLoop, errorMessage, retry, type RetryOptions } from './retry.ts';
 import { RewindFollower } from './rewind-follower.ts';
+import type { RewindReport } from './rewind-warning.ts';
 import { RewoundLogs } from './rewound-logs.ts';
 import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
 import { type SinkConfig, sinkGroupId } from './sink-config.ts';
@@ -188,8 +189,8 @@ export class SinkTask {
   }
 
   /** Describes each partition whose log was found to be rewound. */
-  get logRewinds(): readonly string[] {
-    return this.#rewoundLogs.descriptions;
+  get logRewinds(): readonly RewindReport[] {
+    return this.#rewoundLogs.reports;
   }
 
   /** Why the task is waiting for Kafka, if it is. */

@@ -1,0 +1,56 @@
+// Describes the rewound partitions of a sink in the one `warning` of its status.
+//
+// Invariant: the warning says that all lost rows are deleted only if that holds for every partition.
+
+import type { UndoneInserts } from '../connector.ts';
+import type { LogRewind } from './destination-history.ts';
+
+export interface RewindReport {
+  /** The topic and the partition. */
+  readonly name: string;
+  /** Undefined if the log has only aborted records, or if the task started after the rewind. */
+  readonly rewind: LogRewind | undefined;
+  readonly undone: UndoneInserts | undefined;
+  /** True if the partition has had no record since the sink deleted rows. */
+  readonly awaitsSource: boolean;
+}
+
+export function rewindWarning(reports: readonly RewindReport[]): string | undefined {
+  const shown =
+    reports.find(({ undone }) => undone?.keepsRows === true) ??
+    reports.find(({ rewind, undone }) => rewind !== undefined && undone === undefined) ??
+    reports.find(({ undone }) => undone !== undefined) ??
+    reports[0];
+  if (shown === undefined) return undefined;
+  const sentences = [describePartition(shown)];
+  if (reports.length > 1) sentences.push(`${reports.length - 1} more partitions were rewound too.`);
+  const waiting = reports.find(({ awaitsSource }) => awaitsSource);
+  if (waiting !== undefined)
+    sentences.push(
+      `No record has followed the loss in ${waiting.name}, so the destination can lack rows that the sink ` +
+        'has deleted. Start the source if it is stopped, or create it again if it was removed.',
+    );
+  else if (reports.some(({ undone }) => undone !== undefined && undone.deletedRows > 0))
+    sentences.push("The source sends the existing rows again. Check its status for a failure or a warning.");
+  return sentences.join(' ');
+}
+
+function describePartition({ name, rewind, undone }: RewindReport): string {
+  if (rewind !== undefined)
+    return (
+      `The log of ${name} was rewound or recreated. The sink had reached offset ` +
+      `${rewind.previousOffset}, and continued at ${rewind.offset}. ${describeLostRecords(undone)}`
+    );
+  return undone === undefined
+    ? `The log of ${name} was rewound or recreated earlier. The destination can still have lost records.`
+    : `The log of ${name} has lost records. ${describeLostRecords(undone)}`;
+}
+
+function describeLostRecords(undone: UndoneInserts | undefined): string {
+  if (undone === undefined)
+    return 'Of the records that the log has lost, the destination keeps those that it had already stored.';
+  const deleted = `The sink has deleted ${undone.deletedRows} of the rows that the lost records had inserted`;
+  return undone.keepsRows
+    ? `${deleted}, but it may have kept others. Delete the rows that the source table no longer has.`
+    : `${deleted}, which are all.`;
+}
