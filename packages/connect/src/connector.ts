@@ -446,7 +446,7 @@ export interface RecordCheck {
   /**
    * - `cleaned`: retention or compaction has removed the offset.
    * - `lost`: the record is missing or aborted, or another record has its offset.
-   * - `denied`: a failover can have happened, and the source may not read the topic.
+   * - `denied`: the leader epoch has changed, and the source may not read the topic.
    * - `undecided`: an open transaction hides the record.
    */
   readonly state: 'present' | 'cleaned' | 'lost' | 'no-topic' | 'denied' | 'undecided';

@@ -64,3 +64,6 @@ export const SCHEMAS_MAX_BATCH_BYTES = 4 * 1024 * 1024;
  * above N, in every context. A restore writes this record. Other registries ignore it.
  */
 export const SCHEMA_ID_FLOOR_KEY = '{"keytype":"NOOP","subject":":.__GLOBAL:__moldau_max_id","magic":0}';
+
+/** The size of a range of producer ids. A cluster with a mirror takes its ids from a range of its own. */
+export const PRODUCER_ID_RANGE = 2 ** 32;

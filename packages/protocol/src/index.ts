@@ -22,6 +22,7 @@ export {
   MIRROR_CLIENT_ID,
   isMirroredOffset,
   MIRRORED_OFFSET,
+  PRODUCER_ID_RANGE,
   SCHEMA_ID_FLOOR_KEY,
   SCHEMAS_MAX_BATCH_BYTES,
 } from './conventions.ts';

@@ -142,8 +142,7 @@ export class SourceProducer {
     return {
       findTransformEffect: (topic) => conversion.transform?.findEffect(topic) ?? 'keeps-keys',
       describe: (topics) => this.#read(() => describeExtents(kafka, topics, scope.signal)),
-      checkRecords: (records) =>
-        this.#read(() => checkRecords(kafka, records, this.#producerId, scope.signal)),
+      checkRecords: (records) => this.#read(() => checkRecords(kafka, records, scope.signal)),
       findCommitted: (topic, starts) =>
         this.#read(() => findCommitted(kafka, { topic, starts, producerId: this.#producerId }, scope.signal)),
       readKeys: (topic) => {

@@ -26,8 +26,8 @@ test('a record is lost if it is missing, aborted or replaced, but not after rete
       await simulation.sleep(SECOND);
       return record;
     };
-    const check = async (records: readonly WrittenRecord[], producerId = OTHER_ID): Promise<string> => {
-      const checks = await checkRecords(kafka, records, producerId, new AbortController().signal);
+    const check = async (records: readonly WrittenRecord[]): Promise<string> => {
+      const checks = await checkRecords(kafka, records, new AbortController().signal);
       return checks.map(({ state }) => state).join();
     };
     const first = await write('commit');
@@ -58,7 +58,6 @@ test('a record is lost if it is missing, aborted or replaced, but not after rete
     await kafka.admin.acls.create({ ...acl, operation: 'write', permission: 'allow' });
     const { leaderEpoch } = (await kafka.admin.topics.describe('t')).partitions[0]!;
     assert.equal(await check([last, { ...last, leaderEpoch }]), 'denied,present');
-    assert.equal(await check([last], last.producerId), 'present');
     assert.equal(await find(0), undefined);
   }, AUTHORIZER);
 });

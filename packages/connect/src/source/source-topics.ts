@@ -88,14 +88,10 @@ export async function* readKeys(
   }
 }
 
-/**
- * @param producerId the current one of the source
- * @throws KafkaError or RetriableError
- */
+/** @throws KafkaError or RetriableError */
 export async function checkRecords(
   kafka: Kafka,
   records: readonly WrittenRecord[],
-  producerId: number,
   signal: AbortSignal,
 ): Promise<RecordCheck[]> {
   const described = await describeExisting(
@@ -105,8 +101,6 @@ export async function checkRecords(
   );
   const topics = new Map(described.map(({ name, partitions }) => [name, partitions]));
   const ends = await listOffsets(kafka, described, 'latest', signal);
-  // A failover always gives the source another producer id.
-  const canHaveFailedOver = records.every((record) => record.producerId !== producerId);
   const check = async (record: WrittenRecord): Promise<RecordCheck> => {
     const { topic, partition, offset } = record;
     const current = topics.get(topic)?.[partition];
@@ -116,7 +110,7 @@ export async function checkRecords(
     if (record.producerId < 0) return { state: 'cleaned', leaderEpoch };
     if (leaderEpoch >= 0 && leaderEpoch === record.leaderEpoch) return { state: 'present', leaderEpoch };
     const state = await fetchState(kafka, { ...record, leaderEpoch }, leader, signal);
-    return { state: state === 'denied' && !canHaveFailedOver ? 'present' : state, leaderEpoch };
+    return { state, leaderEpoch };
   };
   const checks: RecordCheck[] = [];
   for (const record of records) checks.push(await check(record));

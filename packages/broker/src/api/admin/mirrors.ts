@@ -11,7 +11,7 @@
 // Invariants:
 // - No response contains the credentials for a source.
 // - Without a permit, a standby cannot fence a process that it has followed. A drill stops no primary.
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, PRODUCER_ID_RANGE } from '@moldau/protocol';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '@moldau/protocol/acls';
 import {
   type AlterMirrorRequest,
@@ -29,7 +29,6 @@ import {
 } from '@moldau/protocol/messages/describe-mirrors';
 import { enumName } from '../../instrumentation/audit-log.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
-import { PRODUCER_ID_RANGE } from '../../metadata/controller/producer-ids.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import type { Fence } from '../../security/fence.ts';
 import type { ProcessContext } from '../context.ts';

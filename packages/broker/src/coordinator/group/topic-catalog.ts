@@ -1,6 +1,5 @@
 // The group coordinator's view of topic metadata, and validation of the partitions in an offset commit.
-import { ErrorCode, type ErrorName } from '@moldau/protocol';
-import { PRODUCER_ID_RANGE } from '../../metadata/controller/producer-ids.ts';
+import { ErrorCode, type ErrorName, PRODUCER_ID_RANGE } from '@moldau/protocol';
 import type { MetadataImage, TopicImage } from '../../metadata-image/image.ts';
 import { topicHash } from './topic-hash.ts';
 

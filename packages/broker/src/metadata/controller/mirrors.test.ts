@@ -3,12 +3,12 @@ import { test } from 'node:test';
 import { newMirrorDefinition } from '@moldau/protocol/messages/alter-mirror';
 import type { Mirror, SourceTopic } from '@moldau/protocol/mirror';
 import { SimulatedScheduler } from '@moldau/runtime/simulated';
+import { PRODUCER_ID_RANGE } from '@moldau/protocol';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { ImageTopicCatalog } from '../../coordinator/group/topic-catalog.ts';
 import { applyChanges, emptyImage } from '../../metadata-image/apply-change.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../metadata-image/snapshot.ts';
 import { applyMirrorCommand, type ControllerCommand } from './mirrors.ts';
-import { PRODUCER_ID_RANGE } from './producer-ids.ts';
 import { createTopics, deleteTopics } from './topics.ts';
 
 const SOURCE_ID = 'c291cmNlLXRvcGljLWlkMQ';

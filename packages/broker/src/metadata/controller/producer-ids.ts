@@ -3,6 +3,7 @@
 //
 // A mirrored topic contains the producer ids of its source. Kafka and a new Moldau cluster count from 0, in
 // the first range of 2^32 ids. A cluster with a mirror therefore continues in a random later range.
+import { PRODUCER_ID_RANGE } from '@moldau/protocol';
 import type { Random } from '@moldau/runtime';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
@@ -11,7 +12,6 @@ import type { MetadataStore } from '../metadata-store.ts';
 /** The number of ids in a block, the same as in Kafka. */
 export const PRODUCER_ID_BLOCK_SIZE = 1000;
 
-export const PRODUCER_ID_RANGE = 2 ** 32;
 const rangeOf = (producerId: number): number => Math.floor(producerId / PRODUCER_ID_RANGE);
 
 export class ProducerIdManager {

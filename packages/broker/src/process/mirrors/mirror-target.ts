@@ -5,7 +5,7 @@
 //
 // Invariant: the key file is durable before any metadata depends on it.
 import { createHmac } from 'node:crypto';
-import { ErrorCode } from '@moldau/protocol';
+import { ErrorCode, PRODUCER_ID_RANGE } from '@moldau/protocol';
 import type { ListenerEndpoint } from '@moldau/protocol/messages/describe-mirrors';
 import {
   type CoordinatorReader,
@@ -21,7 +21,6 @@ import { aesGcmCipher, type ValueCipher } from '../../metadata/value-cipher.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
 import { applyMirrorCommand, type ControllerCommand } from '../../metadata/controller/mirrors.ts';
-import { PRODUCER_ID_RANGE } from '../../metadata/controller/producer-ids.ts';
 import { MetadataError } from '../../metadata/metadata-store.ts';
 import { MirroredPartition } from '../../partition/mirrored-partition.ts';
 import { type BoundedPattern, compileBoundedPattern } from '../../resources/bounded-pattern.ts';

@@ -196,8 +196,9 @@ export class CaptureSession {
     else if (stored === undefined && slot !== undefined)
       repairs.onMissingOffsets(extents, start.position.lsn, start.endLsn);
     else if (stored === undefined) repairs.onFirstStart(extents);
+    const isSameCluster = repairs.clusterId === extents.clusterId;
     repairs.checkTopics(extents);
-    await this.#checkEarlierCommits(start, stored?.partial !== undefined);
+    await this.#checkEarlierCommits(start, { isInTransaction: stored?.partial !== undefined, isSameCluster });
     const confirmedLsn = (await readSlot(this.#catalog, config.slot))?.confirmedLsn ?? start.position.lsn;
     this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
     await this.#updateRetention();
@@ -207,14 +208,28 @@ export class CaptureSession {
     return { replication, start };
   }
 
-  async #checkEarlierCommits({ position, endLsn }: SlotStart, isInTransaction: boolean): Promise<void> {
-    const { repairs, topics } = this.#work;
+  async #checkEarlierCommits(
+    { position, endLsn }: SlotStart,
+    {
+      isInTransaction,
+      isSameCluster,
+    }: { readonly isInTransaction: boolean; readonly isSameCluster: boolean },
+  ): Promise<void> {
+    const { repairs, topics, clock } = this.#work;
     const states = this.#states;
     const stored = { recent: states.position?.['moldau_partitions'], all: states.getPages('partitions') };
     this.#written = new WrittenPartitions(topics, stored);
     const { producerId } = this.#transactions;
     const startLsn = position.lsn;
-    this.#repeats = new RepeatCheck({ topics, stored: states.position, producerId, startLsn, endLsn });
+    this.#repeats = new RepeatCheck({
+      topics,
+      stored: states.position,
+      producerId,
+      isSameCluster,
+      nowMs: clock.now(),
+      startLsn,
+      endLsn,
+    });
     // A transaction that was published in part commits after the position.
     const toLsn = isInTransaction ? endLsn : startLsn;
     const phase = this.#repeats.canHaveFailedOver ? 'recovering' : 'restarting';
@@ -430,7 +445,7 @@ export class CaptureSession {
       await sendMore?.(tx);
       const standby = this.#retention.hasStandby && { moldau_standby: true };
       await this.#noteWritten(await tx.flush());
-      const repeats = this.#repeats.toOffset(this.#transactions.producerId);
+      const repeats = this.#repeats.toOffset(this.#transactions.producerId, this.#context.clock.now());
       const { recent, all } = this.#written.toOffsets();
       this.#states.store(
         tx,

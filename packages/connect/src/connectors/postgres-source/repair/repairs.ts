@@ -119,6 +119,11 @@ export class Repairs {
     return texts;
   }
 
+  /** The cluster's id at the last call of `checkTopics`, which can be from an earlier session. */
+  get clusterId(): string | null {
+    return this.#clusterId;
+  }
+
   /** The topics that `checkTopics` needs. */
   get topicNames(): string[] {
     return this.#readableTables.map((table) => this.#options.config.topicOf(table));

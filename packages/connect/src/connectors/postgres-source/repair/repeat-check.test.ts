@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { CommittedRange, SourceOffset } from '../../../connector.ts';
-import { RepeatCheck } from './repeat-check.ts';
+import { RepeatCheck, type RepeatCheckOptions } from './repeat-check.ts';
 
 const BEFORE_FAILOVER = { moldau_producer: 1 };
 const range = (partition: number, producerId: number) => ({
@@ -28,13 +28,35 @@ test('a restart continues the check until the stream has passed the end of the W
   for (const lsn of [19, 20]) {
     const first = start(BEFORE_FAILOVER, []);
     first.reach(lsn);
-    const second = start(first.toOffset(2), [range(1, 1)]);
+    const second = start(first.toOffset(2, 0), [range(1, 1)]);
     assert.equal(second.canHaveFailedOver, false);
     assert.equal((await second.check('t', findEnds))?.toLsn, lsn === 19 ? 20 : undefined);
   }
 });
 
-function start(stored: SourceOffset, found: CommittedRange[] | undefined): RepeatCheck {
+test('a new producer id after an idle week is a failover only in another cluster or range of ids', async () => {
+  const stored = start({}, []).toOffset(1, 0);
+  const nowMs = 7 * 86_400_000;
+  const expired = start(stored, undefined, { nowMs });
+  assert.deepEqual([expired.canHaveFailedOver, await expired.check('t', findEnds)], [false, undefined]);
+  for (const options of [{ nowMs: 86_400_000 }, { isSameCluster: false }, { producerId: 2 ** 32 }])
+    assert.equal(start(stored, undefined, { nowMs, ...options }).canHaveFailedOver, true);
+});
+
+function start(
+  stored: SourceOffset,
+  found: CommittedRange[] | undefined,
+  options: Partial<RepeatCheckOptions> = {},
+): RepeatCheck {
   const topics = { findCommitted: () => Promise.resolve(found) };
-  return new RepeatCheck({ topics, stored, producerId: 2, startLsn: 10, endLsn: 20 });
+  return new RepeatCheck({
+    topics,
+    stored,
+    producerId: 2,
+    isSameCluster: true,
+    nowMs: 0,
+    startLsn: 10,
+    endLsn: 20,
+    ...options,
+  });
 }

@@ -8,6 +8,7 @@
 // - The position keeps the check until the stream has passed everything that an earlier session can have
 //   published, so a restart does not end it.
 
+import { PRODUCER_ID_RANGE } from '@moldau/protocol';
 import {
   ConnectorFailure,
   type CommittedRange,
@@ -28,6 +29,9 @@ export interface RepeatCheckOptions {
   /** The stored position. */
   readonly stored: SourceOffset | undefined;
   readonly producerId: number;
+  /** True if the cluster has the same id as at the source's last commit. */
+  readonly isSameCluster: boolean;
+  readonly nowMs: number;
   readonly startLsn: number;
   /** The end of the WAL. */
   readonly endLsn: number;
@@ -37,21 +41,24 @@ export interface RepeatCheckOptions {
 type Replay = readonly [fromLsn: number, toLsn: number, ...producerIds: number[]];
 
 const MAX_PRODUCER_IDS = 10;
+/** A little less than the default of `transactional.id.expiration.ms`. */
+const EXPIRY_MS = 6 * 24 * 60 * 60 * 1000;
 
 export class RepeatCheck {
-  /** True if the source has another producer id than at its last commit. */
+  /** True if the source has another producer id than at its last commit, unless that id has expired. */
   readonly canHaveFailedOver: boolean;
   readonly #topics: RepeatCheckOptions['topics'];
   readonly #checked = new Set<string>();
   #replay: Replay | undefined;
 
   /** @throws ConnectorFailure if the stored position is malformed */
-  constructor({ topics, stored, producerId, startLsn, endLsn }: RepeatCheckOptions) {
+  constructor(options: RepeatCheckOptions) {
+    const { topics, stored, producerId, startLsn, endLsn } = options;
     this.#topics = topics;
     this.#replay = parseReplay(stored?.['moldau_replay']);
     const storedId = stored?.['moldau_producer'];
-    this.canHaveFailedOver = storedId !== producerId;
-    if (typeof storedId !== 'number' || storedId === producerId) return;
+    this.canHaveFailedOver = storedId !== producerId && !hasProducerExpired(options);
+    if (typeof storedId !== 'number' || !this.canHaveFailedOver) return;
     const [fromLsn = startLsn, , ...earlierIds] = this.#replay ?? [];
     this.#replay = [fromLsn, endLsn, ...[...earlierIds, storedId].slice(-MAX_PRODUCER_IDS)];
   }
@@ -83,9 +90,17 @@ export class RepeatCheck {
   }
 
   /** Returns fields of the position. */
-  toOffset(producerId: number): SourceOffset {
-    return { moldau_producer: producerId, moldau_replay: this.#replay?.join() };
+  toOffset(producerId: number, nowMs: number): SourceOffset {
+    return { moldau_producer: producerId, moldau_time: nowMs, moldau_replay: this.#replay?.join() };
   }
+}
+
+/** A source that was idle or stopped for a week gets a new id. A standby takes its ids from another range. */
+function hasProducerExpired({ stored, producerId, isSameCluster, nowMs }: RepeatCheckOptions): boolean {
+  const { moldau_producer: storedId, moldau_time: timeMs } = stored ?? {};
+  if (typeof storedId !== 'number' || typeof timeMs !== 'number') return false;
+  const isSameRange = Math.floor(storedId / PRODUCER_ID_RANGE) === Math.floor(producerId / PRODUCER_ID_RANGE);
+  return isSameCluster && isSameRange && nowMs - timeMs >= EXPIRY_MS;
 }
 
 function parseReplay(text: unknown): Replay | undefined {

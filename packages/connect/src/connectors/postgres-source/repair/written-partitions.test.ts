@@ -51,6 +51,13 @@ test('a missing or unreadable topic is a loss only at the start, which waits for
   }
 });
 
+test('an unreadable topic is no loss after a restart', async () => {
+  const source = new Source();
+  source.commit(0, 0);
+  source.stateOf = () => 'denied';
+  assert.deepEqual(await source.restart().findLosses('restarting'), []);
+});
+
 test('after a failover, a removed record counts as lost unless the source had seen its removal', async () => {
   for (const earlier of [undefined, 'running', 'restarting'] as const) {
     const source = new Source();

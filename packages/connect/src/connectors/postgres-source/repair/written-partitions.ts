@@ -114,7 +114,7 @@ export class WrittenPartitions {
    * Returns each loss once. The caller must store its response together with `toOffsets`.
    *
    * A session cannot commit after a failover. While it is `running`, a missing topic was therefore deleted on
-   * purpose, and a record that it may not read has only got another leader.
+   * purpose. Unless it is `recovering`, a record that it may not read has only got another leader epoch.
    *
    * @throws RetriableError or KafkaError
    */
@@ -142,7 +142,7 @@ export class WrittenPartitions {
         this.isChanged ||= producerId !== CLEANED;
         continue;
       }
-      if (state === 'present' || (state === 'denied' && session === 'running')) {
+      if (state === 'present' || (state === 'denied' && session !== 'recovering')) {
         this.#entries.set(key, [topic, partition, leaderEpoch, ...marks]);
         this.isChanged ||= leaderEpoch !== knownEpoch;
         continue;
