@@ -4,7 +4,9 @@ import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support';
-import { defineSink, defineSource, type SinkRecord, type SourceRecord } from './connector.ts';
+import { defineSink, defineSource } from './connector.ts';
+import type { SinkRecord } from './sink/writer-api.ts';
+import type { SourceRecord } from './source/source-api.ts';
 import { startConnectors } from './start-connectors.ts';
 
 /** In the form of a Kafka Connect config file. */

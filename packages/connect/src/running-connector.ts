@@ -5,13 +5,8 @@
 // - close() flushes buffered records to the destination, within a time limit.
 
 import { type Kafka, KafkaError, type Logger, type Producer, type Status } from '@moldau/client';
-import {
-  type BufferingSinkWriter,
-  ConnectorFailure,
-  type PartitionWriter,
-  RetriableError,
-  type SourceProgress,
-} from './connector.ts';
+import { ConnectorFailure, RetriableError, type SourceProgress } from './connector.ts';
+import type { BufferingSinkWriter, PartitionWriter } from './sink/writer-api.ts';
 import type { PlannedSink, PlannedSource } from './connector-plan.ts';
 import { whenAborted } from './sink/partition-pipeline.ts';
 import { toBufferingWriter } from './sink/direct-writer.ts';

@@ -9,7 +9,8 @@ import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support';
 import { type LoggedEvent, recordInto } from '../test-support/recorded-log.ts';
-import { defineSink, type SinkWriter, RetriableError, type SinkRecord } from './connector.ts';
+import { defineSink, RetriableError } from './connector.ts';
+import type { SinkWriter, SinkRecord } from './sink/writer-api.ts';
 import { startConnectors, type RunningConnectors } from './start-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });

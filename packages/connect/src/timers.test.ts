@@ -10,7 +10,8 @@ import { openSink, sinkRecord, writeAndFlush } from '../test-support/open-sink.t
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../test-support/simulated-connect.ts';
 import { trustedAccess } from './connector-access.ts';
 import { planConnectors } from './connector-plan.ts';
-import { defineSink, defineSource, RetriableError, type SinkWriter } from './connector.ts';
+import { defineSink, defineSource, RetriableError } from './connector.ts';
+import type { SinkWriter } from './sink/writer-api.ts';
 import { httpSource } from './connectors/http-source.ts';
 import { parseConnectionUrl } from './connectors/postgres/connection-url.ts';
 import { PostgresDatabase } from './connectors/postgres/postgres-database.ts';

@@ -4,13 +4,13 @@
 import type { TopicPartition } from '@moldau/client';
 import { createLogger, formatLogEvent } from '@moldau/client/logger';
 import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import type { DryRun } from '../src/connector.ts';
 import type {
   BufferingSinkWriter,
-  DryRun,
   PartitionWriter,
   RejectRecord,
   SinkRecord,
-} from '../src/connector.ts';
+} from '../src/sink/writer-api.ts';
 import { trustedAccess } from '../src/connector-access.ts';
 import { planConnectors } from '../src/connector-plan.ts';
 import { toBufferingWriter } from '../src/sink/direct-writer.ts';

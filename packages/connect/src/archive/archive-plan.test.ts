@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import { DataError } from '@moldau/schemas/data/data-error';
-import type { SinkRecord } from '../connector.ts';
+import type { SinkRecord } from '../sink/writer-api.ts';
 import { trustedAccess } from '../connector-access.ts';
 import { planConnectors } from '../connector-plan.ts';
 import { sinkRecord } from '../../test-support/open-sink.ts';

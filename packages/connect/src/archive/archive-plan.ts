@@ -12,7 +12,7 @@ import type { Clock, Random } from '@moldau/runtime';
 import { conform } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
-import type { SinkRecord } from '../connector.ts';
+import type { SinkRecord } from '../sink/writer-api.ts';
 import type { ArchiveConfig } from './archive-config.ts';
 import type { ArchiveOptions, Rotation } from './archive-writer.ts';
 import { parseColumns, type Table } from './columns.ts';

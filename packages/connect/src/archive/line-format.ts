@@ -6,7 +6,7 @@ import { gzipSync } from 'node:zlib';
 import { DataError, mismatch } from '@moldau/schemas/data/data-error';
 import { type PayloadStyle, READABLE, stringifyJson, toPayload } from '@moldau/schemas/data/payload';
 import { getField } from '@moldau/schemas/data/schema';
-import type { SinkRecord } from '../connector.ts';
+import type { SinkRecord } from '../sink/writer-api.ts';
 import { asStruct, type Table } from './columns.ts';
 import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
 import { wellFormed } from './storage-type.ts';

@@ -7,7 +7,7 @@
 
 import { createHash } from 'node:crypto';
 import { type DataSchema, getField, isPlainObject } from '@moldau/schemas/data/schema';
-import type { SinkRecord } from '../connector.ts';
+import type { SinkRecord } from '../sink/writer-api.ts';
 
 /** Its value is a JSON array of field names. */
 export const UNAVAILABLE_HEADER = '__moldau.unavailable';

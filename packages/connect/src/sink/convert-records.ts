@@ -6,7 +6,8 @@
 import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/service';
 import type { Data } from '@moldau/schemas/data/schema';
-import { ConnectorFailure, RetriableError, type SinkRecord } from '../connector.ts';
+import { ConnectorFailure, RetriableError } from '../connector.ts';
+import type { SinkRecord } from './writer-api.ts';
 import type { Conversion } from '../conversion.ts';
 import type { Converter } from '../converters/converter.ts';
 import type { Transform } from '../transforms/transform.ts';

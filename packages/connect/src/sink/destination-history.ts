@@ -18,7 +18,8 @@ import {
   type LogReader,
   parsePosition,
 } from '@moldau/client/service';
-import { ConnectorFailure, type PartitionWriter, type SinkRecord } from '../connector.ts';
+import { ConnectorFailure } from '../connector.ts';
+import type { PartitionWriter, SinkRecord } from './writer-api.ts';
 
 /** The log no longer has the records that the sink has received from `offset` up to `previousOffset`. */
 export interface LogRewind {

@@ -13,7 +13,7 @@ import {
   type UndoneInserts,
   uniqueOffset,
   type WriterStart,
-} from '../connector.ts';
+} from './writer-api.ts';
 import { bisectBatch } from './bisect-batch.ts';
 
 export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): BufferingSinkWriter {

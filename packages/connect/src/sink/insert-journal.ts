@@ -15,7 +15,8 @@
 // - `undo` can be repeated after a failure at any step.
 
 import type { Clock } from '@moldau/runtime';
-import { ConnectorFailure, type LostRecords, type UndoneInserts } from '../connector.ts';
+import { ConnectorFailure } from '../connector.ts';
+import type { LostRecords, UndoneInserts } from './writer-api.ts';
 
 /** Marks the record of a new row. If the log loses it, the source sends the row again if it still exists. */
 export const INSERT_HEADER = '__moldau.insert';

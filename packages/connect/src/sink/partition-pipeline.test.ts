@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { LogReader } from '@moldau/client/service';
-import { type PartitionWriter, RewindError } from '../connector.ts';
+import { RewindError } from '../connector.ts';
+import type { PartitionWriter } from './writer-api.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import { DestinationHistory } from './destination-history.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';

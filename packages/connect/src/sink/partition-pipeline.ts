@@ -15,13 +15,8 @@
 import type { OwnedPartition } from '@moldau/client';
 import type { LogHistory, LogPosition } from '@moldau/client/service';
 import { Mutex } from '@moldau/primitives';
-import {
-  type PartitionWriter,
-  RewindError,
-  type RejectRecord,
-  RetriableError,
-  type SinkRecord,
-} from '../connector.ts';
+import { RewindError, RetriableError } from '../connector.ts';
+import type { PartitionWriter, RejectRecord, SinkRecord } from './writer-api.ts';
 import type { DeadLetters, RejectedRecord } from './dead-letters.ts';
 import type { DestinationHistory } from './destination-history.ts';
 import { type RetryOptions, retry } from './retry.ts';

@@ -2,7 +2,7 @@
 //
 // Invariant: the warning says that all lost rows are deleted only if that holds for every partition.
 
-import type { UndoneInserts } from '../connector.ts';
+import type { UndoneInserts } from './writer-api.ts';
 import type { LogRewind } from './destination-history.ts';
 
 export interface RewindReport {
@@ -31,7 +31,7 @@ export function rewindWarning(reports: readonly RewindReport[]): string | undefi
         'has deleted. Start the source if it is stopped, or create it again if it was removed.',
     );
   else if (reports.some(({ undone }) => undone !== undefined && undone.deletedRows > 0))
-    sentences.push("The source sends the existing rows again. Check its status for a failure or a warning.");
+    sentences.push('The source sends the existing rows again. Check its status for a failure or a warning.');
   return sentences.join(' ');
 }
 

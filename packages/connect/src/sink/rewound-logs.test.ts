@@ -3,14 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DAY, MINUTE, SECOND, SimulatedConnect } from '../../test-support/simulated-connect.ts';
-import {
-  defineSink,
-  type PartitionWriter,
-  type SinkDefinition,
-  type SinkWriter,
-  type UndoneInserts,
-  uniqueOffset,
-} from '../connector.ts';
+import { defineSink, type SinkDefinition } from '../connector.ts';
+import { type PartitionWriter, type SinkWriter, type UndoneInserts, uniqueOffset } from './writer-api.ts';
 import { startConnectors, type RunningConnectors } from '../start-connectors.ts';
 
 /** A destination that stores its offset and history with the records, which are `value@uniqueOffset`. */

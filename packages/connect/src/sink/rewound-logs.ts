@@ -10,12 +10,8 @@ import { checkPosition, type LogPosition, openLogReader } from '@moldau/client/s
 import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import { batchIsControl, batchProducerId, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
-import {
-  type BufferingSinkWriter,
-  ConnectorFailure,
-  RetriableError,
-  type UndoneInserts,
-} from '../connector.ts';
+import { ConnectorFailure, RetriableError } from '../connector.ts';
+import type { BufferingSinkWriter, UndoneInserts } from './writer-api.ts';
 import { DestinationHistory, type LogRewind } from './destination-history.ts';
 import type { OpenedWriter } from './partition-pipeline.ts';
 import { errorMessage, isRetriableKafkaError } from './retry.ts';

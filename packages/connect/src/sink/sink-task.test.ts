@@ -4,15 +4,8 @@ import { test } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support';
-import {
-  defineSink,
-  type BufferingSinkWriter,
-  type PartitionWriter,
-  RewindError,
-  RecordError,
-  type SinkWriter,
-  RetriableError,
-} from '../connector.ts';
+import { defineSink, RewindError, RecordError, RetriableError } from '../connector.ts';
+import type { BufferingSinkWriter, PartitionWriter, SinkWriter } from './writer-api.ts';
 import { startConnectors, type RunningConnectors } from '../start-connectors.ts';
 
 const TOLERANT = { 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': 'letters' };

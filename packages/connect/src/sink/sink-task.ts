@@ -16,24 +16,14 @@
 
 import type { Consumer, FetchedRecords, Kafka, Logger, OwnedPartition, TopicPartition } from '@moldau/client';
 import type { OffsetResetMessage as OffsetReset } from '@moldau/client/diagnostics';
-import {
-  EXTERNAL_OFFSETS_METADATA,
-  hasMoved,
-  toCommitMetadata,
-  type SupervisedLoop,
-} from '@moldau/client/service';
+import { hasMoved, type SupervisedLoop } from '@moldau/client/service';
 import { partitionKey, sleep } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
-import {
-  ConnectorFailure,
-  type BufferingSinkWriter,
-  RewindError,
-  RetriableError,
-  type SinkRecord,
-  type RetryPolicy,
-} from '../connector.ts';
+import { RewindError, RetriableError, type RetryPolicy } from '../connector.ts';
+import type { BufferingSinkWriter, SinkRecord } from './writer-api.ts';
 import type { Conversion } from '../conversion.ts';
 import { DeadLetters, type DeadLettersOptions, type RejectedRecord } from './dead-letters.ts';
+import { OffsetCommitter, type TaskOffsetBackup } from './offset-committer.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
 import { createRetryLoop, errorMessage, retry, type RetryOptions } from './retry.ts';
 import { RewindFollower } from './rewind-follower.ts';
@@ -41,7 +31,6 @@ import type { RewindReport } from './rewind-warning.ts';
 import { RewoundLogs } from './rewound-logs.ts';
 import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
 import { type SinkConfig, sinkGroupId } from './sink-config.ts';
-import { STALL_AFTER_MS } from '../task-scope.ts';
 
 type RawConsumer = Consumer<RawConsumerRecord>;
 type FetchedBatch = FetchedRecords<RawConsumerRecord>;
@@ -69,16 +58,6 @@ export interface SinkTaskOptions {
   readonly logger: Logger;
 }
 
-/** The copy of the sink's offsets. Only a member can commit to its group, so a task restores them itself. */
-export interface TaskOffsetBackup {
-  /** Returns the offset that a partition had, if it can have expired while the task was disconnected. */
-  readonly expiredOffset: (partition: TopicPartition) => number | undefined;
-  /** Returns true if the sink has been reset, so that an expired offset must not be committed. */
-  readonly wasReset: () => Promise<boolean>;
-  readonly onAssigned: () => void;
-  readonly onCommit: () => void;
-}
-
 /** The retry state of a partition that is being read again from `offset` after a RewindError. */
 interface Rewind {
   readonly offset: number;
@@ -88,10 +67,6 @@ interface Rewind {
 
 const TICK_MS = 1000;
 const MAX_CHECK_RETRIES = 8;
-/** A broker stores a commit as one batch, which must stay below message.max.bytes. */
-const MAX_COMMIT_PARTITIONS = 1000;
-/** The lowest value of offsets.retention.minutes. */
-const MIN_RETENTION_MS = 60_000;
 /** Interval at which a persistent error is logged again. */
 const LOG_INTERVAL_MS = 60_000;
 /**
@@ -107,6 +82,7 @@ export class SinkTask {
   readonly #deadLetters: DeadLetters;
   readonly #rewoundLogs: RewoundLogs;
   readonly #follower: RewindFollower;
+  readonly #committer: OffsetCommitter;
   readonly #abortController = new AbortController();
   readonly #inFlight = new Set<Promise<void>>();
   #failure: unknown;
@@ -125,23 +101,12 @@ export class SinkTask {
   #loggedAt = 0;
   #recordCount = 0;
   readonly #topics = new Set<string>();
-  #committedAt = 0;
-  #isCommitting = false;
-  /** The start and the last error of a series of periodic commits of which none has succeeded. */
-  #failingCommits: { readonly since: number; error?: string } | undefined;
-  /** The partitions that were reset, and have neither delivered a batch nor committed their start since. */
-  readonly #unstarted = new Set<string>();
-  readonly #createdAt: number;
-  #hasRestored = false;
-  /** Whether the task has restored an offset, and has not yet ruled out a reset. */
-  #mayUndoReset = false;
   #timer: Timer | undefined;
 
   constructor(options: SinkTaskOptions) {
     const { kafka, config, name, task, logger, sessionTimeout = 10_000 } = options;
     this.#options = options;
     this.#rewoundLogs = new RewoundLogs(options);
-    this.#createdAt = kafka.cluster.clock.now();
     const pattern = config['topics.regex'];
     const topics: readonly (string | RegExp)[] =
       pattern === undefined ? config.topics! : [new RegExp(`^(?:${pattern})$`, 'u')];
@@ -158,11 +123,19 @@ export class SinkTask {
       onRebalance: { assigned: () => this.#onAssigned() },
       onOffsetReset: (reset) => this.#onOffsetReset(reset),
     });
+    this.#committer = new OffsetCommitter({
+      consumer: this.#consumer,
+      clock: kafka.cluster.clock,
+      config,
+      storesOffsets: options.storesOffsets === true,
+      backup: options.backup,
+      onFailure: (error) => this.#fail(error),
+    });
     this.#follower = new RewindFollower({
       logs: this.#rewoundLogs,
       consumer: this.#consumer,
       pipelines: this.#pipelines,
-      commitMetadata: this.#metadataPrefix,
+      commitMetadata: this.#committer.metadataPrefix,
       retryOptions: this.#retryOptions('idle partitions'),
       signal: this.#abortController.signal,
     });
@@ -263,7 +236,7 @@ export class SinkTask {
       }
       if (batch === undefined) return;
       source.hold(batch.partition);
-      this.#unstarted.delete(partitionKey(batch.partition));
+      this.#committer.onBatch(batch.partition);
       const work = this.#deliver(batch)
         .catch((error: unknown) => this.#fail(error))
         .finally(() => {
@@ -361,7 +334,7 @@ export class SinkTask {
       retryOptions: this.#retryOptions(name),
       deadLetters: this.#deadLetters,
     });
-    if (!this.#commitsStarts) pipeline.committed = startOffset;
+    if (!this.#committer.commitsStarts) pipeline.committed = startOffset;
     this.#pipelines.set(name, pipeline);
     return pipeline;
   }
@@ -424,8 +397,8 @@ export class SinkTask {
       if (wasReading && pipeline.durable < offset) this.#consumer.seek(partition, pipeline.durable);
       return;
     }
-    this.#unstarted.add(partitionKey(partition));
-    if (reason === 'no-committed-offset' && this.#restore(partition)) return;
+    this.#committer.onReset(partition);
+    if (reason === 'no-committed-offset' && this.#committer.restore(partition)) return;
     const fields = { ...partition, offset, reason: message };
     if (reason === 'no-committed-offset' && topicsWithLostOffsets?.has(topic) !== true)
       logger.info(
@@ -511,33 +484,13 @@ export class SinkTask {
 
   #updateStallReason(): void {
     const { status } = this.#consumer;
-    const reason = status.state === 'stalled' ? status.reason : this.#commitStallReason();
+    const reason = status.state === 'stalled' ? status.reason : this.#committer.stallReason;
     if (reason !== undefined && this.#tryAcquireWarning(this.#stallReason === undefined))
       this.#options.logger.warn(
         { event: 'sink.consumer_stalled', reason },
         'consumer stalled, waiting for Kafka',
       );
     this.#stallReason = reason;
-  }
-
-  #commitStallReason(): string | undefined {
-    const now = this.#options.kafka.cluster.clock.monotonic();
-    const { since = now, error = 'the coordinator does not respond' } = this.#failingCommits ?? {};
-    return now - since < STALL_AFTER_MS ? undefined : `offset commits are failing: ${error}`;
-  }
-
-  async #commitPeriodically(now: number): Promise<void> {
-    this.#committedAt = now;
-    this.#isCommitting = true;
-    const failing = (this.#failingCommits ??= { since: now });
-    try {
-      await this.#commit([...this.#pipelines.values()]);
-      this.#failingCommits = undefined;
-    } catch (error) {
-      failing.error = errorMessage(error);
-    } finally {
-      this.#isCommitting = false;
-    }
   }
 
   #scheduleTick(): void {
@@ -549,9 +502,7 @@ export class SinkTask {
           () => this.#clearRewindIfAdvanced(pipeline),
           (error: unknown) => this.#onError(pipeline, error),
         );
-      const now = this.#options.kafka.cluster.clock.monotonic();
-      const isDue = now - this.#committedAt >= this.#options.config['offset.flush.interval.ms'];
-      if (isDue && !this.#isCommitting) void this.#commitPeriodically(now);
+      void this.#committer.commitIfDue(this.#pipelines.values());
       if (!this.#abortController.signal.aborted) this.#scheduleTick();
     });
   }
@@ -565,81 +516,19 @@ export class SinkTask {
           this.#fail(error);
       });
     await Promise.all(pipelines.map(flush));
-    await this.#commit(pipelines, deadline).catch((error: unknown) =>
-      this.#options.logger.warn(
-        { event: 'sink.commit_failed', reason: errorMessage(error) },
-        'offset commit failed, records will be redelivered',
-      ),
-    );
+    await this.#committer
+      .commit(pipelines, deadline)
+      .catch((error: unknown) =>
+        this.#options.logger.warn(
+          { event: 'sink.commit_failed', reason: errorMessage(error) },
+          'offset commit failed, records will be redelivered',
+        ),
+      );
     for (const pipeline of pipelines) {
       for (const state of [this.#pipelines, this.#errors, this.#rewinds])
         state.delete(partitionKey(pipeline.partition));
       void pipeline.discard();
     }
-  }
-
-  async #commit(pipelines: readonly PartitionPipeline[], signal?: AbortSignal): Promise<void> {
-    if (this.#mayUndoReset && (await this.#options.backup.wasReset()))
-      return this.#fail(
-        new ConnectorFailure(
-          "The sink's offsets were reset while this task was disconnected. Restart the task.",
-        ),
-      );
-    this.#mayUndoReset = false;
-    // Exclude revoked partitions, because a single revoked partition would fail the entire commit.
-    const advanced = pipelines.filter(
-      ({ partition, durable, committed }) => !partition.signal.aborted && durable > committed,
-    );
-    const prefix = this.#metadataPrefix;
-    const durable = advanced.map(({ partition: { topic, partition }, position }) => ({
-      topic,
-      partition,
-      offset: position.offset,
-      metadata: `${prefix} ${toCommitMetadata(position)}`.trimStart(),
-    }));
-    const starts = this.#uncommittedStarts();
-    if (durable.length + starts.length === 0) return;
-    const offsets = [...durable, ...starts.map((start) => ({ ...start, metadata: prefix }))];
-    for (let index = 0; index < offsets.length; index += MAX_COMMIT_PARTITIONS)
-      await this.#consumer.commit(offsets.slice(index, index + MAX_COMMIT_PARTITIONS), signal && { signal });
-    this.#options.backup.onCommit();
-    advanced.forEach((pipeline, index) => (pipeline.committed = durable[index]!.offset));
-    for (const start of starts) this.#unstarted.delete(partitionKey(start));
-  }
-
-  get #metadataPrefix(): string {
-    return this.#options.storesOffsets === true ? EXTERNAL_OFFSETS_METADATA : '';
-  }
-
-  /** Moves a partition that has no committed offset to its expired one. Returns false if there is none. */
-  #restore(partition: TopicPartition): boolean {
-    // Expired offsets were restored before the task started, so an operator has deleted this one.
-    if (this.#options.kafka.cluster.clock.now() - this.#createdAt < MIN_RETENTION_MS) return false;
-    const offset = this.#options.backup.expiredOffset(partition);
-    if (offset === undefined) return false;
-    this.#hasRestored = true;
-    this.#mayUndoReset = true;
-    this.#consumer.seek(partition, offset);
-    return true;
-  }
-
-  /**
-   * Such a task commits its start position even before it has delivered a record. Otherwise it would start
-   * elsewhere after a restart, and skip or repeat the records in between.
-   */
-  get #commitsStarts(): boolean {
-    return this.#hasRestored || this.#options.config['auto.offset.reset'] === 'latest';
-  }
-
-  #uncommittedStarts(): readonly (TopicPartition & { readonly offset: number })[] {
-    if (!this.#commitsStarts) return [];
-    const paused = new Set(this.#consumer.paused.map(partitionKey));
-    return this.#consumer.assignment.flatMap((partition) => {
-      const name = partitionKey(partition);
-      const offset =
-        this.#unstarted.has(name) && !paused.has(name) ? this.#consumer.position(partition) : undefined;
-      return offset === undefined ? [] : { ...partition, offset };
-    });
   }
 
   #fail(error: unknown): void {

@@ -9,7 +9,8 @@
 import type { Consumer, Kafka } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import type { RawRecord } from '@moldau/client/service';
-import { ConnectorFailure, RetriableError, type SinkRecord } from '../connector.ts';
+import { ConnectorFailure, RetriableError } from '../connector.ts';
+import type { SinkRecord } from './writer-api.ts';
 import type { PlannedSink } from '../connector-plan.ts';
 import { TaskScope } from '../task-scope.ts';
 import { convertRecords, type RawConsumerRecord } from './convert-records.ts';

@@ -7,7 +7,8 @@
 
 import type { StoredRecord } from '@moldau/client';
 import { isObject } from '@moldau/schemas/data/json';
-import { RetriableError, type SourceOffset, type SourcePartition } from '../connector.ts';
+import { RetriableError } from '../connector.ts';
+import type { SourceOffset, SourcePartition } from './source-api.ts';
 import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
 
 export class CommittedOffsets {

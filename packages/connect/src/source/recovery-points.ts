@@ -6,7 +6,7 @@ import {
   describeMirrorsResponse,
   newDescribeMirrorsRequest,
 } from '@moldau/protocol/messages/describe-mirrors';
-import type { RecoveryPoint } from '../connector.ts';
+import type { RecoveryPoint } from './source-api.ts';
 
 const API = { request: describeMirrorsRequest, response: describeMirrorsResponse };
 

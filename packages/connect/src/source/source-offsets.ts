@@ -8,7 +8,7 @@
 
 import { isObject } from '@moldau/schemas/data/json';
 import type { CompactedTopic, TopicEntry } from '../compacted-topic.ts';
-import type { SourceOffsets, SourcePartition } from '../connector.ts';
+import type { SourceOffsets, SourcePartition } from './source-api.ts';
 
 /** A source partition and its offset, as Kafka Connect's REST API represents them. */
 export interface StoredOffset {

@@ -22,15 +22,15 @@ import { createTopicIfMissing } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { toTopicRecord } from '../compacted-topic.ts';
-import {
-  RetriableError,
-  type SourceOffset,
-  type SourcePartition,
-  type SourceTopics,
-  type SourceTransaction,
-  type SourceTransactions,
-  type WrittenRecord,
-} from '../connector.ts';
+import { RetriableError } from '../connector.ts';
+import type {
+  SourceOffset,
+  SourcePartition,
+  SourceTopics,
+  SourceTransaction,
+  SourceTransactions,
+  WrittenRecord,
+} from './source-api.ts';
 import type { Conversion } from '../conversion.ts';
 import { errorMessage, isRejection } from '../sink/retry.ts';
 import type { TaskScope } from '../task-scope.ts';

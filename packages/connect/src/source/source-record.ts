@@ -13,7 +13,7 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import { type Data, type DataSchema, isPlainObject } from '@moldau/schemas/data/schema';
 import { encodeUtf8 } from '@moldau/schemas/data/value-text';
-import type { SourceRecord } from '../connector.ts';
+import type { SourceRecord } from './source-api.ts';
 import type { Conversion } from '../conversion.ts';
 import type { Converter } from '../converters/converter.ts';
 

@@ -20,15 +20,15 @@ import {
 } from '@moldau/protocol/records';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { parseJsonBytes } from '@moldau/schemas/data/json';
-import {
-  type CommittedRange,
-  type RecordCheck,
-  RetriableError,
-  type StoredKey,
-  type TopicExtent,
-  type TopicExtents,
-  type WrittenRecord,
-} from '../connector.ts';
+import { RetriableError } from '../connector.ts';
+import type {
+  CommittedRange,
+  RecordCheck,
+  StoredKey,
+  TopicExtent,
+  TopicExtents,
+  WrittenRecord,
+} from './source-api.ts';
 import type { Converter } from '../converters/converter.ts';
 
 const ABSENT_TOPIC_ERRORS = ['UNKNOWN_TOPIC_OR_PARTITION', 'TOPIC_AUTHORIZATION_FAILED'];

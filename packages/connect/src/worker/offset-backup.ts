@@ -21,7 +21,7 @@ import { uuidToString } from '@moldau/protocol';
 import { isObject } from '@moldau/schemas/data/json';
 import { hasMembers, OffsetKeeper, runAsMember } from '../sink/offset-keeper.ts';
 import { errorMessage, isRejection } from '../sink/retry.ts';
-import type { TaskOffsetBackup } from '../sink/sink-task.ts';
+import type { TaskOffsetBackup } from '../sink/offset-committer.ts';
 
 export interface OffsetBackupOptions {
   readonly kafka: Kafka;

@@ -15,10 +15,8 @@ import {
   RetriableError,
   type SourceContext,
   type SourceProgress,
-  type SourceTransaction,
-  type SourceTransactions,
-  type WrittenRecord,
 } from '../../connector.ts';
+import type { SourceTransaction, SourceTransactions, WrittenRecord } from '../../source/source-api.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import { toUuid } from '../unavailable-values.ts';
 import { type CaptureConfig, qualify } from './capture-config.ts';

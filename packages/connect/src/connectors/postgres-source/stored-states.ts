@@ -11,7 +11,7 @@ import type {
   SourcePartition,
   SourceTransaction,
   SourceTransactions,
-} from '../../connector.ts';
+} from '../../source/source-api.ts';
 
 /** The order is part of the stored format. */
 const STATE_NAMES = ['snapshots', 'tables', 'repairs', 'partitions'] as const;

@@ -9,7 +9,8 @@
 //
 // Invariant: after a restart from `toOffset()`, `admit` is true exactly for the changes after that position.
 
-import { ConnectorFailure, type SourceOffset } from '../../connector.ts';
+import { ConnectorFailure } from '../../connector.ts';
+import type { SourceOffset } from '../../source/source-api.ts';
 
 interface PartialTransaction {
   readonly xid: number;

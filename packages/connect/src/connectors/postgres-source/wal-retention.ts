@@ -8,7 +8,7 @@
 // - A copy that lacks more WAL than the limit holds nothing back, and a warning says so.
 
 import { invariant } from '@moldau/primitives';
-import type { RecoveryPoint } from '../../connector.ts';
+import type { RecoveryPoint } from '../../source/source-api.ts';
 
 const MIB = 1024 * 1024;
 const MAX_HELD_BYTES = 1024 * MIB;

@@ -13,7 +13,8 @@ import {
   isPlainObject,
   memoizeBySchema,
 } from '@moldau/schemas/data/schema';
-import { RecordError, type SinkRecord, uniqueOffset } from '../../connector.ts';
+import { RecordError } from '../../connector.ts';
+import { type SinkRecord, uniqueOffset } from '../../sink/writer-api.ts';
 import { findUnavailableFields } from '../unavailable-values.ts';
 import { checkIdentifier } from './table-definition.ts';
 

@@ -15,7 +15,8 @@ import {
   optional,
   type ParsedConfig,
 } from '../../config/config-def.ts';
-import { ConnectorFailure, defineSink, RecordError, type SinkRecord } from '../../connector.ts';
+import { ConnectorFailure, defineSink, RecordError } from '../../connector.ts';
+import type { SinkRecord } from '../../sink/writer-api.ts';
 import { type Change, type ChangeRules, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';

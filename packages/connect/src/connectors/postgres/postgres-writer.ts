@@ -27,19 +27,21 @@ import {
   secret,
 } from '../../config/config-def.ts';
 import {
-  type BufferingSinkWriter,
   ConnectorFailure,
   type DryRun,
-  type LostRecords,
-  type PartitionWriter,
   RecordError,
-  type RejectRecord,
   RetriableError,
   type SinkContext,
-  type SinkRecord,
-  type UndoneInserts,
-  type WriterStart,
 } from '../../connector.ts';
+import type {
+  BufferingSinkWriter,
+  LostRecords,
+  PartitionWriter,
+  RejectRecord,
+  SinkRecord,
+  UndoneInserts,
+  WriterStart,
+} from '../../sink/writer-api.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
 import { COPY_HEADER, INSERT_HEADER, InsertJournal } from '../../sink/insert-journal.ts';
 import { errorMessage, probeDestination } from '../../sink/retry.ts';

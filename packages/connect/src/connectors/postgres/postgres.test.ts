@@ -6,13 +6,8 @@ import { testDatabase } from '@moldau/broker/test-support/database';
 import { parseJson } from '@moldau/schemas/data/json';
 import type { DataSchema } from '@moldau/schemas/data/schema';
 import { Client } from 'pg';
-import {
-  ConnectorFailure,
-  type PartitionWriter,
-  RewindError,
-  RetriableError,
-  type SinkRecord,
-} from '../../connector.ts';
+import { ConnectorFailure, RewindError, RetriableError } from '../../connector.ts';
+import type { PartitionWriter, SinkRecord } from '../../sink/writer-api.ts';
 import { startDisconnectingProxy } from '../../../test-support/disconnecting-proxy.ts';
 import { writeAndFlush, openSink, type TestSink, sinkRecord } from '../../../test-support/open-sink.ts';
 import { deliverAcrossRewinds, DELIVERED_ACROSS_REWINDS } from '../../../test-support/rewound-log.ts';

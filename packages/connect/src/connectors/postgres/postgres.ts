@@ -15,7 +15,8 @@ import {
   optional,
   type ParsedConfig,
 } from '../../config/config-def.ts';
-import { defineSink, type SinkRecord } from '../../connector.ts';
+import { defineSink } from '../../connector.ts';
+import type { SinkRecord } from '../../sink/writer-api.ts';
 import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
 import { type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';

@@ -15,13 +15,8 @@
 import { isNumeric } from '@moldau/schemas/data/exact-number';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
-import {
-  ConnectorFailure,
-  RecordError,
-  RetriableError,
-  type SinkRecord,
-  uniqueOffset,
-} from '../../connector.ts';
+import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
+import { type SinkRecord, uniqueOffset } from '../../sink/writer-api.ts';
 import { findUnavailableFields } from '../unavailable-values.ts';
 
 export interface BulkOptions {

@@ -6,7 +6,8 @@
 // - If the history cannot be read or stored, the task fails before it writes a document.
 
 import type { TopicPartition } from '@moldau/client';
-import { ConnectorFailure, type HistoryStore, type StoredHistory } from '../../connector.ts';
+import { ConnectorFailure } from '../../connector.ts';
+import type { HistoryStore, StoredHistory } from '../../sink/writer-api.ts';
 import type { HttpResponse } from '../http-client.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
 

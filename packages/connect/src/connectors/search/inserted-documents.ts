@@ -5,13 +5,13 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
+import { RecordError } from '../../connector.ts';
 import {
   type InsertTracker,
   type LostRecords,
-  RecordError,
   type SinkRecord,
   uniqueOffset,
-} from '../../connector.ts';
+} from '../../sink/writer-api.ts';
 import {
   COPY_HEADER,
   HEAD_PAGE,

@@ -7,14 +7,14 @@
 // - The changes of one document are sent in the order of their records.
 
 import { DataError } from '@moldau/schemas/data/data-error';
-import {
-  type HistoryStore,
-  RecordError,
-  type RejectRecord,
-  type SinkRecord,
-  type SinkWriter,
-  type WriteContext,
-} from '../../connector.ts';
+import { RecordError } from '../../connector.ts';
+import type {
+  HistoryStore,
+  RejectRecord,
+  SinkRecord,
+  SinkWriter,
+  WriteContext,
+} from '../../sink/writer-api.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
 import {
   type BulkAction,

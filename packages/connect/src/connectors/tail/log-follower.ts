@@ -30,7 +30,8 @@ import { createHash } from 'node:crypto';
 import type { Logger } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
-import { ConnectorFailure, RetriableError, type SourceTransactions } from '../../connector.ts';
+import { ConnectorFailure, RetriableError } from '../../connector.ts';
+import type { SourceTransactions } from '../../source/source-api.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
 

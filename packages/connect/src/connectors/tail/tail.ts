@@ -6,13 +6,8 @@
 import { dirname, resolve } from 'node:path';
 import { canonicalPath } from '@moldau/primitives/config';
 import { boolean, integer, list, oneOf, readablePath } from '../../config/config-def.ts';
-import {
-  ConnectorFailure,
-  defineSource,
-  type SourceContext,
-  type SourceRecord,
-  type SourceTransactions,
-} from '../../connector.ts';
+import { ConnectorFailure, defineSource, type SourceContext } from '../../connector.ts';
+import type { SourceRecord, SourceTransactions } from '../../source/source-api.ts';
 import { asSentence, errorMessage } from '../../sink/retry.ts';
 import { classifyRecordError } from '../../source/source-record.ts';
 import { SourceSessions } from '../../source/source-sessions.ts';

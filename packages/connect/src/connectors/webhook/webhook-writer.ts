@@ -17,15 +17,8 @@ import type { Clock } from '@moldau/runtime';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { READABLE, stringifyJson, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
-import {
-  ConnectorFailure,
-  RecordError,
-  RetriableError,
-  type SinkContext,
-  type SinkRecord,
-  type SinkWriter,
-  type WriteContext,
-} from '../../connector.ts';
+import { ConnectorFailure, RecordError, RetriableError, type SinkContext } from '../../connector.ts';
+import type { SinkRecord, SinkWriter, WriteContext } from '../../sink/writer-api.ts';
 import { bisectBatch } from '../../sink/bisect-batch.ts';
 import { javaReplace } from '../../transforms/java-pattern.ts';
 import { exchange, type HttpEndpoint, type HttpResponse } from '../http-client.ts';

@@ -11,7 +11,7 @@
 
 import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { stringifyJson } from '@moldau/schemas/data/payload';
-import type { SourceRecord } from '../../../connector.ts';
+import type { SourceRecord } from '../../../source/source-api.ts';
 import { COPY_HEADER, INSERT_HEADER } from '../../../sink/insert-journal.ts';
 import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import type { CaptureConfig } from '../capture-config.ts';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { overrideLimits } from '@moldau/primitives';
 import type { DataSchema } from '@moldau/schemas/data/schema';
 import fc from 'fast-check';
-import type { StoredKey } from '../../../connector.ts';
+import type { StoredKey } from '../../../source/source-api.ts';
 import { KeySweep } from './key-sweep.ts';
 
 const SCHEMA: DataSchema = { type: 'struct', fields: [{ field: 'id', type: 'int32' }] };

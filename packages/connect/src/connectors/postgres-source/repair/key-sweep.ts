@@ -18,7 +18,7 @@ import { parseJson } from '@moldau/schemas/data/json';
 import { getTemporalType, INFINITIES } from '@moldau/schemas/data/logical-type';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import type { DataSchema } from '@moldau/schemas/data/schema';
-import type { StoredKey } from '../../../connector.ts';
+import type { StoredKey } from '../../../source/source-api.ts';
 import type { Row } from '../events/table-format.ts';
 
 const DELETED_KEYS = new InternalLimit('connect.repair-deleted-keys', 1000);

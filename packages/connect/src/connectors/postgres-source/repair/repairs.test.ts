@@ -4,7 +4,7 @@ import { recordInto } from '../../../../test-support/recorded-log.ts';
 import type { RawConfig } from '../../../config/parse-config.ts';
 import { trustedAccess } from '../../../connector-access.ts';
 import { planConnectors } from '../../../connector-plan.ts';
-import type { SourceOffset, TopicExtents } from '../../../connector.ts';
+import type { SourceOffset, TopicExtents } from '../../../source/source-api.ts';
 import { CaptureConfig } from '../capture-config.ts';
 import type { SourceConfigs } from '../postgres-source-configs.ts';
 import { SnapshotPlan } from '../snapshot/snapshot-plan.ts';

@@ -9,13 +9,13 @@
 
 import type { Logger } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
-import {
-  ConnectorFailure,
-  type SourceOffset,
-  type SourceTopics,
-  type TopicExtents,
-  type TransformEffect,
-} from '../../../connector.ts';
+import { ConnectorFailure } from '../../../connector.ts';
+import type {
+  SourceOffset,
+  SourceTopics,
+  TopicExtents,
+  TransformEffect,
+} from '../../../source/source-api.ts';
 import { type CaptureConfig, qualify, type TableName } from '../capture-config.ts';
 import { formatLsn } from '../server/pgoutput.ts';
 import type { CapturedTable } from '../server/publication.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { CommittedRange, SourceOffset } from '../../../connector.ts';
+import type { CommittedRange, SourceOffset } from '../../../source/source-api.ts';
 import { RepeatCheck, type RepeatCheckOptions } from './repeat-check.ts';
 
 const BEFORE_FAILOVER = { moldau_producer: 1 };

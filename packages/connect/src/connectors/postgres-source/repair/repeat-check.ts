@@ -9,12 +9,8 @@
 //   published, so a restart does not end it.
 
 import { PRODUCER_ID_RANGE } from '@moldau/protocol';
-import {
-  ConnectorFailure,
-  type CommittedRange,
-  type SourceOffset,
-  type SourceTopics,
-} from '../../../connector.ts';
+import { ConnectorFailure } from '../../../connector.ts';
+import type { CommittedRange, SourceOffset, SourceTopics } from '../../../source/source-api.ts';
 
 export interface RepeatedEvents {
   readonly topic: string;

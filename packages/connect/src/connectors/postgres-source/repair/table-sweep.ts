@@ -4,7 +4,7 @@
 // The deletes come first, because a new row can have taken a unique value from a deleted one.
 
 import { KafkaError } from '@moldau/client';
-import type { StoredKey } from '../../../connector.ts';
+import type { StoredKey } from '../../../source/source-api.ts';
 import { qualify } from '../capture-config.ts';
 import { wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { RecordCheck, WrittenRecord } from '../../../connector.ts';
+import type { RecordCheck, WrittenRecord } from '../../../source/source-api.ts';
 import { type StoredPartitions, WrittenPartitions } from './written-partitions.ts';
 
 const MINUTE_MS = 60_000;

@@ -13,13 +13,8 @@
 
 import type { TopicPartition } from '@moldau/client';
 import { partitionKey } from '@moldau/primitives';
-import {
-  ConnectorFailure,
-  RetriableError,
-  type SourceOffset,
-  type SourceTopics,
-  type WrittenRecord,
-} from '../../../connector.ts';
+import { ConnectorFailure, RetriableError } from '../../../connector.ts';
+import type { SourceOffset, SourceTopics, WrittenRecord } from '../../../source/source-api.ts';
 import type { StreamPosition } from '../stream-position.ts';
 
 /** The size of one offset. It is less than the default of `max.message.bytes`, also with escaped quotes. */

@@ -2,7 +2,7 @@
 
 import type { Logger } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
-import type { SourceTopics, SourceTransaction } from '../../../connector.ts';
+import type { SourceTopics, SourceTransaction } from '../../../source/source-api.ts';
 import type { CaptureConfig } from '../capture-config.ts';
 import type { EventWriter } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';

@@ -7,7 +7,8 @@
 // - If its topic can have rows that the table lacks, a truncate or deletes precede the copy.
 
 import { invariant } from '@moldau/primitives';
-import { ConnectorFailure, type SourceOffset } from '../../../connector.ts';
+import { ConnectorFailure } from '../../../connector.ts';
+import type { SourceOffset } from '../../../source/source-api.ts';
 import { type CaptureConfig, matches, qualify } from '../capture-config.ts';
 import type { CapturedTable, PublicationState } from '../server/publication.ts';
 import { Visibility } from './visibility.ts';

@@ -1,0 +1,161 @@
+// Commits the offsets of one sink task, and restores those that have expired while it was disconnected.
+//
+// Invariants:
+// - All records before a committed offset are durable in the destination, or precede the task's start.
+// - A restored offset is not committed if the sink has been reset.
+
+import type { Consumer, TopicPartition } from '@moldau/client';
+import { EXTERNAL_OFFSETS_METADATA, toCommitMetadata } from '@moldau/client/service';
+import { partitionKey } from '@moldau/primitives';
+import type { Clock } from '@moldau/runtime';
+import { ConnectorFailure } from '../connector.ts';
+import { STALL_AFTER_MS } from '../task-scope.ts';
+import type { PartitionPipeline } from './partition-pipeline.ts';
+import { errorMessage } from './retry.ts';
+import type { SinkConfig } from './sink-config.ts';
+
+export interface OffsetCommitterOptions {
+  readonly consumer: Pick<Consumer, 'assignment' | 'commit' | 'paused' | 'position' | 'seek'>;
+  readonly clock: Clock;
+  readonly config: SinkConfig;
+  readonly storesOffsets: boolean;
+  readonly backup: TaskOffsetBackup;
+  /** Fails the task. */
+  readonly onFailure: (error: ConnectorFailure) => void;
+}
+
+/** The copy of the sink's offsets. Only a member can commit to its group, so a task restores them itself. */
+export interface TaskOffsetBackup {
+  /** Returns the offset that a partition had, if it can have expired while the task was disconnected. */
+  readonly expiredOffset: (partition: TopicPartition) => number | undefined;
+  /** Returns true if the sink has been reset, so that an expired offset must not be committed. */
+  readonly wasReset: () => Promise<boolean>;
+  readonly onAssigned: () => void;
+  readonly onCommit: () => void;
+}
+
+/** A broker stores a commit as one batch, which must stay below message.max.bytes. */
+const MAX_COMMIT_PARTITIONS = 1000;
+/** The lowest value of offsets.retention.minutes. */
+const MIN_RETENTION_MS = 60_000;
+
+export class OffsetCommitter {
+  readonly #options: OffsetCommitterOptions;
+  #committedAt = 0;
+  #isCommitting = false;
+  /** The start and the last error of a series of periodic commits of which none has succeeded. */
+  #failingCommits: { readonly since: number; error?: string } | undefined;
+  /** The partitions that were reset, and have neither delivered a batch nor committed their start since. */
+  readonly #unstarted = new Set<string>();
+  readonly #createdAt: number;
+  #hasRestored = false;
+  /** Whether the task has restored an offset, and has not yet ruled out a reset. */
+  #mayUndoReset = false;
+
+  constructor(options: OffsetCommitterOptions) {
+    this.#options = options;
+    this.#createdAt = options.clock.now();
+  }
+
+  onReset(partition: TopicPartition): void {
+    this.#unstarted.add(partitionKey(partition));
+  }
+
+  onBatch(partition: TopicPartition): void {
+    this.#unstarted.delete(partitionKey(partition));
+  }
+
+  /** Set if no periodic commit has succeeded for a while. */
+  get stallReason(): string | undefined {
+    const now = this.#options.clock.monotonic();
+    const { since = now, error = 'the coordinator does not respond' } = this.#failingCommits ?? {};
+    return now - since < STALL_AFTER_MS ? undefined : `offset commits are failing: ${error}`;
+  }
+
+  /** Commits every `offset.flush.interval.ms`. It never rejects. */
+  async commitIfDue(pipelines: Iterable<PartitionPipeline>): Promise<void> {
+    const { clock, config } = this.#options;
+    const now = clock.monotonic();
+    if (this.#isCommitting || now - this.#committedAt < config['offset.flush.interval.ms']) return;
+    this.#committedAt = now;
+    this.#isCommitting = true;
+    const failing = (this.#failingCommits ??= { since: now });
+    try {
+      await this.commit([...pipelines]);
+      this.#failingCommits = undefined;
+    } catch (error) {
+      failing.error = errorMessage(error);
+    } finally {
+      this.#isCommitting = false;
+    }
+  }
+
+  async commit(pipelines: readonly PartitionPipeline[], signal?: AbortSignal): Promise<void> {
+    if (this.#mayUndoReset && (await this.#options.backup.wasReset()))
+      return this.#options.onFailure(
+        new ConnectorFailure(
+          "The sink's offsets were reset while this task was disconnected. Restart the task.",
+        ),
+      );
+    this.#mayUndoReset = false;
+    // Exclude revoked partitions, because a single revoked partition would fail the entire commit.
+    const advanced = pipelines.filter(
+      ({ partition, durable, committed }) => !partition.signal.aborted && durable > committed,
+    );
+    const prefix = this.metadataPrefix;
+    const durable = advanced.map(({ partition: { topic, partition }, position }) => ({
+      topic,
+      partition,
+      offset: position.offset,
+      metadata: `${prefix} ${toCommitMetadata(position)}`.trimStart(),
+    }));
+    const starts = this.#uncommittedStarts();
+    if (durable.length + starts.length === 0) return;
+    const offsets = [...durable, ...starts.map((start) => ({ ...start, metadata: prefix }))];
+    for (let index = 0; index < offsets.length; index += MAX_COMMIT_PARTITIONS)
+      await this.#options.consumer.commit(
+        offsets.slice(index, index + MAX_COMMIT_PARTITIONS),
+        signal && { signal },
+      );
+    this.#options.backup.onCommit();
+    advanced.forEach((pipeline, index) => (pipeline.committed = durable[index]!.offset));
+    for (const start of starts) this.#unstarted.delete(partitionKey(start));
+  }
+
+  get metadataPrefix(): string {
+    return this.#options.storesOffsets ? EXTERNAL_OFFSETS_METADATA : '';
+  }
+
+  /** Moves a partition that has no committed offset to its expired one. Returns false if there is none. */
+  restore(partition: TopicPartition): boolean {
+    // Expired offsets were restored before the task started, so an operator has deleted this one.
+    if (this.#options.clock.now() - this.#createdAt < MIN_RETENTION_MS) return false;
+    const offset = this.#options.backup.expiredOffset(partition);
+    if (offset === undefined) return false;
+    this.#hasRestored = true;
+    this.#mayUndoReset = true;
+    this.#options.consumer.seek(partition, offset);
+    return true;
+  }
+
+  /**
+   * Such a task commits its start position even before it has delivered a record. Otherwise it would start
+   * elsewhere after a restart, and skip or repeat the records in between.
+   */
+  get commitsStarts(): boolean {
+    return this.#hasRestored || this.#options.config['auto.offset.reset'] === 'latest';
+  }
+
+  #uncommittedStarts(): readonly (TopicPartition & { readonly offset: number })[] {
+    if (!this.commitsStarts) return [];
+    const paused = new Set(this.#options.consumer.paused.map(partitionKey));
+    return this.#options.consumer.assignment.flatMap((partition) => {
+      const name = partitionKey(partition);
+      const offset =
+        this.#unstarted.has(name) && !paused.has(name)
+          ? this.#options.consumer.position(partition)
+          : undefined;
+      return offset === undefined ? [] : { ...partition, offset };
+    });
+  }
+}

@@ -1,0 +1,161 @@
+// The part of the connector SDK through which a sink receives records: the writers that its `open` returns.
+
+import type { Headers, TopicPartition } from '@moldau/client';
+import type { DataSchema } from '@moldau/schemas/data/schema';
+
+/** A record that a sink writes to its destination. */
+export interface SinkRecord extends TopicPartition {
+  /** The topic that the record was read from, if a transform has changed `topic`. */
+  readonly originalTopic?: string | undefined;
+  readonly offset: number;
+  /**
+   * Distinguishes records that have the same offset, because the log was rewound or recreated between them.
+   * Only a sink that stores its history gets it. Default: 0. See `uniqueOffset`.
+   */
+  readonly generation?: number | undefined;
+  /** Milliseconds since the Unix epoch, or -1 if the record has no timestamp. */
+  readonly timestamp: number;
+  /** The key after conversion: a JSON value, a string or bytes. The same applies to `value`. */
+  readonly key: unknown;
+  readonly value: unknown;
+  /** The schema of the key, if the converter provides one. The same applies to `valueSchema`. */
+  readonly keySchema?: DataSchema | undefined;
+  readonly valueSchema?: DataSchema | undefined;
+  readonly headers: Headers;
+}
+
+/** Marks a record as permanently unwritable. The record is then handled according to errors.tolerance. */
+export type RejectRecord = (record: SinkRecord, reason: unknown) => void;
+
+export interface WriteContext {
+  readonly reject: RejectRecord;
+  /** Aborted when the partition is reassigned to another worker. The sink can then abandon the write. */
+  readonly signal: AbortSignal;
+}
+
+/** A sink whose records are durable in the destination as soon as `write` resolves. */
+export interface SinkWriter {
+  /**
+   * Writes records of one partition, in offset order. Calls for different partitions can run concurrently.
+   */
+  write(records: readonly SinkRecord[], context: WriteContext): Promise<void>;
+  /** Provide it if ids or versions in the destination come from offsets, and use `uniqueOffset` for them. */
+  readonly histories?: HistoryStore | undefined;
+  /** Provide it, with `histories`, to delete the rows that lost records have inserted. */
+  readonly trackInserts?: ((partition: TopicPartition, signal: AbortSignal) => InsertTracker) | undefined;
+  close?(): Promise<void> | void;
+}
+
+/** Remembers the rows that the records of one partition insert. See `PartitionWriter.undoInserts`. */
+export interface InsertTracker {
+  /** Called before the records are written. */
+  add(records: readonly SinkRecord[], generation: number): Promise<void>;
+  undo(lost: LostRecords, generation: number): Promise<UndoneInserts | undefined>;
+}
+
+/** The records that a destination has received, but that the log has lost or aborted since. */
+export interface LostRecords {
+  readonly offset: number;
+  /** Where the destination continues. The records from `offset` up to here are aborted. */
+  readonly resumeOffset: number;
+  /** False if the log has only aborted the records, so that the generation stays. */
+  readonly isRewind: boolean;
+}
+
+export interface UndoneInserts {
+  readonly deletedRows: number;
+  /** True if the destination can still have rows that lost records have inserted. */
+  readonly keepsRows: boolean;
+  /** True if this call or an earlier one has deleted rows. The runtime then reads from the rewind on. */
+  readonly hasEverDeleted: boolean;
+}
+
+/** Keeps one text for each partition in the destination. The runtime stores it before it writes records. */
+export interface HistoryStore {
+  /** Resolves to undefined if nothing is stored. */
+  read(partition: TopicPartition, signal: AbortSignal): Promise<string | undefined>;
+  write(partition: TopicPartition, history: StoredHistory, signal: AbortSignal): Promise<void>;
+}
+
+export interface StoredHistory {
+  readonly text: string;
+  /** Is higher for a later history, so that a former owner of the partition can be ignored. */
+  readonly version: bigint;
+}
+
+/** Where a `PartitionWriter` continues, after the runtime has checked its history against the log. */
+export interface WriterStart {
+  /** The writer's new `position`. It is lower than the stored one if the log was rewound. */
+  readonly position: number;
+  /** The number of rewinds that the destination has seen. See `uniqueOffset`. */
+  readonly generation: number;
+  /** Returns the text to store atomically with an offset. It covers all records passed to put() so far. */
+  readonly history: () => string;
+}
+
+/** A sink that buffers records before they become durable, for example in a file. */
+export interface BufferingSinkWriter {
+  /** Called when a partition is assigned to this worker, and again after a failure. */
+  openPartition(partition: TopicPartition, signal: AbortSignal): Promise<PartitionWriter>;
+  /** If true, a partition is opened for `undoInserts` even if it has no new record. */
+  readonly undoesInserts?: boolean | undefined;
+  close?(): Promise<void> | void;
+}
+
+/** Buffers and flushes the records of one partition. The runtime never calls its methods concurrently. */
+export interface PartitionWriter {
+  /**
+   * The offset of the first record that the destination does not have yet, or 0 if the destination has no
+   * records. The runtime skips earlier records.
+   */
+  readonly position: number;
+  /** The text of `WriterStart.history` that was stored with `position`, if any. */
+  readonly history?: string | undefined;
+  /**
+   * Called once before the first put(). If a writer that has a `position` lacks this method, its task fails
+   * when the log ends before that position.
+   */
+  start?(start: WriterStart): void;
+  /**
+   * Stores the history, and deletes the rows that lost records have inserted, if their source sends them
+   * again. It is called between start() and the first put(), possibly several times for the same records.
+   *
+   * @returns undefined if the destination has never had such a row
+   */
+  undoInserts?(lost: LostRecords): Promise<UndoneInserts | undefined>;
+  /**
+   * Buffers records. If this method throws, the writer is discarded. After a RetriableError, a new writer
+   * receives all records starting at the last durable offset.
+   *
+   * @param nextOffset the offset after the last record
+   * @param reject marks a record as permanently unwritable. It can be called only until the next flush() has
+   *   resolved, because the records' original bytes are released then.
+   * @param flushDeadLetters stores the dead letters of rejected records, and throws if the task must fail at
+   *   a rejected record. If you reject records later, in flush(), await this before the destination's offset
+   *   moves past them.
+   */
+  put(
+    records: readonly SinkRecord[],
+    nextOffset: number,
+    reject: RejectRecord,
+    flushDeadLetters: () => Promise<void>,
+  ): Promise<void>;
+  /**
+   * Flushes the records that are due, or all records if `force` is true. Called after each put() and every
+   * second. After a RetriableError, flush() is called again, so throw that error only if the buffered records
+   * are still intact. Otherwise throw RewindError.
+   *
+   * @returns the offset before which the destination has every record
+   */
+  flush(force: boolean): Promise<number>;
+  /** Drops the buffered records that have not been flushed. */
+  discard(): Promise<void>;
+}
+
+/**
+ * Returns a number that identifies a record within its partition, and is higher for later records, even if
+ * the log was rewound. It is `generation * 10^15 + offset`, so it equals the offset until the first rewind.
+ */
+export function uniqueOffset({ generation = 0, offset }: Pick<SinkRecord, 'generation' | 'offset'>): bigint {
+  return BigInt(generation) * 1_000_000_000_000_000n + BigInt(offset);
+}
