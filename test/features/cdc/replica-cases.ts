@@ -52,7 +52,8 @@ export const CASES: CaseTable = {
     await replica.waitUntilEqual();
     await f.loseChanges('delete from t where id = 11');
     await recovery.recover();
-    // The table is equal before the source sends any row again.
+    await f.until(async () => (await f.postgres.sql('select from t', `${f.name}_copy`)).length === 10);
+    await f.start(WITH_SCHEMAS);
     await replica.waitUntilEqual();
   },
 

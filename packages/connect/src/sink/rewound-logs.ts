@@ -36,8 +36,8 @@ export class RewoundLogs {
   readonly #withStoredRewind = new Set<string>();
   /** What the writer has done about the last rewind of each partition. */
   readonly #undone = new Map<string, UndoneInserts>();
-  /** The partitions that have had no record since the writer deleted rows. */
-  readonly #awaitingSource = new Set<string>();
+  /** The offset at which the writer has deleted rows, for each partition that has had no later record. */
+  readonly #awaitingSource = new Map<string, number>();
 
   constructor(options: RewoundLogsOptions) {
     this.#options = options;
@@ -46,16 +46,19 @@ export class RewoundLogs {
   get reports(): readonly RewindReport[] {
     const names = new Set([...this.#rewinds.keys(), ...this.#undone.keys(), ...this.#withStoredRewind]);
     return Array.from(names, (name) => ({
-      name,
+      // A key is `topic:partition`, and a topic's name has no colon.
+      name: name.replace(':', '-'),
       rewind: this.#rewinds.get(name),
       undone: this.#undone.get(name),
       awaitsSource: this.#awaitingSource.has(name),
     }));
   }
 
-  /** Called after a writer has received records. */
-  onRecords(partition: TopicPartition): void {
-    if (this.#awaitingSource.size > 0) this.#awaitingSource.delete(partitionKey(partition));
+  /** Called with the last record of each delivered batch. */
+  onRecord(partition: TopicPartition, offset: number): void {
+    if (this.#awaitingSource.size === 0) return;
+    const name = partitionKey(partition);
+    if (offset >= (this.#awaitingSource.get(name) ?? Infinity)) this.#awaitingSource.delete(name);
   }
 
   /** @throws RetriableError, ConnectorFailure, or the error of the sink */
@@ -130,7 +133,7 @@ export class RewoundLogs {
     if (!isRewind && offset === resumeOffset) return undefined;
     const undone = await writer.undoInserts?.({ offset, resumeOffset, isRewind });
     if (undone !== undefined && (isRewind ? undone.hasEverDeleted : undone.deletedRows > 0))
-      this.#awaitingSource.add(name);
+      this.#awaitingSource.set(name, resumeOffset);
     if (
       undone === undefined ||
       (history.rewind === undefined && undone.deletedRows === 0 && !undone.keepsRows)

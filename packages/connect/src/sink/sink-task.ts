@@ -267,7 +267,7 @@ export class SinkTask {
       return this.#onError(pipeline, error);
     }
     this.#clearRewindIfAdvanced(pipeline);
-    if (records.length > 0) this.#rewoundLogs.onRecords(partition);
+    if (records.length > 0) this.#rewoundLogs.onRecord(partition, records.at(-1)!.offset);
     this.#recordCount += records.length;
     this.#topics.add(partition.topic);
     // done() frees the fetch buffer and does not commit. release() resumes the partition.
