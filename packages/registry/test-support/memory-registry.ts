@@ -14,6 +14,7 @@ import { Registry } from '../src/state/registry.ts';
 interface Options extends Pick<ApiOptions, 'authorizer' | 'audit' | 'observe'> {
   readonly records?: readonly LogRecord[];
   readonly maxStateBytes?: number;
+  readonly receiptSecret?: string;
 }
 
 export interface TestResponse {
@@ -38,7 +39,7 @@ export class MemoryRegistry {
   #applied = 0;
   readonly #updates = new Mutex();
 
-  constructor({ records = [], maxStateBytes, ...options }: Options = {}) {
+  constructor({ records = [], maxStateBytes, receiptSecret, ...options }: Options = {}) {
     const { state, clock } = this;
     this.records.push(...records);
     this.#catchUp();
@@ -51,6 +52,7 @@ export class MemoryRegistry {
       analyzer: this.#countingAnalyzer(),
       maxStateBytes,
       createReceiptKey,
+      receiptSecret,
     });
     const logger = { error: ({ err }: Record<string, unknown>) => assert.ifError(err) };
     this.api = new RegistryApi({

@@ -87,6 +87,7 @@ export function mountRegistry(
       topic: config.schemaRegistry.topic,
       // As in the broker, changes are audited only if there is an authorizer.
       ...(config.authorizerEnabled && { authorization: { ...config, acls }, audit }),
+      receiptSecret: config.tokens.secretKey ?? undefined,
       clock,
       logger,
     });

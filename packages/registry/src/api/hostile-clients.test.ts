@@ -76,6 +76,25 @@ test('restores a lost id only for the subject and the schema that had it', async
   assert.equal((await primary.request(`GET /schemas/ids/${id}`, undefined, EVE)).json.receipts, undefined);
 });
 
+test('denies a receipt that a reader of the schemas topic has computed', async () => {
+  const registry = new MemoryRegistry({ authorizer, receiptSecret: 'token key' });
+  await registry.register('secret', avroRecord('a'));
+  const { records } = registry;
+  const restoreWithReceiptOf = async (issuer: MemoryRegistry) => {
+    const headers = { ...EVE, 'moldau-accept-receipts': 'true' };
+    const { id, receipts } = (await issuer.request('POST /subjects/b/versions', avroRecord('b'), headers))
+      .json;
+    return registry.errorCode(
+      `POST /subjects/b/lost-ids?receipts=${receipts}`,
+      { ...avroRecord('b'), id },
+      EVE,
+    );
+  };
+  assert.equal(await restoreWithReceiptOf(new MemoryRegistry({ authorizer, records })), 40301);
+  const primary = new MemoryRegistry({ authorizer, records, receiptSecret: 'token key' });
+  assert.equal(await restoreWithReceiptOf(primary), undefined);
+});
+
 test('restores no id during an import, which can still bring that id', async () => {
   const registry = new MemoryRegistry({ authorizer });
   await registry.ok('PUT /mode', { mode: 'IMPORT' });

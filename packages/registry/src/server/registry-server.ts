@@ -52,6 +52,8 @@ export interface RegistryServerOptions extends Pick<ApiOptions, 'isFormerPrimary
   /** Undefined permits everything. */
   readonly authorization?: AclSource | undefined;
   readonly audit?: RegistryAudit | undefined;
+  /** Keeps the readers of the topic from forging receipts. All processes and a standby need the same one. */
+  readonly receiptSecret?: string | undefined;
   readonly clock: Clock;
   /** Default: an analyzer on a worker thread, which a simulation cannot use. */
   readonly analyzer?: SchemaAnalyzer;
@@ -196,7 +198,7 @@ export class RegistryServer extends BaseService {
   }
 
   async #open(): Promise<Loaded> {
-    const { topic, authorization, audit, clock, logger } = this.#options;
+    const { topic, authorization, audit, receiptSecret, clock, logger } = this.#options;
     const startMs = clock.monotonic();
     const state = new RegistryState(logger);
     const log = await openSchemaLog(this.#kafka, {
@@ -216,7 +218,14 @@ export class RegistryServer extends BaseService {
     const createReceiptKey =
       authorization && (() => Buffer.from(random.bytes(RECEIPT_KEY_BYTES)).toString('hex'));
     const api = new RegistryApi({
-      registry: new Registry({ state, log, analyzer: this.#analyzer, clock, createReceiptKey }),
+      registry: new Registry({
+        state,
+        log,
+        analyzer: this.#analyzer,
+        clock,
+        createReceiptKey,
+        receiptSecret,
+      }),
       clusterId: this.#kafka.cluster.image.clusterId ?? '',
       clock,
       logger,

@@ -1,5 +1,5 @@
-// A receipt proves that a subject had a schema under an id. It is an HMAC, whose key is in the schemas topic.
-// The registry can therefore check it after a failover or a restore has lost the id.
+// A receipt proves that a subject had a schema under an id. It is an HMAC, whose key consists of a record of
+// the schemas topic and a configured secret. Both survive a failover or a restore that has lost the id.
 //
 // Invariant: a receipt covers the subject, the id, and everything in a request that affects decoding. That
 // includes the texts of the referenced schemas, but not their versions, which can be lost too.

@@ -46,6 +46,8 @@ export interface RegistryOptions {
   readonly maxStateBytes?: number | undefined;
   /** Returns a random secret. Without it, the registry creates no key for receipts. */
   readonly createReceiptKey?: (() => string) | undefined;
+  /** The part of that key that is not in the log. Without it, a reader of the log can forge receipts. */
+  readonly receiptSecret?: string | undefined;
 }
 
 export interface Written<T> {
@@ -173,7 +175,7 @@ export class Registry {
         'context' in schema
           ? resolveSource(this.state, schema, schema.context)
           : this.#registration.resolve(schema);
-      return new Receipts(receiptKey, source, schema);
+      return new Receipts(receiptKey + (this.#options.receiptSecret ?? ''), source, schema);
     } catch (error) {
       if (error instanceof RegistryError) return undefined;
       throw error;
