@@ -3,8 +3,6 @@
 
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
-import { RegistryServer } from '@moldau/registry/server';
-import { createInThreadAnalyzer } from '@moldau/schemas/analyzer/in-thread-analyzer';
 import type { BrokersOptions } from '../brokers.ts';
 import {
   backUp,
@@ -20,6 +18,7 @@ import {
   simulatePair,
   writeKeys,
 } from '../mirror/pair.ts';
+import { openRegistry } from '../mirror/registry.ts';
 import type { Side } from '../mirror/side.ts';
 import { DAY, MINUTE, SECOND } from '../world.ts';
 
@@ -243,31 +242,6 @@ for (const [name, options, knownCount] of [
       // A restore of the source would have used the seconds since 2020 as its epoch.
       assert((await target.readLog(ORDERS)).leaderEpoch > 100_000_000);
     }));
-
-function openRegistry({ world }: Pair, { brokers }: Side) {
-  const server = new RegistryServer({
-    connection: world.spawn('registry', brokers).connectOptions,
-    topic: '_schemas',
-    clock: world.clock,
-    analyzer: createInThreadAnalyzer(),
-    logger: { info() {}, warn() {}, error() {} },
-  });
-  const request = async (method: string, target: string, content?: object): Promise<unknown> => {
-    const { body } = await server.handle({
-      method,
-      target,
-      headers: { 'content-type': 'application/json' },
-      body: Buffer.from(content === undefined ? '' : JSON.stringify(content)),
-      caller: { user: undefined, clientAddress: '127.0.0.1' },
-    });
-    return JSON.parse(typeof body === 'string' ? body : [...body].join(''));
-  };
-  return {
-    listSubjects: () => request('GET', '/subjects'),
-    register: async (type: string) =>
-      ((await request('POST', `/subjects/${type}/versions`, { schema: `"${type}"` })) as { id: number }).id,
-  };
-}
 
 test('expects no point from a cluster, and follows its deleted records', () =>
   simulateStandby(

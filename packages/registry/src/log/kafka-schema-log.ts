@@ -13,7 +13,7 @@
 // - The topic holds no rejected or aborted update, so its readers need no particular isolation level.
 // - After a write token was rejected for no visible reason, only a NOOP record starts a new producer epoch.
 //   The leader accepts a new epoch unconditionally.
-// - A log that was paused does not continue past compacted records, because they can include tombstones.
+// - A loaded log does not continue past compacted records, because they can include tombstones.
 
 import type { Kafka, Logger } from '@moldau/client';
 import { StaleStateError, StateReader, SupervisedLoop } from '@moldau/client/service';
@@ -98,8 +98,8 @@ export class KafkaSchemaLog implements SchemaLog {
       signal: this.#closed.signal,
       timeoutMs: this.#timeoutMs,
       attemptTimeoutMs: ATTEMPT_TIMEOUT_MS,
-      // The topic's `delete.retention.ms` can be short, and loading it again is cheap.
-      maxLagMs: this.#timeoutMs,
+      // A mirror can append old, compacted records at any time, and loading the topic again is cheap.
+      maxLagMs: 0,
       maxLoadMs: Infinity,
       apply: (batch) => this.#applyBatch(decodeBatch(batch)),
       onRecordsDeleted: (startOffset) =>
