@@ -104,7 +104,10 @@ export class MemoryMirror {
   get context(): FollowContext & RunningContext {
     const mirror = this.image.mirrors.get(MIRROR)!;
     const selection = new Selection(mirror.definition, this.broker);
-    const points: RunningContext['points'] = { use: (work) => work({ state: 'none', reason: 'No point.' }) };
+    const points: RunningContext['points'] = {
+      use: (work) => work({ state: 'none', reason: 'No point.' }),
+      isUnsupported: false,
+    };
     return { ...this.environment, mirror, selection, points, source: this.source.site, call: {} };
   }
 

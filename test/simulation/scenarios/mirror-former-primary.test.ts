@@ -4,6 +4,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
+  fetchPointRequest,
+  fetchPointResponse,
+  newFetchPointRequest,
+} from '@moldau/protocol/messages/fetch-point';
+import {
   createState,
   failBack,
   localCluster,
@@ -16,6 +21,7 @@ import {
   simulatePair,
   writeKeys,
 } from '../mirror/pair.ts';
+import { openRegistry } from '../mirror/registry.ts';
 import { DAY, MINUTE, SECOND } from '../world.ts';
 
 for (const topic of ['tasks', 'app.tasks-repartition'])
@@ -66,6 +72,28 @@ test('copies a compacted partition again if a late failback has missed a tombsto
     assert.equal(await readKeys(source), 'bcde');
     const { id } = await source.kafka.admin.topics.describe('state');
     assert.equal(id, (await target.kafka.admin.topics.describe('state')).id);
+  }));
+
+test('removes a deleted schema from the running registry if a late failback has missed its tombstone', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target, world, expectSoon } = pair;
+    const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0' };
+    await source.kafka.admin.topics.create({ topic: '_schemas', partitions: 1, configs });
+    const former = openRegistry(pair, source);
+    for (const type of ['int', 'long']) await former.register(type);
+    await target.follow(source, { standby: true });
+    await world.sleep(5 * SECOND);
+    await target.alter('failover');
+    const primary = openRegistry(pair, target);
+    await primary.deletePermanently('int');
+    for (const type of ['bytes', 'float', 'string']) {
+      await world.sleep(2 * SECOND);
+      await primary.register(type);
+      await world.skip(DAY + MINUTE, DAY / 2);
+    }
+    await expectSoon(() => former.listSubjects(), ['int', 'long']);
+    await failBack(source, target);
+    await expectSoon(() => former.listSubjects(), ['bytes', 'float', 'long', 'string']);
   }));
 
 for (const reversal of ['switch', 'failback'] as const)
@@ -173,7 +201,9 @@ test('does not fence a running primary in a drill, and not after the deletion of
     await world.sleep(5 * SECOND);
     await source.brokers.stop(0);
     await world.within(3 * SECOND, source.brokers.start(0));
-    await target.alter('failover');
+    const { findings } = await target.alter('failover');
+    const { message } = findings.find(({ kind }) => kind === 'not-fenced')!;
+    assert.match(message, /next restart.*refuses.*drill.*moldau mirror delete/);
     await world.sleep(10 * SECOND);
     await send(source, ['a']);
     assert.match((await target.status()).notices[0]!.message, /still running, and accepts writes/);
@@ -181,4 +211,39 @@ test('does not fence a running primary in a drill, and not after the deletion of
     await source.brokers.stop(0);
     await source.brokers.start(0);
     await send(source, ['b']);
+  }));
+
+test('does not let a standby fence a running primary after it has used many other ids', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    await target.follow(source, { standby: true });
+    await world.sleep(5 * SECOND);
+    await target.alter('failover');
+    const api = { request: fetchPointRequest, response: fetchPointResponse };
+    for (let id = 0; id < 20; id++)
+      await source.cluster.request('any', api, newFetchPointRequest({ standbyId: `other-${id}` }));
+    await world.sleep(10 * SECOND);
+    assert.equal(source.mirrorState, undefined);
+  }));
+
+test('promises no fence if the standby uses the cluster engine', () =>
+  simulatePair({ target: { engine: 'cluster' } }, async ({ source, target }) => {
+    await target.follow(source, { standby: true });
+    const { findings } = await target.alter('failover');
+    assert.match(findings.find(({ kind }) => kind === 'not-fenced')!.message, /cannot fence/);
+  }));
+
+test("keeps announcing a failover while the source's address leads to the standby itself", (t) =>
+  simulatePair({}, async (pair) => {
+    const { source, target, world } = pair;
+    const [address] = source.brokers.addresses;
+    await losePrimary(pair);
+    await target.brokers.stop(0);
+    const listen = t.mock.method(world.network, 'listen');
+    await target.brokers.start(0);
+    const alias = await world.network.listen(address!, listen.mock.calls[0]!.arguments[1]);
+    await world.sleep(10 * SECOND);
+    assert.match((await target.status()).notices[0]!.message, /not fenced.*this cluster itself/);
+    await alias.close();
+    await source.brokers.start(0);
+    assert.equal(source.mirrorState, 'fenced');
   }));

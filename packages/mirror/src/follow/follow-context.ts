@@ -25,7 +25,7 @@ export interface TargetContext {
 
 /** The context of a mirror that is stored and running. */
 export interface RunningContext extends TargetContext {
-  readonly points: Pick<PointFollower, 'use'>;
+  readonly points: Pick<PointFollower, 'use' | 'isUnsupported'>;
 }
 
 export interface FollowContext extends TargetContext {

@@ -7,6 +7,7 @@ import { sleep } from '@moldau/primitives';
 import type { Mirror } from '@moldau/protocol/mirror';
 import { alterMirror } from '../admin.ts';
 import { describeError, finding, type Finding } from '../finding.ts';
+import { identifySource } from '../follow/follow-context.ts';
 import { connectSource, type MirrorEnvironment } from '../running-mirror.ts';
 import type { Site } from '../site/site.ts';
 import { decryptSourceConfig } from '../site/source-options.ts';
@@ -49,7 +50,7 @@ export class FailoverAnnouncer {
         else if (target.image.mirrors.get(name)?.state === 'failed-over')
           await target.apply(name, { kind: 'forget-source' });
       } catch (error) {
-        this.#report(`This node fences it when it restarts. ${describeError(error)}`);
+        this.#report(`This node keeps trying to reach it. ${describeError(error)}`);
         // A new client does not wait for the backoff or the pending connection of this one.
         await this.#disconnect();
       }
@@ -60,7 +61,7 @@ export class FailoverAnnouncer {
 
   /** Resolves to false if the former primary has been running since before the failover. */
   async #announce(): Promise<boolean> {
-    const { target, clock, logger } = this.#environment;
+    const { target, targetSite, clock, logger } = this.#environment;
     const { name, encryptedSource, definition } = this.#mirror;
     this.#site ??= connectSource(name, await decryptSourceConfig(target, name, encryptedSource), {
       ...this.#environment,
@@ -69,18 +70,21 @@ export class FailoverAnnouncer {
     // `alterMirror` would wait longer for the response on a dead connection.
     const expired = new AbortController();
     const timer = clock.setTimer(ATTEMPT_MS, () => expired.abort(new KafkaError('TIMED_OUT')));
+    const call = { timeout: ATTEMPT_MS, signal: AbortSignal.any([expired.signal, this.#closed.signal]) };
     try {
       const { isApplied } = await alterMirror(
         this.#site.cluster,
         { name, operation: 'announce-failover', definition, standbyId: target.standbyId },
-        { timeout: ATTEMPT_MS, signal: AbortSignal.any([expired.signal, this.#closed.signal]) },
+        call,
       );
       if (isApplied) logger.info({ event: 'mirror.source_fenced', mirror: name }, 'former primary is fenced');
       return isApplied;
     } catch (error) {
+      if (!(error instanceof KafkaError && error.code === 'RESOURCE_NOT_FOUND')) throw error;
+      // This throws if the operator has pointed the source's name to this node, which gives the same error.
+      await identifySource({ source: this.#site, targetSite, call });
       // The node is already fenced, or has never been the primary of this one.
-      if (error instanceof KafkaError && error.code === 'RESOURCE_NOT_FOUND') return true;
-      throw error;
+      return true;
     } finally {
       timer.cancel();
     }
@@ -89,7 +93,7 @@ export class FailoverAnnouncer {
   #reportRunning(): void {
     const { name: mirror } = this.#mirror;
     this.#report(
-      `It is still running, and accepts writes. Restart it, or run "moldau mirror failback" on it.`,
+      'It is still running, and accepts writes. Restart it, or run "moldau mirror failback" on it.',
     );
     if (this.#hasWarned) return;
     this.#hasWarned = true;

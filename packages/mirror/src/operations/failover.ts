@@ -34,11 +34,12 @@ export async function failover(cutOver: CutOver): Promise<CutOverResult> {
         before,
         mirror.definition.standby && context.target.canTruncate ? 'switch' : 'promote',
       ),
+      // The response omits the last findings if there are too many.
+      ...listFenceNotes(cutOver),
       ...(guarantee.state === 'point'
         ? listLossAtPoint(cutOver, guarantee.point, topics, before)
         : listLossWithoutPoint(cutOver, guarantee.reason, before, nowMs)),
       ...listSkippedTopics(cutOver),
-      ...listFenceNotes(cutOver),
       ...listClientNotes(context, topics),
     ];
     invariant(!isBlocked(findings), 'a finding prevents a failover');
@@ -146,11 +147,16 @@ const listSkippedTopics = ({ running: { findings }, isSelected }: CutOver): Find
   );
 
 function listFenceNotes({ request, context }: CutOver): Finding[] {
-  const { name, definition } = context().mirror;
+  const { mirror, target, points } = context();
+  if (!mirror.definition.standby || request.selectedTopics !== null) return [];
   const message =
-    'The former primary is fenced when it restarts and this node reaches it. After a drill, prevent that ' +
-    `with "moldau mirror delete ${name}".`;
-  return definition.standby && request.selectedTopics === null ? [finding('not-fenced', message)] : [];
+    target.canTruncate && !points.isUnsupported
+      ? 'This node fences the former primary at its next restart, or on contact if it has already ' +
+        'restarted. The former primary then refuses all applications. After a drill, or if the former ' +
+        `primary is lost, run "moldau mirror delete ${mirror.name}" on this node.`
+      : 'The standby cannot fence the former primary, because it has no consistent points. Keep clients ' +
+        'away from the former primary.';
+  return [finding('not-fenced', message)];
 }
 
 function listSourceNotes(topics: readonly TopicStatus[], command: string): Finding[] {

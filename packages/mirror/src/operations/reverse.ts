@@ -20,6 +20,7 @@ import {
 } from '../follow/follow-context.ts';
 import { Selection } from '../follow/selection.ts';
 import type { MirrorEnvironment, RunningMirror } from '../running-mirror.ts';
+import type { SiteMetadata } from '../site/site.ts';
 import { type CutOverResult, requireSingleNode } from './cut-over.ts';
 import { compareClusters, type Comparison, requireDefinition, withNewSource } from './define-mirror.ts';
 
@@ -207,24 +208,32 @@ async function compareWithPrimary(context: FollowContext): Promise<Comparison> {
     mirror.state === 'reversing' && comparison.tails.length + comparison.targetOnlyTopics.length === 0;
   if (comparison.relatedTopics.size === 0 && target.image.mirroredTopics.size === 0 && !isEmptied)
     throw invalidRequest(`${address} has no topic in common with this node, so it has not been its standby.`);
+  if (isSourceNewer(context, described, metadata, comparison)) return comparison;
+  throw invalidRequest(
+    `This node has taken over from ${address}. Run the failback on the former primary instead.`,
+  );
+}
+
+/** Returns true if the source, and not this node, was the last to take over. */
+function isSourceNewer(
+  { target, mirror }: TargetContext,
+  described: DescribeMirrorsResponse,
+  metadata: SiteMetadata,
+  { relatedTopics }: Comparison,
+): boolean {
   const hasTakenOver = ({ name, state }: { name: string; state: string }): boolean =>
     name === mirror.name && (state === 'promoted' || state === 'failed-over');
   const ofSource = described.mirrors.find(hasTakenOver);
   const ofTarget = target.image.mirrors.values().find(hasTakenOver);
   const sourceMs = ofSource?.tookOverAtMs ?? -1;
   const targetMs = ofTarget?.tookOverAtMs ?? -1;
+  if (sourceMs >= 0 && targetMs >= 0) return sourceMs > targetMs;
+  if ((ofSource === undefined) !== (ofTarget === undefined)) return ofSource !== undefined;
   // Taking over raises the leader epochs. That is the weakest evidence, because a restart does too.
   const hasNewerEpoch = (name: string): boolean =>
     metadata.topics.get(name)!.partitions[0]!.leaderEpoch >=
     target.image.topics.get(name)!.partitions[0]!.leaderEpoch;
-  let isSourceNewer = ofSource !== undefined;
-  if (sourceMs >= 0 && targetMs >= 0) isSourceNewer = sourceMs > targetMs;
-  else if (isSourceNewer === (ofTarget !== undefined))
-    isSourceNewer = comparison.relatedTopics.values().every(hasNewerEpoch);
-  if (isSourceNewer) return comparison;
-  throw invalidRequest(
-    `This node has taken over from ${address}. Run the failback on the former primary instead.`,
-  );
+  return relatedTopics.values().every(hasNewerEpoch);
 }
 
 /** Lists the divergent offsets, and all offsets of the topics that the primary lacks. */

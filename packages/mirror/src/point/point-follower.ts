@@ -71,6 +71,11 @@ export class PointFollower {
     });
   }
 
+  /** True if this mirror or its source is known to have no points. The source then knows no standby. */
+  get isUnsupported(): boolean {
+    return this.#holding.state === 'unsupported';
+  }
+
   get guarantee(): Guarantee {
     const holding = this.#holding;
     const reason = this.#findObstacle() ?? (holding.state === 'unsupported' ? holding.reason : undefined);

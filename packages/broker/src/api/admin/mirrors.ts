@@ -86,7 +86,8 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
     if (request.operation === 'announce-failover') {
       if (metadata.image.standbys.get(request.standbyId)?.principal !== context.principal)
         return newAlterMirrorResponse(UNKNOWN_STANDBY);
-      if (mirrors.standbys.has(request.standbyId)) return newAlterMirrorResponse({ isApplied: false });
+      if (mirrors.standbys.mayHaveFollowed(request.standbyId))
+        return newAlterMirrorResponse({ isApplied: false });
     }
     if (request.operation === 'permit')
       return newAlterMirrorResponse({

@@ -11,6 +11,7 @@ export class Standbys {
   readonly #clock: Pick<Clock, 'monotonic'>;
   /** In the order of the last contact. The times are monotonic. */
   readonly #byId = new Map<string, { readonly contactMs: number; readonly heldMs: number | undefined }>();
+  #hasForgotten = false;
 
   constructor(clock: Pick<Clock, 'monotonic'>) {
     this.#clock = clock;
@@ -20,6 +21,11 @@ export class Standbys {
     return this.#byId.has(id);
   }
 
+  /** Unlike `has`, this stays true if a client displaces its id with many others. */
+  mayHaveFollowed(id: string): boolean {
+    return this.#hasForgotten || this.has(id);
+  }
+
   /**
    * @param id stays the same when the standby restarts
    * @param heldMs when its newest durable point was taken, or undefined if this process did not take it
@@ -27,7 +33,9 @@ export class Standbys {
   record(id: string, heldMs: number | undefined): void {
     this.#byId.delete(id);
     this.#byId.set(id, { contactMs: this.#clock.monotonic(), heldMs });
-    if (this.#byId.size > MAX_STANDBYS) this.#byId.delete(this.#byId.keys().next().value!);
+    if (this.#byId.size <= MAX_STANDBYS) return;
+    this.#byId.delete(this.#byId.keys().next().value!);
+    this.#hasForgotten = true;
   }
 
   /** Returns the age of each standby's point in ms, or undefined if it is unknown. */
