@@ -279,6 +279,7 @@ class Driver {
       if (source!.topic === topic)
         applyGlobalRecord(
           this.#state.open(stores![0]!.name, 0),
+          stores![0]!.values,
           await decode({ ...source!, name: topic }, record),
         );
     return record;

@@ -1,7 +1,7 @@
 // Tier: ci, because each case runs several deployments.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { json, nullable, string, topic } from '@moldau/client';
+import { json, nullable, type StandardSchema, string, topic } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import type { StreamsOptions } from '@moldau/streams';
 import { describeApplication, findUnrebuildableInputs } from '@moldau/streams/admin';
@@ -144,15 +144,135 @@ it("applies the schema's defaults to stored rows, and to those that wait in a re
     };
     await producer.send(orders, { key: 'o', value: { customer: 'c', total: 10 } });
     await assert.rejects(run(define(orders, () => assert.fail())), { code: 'RECORD_FAILED' });
-    const withTip = {
+    const tipped = {
       ...orders,
       value: { ...orders.value, applyDefaults: (row: Order | null) => row && { tip: 1, ...row } },
     };
-    const second = define(withTip, ({ total, tip }) => total + tip!);
+    const second = define(tipped, ({ total, tip }) => total + tip!);
     assert.deepEqual(await run(second, (query) => query()), [11, 1]);
     await producer.send(orders, { key: 'o', value: { customer: 'c', total: 20, tip: 2 } });
     assert.deepEqual(await run(second, (query) => query()), [22, 2]);
   }));
+
+/** Like a Zod object: it removes the other fields. */
+function objectSchema(defaults: Record<string, unknown>): StandardSchema<Order> {
+  const validate = (input: unknown) => {
+    const fields = Object.entries(defaults).map(([name, value]) => [name, (input as never)[name] ?? value]);
+    return { value: Object.fromEntries(fields) as Order };
+  };
+  const jsonSchema = { input: () => defaults, output: () => defaults };
+  return { '~standard': { version: 1, vendor: 'test', validate, ...{ jsonSchema } } };
+}
+
+const withoutTip = objectSchema({ total: 0 });
+const withTip = objectSchema({ total: 0, tip: 1 });
+const ordersOf = (schema: StandardSchema<Order>, name = 'orders') =>
+  topic(name, { key: string(), value: json(schema) });
+const TIPPED = [
+  { key: 'a', value: { customer: 'c', total: 10, tip: 5 } },
+  { key: 'b', value: { total: 20 } as Order },
+];
+
+const TABLES = {
+  'a table': (app, schema) => app.table(ordersOf(schema)),
+  'a repartitioned table': (app, schema) => app.table(ordersOf(schema), { repartition: true }),
+  'toTable() after a branch, a merge and a sort'(app, schema) {
+    const { large, rest } = app.stream(ordersOf(schema)).branch({ large: ({ total }) => total > 10 });
+    const merged = large.merge(rest).merge(app.stream(ordersOf(schema, 'notes')));
+    const table = merged.toTable({ name: 'rows', grace: 0, idleTimeout: 100 });
+    merged.peek(() => {});
+    return table;
+  },
+  'a global table': (app, schema) => app.globalTable(ordersOf(schema)),
+} satisfies Record<string, (app: Application, schema: StandardSchema<Order>) => unknown>;
+
+for (const [name, define] of Object.entries(TABLES))
+  it(`reads a new field from a record that the old schema has read, in ${name}`, () =>
+    simulate({}, async (world) => {
+      const { run, producer } = await setUp(world);
+      await producer.sendMany(orders, TIPPED);
+      const read = (schema: StandardSchema<Order>) =>
+        run(
+          (app) => (app.stream(clicks), define(app, schema)),
+          async (table) => [await table.get('a'), await table.get('b')],
+        );
+      const older = [{ total: 10 }, { total: 20 }];
+      assert.deepEqual(await read(withoutTip), older);
+      assert.deepEqual(await read(withTip), [
+        { total: 10, tip: 5 },
+        { total: 20, tip: 1 },
+      ]);
+      assert.deepEqual(await read(withoutTip), older);
+    }));
+
+it('fills an aggregate with a column that the old schema of a cdcTable() lacked', () =>
+  simulate({}, async (world) => {
+    const { run, producer } = await setUp(world);
+    const send = (value: object) => producer.send(results('orders'), { key: '', value });
+    const define = (row: StandardSchema<Order>, sumsTips: boolean) => (app: Application) => {
+      const validate = (input: unknown) => {
+        const { op, after } = input as { op: string; after: unknown };
+        return { value: { op, after: (row['~standard'].validate(after) as { value: Order }).value } };
+      };
+      const events = { name: 'orders', value: json({ '~standard': { version: 1, vendor: 'test', validate } }) };
+      const table = app.cdcTable(events, { key: ({ total }: Order) => total });
+      if (!sumsTips) return undefined;
+      return table
+        .groupBy(() => 'all')
+        .aggregate({
+          name: 'tips',
+          initial: () => 0,
+          add: (sum, { tip }) => sum + tip!,
+          subtract: (sum, { tip }) => sum - tip!,
+        });
+    };
+    for (const { value } of TIPPED) await send({ op: 'c', after: value });
+    await run(define(withoutTip, false));
+    assert.equal(await run(define(withTip, true), (tips) => tips!.get('all')), 6);
+    await send({ op: 'u', after: { total: 10, tip: 7 } });
+    assert.equal(await run(define(withTip, true), (tips) => tips!.get('all')), 8);
+  }));
+
+it('gives a new field to the values that wait in mapAsync() and in a join', () =>
+  simulate({}, async (world) => {
+    const { run, producer, click } = await setUp(world);
+    const tips: string[] = [];
+    const define = (schema: StandardSchema<Order>) => (app: Application) => {
+      const stream = app.stream(ordersOf(schema), { timestamp: () => 5 });
+      const others = app.stream(clicks, { timestamp: () => 5 });
+      const options = { name: 'join', within: MINUTE, grace: 0 };
+      stream.joinStream(others, ({ tip }) => tips.push(`join ${tip}`), options);
+      stream.mapAsync(
+        async ({ tip }) => (schema === withTip ? tips.push(`call ${tip}`) : await new Promise(() => {})),
+        { name: 'calls' },
+      );
+    };
+    await producer.sendMany(orders, TIPPED);
+    await run(define(withoutTip));
+    await Promise.all([click('a'), click('b')]);
+    await run(define(withTip));
+    assert.deepEqual(tips.sort(), ['call 1', 'call 5', 'join 1', 'join 5']);
+  }));
+
+for (const kind of ['table', 'window'])
+  it(`migrates the results of a ${kind} that wait in mapAsync()`, () =>
+    simulate({}, async (world) => {
+      const { run, click } = await setUp(world);
+      const seen: unknown[] = [];
+      const define = (versioned: object, map: (sum: unknown) => Promise<unknown>) => (app: Application) => {
+        const grouped = app.stream(clicks).groupByKey();
+        const options = { name: 'sums', ...versioned };
+        const changes =
+          kind === 'table'
+            ? grouped.reduce(Math.max, options).toStream()
+            : grouped.window({ size: MINUTE, grace: 0, emit: 'updates' }).reduce(Math.max, options).toStream();
+        changes.mapAsync(map, { name: 'calls' });
+      };
+      await click();
+      await run(define({}, () => new Promise(() => {})));
+      await run(define({ version: 2, migrate: (sum: number) => 100 * sum }, async (sum) => seen.push(sum)));
+      assert.deepEqual(seen, [100]);
+    }));
 
 const defineTables = (app: Application) => ({
   orderRows: app.table(orders),

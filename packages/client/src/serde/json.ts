@@ -88,7 +88,22 @@ export function json(schema?: StandardSchema, options: JsonOptions = {}): Serde<
     },
     deserialize: (bytes) => validateValue(schema, parse(bytes)),
     applyDefaults: (value) => addMissing(value, revalidate(schema, value)),
+    describeSchema: () => describeSchema(schema),
+    deserializeAll: (bytes) => ({ value: parse(bytes), bytes }),
   };
+}
+
+/** Uses Standard JSON Schema, which not every library implements. See https://standardschema.dev */
+function describeSchema(schema: StandardSchema): string | undefined {
+  type Converter = Record<'input' | 'output', (options: { target: string }) => unknown>;
+  const { jsonSchema } = schema['~standard'] as { readonly jsonSchema?: Converter };
+  const options = { target: 'draft-2020-12' };
+  try {
+    return jsonSchema && JSON.stringify([jsonSchema.input(options), jsonSchema.output(options)]);
+  } catch {
+    // JSON Schema cannot express a transformation or a Date.
+    return undefined;
+  }
 }
 
 /** Returns the schema's output for one of its earlier outputs, or undefined if the schema rejects it. */

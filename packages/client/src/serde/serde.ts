@@ -30,6 +30,20 @@ export interface Serde<T> {
    * application has stored. It may modify the value, and may throw SerdeNotReadyError.
    */
   applyDefaults?(value: T): T;
+  /**
+   * Returns a text that changes whenever the schema does, or undefined if there is none. A stream application
+   * skips `applyDefaults()` for the values that it has stored under the same text.
+   */
+  describeSchema?(): string | undefined;
+  /**
+   * Decodes a value that `deserialize()` has just accepted, with the fields that the schema lacks. A stream
+   * application stores `bytes` if there are any, so `deserialize()` must accept those without headers.
+   * Returns undefined if the record is known to have no such fields.
+   */
+  deserializeAll?(
+    bytes: Uint8Array,
+    headers?: { get(name: string): Uint8Array | null | undefined },
+  ): { readonly value: unknown; readonly bytes: Uint8Array } | undefined;
 }
 
 /**
@@ -73,6 +87,8 @@ export function nullable<T>(inner: Serde<T>): Serde<T | null> {
     ...(inner.applyDefaults && {
       applyDefaults: (value) => (value === null ? null : inner.applyDefaults!(value)),
     }),
+    ...(inner.describeSchema && { describeSchema: inner.describeSchema.bind(inner) }),
+    ...(inner.deserializeAll && { deserializeAll: inner.deserializeAll.bind(inner) }),
   };
 }
 

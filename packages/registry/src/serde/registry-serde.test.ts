@@ -249,3 +249,16 @@ describe('a registry serde', { concurrency: true }, () => {
     assert.throws(() => prepare({ kafka, url: 'http://registry' }), /in clear text/);
   });
 });
+
+it('decodes the fields that its schema lacks, and returns bytes that need no header', async (t) => {
+  const { registry } = await setUp(t);
+  const older = registry.avro<object>(V1);
+  const newer = registry.avro<object>(V2);
+  const bytes = await newer.encode({ id: 1, count: 5 }, 'in');
+  const headers = new Map([['__value_schema_id', bytes.subarray(0, 5)]]);
+  assert.deepEqual(await older.decode(bytes), { id: 1 });
+  assert.deepEqual(older.deserializeAll!(bytes), { value: { id: 1, count: 5 }, bytes });
+  assert.deepEqual(older.deserializeAll!(bytes.subarray(5), headers)?.bytes, bytes);
+  assert.notEqual(older.describeSchema!(), newer.describeSchema!());
+  assert.equal(older.describeSchema!(), registry.avro(V1).describeSchema!());
+});

@@ -29,6 +29,7 @@ import {
   SCHEMA_ID_HEADERS,
   type SchemaId,
   subjectName,
+  writeFrame,
   writePrefix,
 } from '@moldau/schemas/client/wire-format';
 import { DataError } from '@moldau/schemas/data/data-error';
@@ -78,7 +79,13 @@ interface Writer {
   readonly guard: SchemaIdGuard;
 }
 
-type Decoder = (body: Uint8Array) => unknown;
+interface Decoder {
+  readonly decode: (body: Uint8Array) => unknown;
+  /** Decodes with the writer's schema. Omitted if `decode` does that. */
+  readonly decodeAll?: (body: Uint8Array) => unknown;
+}
+
+type DeserializeAll = NonNullable<Serde<unknown>['deserializeAll']>;
 type Options = SerdeOptions & Omit<ProtobufOptions & JsonSchemaOptions, 'schema'>;
 
 /** How long the registry's response that a schema id is unknown stays valid, in ms. */
@@ -120,10 +127,18 @@ export class CachingSerde<T> implements RegistrySerde<T> {
 
   deserialize(...[bytes, , part = 'value', headers]: Parameters<Serde<T>['deserialize']>): T {
     const { schemaId, body } = readFrame(requireBytes(bytes), headers?.get(SCHEMA_ID_HEADERS[part]));
-    const decode = this.#decoders.get(schemaId);
-    if (decode === undefined)
-      throw new SerdeNotReadyError(`schema ${schemaId}`, () => this.#decoder(schemaId));
-    return decode(body) as T;
+    return this.#requireDecoder(schemaId).decode(body) as T;
+  }
+
+  deserializeAll(...[bytes, headers]: Parameters<DeserializeAll>): ReturnType<DeserializeAll> {
+    const header = headers?.get(SCHEMA_ID_HEADERS.value);
+    const { schemaId, body } = readFrame(bytes, header);
+    const { decodeAll } = this.#requireDecoder(schemaId);
+    return decodeAll && { value: decodeAll(body), bytes: header ? writeFrame(schemaId, body) : bytes };
+  }
+
+  describeSchema(): string | undefined {
+    return this.#options.schema === undefined ? undefined : JSON.stringify(this.#options);
   }
 
   applyDefaults(value: T): T {
@@ -142,7 +157,7 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     const { schemaId, body } = readFrame(bytes, header);
     for (;;)
       try {
-        return (this.#decoders.get(schemaId) ?? (await this.#decoder(schemaId)))(body) as T;
+        return (this.#decoders.get(schemaId) ?? (await this.#decoder(schemaId))).decode(body) as T;
       } catch (error) {
         // The response that the id is unknown has expired.
         if (!(error instanceof SerdeNotReadyError)) throw error;
@@ -157,6 +172,12 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     return this.#writers[part].getOrLoad(topic, (cached) =>
       this.#loadWriter(topic, part, cached !== undefined),
     );
+  }
+
+  #requireDecoder(id: SchemaId): Decoder {
+    const decoder = this.#decoders.get(id);
+    if (decoder === undefined) throw new SerdeNotReadyError(`schema ${id}`, () => this.#decoder(id));
+    return decoder;
   }
 
   async #decoder(id: SchemaId): Promise<Decoder> {
@@ -308,7 +329,12 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     try {
       const writer = await this.#parse(schema);
       const { message } = this.#options;
-      return writer.decoder(own ?? (message === undefined ? undefined : await this.#parse(schema, message)));
+      const reader = own ?? (message === undefined ? undefined : await this.#parse(schema, message));
+      const decode = writer.decoder(reader);
+      // A JSON Schema removes no properties.
+      if (own?.applyDefaults === undefined) return { decode };
+      const isOwn = schema.references.length === 0 && schema.text === toText(this.#options.schema!);
+      return isOwn ? { decode } : { decode, decodeAll: writer.decoder() };
     } catch (cause) {
       return this.#rejectingDecoder(id, cause as Error);
     }
@@ -318,11 +344,12 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     const { clock } = this.#context;
     // The time starts at the first use. Otherwise a slow consumer could repeat the request indefinitely.
     let expiresAt: number | undefined;
-    return () => {
+    const decode = (): never => {
       expiresAt ??= cause instanceof RegistryError ? clock.monotonic() + UNKNOWN_ID_TTL_MS : Infinity;
       if (clock.monotonic() >= expiresAt) throw this.#expire(id);
       throw new DataError(`Cannot use schema ${id}. ${cause.message}`, { cause });
     };
+    return { decode };
   }
 
   #expire(id: SchemaId): SerdeNotReadyError {

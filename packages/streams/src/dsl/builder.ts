@@ -8,11 +8,11 @@ import { checkFunction, checkOptions, checkTopic } from '../arguments.ts';
 import { checkPlacement } from '../operators/key-placement.ts';
 import { storedTableNode, storeLookup, type TableNode } from '../operators/tables.ts';
 import { discard } from '../operators/topics.ts';
-import { inputFormat } from '../state/value-format.ts';
+import { inputFormat, type RowMapping } from '../state/value-format.ts';
 import { toMermaid } from '../topology/mermaid.ts';
 import type { Node, Source } from '../topology/node.ts';
 import { isAmbiguousFormat } from '../topology/topology.ts';
-import { keepUnavailableColumns, readChangeEvents, rowDefaultsOf } from './change-events.ts';
+import { EVENT_ROWS, keepUnavailableColumns, readChangeEvents } from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { tableQueries } from './queries.ts';
 import { DslStream, PROCESSOR_STORE_KIND, statelessNode, storedTable } from './streams-and-tables.ts';
@@ -84,8 +84,8 @@ export class Builder implements TopologyBuilder {
     const typed = typeof topic === 'string' ? { name: topic, value: json() } : topic;
     // The connector's keys are structs whose bytes depend on its converter, so the rows are repartitioned.
     const events = { ...typed, key: nullable(bytes()) } as AnyTopic;
-    const source = graph.add(sourceNode(graph, 'table', events, undefined));
-    const values = inputFormat(typed.name, rowDefaultsOf(events.value));
+    const source = graph.add(sourceNode(graph, 'table', events, undefined, EVENT_ROWS));
+    const { values } = source;
     const store = graph.defineStore(storeName(typed, options), 'a table', { reflects: [typed.name], values });
     const keyOf = options.key as (row: object) => unknown;
     const rows = graph.add({
@@ -113,15 +113,17 @@ function sourceNode(
   kind: Source['kind'],
   topic: AnyTopic,
   timestamp: Source['timestamp'],
+  rows?: RowMapping,
 ): Node {
   checkTopic(kind === 'global' ? 'globalTable()' : `${kind}()`, topic);
   if (timestamp !== undefined) checkFunction('`timestamp`', timestamp);
-  const source = { topic: topic.name, key: topic.key, value: topic.value, kind, timestamp };
+  const { values, serde } = inputFormat(topic.name, topic.value, rows);
+  const source = { topic: topic.name, key: topic.key, value: serde, kind, timestamp };
   const node: Node = {
     label: 'stream',
     parents: [],
     source,
-    values: inputFormat(topic.name, topic.value.applyDefaults?.bind(topic.value)),
+    values,
     create: (context, forward = discard) => ({
       inputs: [graph.needsPlacement(node) ? checkPlacement(context, topic.name, forward) : forward],
     }),

@@ -1,8 +1,8 @@
 // Converts the change events of `moldau cdc` and Debezium to the changes of a table.
 
-import type { Serde } from '@moldau/client';
 import { copy } from '../operators/copies.ts';
 import type { Combine } from '../operators/tables.ts';
+import type { RowMapping } from '../state/value-format.ts';
 import type { Forward } from '../topology/node.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
@@ -21,8 +21,7 @@ interface ChangeEvent {
 /** Forwards each event as its row's key, and the row or null. */
 export function readChangeEvents(keyOf: (row: object) => unknown, forward: Forward): Forward {
   return (_key, value, timestamp) => {
-    const envelope = value as ChangeEvent | null;
-    const event = envelope?.payload === undefined ? envelope : envelope.payload;
+    const event = unwrap(value);
     // A tombstone follows the event of each deletion.
     if (event === null) return;
     const { op } = event;
@@ -38,11 +37,11 @@ export function readChangeEvents(keyOf: (row: object) => unknown, forward: Forwa
   };
 }
 
-/** Returns the function that applies the defaults of the events' schema to a row, if the serde has any. */
-export function rowDefaultsOf(serde: Serde<unknown>): ((row: unknown) => unknown) | undefined {
-  if (serde.applyDefaults === undefined) return undefined;
-  return (row) => (serde.applyDefaults!({ op: 'c', before: null, after: row }) as ChangeEvent).after;
-}
+/** A table stores the `after` of each event. */
+export const EVENT_ROWS: RowMapping = {
+  select: (value) => unwrap(value)?.after,
+  wrap: (after) => ({ op: 'c', before: null, after }),
+};
 
 /** Takes the columns that an update has omitted from the previous row. */
 export const keepUnavailableColumns: Combine = (old, row) => {
@@ -54,6 +53,11 @@ export const keepUnavailableColumns: Combine = (old, row) => {
     ]),
   );
 };
+
+function unwrap(value: unknown): ChangeEvent | null {
+  const envelope = value as ChangeEvent | null;
+  return envelope?.payload === undefined ? envelope : envelope.payload;
+}
 
 /** Returns the row that was deleted, created, read by a snapshot or updated. */
 function rowOf({ op, before, after }: ChangeEvent): object | null | undefined {

@@ -95,6 +95,7 @@ export class Graph {
         `two stores have the name ${definition.name}. Give one of them another \`name\`.`,
       );
     this.#stores.set(definition.name, definition);
+    definition.values.markStored();
     return definition;
   }
 

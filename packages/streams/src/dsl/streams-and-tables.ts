@@ -157,17 +157,18 @@ export class DslStream {
       };
       next(key, offer, time);
     });
-    const select = (name: string, index: number): DslStream =>
-      tagged.#then(
-        name.replaceAll(/[^\w -]/g, '_'),
-        (next) => (_key, offer) => (offer as Offer)(index, next),
-      );
+    const select = (name: string, index: number): DslStream => {
+      const label = name.replaceAll(/[^\w -]/g, '_');
+      const node = statelessNode(label, tagged.#node, (next) => (_key, offer) => (offer as Offer)(index, next));
+      return new DslStream(this.#graph, { ...node, values: this.#node.values }, this.#isRekeyed);
+    };
     return Object.fromEntries([...names, 'rest'].map((name, index) => [name, select(name, index)]));
   }
 
   merge(other: DslStream): DslStream {
     this.#checkOther('merge()', other);
-    const node = { label: 'merge', parents: [this.#node, other.#node], create: passThrough };
+    const values = this.#node.values?.merge(other.#node.values);
+    const node = { label: 'merge', parents: [this.#node, other.#node], values, create: passThrough };
     return new DslStream(this.#graph, node, this.#isRekeyed || other.#isRekeyed);
   }
 
@@ -478,7 +479,8 @@ export class DslTable {
   }
 
   toStream(): DslStream {
-    return new DslStream(this.graph, { label: 'toStream', parents: [this.node], create: passThrough });
+    const { graph, node } = this;
+    return new DslStream(graph, { label: 'toStream', parents: [node], values: node.values, create: passThrough });
   }
 
   to(topic: AnyTopic): void {

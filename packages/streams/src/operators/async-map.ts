@@ -12,6 +12,7 @@ import { messageOf } from '@moldau/client/service';
 import { Fifo, InternalLimit, KeyedMutex, sleep } from '@moldau/primitives';
 import { decodeValue, type Encoded, encodeKey, encodeTime, encodeValue } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
+import { decodeAsStored, ValueFormat } from '../state/value-format.ts';
 import { StreamsError } from '../streams-error.ts';
 import { capAtOrder, formatTimes, parseTimes, type Times, UNLIMITED_TIMES } from '../topology/times.ts';
 import {
@@ -38,6 +39,8 @@ export interface AsyncConfig {
 interface OperatorConfig extends AsyncConfig {
   readonly permits: Permits;
   readonly node: Node;
+  /** The format of `Waiting`. */
+  readonly format: ValueFormat;
 }
 
 /** A task reads ahead this many records for each permitted call. */
@@ -51,13 +54,16 @@ type Outcome = { readonly result: unknown } | { readonly failure: CallFailure };
 
 export function asyncMapNode(parent: Node, definition: StoreDefinition, config: AsyncConfig): Node {
   const permits = new Permits(config.concurrency);
+  const format = (parent.values ?? ValueFormat.PLAIN)
+    .markStored()
+    .inside(([key, value, headers, times]: Waiting, convert): Waiting => [key, convert(value), headers, times]);
   const node: Node = {
     label: 'mapAsync',
     parents: [parent],
     stores: [definition],
     delay: 'processing',
     create: (context, forward = discard) =>
-      new AsyncMap(context, context.store(definition.name), { ...config, permits, node }, forward),
+      new AsyncMap(context, context.store(definition.name), { ...config, permits, node, format }, forward),
   };
   return node;
 }
@@ -102,7 +108,9 @@ class AsyncMap implements Operator, Backlog {
     if (this.size === 0) return UNLIMITED_TIMES;
     const { head } = this.#store.progress;
     const stored = this.#store.get(queueKey(head))!.value;
-    if (this.#held?.stored !== stored) this.#held = { stored, times: parseTimes(this.#read(head)[3]) };
+    // Unlike `#read()`, this needs no schema, for which the task cannot wait here.
+    if (this.#held?.stored !== stored)
+      this.#held = { stored, times: parseTimes((decodeAsStored(stored) as Waiting)[3]) };
     return this.#held.times;
   }
 
@@ -127,7 +135,7 @@ class AsyncMap implements Operator, Backlog {
     }
     const { head, sequence } = store.progress;
     this.#started = Math.max(this.#started, head);
-    while (this.#started < Math.min(sequence, head + this.limit)) this.#start(this.#started++);
+    for (; this.#started < Math.min(sequence, head + this.limit); this.#started++) this.#start(this.#started);
   }
 
   #enqueue(key: unknown, value: unknown, timestamp: number): void {
@@ -139,30 +147,32 @@ class AsyncMap implements Operator, Backlog {
     const headers = context.headers && Array.from(context.headers, (pair) => [...pair]);
     this.#flow ??= context.flowInto(this.#config.node);
     const times = formatTimes(capAtOrder(this.#flow.times()));
-    context.put(store, queueKey(sequence), encodeValue([key, value, headers ?? null, times]), timestamp);
+    const waiting = this.#config.format.encode([key, value, headers ?? null, times], value);
+    context.put(store, queueKey(sequence), waiting, timestamp);
     store.setProgress({ ...store.progress, sequence: sequence + 1 }, context);
     context.requestResume();
   }
 
+  /** @throws SerdeNotReadyError */
   #read(sequence: number): Waiting {
-    return decodeValue(this.#store.get(queueKey(sequence))!.value) as Waiting;
+    return this.#config.format.decode(this.#store.get(queueKey(sequence))!.value) as Waiting;
   }
 
   #start(sequence: number): void {
-    const [key] = this.#read(sequence);
-    const stored = this.#store.get(queueKey(sequence))!.value;
+    const [key, value] = this.#read(sequence);
+    const call = encodeValue([key, value]);
     void this.#keys.run(key === null ? sequence : encodeKey(key), async () => {
-      this.#outcomes.set(sequence, await this.#callWithRetries(sequence, stored));
+      this.#outcomes.set(sequence, await this.#callWithRetries(sequence, call));
       this.#stalls.delete(sequence);
       this.#context.requestResume();
     });
   }
 
-  async #callWithRetries(sequence: number, stored: Encoded): Promise<Outcome> {
+  async #callWithRetries(sequence: number, call: Encoded): Promise<Outcome> {
     const context = this.#context;
     for (let attempt = 1; ; attempt++) {
       // A failed attempt may have modified the value.
-      const [key, value] = decodeValue(stored) as Waiting;
+      const [key, value] = decodeValue(call) as [unknown, unknown];
       try {
         return { result: await this.#callWithPermit(key, value) };
       } catch (error) {

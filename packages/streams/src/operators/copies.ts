@@ -4,6 +4,7 @@
 // - An operator owns the value that it receives, until it passes that value on. To use it twice, it copies.
 // - Operators share keys. A callback receives only a copy of a key.
 
+import { getSourceRecord, SOURCE_RECORDS } from '../state/omitted-fields.ts';
 import type { Forward } from '../topology/node.ts';
 
 /** A deeper value may have a cycle, and takes the slower path that tracks the visited objects. */
@@ -29,7 +30,12 @@ export function fanOut(targets: readonly Forward[]): Forward | undefined {
   const others = targets.slice(0, -1);
   const last = targets.at(-1)!;
   return (key, value, timestamp, old) => {
-    for (const target of others) target(key, copy(value), timestamp, copy(old));
+    const record = getSourceRecord(value);
+    for (const target of others) {
+      const own = copy(value);
+      if (record !== undefined) SOURCE_RECORDS.set(own as object, record);
+      target(key, own, timestamp, copy(old));
+    }
     last(key, value, timestamp, old);
   };
 }

@@ -49,6 +49,7 @@ export function sessionWindowNode(
     label,
     parents: [parent],
     stores: [definition],
+    values: definition.values,
     sinks: late ? [late.name] : [],
     delay: isFinal ? 'event time' : undefined,
     create(context, forward = discard) {

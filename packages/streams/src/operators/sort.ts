@@ -76,7 +76,7 @@ export function sortNode(parent: Node, definition: StoreDefinition, config: Sort
         assert(head < sequence, 'the sort has more records than it has counted');
         store.setProgress({ observed, time: passed, sequence, head: head + 1 }, context);
         const [key, encoded, headers] = decodeValue(entry.value) as Waiting;
-        const value = values.decode(encoded);
+        const value = values.dequeue(encoded);
         context.isolate(store, key, value, entry.timestamp, () => {
           context.headers = headers ?? undefined;
           emit(key, value, entry.timestamp, time, false);

@@ -40,8 +40,8 @@ export function streamJoinNode(
   { kind, before, after, grace, idleTimeout, late }: StreamJoinConfig,
   joiner: Joiner,
 ): Node {
-  const formatOf = (recordKey: string): ValueFormat =>
-    parents[recordKey[0] === 'l' ? 0 : 1].values ?? ValueFormat.PLAIN;
+  const formats = parents.map(({ values = ValueFormat.PLAIN }) => values.markStored());
+  const formatOf = (recordKey: string): ValueFormat => formats[recordKey[0] === 'l' ? 0 : 1]!;
   const node: Node = {
     label: kind === 'inner' ? 'joinStream' : `${kind}JoinStream`,
     parents,

@@ -58,7 +58,7 @@ export function storedTableNode(parent: Node, definition: StoreDefinition, combi
       const entry = needsOld ? store.get(id) : undefined;
       const old = entry === undefined ? null : values.decode(entry.value);
       const value = combine === undefined ? received : combine(old, received, key);
-      rows.set(id, value === null ? undefined : values.encode(value), timestamp);
+      rows.set(id, value === null ? undefined : values.encode(value, received), timestamp);
       forward?.(key, value, timestamp, old);
     };
     return { inputs: [input] };

@@ -51,6 +51,7 @@ export function timeWindowNode(
     label,
     parents: [parent],
     stores: [definition, ...aggregator.stores],
+    values: definition.values,
     sinks: late ? [late.name] : [],
     delay: isFinal ? 'event time' : undefined,
     create(context, forward = discard) {

@@ -81,7 +81,7 @@ export function repartitionNodes(
     sinks: [topic],
     create: (context) => ({ inputs: [write(context)] }),
   };
-  const value = readsOnly('repartition value', (text) => values.decode(text));
+  const value = readsOnly('repartition value', (text) => values.dequeue(text));
   const source = { topic, kind: 'repartition', key: KEYS, value, writer, ...traits } as const;
   return [writer, { label: 'stream', parents: [], source, values, create: passThrough }];
 }

@@ -169,9 +169,10 @@ export class GlobalTables {
     }
     return new Feed(consumer, ({ partition: place, records, nextOffset }) => {
       const store = this.stores.get(place.topic)!;
+      const { values } = topology.globals.find(({ source }) => source!.topic === place.topic)!.stores![0]!;
       for (const record of records)
         try {
-          applyGlobalRecord(store, record);
+          applyGlobalRecord(store, values, record);
         } catch (error) {
           if (codeOf(error) === 'STATE_FAILED') throw error;
           if (this.#onFailure(record, error) === 'stop') return;

@@ -8,8 +8,8 @@
 // The topic is compacted and has no retention time. Expired windows are deleted with tombstones, so no state
 // is lost while an application is idle.
 
-import { encodeValue } from './encoding.ts';
 import type { Header, SealedChanges, Store } from './store.ts';
+import type { ValueFormat } from './value-format.ts';
 
 /** No store key has this text. */
 export const HEADER_KEY = '!';
@@ -57,10 +57,11 @@ export function applyChangelogRecord(store: Store, key: string, value: string | 
  */
 export function applyGlobalRecord(
   store: Store,
+  values: ValueFormat,
   { key, value, timestamp }: { readonly key: unknown; readonly value: unknown; readonly timestamp: number },
 ): void {
   if (key !== null)
-    store.restore(store.keyOf(key), value === null ? undefined : { value: encodeValue(value), timestamp });
+    store.restore(store.keyOf(key), value === null ? undefined : { value: values.encode(value), timestamp });
 }
 
 function parseHeader(text: string | null): Header | undefined {

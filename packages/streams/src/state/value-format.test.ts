@@ -32,11 +32,20 @@ it('stops if a migration throws, returns nothing or returns NaN', () => {
 
 it('waits for the schema that has the defaults', async () => {
   let isLoaded = false;
-  const format = inputFormat('orders', (row) => {
+  const applyDefaults = (row: unknown) => {
     if (!isLoaded) throw new SerdeNotReadyError('a schema', async () => (isLoaded = true));
     return { tip: 0, ...(row as object) };
-  });
-  assert.deepEqual(await format.decodeWhenReady('{"total":1}'), { total: 1, tip: 0 });
+  };
+  const { values } = inputFormat('orders', { ...json(), applyDefaults });
+  assert.deepEqual(await values.decodeWhenReady('{"total":1}'), { total: 1, tip: 0 });
+});
+
+it('applies defaults only to the values of another schema, or of an unknown one', () => {
+  const format = (schema: string | undefined) =>
+    inputFormat('orders', { ...json(), describeSchema: () => schema, applyDefaults: () => 'upgraded' }).values;
+  const read = (writer?: string, reader?: string) => format(reader).decode(format(writer).encode('kept'));
+  assert.equal(read('a', 'a'), 'kept');
+  for (const schemas of [['a', 'b'], ['a'], [undefined, 'a'], []]) assert.equal(read(...schemas), 'upgraded');
 });
 
 it('describes a shape by its fields and types, and not by its values or their order', () => {

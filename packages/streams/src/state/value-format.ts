@@ -1,21 +1,42 @@
 // Reads the values that an earlier version of the application has written to a store or a repartition topic.
 //
-//   VALUE              version 1, in the encoding of encoding.ts
-//   ^VERSION VALUE     a later version
+//   VALUE                 version 1, in the encoding of encoding.ts
+//   ^VERSION VALUE        a later version
+//   #SCHEMA VALUE         the value of an input, and a hash of the schema that has decoded it
+//   #SCHEMA:RECORD VALUE  with the record in Base64, if the value omits fields (see omitted-fields.ts)
 //
 // Each value has its own version, and is migrated when it is read. A deployment therefore rewrites nothing.
 //
 // Invariant: an operator never receives a value of another version than its own.
 
-import { SerdeNotReadyError } from '@moldau/client';
+import { createHash } from 'node:crypto';
+import { type Serde, SerdeNotReadyError } from '@moldau/client';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
 import { decodeValue, type Encoded, encodeValue } from './encoding.ts';
+import { addOmittedFields, getSourceRecord, noteOmittedFields, type SelectRow, SOURCE_RECORDS } from './omitted-fields.ts';
 
-/** Converts a value that is not null from the version with which it was written. It may modify the value. */
-export type Upgrade = (value: unknown, version: number) => unknown;
+/**
+ * Converts a value that is not null from the version with which it was written. It may modify the value.
+ *
+ * @param record the value's record in Base64, if the value omits some of its fields
+ */
+type Upgrade = (value: unknown, version: number, record?: string) => unknown;
+
+/** An input topic whose serde has a schema. */
+interface InputSchema {
+  readonly serde: Serde<unknown>;
+  /** Undefined if the serde cannot describe its schema. Each read then applies the defaults. */
+  readonly hash: string | undefined;
+  /** Makes the source look for omitted fields, which costs a second decoding. */
+  readonly onStored: () => void;
+}
 
 export const FIRST_VERSION = 1;
 const VERSION_MARK = '^';
+const SCHEMA_MARK = '#';
+const HASH_LENGTH = 8;
+/** Also ends a cycle. */
+const MAX_SHAPE_DEPTH = 5;
 
 export class ValueFormat {
   /** For values that have neither a version nor a schema. */
@@ -24,18 +45,33 @@ export class ValueFormat {
   readonly version: number;
   readonly #owner: string;
   readonly #upgrade: Upgrade | undefined;
+  readonly #schema: InputSchema | undefined;
 
   /** @param owner names the store or the topic in messages */
-  constructor(owner: string, version: number, upgrade: Upgrade | undefined) {
+  constructor(owner: string, version: number, upgrade: Upgrade | undefined, schema?: InputSchema) {
     this.#owner = owner;
     this.version = version;
     this.#upgrade = upgrade;
+    this.#schema = schema;
   }
 
-  /** @throws MoldauError if the value is not plain data */
-  encode(value: unknown): Encoded {
+  /** Whether the encoded values can have a mark, which an older @moldau/streams cannot read. */
+  get hasMarks(): boolean {
+    return this.version > FIRST_VERSION || this.#schema !== undefined;
+  }
+
+  /**
+   * @param received the value as the operator has received it, if `value` contains it or is derived from it
+   * @throws MoldauError if the value is not plain data
+   */
+  encode(value: unknown, received = value): Encoded {
     const encoded = encodeValue(value);
-    return this.version === FIRST_VERSION ? encoded : `${VERSION_MARK}${this.version} ${encoded}`;
+    if (this.version > FIRST_VERSION) return `${VERSION_MARK}${this.version} ${encoded}`;
+    if (this.#schema === undefined) return encoded;
+    const { hash } = this.#schema;
+    const record = getSourceRecord(received);
+    if (record !== undefined) return `${SCHEMA_MARK}${hash ?? ''}:${record} ${encoded}`;
+    return hash === undefined ? encoded : `${SCHEMA_MARK}${hash} ${encoded}`;
   }
 
   /**
@@ -60,12 +96,25 @@ export class ValueFormat {
    * @throws StreamsError INCOMPATIBLE_CHANGE, or SerdeNotReadyError
    */
   decode(encoded: Encoded): unknown {
+    if (typeof encoded === 'string' && encoded[0] === SCHEMA_MARK) {
+      const value = decodeAsStored(encoded);
+      const hash = this.#schema?.hash;
+      const isCurrent = hash !== undefined && encoded.startsWith(hash, SCHEMA_MARK.length);
+      return isCurrent ? value : this.#toCurrent(value, FIRST_VERSION, readRecord(encoded));
+    }
     if (typeof encoded === 'number' || encoded[0] !== VERSION_MARK)
       return this.#toCurrent(decodeValue(encoded), FIRST_VERSION);
-    const space = encoded.indexOf(' ');
-    const version = Number(encoded.slice(1, space));
-    if (version <= this.version) return this.#toCurrent(decodeValue(encoded.slice(space + 1)), version);
+    const version = Number(encoded.slice(1, encoded.indexOf(' ')));
+    if (version <= this.version) return this.#toCurrent(decodeAsStored(encoded), version);
     throw new StreamsError('INCOMPATIBLE_CHANGE', describeNewerVersion(this.#owner, version, this.version));
+  }
+
+  /** Like `decode()`, for a value that has waited in a queue, and that a later operator can store. */
+  dequeue(encoded: Encoded): unknown {
+    const value = this.decode(encoded);
+    const record = readRecord(encoded);
+    if (record !== undefined && typeof value === 'object' && value !== null) SOURCE_RECORDS.set(value, record);
+    return value;
   }
 
   /** Like `decode()`, but waits for the serde. */
@@ -86,30 +135,76 @@ export class ValueFormat {
    */
   inside<C>(mapValues: (container: C, convert: (value: unknown) => unknown) => C): ValueFormat {
     if (this.#upgrade === undefined) return this;
-    return new ValueFormat(this.#owner, this.version, (container, version) =>
-      mapValues(container as C, (value) => this.#toCurrent(value, version)),
-    );
+    const upgrade: Upgrade = (container, version, record) =>
+      mapValues(container as C, (value) => this.#toCurrent(value, version, record));
+    return new ValueFormat(this.#owner, this.version, upgrade, this.#schema);
   }
 
-  #toCurrent(value: unknown, version: number): unknown {
-    return this.#upgrade === undefined || value === null ? value : this.#upgrade(value, version);
+  /** Notes that a store keeps the values. Returns this format. */
+  markStored(): this {
+    this.#schema?.onStored();
+    return this;
+  }
+
+  /** Returns the format of the values of both formats, or undefined if they need different conversions. */
+  merge(other: ValueFormat | undefined): ValueFormat | undefined {
+    if (other === this) return this;
+    const own = this.#schema;
+    const others = other && other.#schema;
+    if (own === undefined || others === undefined) return undefined;
+    if ((own.hash ?? own.serde) !== (others.hash ?? others.serde)) return undefined;
+    const onStored = (): void => [own, others].forEach((schema) => schema.onStored());
+    return new ValueFormat(this.#owner, this.version, this.#upgrade, { ...own, onStored });
+  }
+
+  #toCurrent(value: unknown, version: number, record?: string): unknown {
+    return this.#upgrade === undefined || value === null ? value : this.#upgrade(value, version, record);
   }
 }
 
-/** Returns the format of an input's values. Older ones get the defaults of the serde's schema. */
+/** How the values that an input's operators store relate to the values of its serde. */
+export interface RowMapping {
+  readonly select: SelectRow;
+  /** Returns a value of the serde that has the row. */
+  readonly wrap: (row: unknown) => unknown;
+}
+
+const WHOLE_VALUES: RowMapping = { select: (value) => value, wrap: (row) => row };
+
+/**
+ * Returns the format of an input's values, and the serde with which its source must read them. A value of an
+ * older schema gets each new field from its record, or else from the field's default.
+ */
 export function inputFormat(
   topic: string,
-  applyDefaults: ((value: unknown) => unknown) | undefined,
-): ValueFormat {
-  return new ValueFormat(
-    `the topic ${topic}`,
-    FIRST_VERSION,
-    applyDefaults && ((value) => applyDefaults(value)),
-  );
+  serde: Serde<unknown>,
+  { select, wrap }: RowMapping = WHOLE_VALUES,
+): { readonly values: ValueFormat; readonly serde: Serde<unknown> } {
+  const owner = `the topic ${topic}`;
+  const upgrade: Upgrade = (row, _version, record) => {
+    if (record !== undefined) addOmittedFields({ topic, serde, select }, row, record);
+    return serde.applyDefaults === undefined ? row : select(serde.applyDefaults(wrap(row)));
+  };
+  if (serde.applyDefaults === undefined) return { values: new ValueFormat(owner, FIRST_VERSION, upgrade), serde };
+  const text = serde.describeSchema?.();
+  const hash = text && createHash('sha256').update(text).digest('base64url').slice(0, HASH_LENGTH);
+  let isStored = false;
+  const schema: InputSchema = { serde, hash, onStored: () => void (isStored = true) };
+  const noting: Serde<unknown> = {
+    name: serde.name,
+    serialize: serde.serialize.bind(serde),
+    deserialize(bytes, name, part, headers) {
+      const value = serde.deserialize(bytes, name, part, headers);
+      if (isStored && bytes !== null) noteOmittedFields(serde, select, value, bytes, headers);
+      return value;
+    },
+  };
+  const values = new ValueFormat(owner, FIRST_VERSION, upgrade, schema);
+  return { values, serde: serde.deserializeAll === undefined ? serde : noting };
 }
 
 /** Returns the format of a store whose values the application computes. */
-export function versionedFormat(store: string, version: number, migrate: Upgrade | undefined): ValueFormat {
+export function versionedFormat(store: string, version: number, migrate: ((value: unknown, version: number) => unknown) | undefined): ValueFormat {
   const owner = `the store ${store}`;
   if (migrate === undefined) return new ValueFormat(owner, version, undefined);
   return new ValueFormat(owner, version, (value, stored) => {
@@ -131,6 +226,12 @@ export function versionedFormat(store: string, version: number, migrate: Upgrade
   });
 }
 
+/** Returns a value of any format without a conversion. */
+export function decodeAsStored(encoded: Encoded): unknown {
+  const hasMark = typeof encoded === 'string' && (encoded[0] === VERSION_MARK || encoded[0] === SCHEMA_MARK);
+  return decodeValue(hasMark ? encoded.slice(encoded.indexOf(' ') + 1) : encoded);
+}
+
 /** Explains why an application cannot read the values of a later version, and how to roll back. */
 export function describeNewerVersion(owner: string, stored: number, own: number): string {
   return (
@@ -150,8 +251,12 @@ export function shapeOf(value: unknown, depth = 0): string {
   return `{${fields.sort().join()}}`;
 }
 
-/** Also ends a cycle. */
-const MAX_SHAPE_DEPTH = 5;
+function readRecord(encoded: Encoded): string | undefined {
+  if (typeof encoded === 'number' || encoded[0] !== SCHEMA_MARK) return undefined;
+  const mark = encoded.slice(0, encoded.indexOf(' '));
+  const colon = mark.indexOf(':');
+  return colon < 0 ? undefined : mark.slice(colon + 1);
+}
 
 function containsNaN(value: unknown, visited: Set<object>): boolean {
   if (typeof value !== 'object' || value === null) return Number.isNaN(value);

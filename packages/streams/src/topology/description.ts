@@ -28,7 +28,7 @@ interface StoreDescription {
 }
 
 export interface Description {
-  /** 2 once the state has versions or backfills, so that an older @moldau/streams refuses to start. */
+  /** 2 once the state has marks or backfills, so that an older @moldau/streams refuses to start. */
   readonly format: 1 | 2;
   /** Increases with each change of the topology. */
   readonly revision: number;
@@ -90,8 +90,9 @@ export function describeTopology(
   };
   const byName = new Map([...(previous?.stores ?? []), ...stores].map((store) => [store.name, store]));
   const backfills = [...new Set([...(previous?.backfills ?? []), ...added])];
+  const hasMarks = [...topology.nodes, ...topology.stores].some(({ values }) => values?.hasMarks);
   const next: Description = {
-    format: backfills.length > 0 || stores.some(({ version }) => version) ? 2 : (previous?.format ?? 1),
+    format: backfills.length > 0 || hasMarks ? 2 : (previous?.format ?? 1),
     revision: previous?.revision ?? 0,
     inputs: topicsOf(false, previous?.inputs),
     initialPartitions: [
