@@ -126,6 +126,40 @@ for (const kind of ['table', 'window', 'session'])
       await run({ ...rows, key }, { repartition: false });
     }));
 
+it('fails a query and a lookup that would miss the JSON keys of an old processor store', () =>
+  simulate({}, async (world) => {
+    const { producer, create, writeOldHeaders } = await setUp(world);
+    await writeOldHeaders('sums', [0, 1, 2, 3]);
+    const key = { ...rows.key, serialize: ({ tenant, id }: Key) => rows.key.serialize({ tenant, id }) };
+    const send = (input: typeof rows) =>
+      producer.sendMany(
+        input,
+        IDS.map((id) => ({ key: { id, tenant: 't' }, value: id })),
+      );
+    const run = async (input: typeof rows) => {
+      await using app = create();
+      const sums = app.store<Key | { total: true }, number>('sums');
+      app.stream(input, { repartition: false }).process({
+        name: 'sum',
+        stores: [sums],
+        onRecord({ key: own, value }, context) {
+          const store = context.store(sums);
+          for (const each of [own, { total: true } as const]) store.put(each, (store.get(each) ?? 0) + value);
+        },
+      });
+      await app.start();
+      await Promise.race([app.stopped, world.sleep(5000)]);
+      for (const id of IDS) assert.equal(await sums.get({ id, tenant: 't' }), id);
+    };
+    const error = { code: 'INCOMPATIBLE_CHANGE', message: /sums.* belong to another partition/ };
+    await send({ ...rows, key });
+    await run({ ...rows, key });
+    await assert.rejects(run(rows), error);
+    await run({ ...rows, key });
+    await send(rows);
+    await assert.rejects(run(rows), error);
+  }));
+
 for (const old of [[], [0, 1], [0, 1, 2, 3]])
   it(`restores one row for each array key, with ${old.length} partitions in the old format`, () =>
     simulate({}, async (world) => {

@@ -10,12 +10,12 @@ import { storedTableNode, storeLookup, type TableNode } from '../operators/table
 import { discard } from '../operators/topics.ts';
 import { inputFormat, type RowMapping } from '../state/value-format.ts';
 import { toMermaid } from '../topology/mermaid.ts';
-import type { Node, Source } from '../topology/node.ts';
+import { type Node, PROCESSOR_STORE_KIND, type Source } from '../topology/node.ts';
 import { isAmbiguousFormat } from '../topology/topology.ts';
 import { EVENT_ROWS, keepUnavailableColumns, readChangeEvents } from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { tableQueries } from './queries.ts';
-import { DslStream, PROCESSOR_STORE_KIND, statelessNode, storedTable } from './streams-and-tables.ts';
+import { DslStream, statelessNode, storedTable } from './streams-and-tables.ts';
 import { resolveVersion, VERSION_RULES } from './versions.ts';
 
 export class Builder implements TopologyBuilder {

@@ -48,7 +48,7 @@ import {
 import { timeWindowNode } from '../operators/time-windows.ts';
 import { discard, passThrough, routerNode, sinkNode } from '../operators/topics.ts';
 import { encodeKey } from '../state/encoding.ts';
-import { ASYNC_STORE_KIND, type Forward, type Node, type TaskContext } from '../topology/node.ts';
+import { ASYNC_STORE_KIND, type Forward, type Node, PROCESSOR_STORE_KIND, type TaskContext } from '../topology/node.ts';
 import { repartitionTopic } from '../topology/topology.ts';
 import { aggregateMethods, appendOnlyMethods, type ResultStore } from './aggregates.ts';
 import type { Graph } from './graph.ts';
@@ -68,7 +68,6 @@ interface KeyValue {
 
 const DEFAULT_CONCURRENCY = 16;
 const DEFAULT_CALL_TIMEOUT_MS = 30_000;
-export const PROCESSOR_STORE_KIND = "a processor's entries";
 
 export class DslStream {
   readonly #graph: Graph;

@@ -5,11 +5,15 @@
 import { SerdeNotReadyError } from '@moldau/client';
 import { AFTER_ALL, decodeKey } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
+import { shapeOf } from '../state/value-format.ts';
 import { StreamsError } from '../streams-error.ts';
 import type { Forward, Node, TaskContext } from '../topology/node.ts';
 
 /** Another partitioner or spelling misplaces at least every second key. */
 const SAMPLED_KEYS = 64;
+/** The shapes of the keys that `checkSimilarKeys()` has accepted. */
+const CHECKED_SHAPES = new WeakMap<Store, Set<string>>();
+const MAX_CHECKED_SHAPES = 100;
 
 /** The returned function throws MisplacedKey. */
 export function checkPlacement(context: TaskContext, topic: string, forward: Forward): Forward {
@@ -42,9 +46,7 @@ export function checkStoredKeys(
   layouts: Readonly<Record<string, (rest: string) => string>> = { '': (id) => id },
 ): void {
   if (store.arrayOrder !== 'text') return;
-  let first = parent;
-  while (first.source === undefined) first = first.parents[0]!;
-  const { topic } = first.source;
+  const topic = firstInputOf(parent);
   try {
     for (const [prefix, toId] of Object.entries(layouts))
       for (const [text] of store.scan(prefix, prefix + AFTER_ALL, SAMPLED_KEYS))
@@ -56,7 +58,38 @@ export function checkStoredKeys(
   }
 }
 
-function isMisplaced(context: TaskContext, topic: string, key: unknown): boolean {
+/**
+ * Samples the keys of a processor's older store that have the properties of `key`. A processor chooses its
+ * keys, so only a lookup shows which of them should be in the partition of their record.
+ *
+ * @throws StreamsError INCOMPATIBLE_CHANGE if the lookup of `key` can miss its entry
+ */
+export function checkSimilarKeys(store: Store, key: unknown, isLocal: (stored: unknown) => boolean): void {
+  if (store.arrayOrder !== 'text' || typeof key !== 'object') return;
+  const shape = shapeOf(key);
+  const checked = CHECKED_SHAPES.get(store) ?? new Set();
+  if (checked.has(shape)) return;
+  // The text of an object key starts with `o`.
+  const keys = store.scan('o', 'p', SAMPLED_KEYS, 'committed').map(([text]) => decodeKey(text));
+  if (keys.some((stored) => shapeOf(stored) === shape && !isLocal(stored)))
+    throw new StreamsError(
+      'INCOMPATIBLE_CHANGE',
+      `the store ${store.id} has keys of the shape ${shape} that belong to another partition, so a lookup ` +
+        'would miss them. A key serde now receives the properties in alphabetical order. To keep the state, ' +
+        "give the input a key serde that writes them in the previous order. If they are not the keys of the processor's " +
+        'records, query them with range().',
+    );
+  if (keys.length > 0 && checked.size < MAX_CHECKED_SHAPES) CHECKED_SHAPES.set(store, checked.add(shape));
+}
+
+/** Returns the topic from which the first parents of `node` receive their records. */
+export function firstInputOf(node: Node): string {
+  let first = node;
+  while (first.source === undefined) first = first.parents[0]!;
+  return first.source.topic;
+}
+
+export function isMisplaced(context: TaskContext, topic: string, key: unknown): boolean {
   try {
     return context.partitionFor(topic, key) !== context.partition;
   } catch (error) {

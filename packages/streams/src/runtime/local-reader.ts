@@ -7,9 +7,11 @@ import { sleep } from '@moldau/primitives';
 import type { KeyLocation, ScanOptions } from '../api/queries.ts';
 import { checkInteger, invalidArgument } from '../arguments.ts';
 import type { StateReader } from '../dsl/queries.ts';
+import { checkSimilarKeys } from '../operators/key-placement.ts';
 import { type Page, type PageRequest, readPages } from '../state/pages.ts';
 import type { Store } from '../state/store.ts';
 import { StreamsError } from '../streams-error.ts';
+import { PROCESSOR_STORE_KIND } from '../topology/node.ts';
 import type { Environment } from './environment.ts';
 import type { Instance } from './instance.ts';
 import { askInstance, type Attempt, type RemoteQuery } from './remote-queries.ts';
@@ -136,7 +138,8 @@ function findPlacements(
     const store = globals?.isReady === true ? globals.stores.get(global.source!.topic) : undefined;
     return [{ partition: 0, isLocal: true, endpoint: config.endpoint, hasStandby: false, store }];
   }
-  if (!topology.stores.some((store) => store.name === name))
+  const definition = topology.stores.find((store) => store.name === name);
+  if (definition === undefined)
     throw invalidArgument(`no processor uses the store ${name}.`);
   const partitioning = tasks?.isStopped === false ? tasks.partitioning : undefined;
   if (partitioning === undefined) return undefined;
@@ -144,6 +147,12 @@ function findPlacements(
   const { owners, endpoints } = tasks!.generation;
   const members = owners.find(([each]) => each === topic)?.[1];
   if (members === undefined) return undefined;
+  if (scope !== 'all' && typeof scope.key === 'object' && definition.kind === PROCESSOR_STORE_KIND)
+    for (const partition of members.keys()) {
+      const store = tasks!.findTask({ topic, partition })?.task?.stores.get(name);
+      if (store !== undefined)
+        checkSimilarKeys(store, scope.key, (key) => partitioning.partitionOf(topic, key) === partition);
+    }
   const partitions = scope === 'all' ? [...members.keys()] : [partitioning.partitionOf(topic, scope.key)];
   return partitions.map((partition) => {
     const assigned = tasks!.findTask({ topic, partition });

@@ -130,6 +130,7 @@ export class CallFailure extends Error {
 }
 
 export const ASYNC_STORE_KIND = 'the records that wait for mapAsync()';
+export const PROCESSOR_STORE_KIND = "a processor's entries";
 export const SORT_STORE_KIND = 'the records that wait for their turn';
 
 export interface StoreDefinition {
