@@ -434,6 +434,52 @@ for (const kind of ['table', 'stream'])
       assert.equal(await count('renamed'), kind === 'table' ? 3 : undefined);
     }));
 
+for (const repartition of [false, true])
+  it(`applies a new, changed and restored retention to existing rows, with repartition: ${repartition}`, () =>
+    simulate({}, async (world) => {
+      const { run, producer } = await setUp(world);
+      /** Writes a row for each partition, whose value is its time. */
+      const send = (time: number) =>
+        producer.sendMany(
+          clicks,
+          ['a', 'b', 'c', 'd', 'e', 'f'].map((key) => ({ key: `${key}${time}`, value: time })),
+        );
+      const timesWith = (options: { retention?: number }) =>
+        run(
+          (app) => app.table(clicks, { timestamp: (time) => time, repartition, ...options }),
+          async (table) => new Set(await collect(table.range(), ({ value }) => value)),
+        );
+      for (const time of [10, 20, 30]) await send(time);
+      await timesWith({});
+      await send(40);
+      assert.deepEqual(await timesWith({ retention: 25 }), new Set([20, 30, 40]));
+      await send(41);
+      assert.deepEqual(await timesWith({ retention: 15 }), new Set([30, 40, 41]));
+      await send(50);
+      await timesWith({});
+      await send(70);
+      assert.deepEqual(await timesWith({ retention: 15 }), new Set([70]));
+    }));
+
+it('rejects a table of a topic that it has read, and keeps its state with the remedy', () =>
+  simulate({}, async (world) => {
+    const { run, click } = await setUp(world);
+    const copy = results('named');
+    const count = (app: Application) => app.stream(clicks).groupByKey().count({ name: 'counts' });
+    await click();
+    await run(count);
+    await assert.rejects(
+      run((app) => app.table(clicks)),
+      { code: 'INCOMPATIBLE_CHANGE', message: /stream\(topic\)\.to\(copy\)/ },
+    );
+    await run((app) => app.stream(clicks).to(copy), undefined, { id: 'copier' });
+    const found = await run(
+      (app) => [count(app), app.table(copy)],
+      (tables) => Promise.all(tables.map((table) => table.get('a'))),
+    );
+    assert.deepEqual(found, [1, 1]);
+  }));
+
 it('leaves a task with its owner until the new instance has restored it', () =>
   simulate({}, async (world) => {
     const { kafka, create, click } = await setUp(world);

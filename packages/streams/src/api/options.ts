@@ -32,8 +32,7 @@ export interface Named {
 
 export interface Expiring {
   /**
-   * Deletes a row this long after its timestamp, in event time, and emits the deletion. It cannot be added to
-   * an existing store. Default: never.
+   * Deletes a row this long after its timestamp, in event time, and emits the deletion. Default: never.
    */
   readonly retention?: number;
 }

@@ -48,7 +48,7 @@ export class Builder implements TopologyBuilder {
     const graph = this.#graph;
     const source = graph.add(sourceNode(graph, 'table', topic, options.timestamp));
     const store = graph.defineStore(storeName(topic, options), 'a table', {
-      reflects: [topic.name],
+      reflects: topic.name,
       values: source.values,
     });
     const isRepartitioned = options.repartition ?? isAmbiguousFormat(topic.key.name);
@@ -86,7 +86,7 @@ export class Builder implements TopologyBuilder {
     const events = { ...typed, key: nullable(bytes()) } as AnyTopic;
     const source = graph.add(sourceNode(graph, 'table', events, undefined, EVENT_ROWS));
     const { values } = source;
-    const store = graph.defineStore(storeName(typed, options), 'a table', { reflects: [typed.name], values });
+    const store = graph.defineStore(storeName(typed, options), 'a table', { reflects: typed.name, values });
     const keyOf = options.key as (row: object) => unknown;
     const rows = graph.add({
       ...statelessNode('cdcTable', source, (next) => readChangeEvents(keyOf, next)),

@@ -48,7 +48,7 @@ import {
 import { timeWindowNode } from '../operators/time-windows.ts';
 import { discard, passThrough, routerNode, sinkNode } from '../operators/topics.ts';
 import { encodeKey } from '../state/encoding.ts';
-import { ASYNC_STORE_KIND, type Forward, type Node, PROCESSOR_STORE_KIND, type TaskContext } from '../topology/node.ts';
+import { ASYNC_STORE_KIND, EXPIRY_STORE_KIND, type Forward, type Node, PROCESSOR_STORE_KIND, type TaskContext } from '../topology/node.ts';
 import { repartitionTopic } from '../topology/topology.ts';
 import { aggregateMethods, appendOnlyMethods, type ResultStore } from './aggregates.ts';
 import type { Graph } from './graph.ts';
@@ -545,9 +545,7 @@ export function storedTable(graph: Graph, table: TableNode, retention?: number):
   let node = table;
   if (retention !== undefined) {
     checkInteger('retention', retention, 1);
-    const index = graph.defineStore(`${table.roots[0]}-expiries`, 'the expiries of rows', {
-      reflects: table.roots,
-    });
+    const index = graph.defineStore(`${table.roots[0]}-expiries`, EXPIRY_STORE_KIND);
     node = withRowExpiry(table, index, retention);
   }
   return Object.assign(new DslTable(graph, node), tableQueries(graph.reader, node.stores![0]!));

@@ -6,11 +6,14 @@
 // Rows expire by the time of the whole task, and not of the table's input. A stream that joins a quiet table
 // therefore never meets an expired row.
 //
+// If a deployment adds the retention, a backfill indexes the existing rows.
+//
 // Invariant: a row has at most one entry in `x`.
 
 import { decodeKey } from '../state/encoding.ts';
-import type { Forward, OperatorClock, StoreDefinition } from '../topology/node.ts';
+import type { Forward, Node, OperatorClock, StoreDefinition } from '../topology/node.ts';
 import { NO_TIME } from '../topology/times.ts';
+import { withBackfill } from './backfill.ts';
 import { TableRows } from './table-rows.ts';
 import type { TableNode } from './tables.ts';
 import { TimeQueue } from './time-queue.ts';
@@ -21,12 +24,13 @@ export function withRowExpiry(table: TableNode, definition: StoreDefinition, ret
   return {
     ...table,
     stores: [...table.stores!, definition],
+    backfill: { id: definition.name, roots: table.roots },
     create(context, forward = discard) {
       const rows = new TableRows(context, table.roots[0]!);
       const index = context.store(definition.name);
       const queue = new TimeQueue(context, index, 'x');
       let time = NO_TIME;
-      const onChange: Forward = (key, value, timestamp, old) => {
+      const updateIndex: Forward = (key, value, timestamp) => {
         const id = rows.store.keyOf(key);
         const previous = index.get(`k${id}`);
         if (previous !== undefined) queue.delete(previous.timestamp, id);
@@ -35,6 +39,11 @@ export function withRowExpiry(table: TableNode, definition: StoreDefinition, ret
           context.put(index, `k${id}`, 0, timestamp);
           queue.add(timestamp, id);
         }
+      };
+      const indexer: Node = { label: 'index', parents: [table], create: () => ({ inputs: [updateIndex] }) };
+      const backfill = withBackfill(indexer, table, definition.name).create(context, undefined);
+      const onChange: Forward = (key, value, timestamp, old) => {
+        updateIndex(key, value, timestamp);
         forward(key, value, timestamp, old);
       };
       const expire = (timestamp: number, id: string): void => {
@@ -58,7 +67,10 @@ export function withRowExpiry(table: TableNode, definition: StoreDefinition, ret
           return true;
         },
       };
-      const resume = (): void => void queue.drain(time - retention, expire);
+      const resume = (): void => {
+        backfill.resume?.();
+        queue.drain(time - retention, expire);
+      };
       return { inputs: table.create(context, onChange).inputs, resume, clock };
     },
   };

@@ -6,12 +6,13 @@
 //
 // Invariants:
 // - A task never feeds a store that has missed records of its inputs, unless the application accepts that.
-// - The backfill of a store runs once for each task, whichever topologies run in between.
+// - The backfill of a store runs once for each task, whichever topologies run in between. Only that of an
+//   index runs again after a gap.
 
 import { StreamsError } from '../streams-error.ts';
 import { type Dependents, dependentsOf } from '../topology/dependents.ts';
 import type { Description } from '../topology/description.ts';
-import type { BackfillState, Source } from '../topology/node.ts';
+import { type BackfillState, EXPIRY_STORE_KIND, type Source } from '../topology/node.ts';
 import type { Environment } from './environment.ts';
 import type { CommittedInput, InputCoverage } from './metadata-topic.ts';
 
@@ -29,6 +30,8 @@ interface InputState {
   /** The backfills of the removed stores. */
   readonly suspended: readonly (readonly [id: string, state: BackfillState])[];
 }
+
+const FIRST_ROW: BackfillState = { state: 'scanning', from: '' };
 
 export class Coverage {
   /** The task's operators update it. */
@@ -57,9 +60,12 @@ export class Coverage {
         missed,
         suspended: [...states].filter(([id]) => missed.has(id)),
       });
-      for (const id of dependents.backfills)
-        if (description.backfills?.includes(id) === true)
-          this.backfills.set(id, states.get(id) ?? this.backfills.get(id) ?? { state: 'scanning', from: '' });
+      for (const id of dependents.backfills) {
+        const hasGap = isIndex(env, id) && commit?.missed?.some(([store]) => store === id) === true;
+        if (hasGap) this.backfills.set(id, FIRST_ROW);
+        else if (states.has(id) || description.backfills?.includes(id) === true)
+          this.backfills.set(id, states.get(id) ?? this.backfills.get(id) ?? FIRST_ROW);
+      }
     }
     this.#sealed = [...this.backfills.values()];
   }
@@ -107,6 +113,11 @@ export function reportGap({ config, logger }: Context, store: string, records: s
   logger.warn({ event: 'streams.store_has_gap', store, records }, 'store has missed records');
 }
 
+/** Whether the store only indexes a table, so that another backfill closes a gap. */
+function isIndex({ topology }: Context, store: string): boolean {
+  return topology.stores.some(({ name, kind }) => name === store && kind === EXPIRY_STORE_KIND);
+}
+
 /** Returns the stores that the input has fed, and that the topology does not feed. */
 function findMissed(
   env: Context,
@@ -123,7 +134,7 @@ function findMissed(
   const missed = new Map(commit.missed);
   for (const store of dependents.stores) {
     const from = missed.get(store) ?? end;
-    if (from < end) reportGap(env, store, `offsets ${from} to ${end - 1} of ${source.topic}-${partition}`);
+    if (from < end && !isIndex(env, store)) reportGap(env, store, `offsets ${from} to ${end - 1} of ${source.topic}-${partition}`);
     missed.delete(store);
   }
   for (const store of fed) if (!dependents.stores.includes(store)) missed.set(store, offset);

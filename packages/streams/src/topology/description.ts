@@ -81,8 +81,8 @@ export function describeTopology(
     throw new StreamsError(
       'INCOMPATIBLE_CHANGE',
       `the topology does not fit the existing state of ${topology.id}:\n- ${problems.join('\n- ')}\n` +
-        'To compute all state again from the retained input, use a new `id`, or stop every instance and run ' +
-        `"moldau streams reset ${topology.id}".`,
+        'Or compute all state again, which loses whatever the inputs no longer have: use a new `id`, or stop ' +
+        `every instance and run "moldau streams reset ${topology.id}".`,
     );
   const topicsOf = (isInternal: boolean, earlier: readonly string[] = []): string[] => {
     const sources = topology.sources.filter(({ kind }) => (kind === 'repartition') === isInternal);
@@ -161,16 +161,24 @@ function findProblems(
   const existing = new Map(previous.stores.map((store) => [store.name, store]));
   return stores.flatMap((store, index) => {
     const old = existing.get(store.name);
-    if (old !== undefined) return findLayoutProblem(old, store) ?? findValueProblem(old, store) ?? [];
+    const isOfTable = topology.nodes.some(({ backfill }) => backfill?.id === store.name);
+    if (old !== undefined) return findLayoutProblem(old, store) ?? findValueProblem(old, store, isOfTable) ?? [];
     // An instance of that version would drop the position of the backfill, which would then run twice.
     if (previous.backfills === undefined && backfills.includes(store.name))
       return `The new store ${store.name} cannot be filled while an older @moldau/streams may be running. Deploy this version without that store first.`;
-    const { reflects = [] } = topology.stores[index]!;
-    const missed = reflects.find((each) => existing.has(each) || previous.inputs.includes(each));
-    return missed === undefined
-      ? []
-      : `The new store ${store.name} would lack the existing rows of ${missed}.`;
+    const { reflects } = topology.stores[index]!;
+    return reflects !== undefined && previous.inputs.includes(reflects)
+      ? describeMissingRows(store.name, reflects)
+      : [];
   });
+}
+
+function describeMissingRows(store: string, topic: string): string {
+  return (
+    `The new table ${store} would lack the existing rows of ${topic}, which the application has already read. ` +
+    'If the table was renamed, give it its previous `name`. Otherwise, copy the topic with a second ' +
+    'application, `stream(topic).to(copy)`, and read the copy as the table. Both keep all state.'
+  );
 }
 
 function findLayoutProblem(old: StoreDescription, store: StoreDescription): string | undefined {
@@ -188,13 +196,14 @@ function findLayoutProblem(old: StoreDescription, store: StoreDescription): stri
   return undefined;
 }
 
-function findValueProblem(old: StoreDescription, store: StoreDescription): string | undefined {
+/** @param isOfTable whether it aggregates a table. `subtract` could then remove what `add` has never counted. */
+function findValueProblem(old: StoreDescription, store: StoreDescription, isOfTable: boolean): string | undefined {
   const { name, shape, version = FIRST_VERSION } = store;
   const { shape: oldShape = shape, version: oldVersion = FIRST_VERSION } = old;
   if (version < oldVersion) return describeNewerVersion(`the store ${name}`, oldVersion, version);
   if (version > oldVersion || shape === oldShape) return undefined;
-  return (
-    `The aggregates of the store ${name} have the shape ${oldShape}, and \`initial\` returns ${shape}. Give it ` +
-    `\`version: ${version + 1}\`, and a \`migrate\` that converts the stored aggregates.`
-  );
+  const remedy = isOfTable
+    ? 'Give it a new name, so that it is computed again from the rows of its table.'
+    : `Give it \`version: ${version + 1}\`, and a \`migrate\` that converts the stored aggregates.`;
+  return `The aggregates of the store ${name} have the shape ${oldShape}, and \`initial\` returns ${shape}. ${remedy}`;
 }

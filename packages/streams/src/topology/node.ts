@@ -130,6 +130,7 @@ export class CallFailure extends Error {
 }
 
 export const ASYNC_STORE_KIND = 'the records that wait for mapAsync()';
+export const EXPIRY_STORE_KIND = 'the expiries of rows';
 export const PROCESSOR_STORE_KIND = "a processor's entries";
 export const SORT_STORE_KIND = 'the records that wait for their turn';
 
@@ -137,8 +138,8 @@ export interface StoreDefinition {
   readonly name: string;
   /** Describes the operator and those of its options that determine the layout of the entries. */
   readonly kind: string;
-  /** Set if the store cannot be added once the application has read this topic, or has these stores. */
-  readonly reflects?: readonly string[];
+  /** The topic whose rows the store has. The store cannot be added once the application has read it. */
+  readonly reflects?: string;
   /** The format of the application's values in the entries. */
   readonly values: ValueFormat;
   /** Describes the fields of the initial aggregate, if the operator has one. */
