@@ -161,7 +161,8 @@ function objectSchema(defaults: Record<string, unknown>): StandardSchema<Order> 
     return { value: Object.fromEntries(fields) as Order };
   };
   const jsonSchema = { input: () => defaults, output: () => defaults };
-  return { '~standard': { version: 1, vendor: 'test', validate, ...{ jsonSchema } } };
+  const standard = { version: 1, vendor: 'test', validate, jsonSchema } as const;
+  return { '~standard': standard };
 }
 
 const withoutTip = objectSchema({ total: 0 });
@@ -208,13 +209,18 @@ for (const [name, define] of Object.entries(TABLES))
 it('fills an aggregate with a column that the old schema of a cdcTable() lacked', () =>
   simulate({}, async (world) => {
     const { run, producer } = await setUp(world);
-    const send = (value: object) => producer.send(results('orders'), { key: '', value });
+    const send = (event: object) =>
+      producer.send(results('orders'), { key: '', value: { ...event, ts_ms: 0 } });
     const define = (row: StandardSchema<Order>, sumsTips: boolean) => (app: Application) => {
       const validate = (input: unknown) => {
-        const { op, after } = input as { op: string; after: unknown };
-        return { value: { op, after: (row['~standard'].validate(after) as { value: Order }).value } };
+        const { op, after, ts_ms } = input as { op: string; after: unknown; ts_ms?: number };
+        if (ts_ms === undefined) return { issues: [{ message: 'ts_ms is required' }] };
+        return { value: { op, ts_ms, after: (row['~standard'].validate(after) as { value: Order }).value } };
       };
-      const events = { name: 'orders', value: json({ '~standard': { version: 1, vendor: 'test', validate } }) };
+      const events = {
+        name: 'orders',
+        value: json({ '~standard': { version: 1, vendor: 'test', validate } }),
+      };
       const table = app.cdcTable(events, { key: ({ total }: Order) => total });
       if (!sumsTips) return undefined;
       return table
@@ -264,8 +270,11 @@ for (const kind of ['table', 'window'])
         const options = { name: 'sums', ...versioned };
         const changes =
           kind === 'table'
-            ? grouped.reduce(Math.max, options).toStream()
-            : grouped.window({ size: MINUTE, grace: 0, emit: 'updates' }).reduce(Math.max, options).toStream();
+            ? grouped.reduce((sum, value) => sum + value, options).toStream()
+            : grouped
+                .window({ size: MINUTE, grace: 0, emit: 'updates' })
+                .reduce((sum, value) => sum + value, options)
+                .toStream();
         changes.mapAsync(map, { name: 'calls' });
       };
       await click();

@@ -136,7 +136,7 @@ it('fails a query and a lookup that would miss the JSON keys of an old processor
         input,
         IDS.map((id) => ({ key: { id, tenant: 't' }, value: id })),
       );
-    const run = async (input: typeof rows) => {
+    const run = async (input: typeof rows, queried = IDS) => {
       await using app = create();
       const sums = app.store<Key | { total: true }, number>('sums');
       app.stream(input, { repartition: false }).process({
@@ -149,7 +149,7 @@ it('fails a query and a lookup that would miss the JSON keys of an old processor
       });
       await app.start();
       await Promise.race([app.stopped, world.sleep(5000)]);
-      for (const id of IDS) assert.equal(await sums.get({ id, tenant: 't' }), id);
+      for (const id of queried) assert.equal(await sums.get({ id, tenant: 't' }), id);
     };
     const error = { code: 'INCOMPATIBLE_CHANGE', message: /sums.* belong to another partition/ };
     await send({ ...rows, key });
@@ -157,7 +157,7 @@ it('fails a query and a lookup that would miss the JSON keys of an old processor
     await assert.rejects(run(rows), error);
     await run({ ...rows, key });
     await send(rows);
-    await assert.rejects(run(rows), error);
+    await assert.rejects(run(rows, []), error);
   }));
 
 for (const old of [[], [0, 1], [0, 1, 2, 3]])

@@ -2,7 +2,7 @@
 
 import { copy } from '../operators/copies.ts';
 import type { Combine } from '../operators/tables.ts';
-import type { RowMapping } from '../state/value-format.ts';
+import type { RowMapping } from '../state/omitted-fields.ts';
 import type { Forward } from '../topology/node.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
@@ -37,10 +37,15 @@ export function readChangeEvents(keyOf: (row: object) => unknown, forward: Forwa
   };
 }
 
+const WRAPPED_FIELDS = ['op', 'before', 'after'];
+
 /** A table stores the `after` of each event. */
 export const EVENT_ROWS: RowMapping = {
   select: (value) => unwrap(value)?.after,
   wrap: (after) => ({ op: 'c', before: null, after }),
+  // `json(schema)` validates the whole event.
+  needsRecord: (value, { name }) =>
+    name.includes('json') && Object.keys(value as object).some((field) => !WRAPPED_FIELDS.includes(field)),
 };
 
 /** Takes the columns that an update has omitted from the previous row. */

@@ -48,7 +48,14 @@ import {
 import { timeWindowNode } from '../operators/time-windows.ts';
 import { discard, passThrough, routerNode, sinkNode } from '../operators/topics.ts';
 import { encodeKey } from '../state/encoding.ts';
-import { ASYNC_STORE_KIND, EXPIRY_STORE_KIND, type Forward, type Node, PROCESSOR_STORE_KIND, type TaskContext } from '../topology/node.ts';
+import {
+  ASYNC_STORE_KIND,
+  EXPIRY_STORE_KIND,
+  type Forward,
+  type Node,
+  PROCESSOR_STORE_KIND,
+  type TaskContext,
+} from '../topology/node.ts';
 import { repartitionTopic } from '../topology/topology.ts';
 import { aggregateMethods, appendOnlyMethods, type ResultStore } from './aggregates.ts';
 import type { Graph } from './graph.ts';
@@ -158,7 +165,11 @@ export class DslStream {
     });
     const select = (name: string, index: number): DslStream => {
       const label = name.replaceAll(/[^\w -]/g, '_');
-      const node = statelessNode(label, tagged.#node, (next) => (_key, offer) => (offer as Offer)(index, next));
+      const node = statelessNode(
+        label,
+        tagged.#node,
+        (next) => (_key, offer) => (offer as Offer)(index, next),
+      );
       return new DslStream(this.#graph, { ...node, values: this.#node.values }, this.#isRekeyed);
     };
     return Object.fromEntries([...names, 'rest'].map((name, index) => [name, select(name, index)]));
@@ -479,7 +490,12 @@ export class DslTable {
 
   toStream(): DslStream {
     const { graph, node } = this;
-    return new DslStream(graph, { label: 'toStream', parents: [node], values: node.values, create: passThrough });
+    return new DslStream(graph, {
+      label: 'toStream',
+      parents: [node],
+      values: node.values,
+      create: passThrough,
+    });
   }
 
   to(topic: AnyTopic): void {

@@ -56,7 +56,12 @@ export function asyncMapNode(parent: Node, definition: StoreDefinition, config: 
   const permits = new Permits(config.concurrency);
   const format = (parent.values ?? ValueFormat.PLAIN)
     .markStored()
-    .inside(([key, value, headers, times]: Waiting, convert): Waiting => [key, convert(value), headers, times]);
+    .inside(([key, value, headers, times]: Waiting, convert): Waiting => [
+      key,
+      convert(value),
+      headers,
+      times,
+    ]);
   const node: Node = {
     label: 'mapAsync',
     parents: [parent],

@@ -76,8 +76,8 @@ export function checkSimilarKeys(store: Store, key: unknown, isLocal: (stored: u
       'INCOMPATIBLE_CHANGE',
       `the store ${store.id} has keys of the shape ${shape} that belong to another partition, so a lookup ` +
         'would miss them. A key serde now receives the properties in alphabetical order. To keep the state, ' +
-        "give the input a key serde that writes them in the previous order. If they are not the keys of the processor's " +
-        'records, query them with range().',
+        'give the input a key serde that writes them in the previous order. If they are not the keys of ' +
+        "the processor's records, query them with range().",
     );
   if (keys.length > 0 && checked.size < MAX_CHECKED_SHAPES) CHECKED_SHAPES.set(store, checked.add(shape));
 }

@@ -45,7 +45,9 @@ export function processorNode(
         if (own.arrayOrder === 'text' && own.keyOf(key) === own.keyOf(recordKey))
           checkSimilarKeys(own, key, isLocal);
       };
-      const views = new Map(stores.slice(1).map((own) => [own.name, storeView(context, own, () => current, onMiss)]));
+      const views = new Map(
+        stores.slice(1).map((own) => [own.name, storeView(context, own, () => current, onMiss)]),
+      );
       /** The key of the latest record. */
       let recordKey: unknown = null;
       /** The timestamp of the record or timer that is being processed. */

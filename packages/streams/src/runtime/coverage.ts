@@ -134,7 +134,8 @@ function findMissed(
   const missed = new Map(commit.missed);
   for (const store of dependents.stores) {
     const from = missed.get(store) ?? end;
-    if (from < end && !isIndex(env, store)) reportGap(env, store, `offsets ${from} to ${end - 1} of ${source.topic}-${partition}`);
+    if (from < end && !isIndex(env, store))
+      reportGap(env, store, `offsets ${from} to ${end - 1} of ${source.topic}-${partition}`);
     missed.delete(store);
   }
   for (const store of fed) if (!dependents.stores.includes(store)) missed.set(store, offset);

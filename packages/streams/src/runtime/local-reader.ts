@@ -139,8 +139,7 @@ function findPlacements(
     return [{ partition: 0, isLocal: true, endpoint: config.endpoint, hasStandby: false, store }];
   }
   const definition = topology.stores.find((store) => store.name === name);
-  if (definition === undefined)
-    throw invalidArgument(`no processor uses the store ${name}.`);
+  if (definition === undefined) throw invalidArgument(`no processor uses the store ${name}.`);
   const partitioning = tasks?.isStopped === false ? tasks.partitioning : undefined;
   if (partitioning === undefined) return undefined;
   const { topic } = topology.sourcesOfStore(name)[0]!;

@@ -7,8 +7,20 @@
 
 import { type Serde, SerdeNotReadyError } from '@moldau/client';
 
-/** Returns the part of a deserialized value that the application stores, such as the row of an event. */
-export type SelectRow = (value: unknown) => unknown;
+/** How the rows that the operators of an input store relate to the values of its serde. */
+export interface RowMapping {
+  /** Returns the row of a value. */
+  readonly select: (value: unknown) => unknown;
+  /** Returns a value that has the row, for `Serde.applyDefaults()`. */
+  readonly wrap: (row: unknown) => unknown;
+  /** Whether the serde could reject the result of `wrap`, so that only the record yields the defaults. */
+  readonly needsRecord?: (value: unknown, serde: Serde<unknown>) => boolean;
+}
+
+export interface RowSource extends RowMapping {
+  readonly topic: string;
+  readonly serde: Serde<unknown>;
+}
 
 type Fields = Record<string, unknown>;
 
@@ -17,8 +29,7 @@ export const SOURCE_RECORDS = new WeakMap<object, string>();
 
 /** Notes the record from which `serde` has decoded `value`, if the value's row omits some of its fields. */
 export function noteOmittedFields(
-  serde: Serde<unknown>,
-  select: SelectRow,
+  { serde, select, needsRecord }: RowSource,
   value: unknown,
   bytes: Uint8Array,
   headers: Parameters<Serde<unknown>['deserialize']>[3],
@@ -28,7 +39,8 @@ export function noteOmittedFields(
   let record = bytes;
   try {
     const whole = serde.deserializeAll!(bytes, headers);
-    if (whole === undefined || !omitsFields(row, select(whole.value))) return;
+    if (whole === undefined) return;
+    if (needsRecord?.(value, serde) !== true && !omitsFields(row, select(whole.value))) return;
     record = whole.bytes;
   } catch (error) {
     // A field that the application does not read must not fail the record.
@@ -43,11 +55,7 @@ export function noteOmittedFields(
  *
  * @throws SerdeNotReadyError
  */
-export function addOmittedFields(
-  { topic, serde, select }: { topic: string; serde: Serde<unknown>; select: SelectRow },
-  row: unknown,
-  record: string,
-): void {
+export function addOmittedFields({ topic, serde, select }: RowSource, row: unknown, record: string): void {
   try {
     addMissing(row, select(serde.deserialize(Buffer.from(record, 'base64'), topic, 'value')));
   } catch (error) {
@@ -74,9 +82,16 @@ function addMissing(value: unknown, whole: unknown): void {
     if (Object.hasOwn(value, name) && value[name] !== undefined) addMissing(value[name], field);
     // An assignment to `__proto__` would change the prototype.
     else
-      Object.defineProperty(value, name, { value: field, enumerable: true, writable: true, configurable: true });
+      Object.defineProperty(value, name, {
+        value: field,
+        enumerable: true,
+        writable: true,
+        configurable: true,
+      });
 }
 
 function hasFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !ArrayBuffer.isView(value) && !(value instanceof Date);
+  return (
+    typeof value === 'object' && value !== null && !ArrayBuffer.isView(value) && !(value instanceof Date)
+  );
 }

@@ -42,7 +42,8 @@ it('waits for the schema that has the defaults', async () => {
 
 it('applies defaults only to the values of another schema, or of an unknown one', () => {
   const format = (schema: string | undefined) =>
-    inputFormat('orders', { ...json(), describeSchema: () => schema, applyDefaults: () => 'upgraded' }).values;
+    inputFormat('orders', { ...json(), describeSchema: () => schema, applyDefaults: () => 'upgraded' })
+      .values;
   const read = (writer?: string, reader?: string) => format(reader).decode(format(writer).encode('kept'));
   assert.equal(read('a', 'a'), 'kept');
   for (const schemas of [['a', 'b'], ['a'], [undefined, 'a'], []]) assert.equal(read(...schemas), 'upgraded');

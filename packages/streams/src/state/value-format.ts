@@ -13,7 +13,13 @@ import { createHash } from 'node:crypto';
 import { type Serde, SerdeNotReadyError } from '@moldau/client';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
 import { decodeValue, type Encoded, encodeValue } from './encoding.ts';
-import { addOmittedFields, getSourceRecord, noteOmittedFields, type SelectRow, SOURCE_RECORDS } from './omitted-fields.ts';
+import {
+  addOmittedFields,
+  getSourceRecord,
+  noteOmittedFields,
+  type RowMapping,
+  SOURCE_RECORDS,
+} from './omitted-fields.ts';
 
 /**
  * Converts a value that is not null from the version with which it was written. It may modify the value.
@@ -35,6 +41,7 @@ export const FIRST_VERSION = 1;
 const VERSION_MARK = '^';
 const SCHEMA_MARK = '#';
 const HASH_LENGTH = 8;
+const WHOLE_VALUES: RowMapping = { select: (value) => value, wrap: (row) => row };
 /** Also ends a cycle. */
 const MAX_SHAPE_DEPTH = 5;
 
@@ -113,7 +120,8 @@ export class ValueFormat {
   dequeue(encoded: Encoded): unknown {
     const value = this.decode(encoded);
     const record = readRecord(encoded);
-    if (record !== undefined && typeof value === 'object' && value !== null) SOURCE_RECORDS.set(value, record);
+    if (record !== undefined && typeof value === 'object' && value !== null)
+      SOURCE_RECORDS.set(value, record);
     return value;
   }
 
@@ -162,15 +170,6 @@ export class ValueFormat {
   }
 }
 
-/** How the values that an input's operators store relate to the values of its serde. */
-export interface RowMapping {
-  readonly select: SelectRow;
-  /** Returns a value of the serde that has the row. */
-  readonly wrap: (row: unknown) => unknown;
-}
-
-const WHOLE_VALUES: RowMapping = { select: (value) => value, wrap: (row) => row };
-
 /**
  * Returns the format of an input's values, and the serde with which its source must read them. A value of an
  * older schema gets each new field from its record, or else from the field's default.
@@ -178,14 +177,16 @@ const WHOLE_VALUES: RowMapping = { select: (value) => value, wrap: (row) => row 
 export function inputFormat(
   topic: string,
   serde: Serde<unknown>,
-  { select, wrap }: RowMapping = WHOLE_VALUES,
+  rows: RowMapping = WHOLE_VALUES,
 ): { readonly values: ValueFormat; readonly serde: Serde<unknown> } {
   const owner = `the topic ${topic}`;
+  const source = { ...rows, topic, serde };
   const upgrade: Upgrade = (row, _version, record) => {
-    if (record !== undefined) addOmittedFields({ topic, serde, select }, row, record);
-    return serde.applyDefaults === undefined ? row : select(serde.applyDefaults(wrap(row)));
+    if (record !== undefined) addOmittedFields(source, row, record);
+    return serde.applyDefaults === undefined ? row : rows.select(serde.applyDefaults(rows.wrap(row)));
   };
-  if (serde.applyDefaults === undefined) return { values: new ValueFormat(owner, FIRST_VERSION, upgrade), serde };
+  if (serde.applyDefaults === undefined)
+    return { values: new ValueFormat(owner, FIRST_VERSION, upgrade), serde };
   const text = serde.describeSchema?.();
   const hash = text && createHash('sha256').update(text).digest('base64url').slice(0, HASH_LENGTH);
   let isStored = false;
@@ -195,7 +196,7 @@ export function inputFormat(
     serialize: serde.serialize.bind(serde),
     deserialize(bytes, name, part, headers) {
       const value = serde.deserialize(bytes, name, part, headers);
-      if (isStored && bytes !== null) noteOmittedFields(serde, select, value, bytes, headers);
+      if (isStored && bytes !== null) noteOmittedFields(source, value, bytes, headers);
       return value;
     },
   };
@@ -204,7 +205,11 @@ export function inputFormat(
 }
 
 /** Returns the format of a store whose values the application computes. */
-export function versionedFormat(store: string, version: number, migrate: ((value: unknown, version: number) => unknown) | undefined): ValueFormat {
+export function versionedFormat(
+  store: string,
+  version: number,
+  migrate: ((value: unknown, version: number) => unknown) | undefined,
+): ValueFormat {
   const owner = `the store ${store}`;
   if (migrate === undefined) return new ValueFormat(owner, version, undefined);
   return new ValueFormat(owner, version, (value, stored) => {

@@ -162,7 +162,8 @@ function findProblems(
   return stores.flatMap((store, index) => {
     const old = existing.get(store.name);
     const isOfTable = topology.nodes.some(({ backfill }) => backfill?.id === store.name);
-    if (old !== undefined) return findLayoutProblem(old, store) ?? findValueProblem(old, store, isOfTable) ?? [];
+    if (old !== undefined)
+      return findLayoutProblem(old, store) ?? findValueProblem(old, store, isOfTable) ?? [];
     // An instance of that version would drop the position of the backfill, which would then run twice.
     if (previous.backfills === undefined && backfills.includes(store.name))
       return `The new store ${store.name} cannot be filled while an older @moldau/streams may be running. Deploy this version without that store first.`;
@@ -196,8 +197,12 @@ function findLayoutProblem(old: StoreDescription, store: StoreDescription): stri
   return undefined;
 }
 
-/** @param isOfTable whether it aggregates a table. `subtract` could then remove what `add` has never counted. */
-function findValueProblem(old: StoreDescription, store: StoreDescription, isOfTable: boolean): string | undefined {
+/** @param isOfTable whether `subtract` could remove a field of a row that `add` has never counted */
+function findValueProblem(
+  old: StoreDescription,
+  store: StoreDescription,
+  isOfTable: boolean,
+): string | undefined {
   const { name, shape, version = FIRST_VERSION } = store;
   const { shape: oldShape = shape, version: oldVersion = FIRST_VERSION } = old;
   if (version < oldVersion) return describeNewerVersion(`the store ${name}`, oldVersion, version);
