@@ -1,7 +1,7 @@
 // Tier: ci, because each case runs several deployments.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { json, nullable, type StandardSchema, string, topic } from '@moldau/client';
+import { json, nullable, SerdeNotReadyError, type StandardSchema, string, topic } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import type { StreamsOptions } from '@moldau/streams';
 import { describeApplication, findUnrebuildableInputs } from '@moldau/streams/admin';
@@ -244,7 +244,14 @@ it('gives a new field to the values that wait in mapAsync() and in a join', () =
     const { run, producer, click } = await setUp(world);
     const tips: string[] = [];
     const define = (schema: StandardSchema<Order>) => (app: Application) => {
-      const stream = app.stream(ordersOf(schema), { timestamp: () => 5 });
+      const serde = json(schema);
+      let isLoaded = false;
+      const applyDefaults = (order: Order): Order => {
+        if (!isLoaded) throw new SerdeNotReadyError('a schema', async () => (isLoaded = true));
+        return serde.applyDefaults!(order);
+      };
+      const input = { ...ordersOf(schema), value: { ...serde, applyDefaults } };
+      const stream = app.stream(input, { timestamp: () => 5 });
       const others = app.stream(clicks, { timestamp: () => 5 });
       const options = { name: 'join', within: MINUTE, grace: 0 };
       stream.joinStream(others, ({ tip }) => tips.push(`join ${tip}`), options);
