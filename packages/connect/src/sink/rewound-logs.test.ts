@@ -286,6 +286,26 @@ void test('a replica deletes the rows of a transaction that a restore has aborte
     await running.close();
   }));
 
+void test('a replica deletes no row of another producer within an aborted transaction, and says so', () =>
+  SimulatedConnect.run(async (simulation) => {
+    const replica = new Replica();
+    await simulation.createTopic('clicks');
+    const running = await run(simulation, replica.sink);
+    const backup = await simulation.kafka.producer({ transactionalId: 'source' }).transaction(async (tx) => {
+      await tx.send('clicks', { value: '1' });
+      await simulation.produce('clicks', 2);
+      await tx.send('clicks', { value: '3' });
+      return await simulation.backUp();
+    });
+    await simulation.sleep(20 * SECOND);
+    assert.equal(replica.rows.size, 3);
+    await restore(simulation, backup);
+    await simulation.sleep(90 * SECOND);
+    assert.deepEqual([...replica.rows.keys()], ['1', '2']);
+    assert.match(running.status.connectors[0]!.warning!, /may have kept others/);
+    await running.close();
+  }));
+
 void test('a replica keeps its rows if the topic is recreated, and the broker restarts', () =>
   SimulatedConnect.run(async (simulation) => {
     const replica = new Replica();

@@ -5,13 +5,11 @@
 // Invariant: a writer gets no record before its history has been checked against the log.
 
 import type { Kafka, Logger, TopicPartition } from '@moldau/client';
-import { fetchPartition } from '@moldau/client/cluster';
 import { checkPosition, type LogPosition, openLogReader } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
-import { ErrorCode } from '@moldau/protocol';
-import { batchIsControl, batchProducerId, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import type { BufferingSinkWriter, UndoneInserts } from './writer-api.ts';
+import { findAbortedTail } from './aborted-tail.ts';
 import { DestinationHistory, type LogRewind } from './destination-history.ts';
 import type { OpenedWriter } from './partition-pipeline.ts';
 import { errorMessage, isRetriableKafkaError } from './retry.ts';
@@ -129,9 +127,10 @@ export class RewoundLogs {
       return undefined;
     }
     const { checkedOffset: resumeOffset, isAtRewind: isRewind } = history;
-    const offset = await findAbortedStart(kafka, partition, resumeOffset, signal);
-    if (!isRewind && offset === resumeOffset) return undefined;
-    const undone = await writer.undoInserts?.({ offset, resumeOffset, isRewind });
+    const { offset, isPartial } = await findAbortedTail(kafka, partition, resumeOffset, signal);
+    if (!isRewind && offset === resumeOffset && !isPartial) return undefined;
+    const result = await writer.undoInserts?.({ offset, resumeOffset, isRewind });
+    const undone = result && { ...result, keepsRows: result.keepsRows || isPartial };
     if (undone !== undefined && (isRewind ? undone.hasEverDeleted : undone.deletedRows > 0))
       this.#awaitingSource.set(name, resumeOffset);
     if (
@@ -148,33 +147,6 @@ export class RewoundLogs {
       );
     return undone;
   }
-}
-
-/**
- * A failover can keep the records of a committed transaction, but abort it. Returns the first offset of the
- * aborted transaction that has the record before `offset`, or else `offset`.
- *
- * @throws RetriableError or KafkaError
- */
-async function findAbortedStart(
-  { cluster }: Kafka,
-  { topic, partition }: TopicPartition,
-  offset: number,
-  signal: AbortSignal,
-): Promise<number> {
-  if (offset === 0) return offset;
-  const leader = cluster.image.topics.get(topic)?.partitions[partition]?.leader ?? -1;
-  if (leader < 0) throw new RetriableError(`The partition ${topic}-${partition} has no leader.`);
-  const request = { topic, partition, leader, offset: offset - 1, maxBytes: 1, isolationLevel: 1 };
-  const result = await fetchPartition(cluster, request, { signal });
-  if (!result.ok && result.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE) return offset;
-  if (!result.ok || result.bytes.length < RECORD_BATCH_OVERHEAD) {
-    const reason = result.ok ? 'its transaction is open' : `Kafka error ${result.errorCode}`;
-    throw new RetriableError(`The sink cannot check its last record in ${topic}-${partition}: ${reason}.`);
-  }
-  const producerId = batchProducerId(result.bytes, 0);
-  const aborted = result.aborted.find((each) => each.producerId === producerId && each.firstOffset < offset);
-  return aborted === undefined || batchIsControl(result.bytes, 0) ? offset : aborted.firstOffset;
 }
 
 function toSinkError(error: unknown): unknown {
