@@ -36,6 +36,8 @@ import { unifiedName } from './topic-name.ts';
 
 /** The length of `MetadataImage.deletedTopicIds` at most. */
 const MAX_DELETED_TOPIC_IDS = 10_000;
+/** The size of `MetadataImage.deletedTopicEpochs` at most. */
+const MAX_DELETED_TOPIC_EPOCHS = 1000;
 
 /**
  * Returns the image after one change.
@@ -90,6 +92,7 @@ export class ImageDraft {
   readonly #standbys: DraftMap<string, StandbyImage>;
   #sharedProducerIdsBelow: number;
   readonly #deletedTopicIds: { readonly before: readonly string[]; readonly added: string[] };
+  readonly #deletedTopicEpochs: DraftMap<string, number>;
   /** Partition lists that this draft has copied. Only these may be modified in place. */
   readonly #copiedPartitions = new Map<string, PartitionImage[]>();
 
@@ -123,6 +126,7 @@ export class ImageDraft {
     this.#standbys = new DraftMap(image.standbys);
     this.#sharedProducerIdsBelow = image.sharedProducerIdsBelow;
     this.#deletedTopicIds = { before: image.deletedTopicIds, added: [] };
+    this.#deletedTopicEpochs = new DraftMap(image.deletedTopicEpochs);
   }
 
   get version(): number {
@@ -158,6 +162,7 @@ export class ImageDraft {
         }
         this.#mirroredTopics.update([[change.name, null]]);
         this.#deletedTopicIds.added.push(change.id);
+        this.#rememberEpoch(change.name, topic.partitions);
         break;
       }
       case 'partitions-added':
@@ -232,6 +237,15 @@ export class ImageDraft {
     this.#version += 1;
   }
 
+  #rememberEpoch(name: string, partitions: readonly PartitionImage[]): void {
+    const highest = partitions.reduce((epoch, { leaderEpoch }) => Math.max(epoch, leaderEpoch), 0);
+    if (highest === 0) return;
+    const epochs = this.#deletedTopicEpochs.writable();
+    epochs.delete(name);
+    epochs.set(name, highest);
+    if (epochs.size > MAX_DELETED_TOPIC_EPOCHS) epochs.delete(epochs.keys().next().value!);
+  }
+
   finish(): MetadataImage {
     const { before, added } = this.#deletedTopicIds;
     return {
@@ -262,6 +276,7 @@ export class ImageDraft {
       standbys: this.#standbys.current,
       sharedProducerIdsBelow: this.#sharedProducerIdsBelow,
       deletedTopicIds: added.length === 0 ? before : before.concat(added).slice(-MAX_DELETED_TOPIC_IDS),
+      deletedTopicEpochs: this.#deletedTopicEpochs.current,
     };
   }
 
@@ -443,5 +458,6 @@ export function emptyImage(): MetadataImage {
     standbys: new Map(),
     sharedProducerIdsBelow: 0,
     deletedTopicIds: [],
+    deletedTopicEpochs: new Map(),
   };
 }

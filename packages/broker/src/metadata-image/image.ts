@@ -131,6 +131,8 @@ export interface MetadataImage extends MirrorImage {
    * engine may not have removed their data yet.
    */
   readonly deletedTopicIds: readonly string[];
+  /** The highest leader epoch of the latest deleted topics, by name and oldest first, unless it was 0. */
+  readonly deletedTopicEpochs: ReadonlyMap<string, number>;
 }
 
 export interface Endpoint {

@@ -86,6 +86,7 @@ interface SnapshotDocument {
   readonly standbys?: readonly (readonly [id: string, standby: StandbyImage])[];
   readonly sharedProducerIdsBelow?: number;
   readonly deletedTopicIds?: readonly string[];
+  readonly deletedTopicEpochs?: readonly (readonly [name: string, leaderEpoch: number])[];
 }
 
 export function encodeSnapshot(image: MetadataImage): Uint8Array {
@@ -138,6 +139,7 @@ function encodeDocument(image: MetadataImage): JsonFragments {
     standbys: jsonArray(image.standbys.entries()),
     sharedProducerIdsBelow: jsonValue(image.sharedProducerIdsBelow),
     deletedTopicIds: jsonValue(image.deletedTopicIds),
+    deletedTopicEpochs: jsonArray(image.deletedTopicEpochs.entries()),
     clientQuotas: jsonArray(
       quotas.map(({ entity, values }) => ({ entity, values: Object.fromEntries(values) })),
     ),
@@ -189,6 +191,7 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
     standbys: new Map(document.standbys),
     sharedProducerIdsBelow: document.sharedProducerIdsBelow ?? 0,
     deletedTopicIds: document.deletedTopicIds ?? [],
+    deletedTopicEpochs: new Map(document.deletedTopicEpochs),
     acls: new Map((document.acls ?? []).map((acl) => [aclKey(acl), acl])),
     clientQuotas: new Map(
       (document.clientQuotas ?? []).map(({ entity, values }): [string, EntityQuotas] => [

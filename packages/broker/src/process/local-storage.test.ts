@@ -133,3 +133,18 @@ for (const config of [[], ['moldau.clock.jump.delay.ms=0']])
         previous = counters;
       }
     }));
+
+test('a recreated topic starts above the leader epoch that a restart has given to the deleted one', () =>
+  simulate({}, async (cluster) => {
+    const restart = async (): Promise<SimulatedClient> => {
+      cluster.processCrash();
+      await cluster.start();
+      return await cluster.connect();
+    };
+    await createTopic(await cluster.connect(), 't');
+    const client = await restart();
+    const { epoch } = readCounters(cluster);
+    await deleteTopic(client, 't');
+    await createTopic(await restart(), 't');
+    assert.equal(readCounters(cluster).epoch, epoch + 1);
+  }));

@@ -1,7 +1,7 @@
 // Validates CreateTopics, CreatePartitions and DeleteTopics requests. The result for each topic is a metadata
 // change or an error. Topics succeed or fail independently. Error codes, messages and the order of the checks
 // match Kafka's. Internal topics and auto-created topics are also created through this code.
-import { ErrorCode, errorMessage } from '@moldau/protocol';
+import { ErrorCode, errorMessage, MAX_INT32 } from '@moldau/protocol';
 import {
   findScheduleTargetError,
   scheduleTargetOf,
@@ -166,12 +166,14 @@ class TopicCreation {
       return quotaError;
     }
     this.#limits.add(partitions.length);
+    // librdkafka ignores a lower leader epoch even if the topic id has changed, and its consumers then stall.
+    const leaderEpoch = Math.min((this.#image.deletedTopicEpochs.get(topic.name) ?? -1) + 1, MAX_INT32);
     const change: TopicCreated = {
       kind: 'topic-created',
       name: topic.name,
       id: newTopicId(this.#context.random),
       internal: INTERNAL_TOPICS.has(topic.name),
-      partitions,
+      partitions: partitions.map((state) => ({ ...state, leaderEpoch })),
       configs,
     };
     this.created.push(change);
