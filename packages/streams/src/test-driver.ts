@@ -314,7 +314,6 @@ class Driver {
   #survey(): Map<string, SurveyedPartition[]> {
     const { topology, tasks, links } = this.#start();
     const topics = new Map<string, SurveyedPartition[]>(topology.sources.map(({ topic }) => [topic, []]));
-    if (links.size === 0) return topics;
     for (const task of tasks)
       for (const input of task.inputs)
         topics

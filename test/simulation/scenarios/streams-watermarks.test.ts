@@ -64,6 +64,51 @@ it('reports a quiet partition only until the idle timeout has released its resul
     assert.deepEqual(listHolders(), []);
   }));
 
+it('reports the open window of a quiet partition, and closes it by the time of another task', () =>
+  simulate({}, async (world) => {
+    const { app, holds, producer } = await setUp(world);
+    const closed: string[] = [];
+    app
+      .stream(orders)
+      .groupByKey()
+      .window({ size: SECOND, grace: 0, emit: 'final' })
+      .count({ name: 'counts' })
+      .toStream()
+      .peek((_, { key }) => closed.push(key));
+    await world.within(MINUTE, app.start());
+    const time = Math.floor(world.clock.now()) - MINUTE;
+    await producer.send(orders, { key: 'd', value: 0, timestamp: time });
+    await producer.send(orders, { key: 'a', value: 0, timestamp: time + 2 * SECOND });
+    await world.sleep(15 * SECOND);
+    await world.skip(9 * MINUTE, 2 * MINUTE);
+    assert.match(holds.join(), /^orders-1: The input has no new records/);
+    assert.equal(closed.length, 0);
+    await world.skip(3 * MINUTE, MINUTE);
+    assert.deepEqual(closed, ['d']);
+  }));
+
+it('names the earlier results of another task as the reason of a held watermark', () =>
+  simulate({}, async (world) => {
+    const { app, producer } = await setUp(world);
+    const window = { size: SECOND, grace: 0, emit: 'final' } as const;
+    const counts = app.stream(orders).groupByKey().window(window).count({ name: 'counts' });
+    counts
+      .toStream()
+      .groupBy(() => 'a')
+      .window(window)
+      .count({ name: 'keys' });
+    await world.within(MINUTE, app.start());
+    const time = Math.floor(world.clock.now() / SECOND) * SECOND - MINUTE;
+    await producer.send(orders, { key: 'd', value: 0, timestamp: time + 1 });
+    for (const timestamp of [time, time + 2 * SECOND])
+      await producer.send(orders, { key: 'a', value: 0, timestamp });
+    await world.sleep(5 * SECOND);
+    assert.deepEqual(
+      app.status.tasks.flatMap(({ heldBy, heldBecause }) => (heldBy ? `${heldBy} ${heldBecause}` : [])).sort(),
+      ['orders-1 quiet', 'orders-1 results'],
+    );
+  }));
+
 it('commits what a task waits for, although its offset does not move', () =>
   simulate({}, async (world) => {
     const { app, producer } = await setUp(world);

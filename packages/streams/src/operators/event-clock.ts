@@ -3,6 +3,7 @@
 // The time is the watermark of the operator's records (see task/timeline.ts), with these exceptions:
 //
 // - Without `idleTimeout`, the time is at most ten minutes behind the partitions that are not quiet.
+//   Those of other tasks count only once all streams of the operator have been quiet for that time.
 // - After `idleTimeout` without a higher watermark, quiet inputs stop counting. After that time without a
 //   record too, the time follows the wall clock. It never passes a record or a result that is on its way.
 // - After a processor, which can choose any timestamps, the time does not pass the highest of them.
@@ -16,7 +17,7 @@
 
 import type { Store } from '../state/store.ts';
 import { QuietTimeout } from '../time/quiet-timeout.ts';
-import { NO_TIME, type Times } from '../topology/times.ts';
+import { NO_TIME } from '../topology/times.ts';
 import type { ClockRule, Flow, OperatorClock, Receiver, TaskContext } from '../topology/node.ts';
 
 interface EventClockOptions {
@@ -81,8 +82,10 @@ export class EventClock implements OperatorClock {
   poll(order: number): boolean {
     const { observed, time } = this.#store.progress;
     const due = this.#nextDue();
-    if (this.#idleTimeout === undefined && due > order && due > observed) return false;
-    const next = this.#findTime(observed);
+    if (due === Infinity && this.#idleTimeout === undefined) return false;
+    const passed = this.#idleTimeout === undefined ? this.#flow.passed() : NO_TIME;
+    if (this.#idleTimeout === undefined && due > Math.max(order, observed, passed)) return false;
+    const next = this.#findTime(observed, this.#rule === 'watermark' ? passed : Math.min(passed, observed));
     if (next <= time || next < due) return false;
     this.#update(observed, next);
     this.#context.requestResume();
@@ -105,7 +108,8 @@ export class EventClock implements OperatorClock {
     return this.#rule === 'watermark' ? Math.max(observed, this.#flow.highest()) : observed;
   }
 
-  #findTime(observed: number): number {
+  /** @param passedByTasks the time to which the partitions of other tasks have moved the operator */
+  #findTime(observed: number, passedByTasks = NO_TIME): number {
     const times = this.#flow.times();
     const { latestEventTime } = this.#context;
     const watermark = Math.min(
@@ -115,14 +119,15 @@ export class EventClock implements OperatorClock {
     );
     const passed =
       this.#idleTimeout === undefined
-        ? this.#passByQuietTimeout(observed, watermark, times)
+        ? Math.max(passedByTasks, this.#passByQuietTimeout(observed, watermark, times.order))
         : this.#passByIdleTimeout(observed, watermark, this.#idleTimeout);
     return Math.max(watermark, Math.min(passed, times.ceiling, latestEventTime)) - this.#grace;
   }
 
   /** Returns the time up to which the quiet partitions no longer count, or NO_TIME. */
-  #passByQuietTimeout(observed: number, watermark: number, { order, ceiling }: Times): number {
-    if (watermark >= Math.min(order, ceiling)) return NO_TIME;
+  #passByQuietTimeout(observed: number, watermark: number, order: number): number {
+    // The ten minutes also run while a result is held back. Each operator of a chain would add its own.
+    if (watermark >= order) return NO_TIME;
     const reached = Math.min(order, this.#highest(observed));
     return this.#quietTimeout.advance(reached, this.#context.monotonic, this.#flow.confirmedAt());
   }

@@ -24,6 +24,9 @@ const REMEDIES = {
     'The input has no new records, so results wait for `idleTimeout`, or ten minutes without it. Check its ' +
     'producer. If it is rarely written, set a shorter `idleTimeout` on the operator.',
   lag: 'The input has unprocessed records. Check the task that reads it, and end an open transaction.',
+  results:
+    'The task that reads the input has an earlier window or timer open. Check the status of that task, or ' +
+    'set `idleTimeout` on its operator.',
   readers: 'The tasks that read this topic are behind. Check their status.',
 } as const;
 

@@ -23,7 +23,7 @@ interface Snapshot {
 type State = { readonly state: 'idle'; readonly lastStartedAtMs: number } | { readonly state: 'surveying' };
 
 /** The time between the starts of two surveys. */
-const INTERVALS_MS = { now: 25, periodic: 1000, none: Infinity } as const;
+const INTERVALS_MS = { now: 25, periodic: 1000, rare: 10_000, none: Infinity } as const;
 
 export class Surveyor {
   readonly #env: Environment;
@@ -38,8 +38,10 @@ export class Surveyor {
     this.#env = env;
     this.#links = links;
     this.#signal = signal;
-    const feeds = [...links.values()].flatMap((link) => link.feeds.map(({ topic }) => topic));
-    this.#partitions = [...new Set([...feeds, ...links.keys()])].flatMap((topic) =>
+    const feeds = [...links.values()].flatMap((link) => link.feeds);
+    const streams = env.topology.sources.filter(({ kind }) => kind === 'stream');
+    const topics = [...feeds, ...streams].map(({ topic }) => topic);
+    this.#partitions = [...new Set([...topics, ...links.keys()])].flatMap((topic) =>
       Array.from({ length: partitioning.count(topic) }, (_, partition) => ({ topic, partition })),
     );
   }

@@ -14,6 +14,7 @@ import type { RawRecord } from '@moldau/client/service';
 import { Fifo, InternalLimit, invariant } from '@moldau/primitives';
 import type { Link } from '../topology/links.ts';
 import { PackedRecord } from '../time/packed-record.ts';
+import { QuietTimeout } from '../time/quiet-timeout.ts';
 import { isProcessed, SortBuffer, type SortCursor } from '../time/sort-buffer.ts';
 import type { InputProgress, Outlook } from '../time/survey.ts';
 import { NO_TIME, parseTimeHeader, TIME_HEADER, type Times, UNKNOWN_TIMES } from '../topology/times.ts';
@@ -53,6 +54,7 @@ const NO_BOUND: Bound = {
   ...UNKNOWN_TIMES,
   highest: NO_TIME,
   heldBy: undefined,
+  isHeldByResults: false,
   end: 0,
   takenAt: -Infinity,
   task: { time: NO_TIME, records: -1 },
@@ -139,6 +141,12 @@ export abstract class Input {
 }
 
 export class PlainInput extends Input {
+  /** The highest timestamp in any partition of the topic, as of the latest survey. */
+  highestOfTopic = NO_TIME;
+  /** What `highestOfTopic` was ten minutes ago, if this partition has had no record since. Else NO_TIME. */
+  passed = NO_TIME;
+  /** Undefined if a record has been processed since the latest survey. */
+  #quietTimeout: QuietTimeout | undefined;
   readonly #records = new Fifo<RawRecord>();
   /** Set if an earlier deployment has sorted the topic. */
   #cursor: SortCursor | undefined;
@@ -179,6 +187,14 @@ export class PlainInput extends Input {
     return this.isBehind || seenAt > this.endConfirmedAt + MAX_CONFIRMATION_AGE_MS ? -Infinity : Infinity;
   }
 
+  /** Notes the highest timestamp in any partition of the topic at the monotonic time `nowMs`. */
+  observeTopic(highest: number, nowMs: number): void {
+    this.highestOfTopic = highest;
+    this.#quietTimeout ??= new QuietTimeout();
+    // A topic without any record is quiet too.
+    this.passed = this.#quietTimeout.advance(Math.max(highest, 0), nowMs, this.confirmedAt);
+  }
+
   restore({ highest, cursor }: InputProgress): void {
     this.highest = highest;
     this.#cursor = cursor;
@@ -195,6 +211,8 @@ export class PlainInput extends Input {
   shift(): void {
     invariant(this.size > 0, 'the input has no record to remove');
     this.highest = this.order;
+    this.passed = NO_TIME;
+    this.#quietTimeout = undefined;
     this.#records.shift();
     this.forgetDecoded();
   }
@@ -265,6 +283,11 @@ export class LinkInput extends Input {
   /** Names the upstream partition that has the lowest watermark, unless this partition's records have it. */
   get heldBy(): string | undefined {
     return this.#bound.watermark <= this.#buffer.watermark ? this.#bound.heldBy : undefined;
+  }
+
+  /** Whether the task of `heldBy` has yet to emit a result with the time of the watermark. */
+  get isHeldByResults(): boolean {
+    return this.heldBy !== undefined && this.#bound.isHeldByResults;
   }
 
   /** Whether records have arrived that no survey has covered. */

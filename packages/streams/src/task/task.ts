@@ -149,6 +149,7 @@ export class Task implements TaskContext {
     this.#backlogs = all.flatMap(({ backlog }) => backlog ?? []);
     this.timeline = new Timeline({
       links: host.links,
+      ordering: host.ordering,
       partition,
       taskCount: partitioning.countTasks(subtopology),
       inputs: this.inputs,

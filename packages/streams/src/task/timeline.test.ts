@@ -133,6 +133,51 @@ it('waits ten minutes for a quiet partition before a repartition, and not for an
   assert.deepEqual(counts, [3, 2, 2]);
 });
 
+it('closes the window of a quiet partition after ten minutes, and then the next of a chain', async () => {
+  const window = { size: minutes(1), grace: 0, emit: 'final' } as const;
+  for (const partitions of [1, 4]) {
+    const driver = testDriver({ partitions });
+    const keysPerMinute: number[] = [];
+    driver
+      .stream(orders)
+      .groupByKey()
+      .window(window)
+      .count({ name: 'per-key' })
+      .toStream()
+      .groupBy(() => 'all')
+      .window(window)
+      .count({ name: 'keys' })
+      .toStream()
+      .peek((count) => keysPerMinute.push(count));
+    await driver.send(orders, ...[...'abcdefgh'].map((key) => ({ key, value: 0, timestamp: 1 })));
+    await driver.send(orders, ...at(minutes(1), minutes(2)));
+    await driver.advance(minutes(10) - 1);
+    if (partitions > 1) assert.deepEqual(keysPerMinute, []);
+    await driver.advance(1);
+    assert.deepEqual(keysPerMinute, [8, 1]);
+    assert.equal(driver.counters.late, 0);
+  }
+});
+
+it('does not pass a partition that is an hour behind the others, while it has records', async () => {
+  const driver = testDriver();
+  const counts: number[] = [];
+  driver
+    .stream(orders)
+    .groupByKey()
+    .window({ size: minutes(1), grace: 0, emit: 'final' })
+    .count({ name: 'per-key' })
+    .toStream()
+    .peek((count) => counts.push(count));
+  await driver.send(orders, { key: 'c', value: 0, timestamp: minutes(60) });
+  for (const timestamp of [1, 2, 3, 4]) {
+    await driver.send(orders, ...at(timestamp));
+    await driver.advance(minutes(6));
+  }
+  await driver.advance(minutes(4));
+  assert.deepEqual({ counts, late: driver.counters.late }, { counts: [4], late: 0 });
+});
+
 it('stops waiting for the quiet stream of a join after ten minutes', async () => {
   const driver = testDriver();
   const unpaid: number[] = [];

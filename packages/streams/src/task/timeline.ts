@@ -25,10 +25,11 @@ import {
 } from '../topology/times.ts';
 import { ancestorsOf, reach } from '../topology/ancestors.ts';
 import type { Flow, Node, Operator, OperatorClock, Output, Receiver } from '../topology/node.ts';
-import { type Input, LinkInput, type TaskMark } from './input.ts';
+import { type Input, LinkInput, PlainInput, type TaskMark } from './input.ts';
 
 interface TimelineOptions {
   readonly links: Links;
+  readonly ordering: 'time' | 'arrival';
   readonly partition: number;
   /** The number of tasks of the subtopology. */
   readonly taskCount: number;
@@ -54,8 +55,11 @@ interface WrittenLink extends Upstream {
 /** The input whose record is next, `due` if an operator has work before it, or else `waiting`. */
 type NextStep = Input | 'due' | 'waiting';
 
-/** `now` if records wait for a survey, and `periodic` if only windows and timers do. */
-export type SurveyNeed = 'now' | 'periodic' | 'none';
+/**
+ * `now` if records wait for a survey, and `periodic` if only windows and timers do. `rare` if those need it
+ * only in case their partition stays quiet.
+ */
+export type SurveyNeed = 'now' | 'periodic' | 'rare' | 'none';
 
 /** How far all writers of a link together may be ahead of its readers, in bytes of memory. */
 const SEND_WINDOW_BYTES = new InternalLimit('streams.send-window-bytes', 32 * 1024 * 1024, [20_000]);
@@ -71,6 +75,8 @@ export class Timeline {
   readonly #clocks: readonly OperatorClock[];
   /** The inputs that move a clock. */
   readonly #timedInputs: readonly Input[];
+  /** Those of them that the other partitions of their topic can pass while they are quiet. */
+  readonly #passableInputs: readonly PlainInput[];
   readonly #written = new Map<string, WrittenLink>();
   readonly #windows: readonly SendWindow[];
   /** The input for which the earliest record waits. */
@@ -85,6 +91,10 @@ export class Timeline {
     const timed = [...operators.keys()].filter((node) => operators.get(node)!.clock !== undefined);
     this.#clocks = timed.map((node) => operators.get(node)!.clock!);
     this.#timedInputs = this.#upstreamOf(timed).inputs;
+    const hasPeers = taskCount > 1 && options.ordering === 'time';
+    this.#passableInputs = this.#timedInputs
+      .filter((input) => input instanceof PlainInput)
+      .filter(({ source }) => hasPeers && source.kind === 'stream');
     for (const [topic, { writers, isFeedback, isRepartition }] of links) {
       const upstream = this.#upstreamOf(writers);
       const window = isFeedback ? undefined : new SendWindow(SEND_WINDOW_BYTES.value / taskCount);
@@ -103,7 +113,8 @@ export class Timeline {
 
   get surveyNeed(): SurveyNeed {
     if (this.#windows.some((window) => window.needsAcknowledgment)) return 'now';
-    if (this.#linkInputs.length === 0) return 'none';
+    if (this.#linkInputs.length === 0)
+      return this.#passableInputs.length > 0 && this.#isResultHeld(Number.MAX_VALUE) ? 'rare' : 'none';
     if (this.#inputs.some(({ size }) => size > 0) || this.#linkInputs.some(({ hasNews }) => hasNews))
       return 'now';
     if (this.#clocks.every(({ nextDue }) => nextDue === Infinity)) return 'none';
@@ -125,7 +136,9 @@ export class Timeline {
   flowInto(node: Receiver): Flow {
     const upstream = this.#upstreamOf([node]);
     const streams = upstream.inputs.filter(({ source }) => source.kind !== 'table');
+    const passable = this.#passableInputs.filter((input) => streams.includes(input));
     return {
+      passed: () => passedTimeOf(passable),
       highest: () => streams.reduce((time, { highest }) => Math.max(time, highest), NO_TIME),
       times: () => this.#timesOf(upstream),
       confirmedAt: () => Math.min(...upstream.inputs.map(({ confirmedAt }) => confirmedAt)),
@@ -198,6 +211,8 @@ export class Timeline {
         task,
       });
     }
+    for (const input of this.#passableInputs)
+      input.observeTopic(survey.highestOf(input.source.topic), survey.takenAt);
     for (const [topic, { window }] of this.#written)
       window?.acknowledge(survey.processedTimeOf(topic, partition));
   }
@@ -242,10 +257,14 @@ export class Timeline {
       this.#awaited ?? this.#linkInputs.find(({ size, first }) => size > 0 && first === undefined);
     if (awaited !== undefined) return { heldBy: nameOf(awaited), heldBecause: 'lag' };
     const reached = Math.min(this.time, Math.max(...this.#timedInputs.map(({ highest }) => highest)));
-    if (slowest === undefined || slowest.watermark >= reached) return {};
     // Partitions rarely end at the same time, and an idle timeout passes a quiet one. Only results matter.
-    if (!this.#isResultHeld(reached)) return {};
-    return { heldBy: nameOf(slowest), heldBecause: slowest.ceiling > slowest.watermark ? 'quiet' : 'lag' };
+    if (slowest !== undefined && slowest.watermark < reached && this.#isResultHeld(reached))
+      return { heldBy: nameOf(slowest), heldBecause: reasonOf(slowest) };
+    const quiet = this.#passableInputs.find(
+      ({ ceiling, highest, highestOfTopic }) =>
+        ceiling === Infinity && highest < highestOfTopic && this.#isResultHeld(highestOfTopic),
+    );
+    return quiet === undefined ? {} : { heldBy: nameOf(quiet), heldBecause: 'quiet' };
   }
 
   /** Whether a window, a timer or a sorted record would be due if no input held the watermark back. */
@@ -308,4 +327,20 @@ export class Timeline {
 /** A merge does not keep the order of a table's changes, which can reach it through both of its parents. */
 function parentsUnlessMerged({ label, parents }: Node): readonly Node[] {
   return label === 'merge' ? [] : parents;
+}
+
+/** Returns NO_TIME unless all inputs are quiet. The others would move the time by their own records. */
+function passedTimeOf(inputs: readonly PlainInput[]): number {
+  let time = NO_TIME;
+  for (const { passed } of inputs) {
+    if (passed === NO_TIME) return NO_TIME;
+    time = Math.max(time, passed);
+  }
+  return time;
+}
+
+/** Returns why an input's watermark is behind the task's time. */
+function reasonOf(input: Input): NonNullable<TaskStatus['heldBecause']> {
+  if (input.ceiling > input.watermark) return 'quiet';
+  return input instanceof LinkInput && input.isHeldByResults ? 'results' : 'lag';
 }

@@ -49,11 +49,13 @@ export interface Outlook extends Times {
   readonly highest: number;
   /** The partition that has the lowest watermark, or its topic if none has lag. */
   readonly heldBy: string | undefined;
+  /** Whether that watermark is the time of a result that the partition's task holds back. */
+  readonly isHeldByResults: boolean;
 }
 
 /** Without this limit, all windows of a backlog would stay open for a partition that is no longer written. */
 const UNUSED_AFTER_MS = 24 * 3_600_000;
-const UNLIMITED: Outlook = { ...UNLIMITED_TIMES, highest: NO_TIME, heldBy: undefined };
+const UNLIMITED: Outlook = { ...UNLIMITED_TIMES, highest: NO_TIME, heldBy: undefined, isHeldByResults: false };
 
 export class Survey {
   /** The monotonic time at which the survey began. */
@@ -62,7 +64,7 @@ export class Survey {
   readonly #topics: ReadonlyMap<string, readonly SurveyedPartition[]>;
   readonly #outlooks = new Map<string, Outlook>();
 
-  /** @param topics the partitions of the links and of their feeds */
+  /** @param topics the partitions of the streams, the links and their feeds */
   constructor(links: Links, topics: ReadonlyMap<string, readonly SurveyedPartition[]>, takenAt: number) {
     this.#links = links;
     this.#topics = topics;
@@ -71,6 +73,11 @@ export class Survey {
 
   endOf(link: string, partition: number): number {
     return this.#topics.get(link)![partition]!.end;
+  }
+
+  /** Returns the highest timestamp that any task has processed of a topic. */
+  highestOf(topic: string): number {
+    return Math.max(...this.#topics.get(topic)!.map(({ progress }) => progress?.highest ?? NO_TIME));
   }
 
   /** Describes the records that are written to a link after its surveyed ends. */
@@ -89,6 +96,7 @@ export class Survey {
           watermark,
           ceiling,
           heldBy: `${feed.topic}-${partition}`,
+          isHeldByResults: true,
         });
       }
     }
@@ -110,13 +118,13 @@ export class Survey {
   #outlookOfFeed({ topic, kind }: Source): Outlook {
     const partitions = this.#topics.get(topic)!;
     const isLink = this.#links.has(topic);
-    const highest = Math.max(...partitions.map(({ progress }) => progress?.highest ?? NO_TIME));
+    const highest = this.highestOf(topic);
     const watermark = kind === 'table' ? Infinity : highest;
     let outlook = isLink ? this.outlookOf(topic) : { ...UNLIMITED, watermark, highest, heldBy: topic };
     for (const [partition, { offset, end, progress }] of partitions.entries()) {
       if (offset < end || progress?.isBusy === true) {
         const times = parseTimes(progress?.times);
-        outlook = combine({ ...times, highest: NO_TIME, heldBy: `${topic}-${partition}` }, outlook);
+        outlook = combine({ ...UNLIMITED, ...times, heldBy: `${topic}-${partition}` }, outlook);
       } else if (!isLink && kind !== 'table') {
         const own = progress?.highest ?? NO_TIME;
         if (own > Math.max(NO_TIME, highest - UNUSED_AFTER_MS))
@@ -140,6 +148,6 @@ export function isValidProgress(progress: InputProgress): boolean {
 }
 
 function combine(a: Outlook, b: Outlook): Outlook {
-  const { heldBy } = a.watermark <= b.watermark ? a : b;
-  return { ...earliestOf(a, b), highest: Math.max(a.highest, b.highest), heldBy };
+  const { heldBy, isHeldByResults } = a.watermark <= b.watermark ? a : b;
+  return { ...earliestOf(a, b), highest: Math.max(a.highest, b.highest), heldBy, isHeldByResults };
 }

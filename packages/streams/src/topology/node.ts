@@ -46,6 +46,8 @@ export interface Flow {
   confirmedAt(): number;
   /** Returns the highest timestamp that any of the streams has reached. */
   highest(): number;
+  /** Returns the time to which other tasks have moved this flow while its streams are quiet, or NO_TIME. */
+  passed(): number;
 }
 
 export interface Backlog {
