@@ -154,4 +154,9 @@ export interface RepartitionOptions extends Named {
 export interface CdcOptions<K, V> extends Partial<Named> {
   /** Returns the row's primary key. For a deletion, the row may have no other columns. */
   readonly key: (row: V) => K;
+  /**
+   * Returns the event time of an inserted, updated or copied row. Default: the time of its commit or its
+   * snapshot (`source.ts_ms`), which is also the third argument.
+   */
+  readonly timestamp?: (row: V, key: K, timestamp: number) => number | Date;
 }

@@ -13,7 +13,7 @@ import { inputFormat } from '../state/value-format.ts';
 import { toMermaid } from '../topology/mermaid.ts';
 import { type Node, PROCESSOR_STORE_KIND, type Source } from '../topology/node.ts';
 import { isAmbiguousFormat } from '../topology/topology.ts';
-import { EVENT_ROWS, keepUnavailableColumns, readChangeEvents } from './change-events.ts';
+import { EVENT_ROWS, keepUnavailableColumns, readChangeEvents, readChangeTime } from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { tableQueries } from './queries.ts';
 import { DslStream, statelessNode, storedTable } from './streams-and-tables.ts';
@@ -28,7 +28,7 @@ export class Builder implements TopologyBuilder {
 
   stream<K, V>(topic: Topic<string, K, V>, options: SourceOptions<K, V> = {}): Stream<K, V> {
     checkOptions('stream()', options, { timestamp: true, repartition: 'boolean' });
-    const source = sourceNode(this.#graph, 'stream', topic, options.timestamp);
+    const source = sourceNode(this.#graph, 'stream', topic, readEventTime('stream', options.timestamp));
     return new DslStream(
       this.#graph,
       source,
@@ -47,7 +47,7 @@ export class Builder implements TopologyBuilder {
       repartition: 'boolean',
     });
     const graph = this.#graph;
-    const source = graph.add(sourceNode(graph, 'table', topic, options.timestamp));
+    const source = graph.add(sourceNode(graph, 'table', topic, readEventTime('table', options.timestamp)));
     const store = graph.defineStore(storeName(topic, options), 'a table', {
       reflects: topic.name,
       values: source.values,
@@ -79,16 +79,17 @@ export class Builder implements TopologyBuilder {
     topic: string | { readonly name: string },
     options: CdcOptions<K, V>,
   ): StoredTable<K, V> {
-    checkOptions('cdcTable()', options, { key: true, name: true });
+    checkOptions('cdcTable()', options, { key: true, name: true, timestamp: true });
     checkFunction('`key`', options.key);
     const graph = this.#graph;
     const typed = typeof topic === 'string' ? { name: topic, value: json() } : topic;
     // The connector's keys are structs whose bytes depend on its converter, so the rows are repartitioned.
     const events = { ...typed, key: nullable(bytes()) } as AnyTopic;
-    const source = graph.add(sourceNode(graph, 'table', events, undefined, EVENT_ROWS));
+    const keyOf = options.key as (row: object) => unknown;
+    const timestamp = readChangeTime(keyOf, readEventTime('table', options.timestamp));
+    const source = graph.add(sourceNode(graph, 'table', events, timestamp, EVENT_ROWS));
     const { values } = source;
     const store = graph.defineStore(storeName(typed, options), 'a table', { reflects: typed.name, values });
-    const keyOf = options.key as (row: object) => unknown;
     const rows = graph.add({
       ...statelessNode('cdcTable', source, (next) => readChangeEvents(keyOf, next)),
       values,
@@ -117,7 +118,6 @@ function sourceNode(
   rows?: RowMapping,
 ): Node {
   checkTopic(kind === 'global' ? 'globalTable()' : `${kind}()`, topic);
-  if (timestamp !== undefined) checkFunction('`timestamp`', timestamp);
   const { values, serde } = inputFormat(topic.name, topic.value, rows);
   const source = { topic: topic.name, key: topic.key, value: serde, kind, timestamp };
   const node: Node = {
@@ -130,6 +130,20 @@ function sourceNode(
     }),
   };
   return node;
+}
+
+/** Adapts the `timestamp` option of an input. */
+function readEventTime<K, V>(
+  kind: 'stream' | 'table',
+  timeOf: SourceOptions<K, V>['timestamp'],
+): Source['timestamp'] {
+  if (timeOf === undefined) return undefined;
+  checkFunction('`timestamp`', timeOf);
+  return (value, key, timestamp, highest) => {
+    // A deletion has no value to take a time from. It must not delay a table whose rows all have the time 0.
+    if (kind === 'table' && value === null) return highest <= 0 ? 0 : timestamp;
+    return timeOf(value as V, key as K, timestamp);
+  };
 }
 
 function storeName(topic: { readonly name: string }, { name }: Partial<Named>): string {

@@ -30,3 +30,46 @@ it('fails on a truncation and on a value that is not a change event', async () =
   await assert.rejects(createDriver().send({ op: 't' }), /the table was truncated/);
   await assert.rejects(createDriver().send({ id: 1 }), /not a change event/);
 });
+
+const clicks = topic('clicks', { key: json<number>(), value: json<number>() });
+
+function createJoin(options: { timestamp?: () => number }) {
+  const driver = testDriver({ partitions: 1 });
+  const key = (row: { id: number; name: string }): number => row.id;
+  const users = driver.cdcTable(events.name, { key, ...options });
+  const names: (string | undefined)[] = [];
+  driver
+    .stream(clicks)
+    .leftJoin(users, (_, user) => user?.name, { grace: 100 })
+    .peek((name) => names.push(name ?? 'nobody'));
+  const click = (...times: number[]) =>
+    driver.send(clicks, ...times.map((timestamp) => ({ key: 1, value: 0, timestamp })));
+  /** The connector sends every event long after its commit. */
+  const change = (...values: (object | null)[]) =>
+    driver.send(events, ...values.map((value) => ({ key: '{"id":1}', value, timestamp: 5000 })));
+  return { names, click, change };
+}
+
+const changeAt = (time: number, op: string, name: string) => ({
+  op,
+  [op === 'd' ? 'before' : 'after']: { id: 1, name },
+  source: { ts_ms: time },
+});
+
+it('joins a record with the row that was committed before it, although the connector was delayed', async () => {
+  const { names, click, change } = createJoin({});
+  await Promise.all([
+    click(5, 15, 25, 35, 1000),
+    change(changeAt(10, 'c', 'Ada'), changeAt(20, 'd', 'Ada'), null, changeAt(30, 'c', 'Bo')),
+  ]);
+  assert.deepEqual(names, ['nobody', 'Ada', 'nobody', 'Bo']);
+});
+
+it('joins records that are older than the snapshot if `timestamp` returns 0', async () => {
+  const { names, click, change } = createJoin({ timestamp: () => 0 });
+  await Promise.all([
+    click(5, 1000),
+    change(changeAt(4000, 'r', 'Ada'), changeAt(4001, 'd', 'Ada'), null, changeAt(4002, 'c', 'Bo')),
+  ]);
+  assert.deepEqual(names, ['Bo']);
+});

@@ -3,7 +3,7 @@
 import { copy } from '../operators/copies.ts';
 import type { Combine } from '../operators/tables.ts';
 import type { RowMapping } from '../state/omitted-fields.ts';
-import type { Forward } from '../topology/node.ts';
+import type { Forward, Source } from '../topology/node.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
@@ -14,6 +14,8 @@ interface ChangeEvent {
   readonly op?: unknown;
   readonly before?: object | null;
   readonly after?: object | null;
+  /** `ts_ms` is the time of the commit, or of the snapshot. */
+  readonly source?: { readonly ts_ms?: unknown } | null;
   /** Set if the JSON converter has `schemas.enable`. */
   readonly payload?: ChangeEvent | null;
 }
@@ -34,6 +36,29 @@ export function readChangeEvents(keyOf: (row: object) => unknown, forward: Forwa
     if (key === null)
       throw new TypeError('`key` returned nothing; it must return the primary key of the row');
     forward(key, op === 'd' ? null : row, timestamp);
+  };
+}
+
+/**
+ * Gives each event the time of its commit in the database. The record's timestamp is the time at which the
+ * connector sent it, so a delayed connector would make the row newer than the records that refer to it.
+ *
+ * @param timeOfRow replaces that time. It receives null for a deletion.
+ */
+export function readChangeTime(
+  keyOf: (row: object) => unknown,
+  timeOfRow: Source['timestamp'],
+): NonNullable<Source['timestamp']> {
+  return (value, _key, sentAt, highest) => {
+    const event = unwrap(value);
+    // A tombstone changes nothing, so it must not delay the events after it.
+    if (event === null) return Math.max(highest, 0);
+    const committedAt = Number(event.source?.ts_ms);
+    // The clock of the database can be ahead.
+    const time = committedAt > 0 && committedAt < sentAt ? committedAt : sentAt;
+    const row = rowOf(event);
+    if (timeOfRow === undefined || typeof row !== 'object' || row === null) return time;
+    return timeOfRow(event.op === 'd' ? null : row, keyOf(row), time, highest);
   };
 }
 

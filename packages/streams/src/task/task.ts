@@ -466,10 +466,7 @@ export class Task implements TaskContext {
 
 /** The key and the value must be decoded. */
 function eventTimeOf({ source, key, value, highest }: Input, { timestamp }: RawRecord): number {
-  if (source.timestamp === undefined) return toTimestamp(timestamp);
-  // A tombstone has no value to take a time from. It must not delay a table whose rows all have the time 0.
-  if (source.kind === 'table' && value === null) return highest <= 0 ? 0 : toTimestamp(timestamp);
-  return toTimestamp(source.timestamp(value as never, key as never, timestamp));
+  return toTimestamp(source.timestamp === undefined ? timestamp : source.timestamp(value, key, timestamp, highest));
 }
 
 /** Whether the error concerns the task, and not the current record. */

@@ -156,8 +156,10 @@ export interface Source {
   readonly value: Serde<unknown>;
   /** A table reads null as a tombstone, and starts at the earliest offset. */
   readonly kind: 'stream' | 'table' | 'global' | 'repartition';
-  /** Returns the event time of a record. */
-  readonly timestamp?: ((value: never, key: never, timestamp: number) => number | Date) | undefined;
+  /** Returns the event time of a record. `highest` is that of its partition so far, or NO_TIME. */
+  readonly timestamp?:
+    | ((value: unknown, key: unknown, timestamp: number, highest: number) => number | Date)
+    | undefined;
   /** For a repartition topic, the node that writes it and the requested number of partitions. */
   readonly writer?: Node;
   readonly partitions?: number | undefined;
