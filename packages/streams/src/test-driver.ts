@@ -32,7 +32,7 @@ import { applyGlobalRecord } from './state/changelog.ts';
 import { LocalState } from './state/local-state.ts';
 import { readPages } from './state/pages.ts';
 import { StateDatabase } from './state/state-database.ts';
-import { createCounters } from './task/counters.ts';
+import { createCountedBy, createCounters } from './task/counters.ts';
 import { Partitioning } from './task/partitioning.ts';
 import { Task } from './task/task.ts';
 import { findLinks, type Links } from './topology/links.ts';
@@ -227,6 +227,7 @@ class Driver {
       topology,
       partitioning,
       counters: this.counters,
+      countedBy: createCountedBy(),
       // A test may use any timestamps.
       maxTimestampLead: Infinity,
       topicLimits: new Map(),

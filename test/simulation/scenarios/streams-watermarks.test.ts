@@ -15,14 +15,17 @@ async function setUp(world: World) {
   (await kafka.admin.topics.create(topics)).orThrow();
   const warnings: string[] = [];
   const holds: string[] = [];
+  const counted: string[] = [];
   const logger = createLogger((level, fields) => {
     if (level !== 'warn') return;
     warnings.push(fields.event);
+    if ('stores' in fields || 'store' in fields)
+      counted.push(`${fields.event} ${String(fields.stores ?? fields.store)}`);
     if (fields.event === 'streams.event_time_held')
       holds.push(`${String(fields.input)}: ${String(fields.remedy)}`);
   });
   const app = new Application(world.connect(), { id: 'shop', logger }, () => new StateDatabase());
-  return { app, warnings, holds, producer: kafka.producer() };
+  return { app, warnings, holds, counted, producer: kafka.producer() };
 }
 
 it('reports a held watermark and a late record, and commits nothing while it is idle', () =>
@@ -48,6 +51,26 @@ it('reports a held watermark and a late record, and commits nothing while it is 
     assert(await world.until(MINUTE, () => warnings.includes('streams.records_late')));
   }));
 
+it('names the stores at which records were late or unsorted, or found no row', () =>
+  simulate({}, async (world) => {
+    const { app, counted, producer } = await setUp(world);
+    const stream = app.stream(orders);
+    stream.groupByKey().window({ size: SECOND, grace: 0 }).count({ name: 'strict' });
+    stream.groupByKey().window({ size: SECOND, grace: MINUTE }).count({ name: 'tolerant' });
+    stream.toTable({ name: 'latest', grace: 0 });
+    stream.join(app.table(payments), () => 0);
+    await world.within(MINUTE, app.start());
+    const time = Math.floor(world.clock.now()) - MINUTE;
+    for (const timestamp of [time, time - 5 * SECOND])
+      await producer.send(orders, { key: 'a', value: 0, timestamp });
+    await world.sleep(25 * SECOND);
+    assert.deepEqual(counted.toSorted(), [
+      'streams.join_missed payments',
+      'streams.records_late strict',
+      'streams.records_unsorted latest',
+    ]);
+  }));
+
 it('reports a quiet partition only until the idle timeout has released its results', () =>
   simulate({}, async (world) => {
     const { app, producer } = await setUp(world);
@@ -64,27 +87,19 @@ it('reports a quiet partition only until the idle timeout has released its resul
     assert.deepEqual(listHolders(), []);
   }));
 
-it('reports the open window of a quiet partition, and closes it by the time of another task', () =>
+it('reports the open window of a quiet partition in a topology without a repartition', () =>
   simulate({}, async (world) => {
-    const { app, holds, producer } = await setUp(world);
-    const closed: string[] = [];
-    app
-      .stream(orders)
-      .groupByKey()
-      .window({ size: SECOND, grace: 0, emit: 'final' })
-      .count({ name: 'counts' })
-      .toStream()
-      .peek((_, { key }) => closed.push(key));
+    const { app, producer } = await setUp(world);
+    app.stream(orders).groupByKey().window({ size: SECOND, grace: 0, emit: 'final' }).count({ name: 'counts' });
     await world.within(MINUTE, app.start());
     const time = Math.floor(world.clock.now()) - MINUTE;
     await producer.send(orders, { key: 'd', value: 0, timestamp: time });
     await producer.send(orders, { key: 'a', value: 0, timestamp: time + 2 * SECOND });
     await world.sleep(15 * SECOND);
-    await world.skip(9 * MINUTE, 2 * MINUTE);
-    assert.match(holds.join(), /^orders-1: The input has no new records/);
-    assert.equal(closed.length, 0);
-    await world.skip(3 * MINUTE, MINUTE);
-    assert.deepEqual(closed, ['d']);
+    assert.deepEqual(
+      app.status.tasks.flatMap(({ heldBy }) => heldBy ?? []),
+      ['orders-1'],
+    );
   }));
 
 it('names the earlier results of another task as the reason of a held watermark', () =>

@@ -132,7 +132,7 @@ export function processorNode(
       };
       const input: Forward = (key, value, timestamp) => {
         if (context.isOverdue && timestamp < Math.max(clock.time, store.progress.observed))
-          context.count('unsorted');
+          context.count('unsorted', processor.name);
         clock.observe(timestamp);
         clock.passQuietInputs();
         fireTimersBefore(key);

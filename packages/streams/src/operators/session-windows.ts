@@ -108,7 +108,7 @@ export function sessionWindowNode(
           end = Math.max(end, sessions[to]![1]);
         }
         if (end + gap + grace < clock.time) {
-          context.count('late');
+          context.count('late', definition.name);
           return onLate(key, value, timestamp);
         }
         for (let index = from; index < to; index++) {

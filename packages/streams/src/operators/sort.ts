@@ -114,7 +114,7 @@ export function withOrderCheck<N extends Node>(table: N): N {
       const next = operator.inputs[0]!;
       const input: Forward = (key, value, timestamp) => {
         if (context.isOverdue && key !== null && (rows.get(rows.keyOf(key))?.timestamp ?? 0) > timestamp)
-          context.count('unsorted');
+          context.count('unsorted', table.stores![0]!.name);
         next(key, value, timestamp);
       };
       return { ...operator, inputs: [input] };

@@ -101,7 +101,7 @@ export function streamJoinNode(
           const id = encodeKey(key) + SEPARATOR;
           const isLate = timestamp + ahead + grace < clock.time;
           if (isLate) {
-            context.count('late');
+            context.count('late', definition.name);
             onLate(key, value, timestamp);
           }
           const recordKey = isLate ? undefined : keep(own + id, value, timestamp);

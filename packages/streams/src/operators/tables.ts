@@ -196,7 +196,7 @@ export function lookupJoinNode(stream: Node, table: TableNode, config: LookupJoi
         const asOf = timestamp === newest ? timestamp : Math.max(timestamp, reader.horizon);
         const row = lookup(key, asOf);
         if (row === undefined ? reader.canMissDeletedRow(timestamp, asOf) : row.timestamp > timestamp)
-          context.count('unsorted');
+          context.count('unsorted', table.roots[0]!);
         return row;
       };
       const find = reader.isActive ? lookUpAt : (key: unknown) => lookup(key);
@@ -206,7 +206,8 @@ export function lookupJoinNode(stream: Node, table: TableNode, config: LookupJoi
         const row = tableKey === null ? undefined : find(tableKey, timestamp);
         if (row !== undefined) forward(key, joiner(value, row.value, key), timestamp);
         else if (kind === 'left') forward(key, joiner(value, null, key), timestamp);
-        else context.count(tableKey === null ? 'dropped' : 'joinMisses');
+        else if (tableKey === null) context.count('dropped');
+        else context.count('joinMisses', table.roots[0]!);
       };
       return { inputs: [input], resume: () => reader.prune() };
     },

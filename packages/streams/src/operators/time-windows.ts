@@ -97,7 +97,7 @@ export function timeWindowNode(
           if (!isFinal) forward({ key, start, end: layout.endOf(start) }, result, latest);
         }
         if (layout.endOf(first) + grace <= clock.time) {
-          context.count('late');
+          context.count('late', definition.name);
           onLate(key, value, timestamp);
         }
         resume();

@@ -5,7 +5,7 @@ import { SupervisedLoop } from '@moldau/client/service';
 import type { Clock } from '@moldau/runtime';
 import type { Config } from '../config.ts';
 import type { LocalState } from '../state/local-state.ts';
-import type { Counters } from '../task/counters.ts';
+import type { CountedBy, Counters } from '../task/counters.ts';
 import type { RecordLimits } from '../task/record-limits.ts';
 import type { Topology } from '../topology/topology.ts';
 
@@ -16,6 +16,7 @@ export interface Environment {
   readonly topology: Topology;
   readonly state: LocalState;
   readonly counters: Counters;
+  readonly countedBy: CountedBy;
   /** The errors of the operations that are being retried. */
   readonly problems: Map<object, string>;
   /** The limits of the topics that the tasks write, as of the start. */

@@ -3,6 +3,7 @@
 //
 // Invariants:
 // - A stall and a held watermark are logged once while they last, and dropped records are logged once.
+// - Join misses are logged once for each table, because a join can be meant to filter.
 // - Late and unsorted records are logged at most once a minute, and when the instance closes.
 
 import type { Status } from '@moldau/client';
@@ -35,6 +36,7 @@ export class HealthMonitor {
   readonly #signal: AbortSignal;
   #wasStalled = false;
   #hasReportedDrops = false;
+  readonly #reportedMisses = new Set<string>();
   #reported = { late: 0, unsorted: 0, atMs: -Infinity };
   #held = new Map<string, HeldTask>();
 
@@ -58,6 +60,13 @@ export class HealthMonitor {
         'join or aggregate has ignored a record with a null key or value',
       );
     }
+    for (const store of env.countedBy.joinMisses.difference(this.#reportedMisses)) {
+      this.#reportedMisses.add(store);
+      env.logger.warn(
+        { event: 'streams.join_missed', store },
+        'join has omitted a record whose key had no row at its time',
+      );
+    }
     if (env.clock.monotonic() >= this.#reported.atMs + REPORT_INTERVAL_MS) this.reportDisorder();
     this.#checkWatermarks(tasks);
     if (reason !== undefined && !this.#wasStalled)
@@ -68,21 +77,23 @@ export class HealthMonitor {
 
   /** Logs the late and the unsorted records since the previous report. */
   reportDisorder(): void {
-    const { counters, logger, clock } = this.#env;
+    const { counters, countedBy, logger, clock } = this.#env;
     const late = counters.late - this.#reported.late;
     const unsorted = counters.unsorted - this.#reported.unsorted;
     if (late + unsorted === 0) return;
     this.#reported = { late: counters.late, unsorted: counters.unsorted, atMs: clock.monotonic() };
     if (late > 0)
       logger.warn(
-        { event: 'streams.records_late', count: late },
+        { event: 'streams.records_late', count: late, stores: [...countedBy.late] },
         'records have arrived after their windows closed',
       );
     if (unsorted > 0)
       logger.warn(
-        { event: 'streams.records_unsorted', count: unsorted },
+        { event: 'streams.records_unsorted', count: unsorted, stores: [...countedBy.unsorted] },
         'records have arrived after their turn, so results depend on timing',
       );
+    countedBy.late.clear();
+    countedBy.unsorted.clear();
   }
 
   #checkWatermarks(tasks: readonly TaskStatus[]): void {

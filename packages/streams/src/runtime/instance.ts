@@ -32,6 +32,7 @@ import { type CommitResult, Committer } from './committer.ts';
 import { codeOf, type Environment } from './environment.ts';
 import { Feed, WOKEN } from './feed.ts';
 import { GlobalTables } from './global-tables.ts';
+import { createCountedBy } from '../task/counters.ts';
 import { HealthMonitor } from './health-monitor.ts';
 import { dataLost, prepareTopics } from './internal-topics.ts';
 import { MetadataTopic } from './metadata-topic.ts';
@@ -93,10 +94,11 @@ export class Instance {
   /** Whether `wake()` was called since the start of the last turn. */
   #isWoken = false;
 
-  constructor(env: Omit<Environment, 'wake' | 'fail' | 'problems' | 'topicLimits'>) {
+  constructor(env: Omit<Environment, 'wake' | 'fail' | 'problems' | 'topicLimits' | 'countedBy'>) {
     this.env = {
       ...env,
       problems: new Map(),
+      countedBy: createCountedBy(),
       topicLimits: new Map(),
       wake: () => this.#wake(),
       fail: (error) => this.#fail(error),

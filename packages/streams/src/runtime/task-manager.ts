@@ -307,6 +307,7 @@ export class TaskManager {
       ...config,
       topology,
       counters,
+      countedBy: env.countedBy,
       topicLimits: env.topicLimits,
       partitioning: this.partitioning!,
       links: this.#links,

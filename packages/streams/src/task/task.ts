@@ -30,12 +30,13 @@ import {
   type Forward,
   type Node,
   type Operator,
+  type OperatorCounter,
   type Output,
   type Receiver,
   type TaskContext,
 } from '../topology/node.ts';
 import { changelogTopic, type Subtopology, type Topology } from '../topology/topology.ts';
-import type { Counters } from './counters.ts';
+import type { CountedBy, Counters } from './counters.ts';
 import { type Input, LinkInput, PlainInput } from './input.ts';
 import type { Partitioning } from './partitioning.ts';
 import {
@@ -52,6 +53,7 @@ export interface TaskHost {
   readonly topology: Topology;
   readonly partitioning: Partitioning;
   readonly counters: Counters;
+  readonly countedBy: CountedBy;
   readonly onFailure: OnFailure;
   readonly maxRecordBytes: number;
   /** The limits of the topics whose configs are known. */
@@ -142,7 +144,7 @@ export class Task implements TaskContext {
       const link = host.links.get(source.topic);
       const forward = operator.inputs[0]!;
       if (link === undefined) return new PlainInput(source, forward);
-      return new LinkInput(source, forward, link, () => host.counters.unsorted++);
+      return new LinkInput(source, forward, link, () => this.count('unsorted', source.topic));
     });
     const all = [...operators.values()].reverse();
     this.#resumable = all.filter((operator) => operator.resume !== undefined);
@@ -322,8 +324,9 @@ export class Task implements TaskContext {
     this.#host.wake();
   }
 
-  count(counter: 'late' | 'dropped' | 'joinMisses' | 'unsorted'): void {
+  count(counter: OperatorCounter | 'dropped', store?: string): void {
     this.#host.counters[counter]++;
+    if (counter !== 'dropped') this.#host.countedBy[counter].add(store!);
   }
 
   setTimer(delayMs: number, callback: () => void): { cancel(): void } {

@@ -71,6 +71,9 @@ export type BackfillState =
   | { readonly state: 'scanning'; readonly from: string }
   | { readonly state: 'done' };
 
+/** The counters whose warnings name the operators. */
+export type OperatorCounter = 'late' | 'unsorted' | 'joinMisses';
+
 export interface TaskContext extends UndoLog {
   readonly partition: number;
   /** The wall clock and the monotonic clock at the start of this turn, in ms. */
@@ -117,7 +120,9 @@ export interface TaskContext extends UndoLog {
   /** Returns the delay in ms before the next attempt of an asynchronous call, or undefined to give up. */
   retryDelay(error: unknown, attempt: number): number | undefined;
   requestResume(): void;
-  count(counter: 'late' | 'dropped' | 'joinMisses' | 'unsorted'): void;
+  count(counter: 'dropped'): void;
+  /** @param store tells the reader of the log which operator has counted the record */
+  count(counter: OperatorCounter, store: string): void;
   setTimer(delayMs: number, callback: () => void): { cancel(): void };
 }
 
