@@ -90,7 +90,11 @@ it('reports a quiet partition only until the idle timeout has released its resul
 it('reports the open window of a quiet partition in a topology without a repartition', () =>
   simulate({}, async (world) => {
     const { app, producer } = await setUp(world);
-    app.stream(orders).groupByKey().window({ size: SECOND, grace: 0, emit: 'final' }).count({ name: 'counts' });
+    app
+      .stream(orders)
+      .groupByKey()
+      .window({ size: SECOND, grace: 0, emit: 'final' })
+      .count({ name: 'counts' });
     await world.within(MINUTE, app.start());
     const time = Math.floor(world.clock.now()) - MINUTE;
     await producer.send(orders, { key: 'd', value: 0, timestamp: time });
@@ -119,7 +123,9 @@ it('names the earlier results of another task as the reason of a held watermark'
       await producer.send(orders, { key: 'a', value: 0, timestamp });
     await world.sleep(5 * SECOND);
     assert.deepEqual(
-      app.status.tasks.flatMap(({ heldBy, heldBecause }) => (heldBy ? `${heldBy} ${heldBecause}` : [])).sort(),
+      app.status.tasks
+        .flatMap(({ heldBy, heldBecause }) => (heldBy ? `${heldBy} ${heldBecause}` : []))
+        .sort(),
       ['orders-1 quiet', 'orders-1 results'],
     );
   }));

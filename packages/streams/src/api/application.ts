@@ -140,8 +140,8 @@ export interface TaskStatus {
   /** The partition, such as `payments-2`, or the topic for which the task's records or windows wait. */
   readonly heldBy?: string;
   /**
-   * Whether `heldBy` has no new records, has unprocessed ones, is read by a task that has an earlier window or
-   * timer open, or is a topic whose readers are behind.
+   * Whether `heldBy` has no new records, has unprocessed ones, is read by a task that has an earlier window
+   * or timer open, or is a topic whose readers are behind.
    */
   readonly heldBecause?: 'quiet' | 'lag' | 'results' | 'readers';
   /** The new stores and outputs to which the task is still passing the existing rows of its tables. */

@@ -102,7 +102,8 @@ function respondNode(
         else context.delete(store, subscription);
         if (expected === undefined) return;
         const row = foreignKey === null ? undefined : lookup(foreignKey);
-        if (checksOrder && isSubscribed && (row?.timestamp ?? 0) > timestamp) context.count('unsorted', subscriptions.name);
+        if (checksOrder && isSubscribed && (row?.timestamp ?? 0) > timestamp)
+          context.count('unsorted', subscriptions.name);
         const response: Response = [partition, expected, isSubscribed ? (row?.value ?? null) : null];
         forward(key, response, Math.max(timestamp, row?.timestamp ?? 0));
       };

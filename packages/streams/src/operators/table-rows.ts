@@ -143,7 +143,8 @@ class History {
     const context = this.#context;
     const { observed, time, sequence, head } = this.progress;
     // The rows of a table that has the time 0 are not meant to be in order.
-    if (timestamp > 0 && timestamp < this.#readTimes[slotOf(id)]!) context.count('unsorted', this.#store.id.split('/')[0]!);
+    if (timestamp > 0 && timestamp < this.#readTimes[slotOf(id)]!)
+      context.count('unsorted', this.#store.id.split('/')[0]!);
     const isOutOfOrder = timestamp < (old?.timestamp ?? observed);
     const replaced = isOutOfOrder ? this.#removeVersionsAfter(id, timestamp) : old;
     const wasVisible = replaced !== undefined && replaced.timestamp < timestamp;

@@ -469,7 +469,9 @@ export class Task implements TaskContext {
 
 /** The key and the value must be decoded. */
 function eventTimeOf({ source, key, value, highest }: Input, { timestamp }: RawRecord): number {
-  return toTimestamp(source.timestamp === undefined ? timestamp : source.timestamp(value, key, timestamp, highest));
+  return toTimestamp(
+    source.timestamp === undefined ? timestamp : source.timestamp(value, key, timestamp, highest),
+  );
 }
 
 /** Whether the error concerns the task, and not the current record. */

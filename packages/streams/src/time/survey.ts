@@ -55,7 +55,12 @@ export interface Outlook extends Times {
 
 /** Without this limit, all windows of a backlog would stay open for a partition that is no longer written. */
 const UNUSED_AFTER_MS = 24 * 3_600_000;
-const UNLIMITED: Outlook = { ...UNLIMITED_TIMES, highest: NO_TIME, heldBy: undefined, isHeldByResults: false };
+const UNLIMITED: Outlook = {
+  ...UNLIMITED_TIMES,
+  highest: NO_TIME,
+  heldBy: undefined,
+  isHeldByResults: false,
+};
 
 export class Survey {
   /** The monotonic time at which the survey began. */
