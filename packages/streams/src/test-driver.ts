@@ -37,6 +37,7 @@ import { Partitioning } from './task/partitioning.ts';
 import { Task } from './task/task.ts';
 import { findLinks, type Links } from './topology/links.ts';
 import { Survey, type SurveyedPartition } from './time/survey.ts';
+import { UnusedPartitions } from './time/unused-partitions.ts';
 import type { Output } from './topology/node.ts';
 import type { Topology } from './topology/topology.ts';
 
@@ -320,7 +321,8 @@ class Driver {
         topics
           .get(input.source.topic)!
           .push({ offset: input.position, end: input.end, progress: task.progressOf(input) });
-    const survey = new Survey(links, topics, this.#now);
+    // A test sends its records at once, and does not wait for an unused partition.
+    const survey = new Survey(links, topics, this.#now, new UnusedPartitions(0));
     for (const { timeline } of tasks) timeline.applySurvey(survey, timeline.mark);
     return topics;
   }

@@ -41,6 +41,7 @@ it('reports a held watermark and a late record, and commits nothing while it is 
     await producer.send(payments, { key: 'a', value: 0, timestamp: time });
     for (const delay of [SECOND / 2, SECOND])
       await producer.send(orders, { key: 'a', value: 0, timestamp: time + delay });
+    await producer.send(orders, { key: 'd', value: 0, timestamp: time + SECOND });
     await world.sleep(3 * SECOND);
     const { tasks, counters } = app.status;
     assert.equal(tasks.find(({ heldBy }) => heldBy === 'payments-0')?.watermark, time);
@@ -129,6 +130,29 @@ it('names the earlier results of another task as the reason of a held watermark'
       ['orders-1 quiet', 'orders-1 results'],
     );
   }));
+
+for (const usesBoth of [true, false])
+  it(`waits a few seconds for the first record of a partition that is ${usesBoth ? 'loaded last' : 'unused'}`, () =>
+    simulate({}, async (world) => {
+      const { app, producer } = await setUp(world);
+      const counts: number[] = [];
+      app
+        .stream(orders)
+        .groupBy(() => 'all')
+        .window({ size: SECOND, grace: 0, emit: 'final' })
+        .count({ name: 'counts' })
+        .toStream()
+        .peek((count) => counts.push(count));
+      await world.within(MINUTE, app.start());
+      const time = Math.floor(world.clock.now()) - MINUTE;
+      for (const key of usesBoth ? ['a', 'd'] : ['a']) {
+        for (const timestamp of [time, time + SECOND])
+          await producer.send(orders, { key, value: 0, timestamp });
+        await world.sleep(2 * SECOND);
+      }
+      await world.until(10 * SECOND, () => counts.length > 0);
+      assert.deepEqual({ counts, late: app.status.counters.late }, { counts: [usesBoth ? 2 : 1], late: 0 });
+    }));
 
 it('commits what a task waits for, although its offset does not move', () =>
   simulate({}, async (world) => {

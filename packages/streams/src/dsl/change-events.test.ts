@@ -37,11 +37,11 @@ function createJoin(options: { timestamp?: () => number }) {
   const driver = testDriver({ partitions: 1 });
   const key = (row: { id: number; name: string }): number => row.id;
   const users = driver.cdcTable(events.name, { key, ...options });
-  const names: (string | undefined)[] = [];
+  const names: string[] = [];
   driver
     .stream(clicks)
-    .leftJoin(users, (_, user) => user?.name, { grace: 100 })
-    .peek((name) => names.push(name ?? 'nobody'));
+    .leftJoin(users, (_, user) => user?.name ?? 'no row', { grace: 100 })
+    .peek((name) => names.push(name));
   const click = (...times: number[]) =>
     driver.send(clicks, ...times.map((timestamp) => ({ key: 1, value: 0, timestamp })));
   /** The connector sends every event long after its commit. */
@@ -62,7 +62,7 @@ it('joins a record with the row that was committed before it, although the conne
     click(5, 15, 25, 35, 1000),
     change(changeAt(10, 'c', 'Ada'), changeAt(20, 'd', 'Ada'), null, changeAt(30, 'c', 'Bo')),
   ]);
-  assert.deepEqual(names, ['nobody', 'Ada', 'nobody', 'Bo']);
+  assert.deepEqual(names, ['no row', 'Ada', 'no row', 'Bo']);
 });
 
 it('joins records that are older than the snapshot if `timestamp` returns 0', async () => {

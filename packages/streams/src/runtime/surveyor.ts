@@ -10,6 +10,7 @@ import type { Partitioning } from '../task/partitioning.ts';
 import type { Timeline } from '../task/timeline.ts';
 import type { Links } from '../topology/links.ts';
 import { Survey, type SurveyedPartition } from '../time/survey.ts';
+import { UnusedPartitions } from '../time/unused-partitions.ts';
 import { type Environment, listEnds, retry } from './environment.ts';
 import { parseOffsetMetadata } from './metadata-topic.ts';
 
@@ -24,12 +25,15 @@ type State = { readonly state: 'idle'; readonly lastStartedAtMs: number } | { re
 
 /** The time between the starts of two surveys. */
 const INTERVALS_MS = { now: 25, periodic: 1000, rare: 10_000, none: Infinity } as const;
+/** A producer reaches all partitions in this time. It delays the first windows of a topic with few keys. */
+const UNUSED_DELAY_MS = 5000;
 
 export class Surveyor {
   readonly #env: Environment;
   readonly #links: Links;
   readonly #signal: AbortSignal;
   readonly #partitions: readonly TopicPartition[];
+  readonly #unused = new UnusedPartitions(UNUSED_DELAY_MS);
   /** Has the ends that the partitions whose records all have the time 0 must reach. */
   #pinned: Snapshot | undefined;
   #state: State = { state: 'idle', lastStartedAtMs: -Infinity };
@@ -78,7 +82,7 @@ export class Surveyor {
     });
     const pinned = this.#pinEnds(surveyed, takenAt);
     const topics = Map.groupBy(pinned.surveyed, (_, index) => partitions[index]!.topic);
-    return new Survey(this.#links, topics, pinned.takenAt);
+    return new Survey(this.#links, topics, pinned.takenAt, this.#unused);
   }
 
   /**

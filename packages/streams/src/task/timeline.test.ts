@@ -149,7 +149,7 @@ it('closes the window of a quiet partition after ten minutes, and then the next 
       .count({ name: 'keys' })
       .toStream()
       .peek((count) => keysPerMinute.push(count));
-    await driver.send(orders, ...[...'abcdefgh'].map((key) => ({ key, value: 0, timestamp: 1 })));
+    await driver.send(orders, ...Array.from('abcdefgh', (key) => ({ key, value: 0, timestamp: 1 })));
     await driver.send(orders, ...at(minutes(1), minutes(2)));
     await driver.advance(minutes(10) - 1);
     if (partitions > 1) assert.deepEqual(keysPerMinute, []);

@@ -2,7 +2,7 @@
 //
 //   a partition with lag               counts with the times that its task has committed
 //   a stream's partition without lag   counts with its highest timestamp, but not for the ceiling
-//   an unused partition                does not count: it has had no record, or none for a day of event time
+//   an unused partition                does not count (see unused-partitions.ts)
 //   a table's partition without lag    does not count
 //   results that a task holds back     always count
 //
@@ -13,6 +13,7 @@ import type { TaskStatus } from '../api/application.ts';
 import type { Source } from '../topology/node.ts';
 import type { Links } from '../topology/links.ts';
 import type { SortCursor } from './sort-buffer.ts';
+import type { UnusedPartitions } from './unused-partitions.ts';
 import { earliestOf, NO_TIME, parseTimes, type Times, UNLIMITED_TIMES } from '../topology/times.ts';
 
 /** What a task commits about event time with the offset of an input. */
@@ -53,8 +54,6 @@ export interface Outlook extends Times {
   readonly isHeldByResults: boolean;
 }
 
-/** Without this limit, all windows of a backlog would stay open for a partition that is no longer written. */
-const UNUSED_AFTER_MS = 24 * 3_600_000;
 const UNLIMITED: Outlook = {
   ...UNLIMITED_TIMES,
   highest: NO_TIME,
@@ -67,10 +66,17 @@ export class Survey {
   readonly takenAt: number;
   readonly #links: Links;
   readonly #topics: ReadonlyMap<string, readonly SurveyedPartition[]>;
+  readonly #unused: UnusedPartitions;
   readonly #outlooks = new Map<string, Outlook>();
 
   /** @param topics the partitions of the streams, the links and their feeds */
-  constructor(links: Links, topics: ReadonlyMap<string, readonly SurveyedPartition[]>, takenAt: number) {
+  constructor(
+    links: Links,
+    topics: ReadonlyMap<string, readonly SurveyedPartition[]>,
+    takenAt: number,
+    unused: UnusedPartitions,
+  ) {
+    this.#unused = unused;
     this.#links = links;
     this.#topics = topics;
     this.takenAt = takenAt;
@@ -132,8 +138,9 @@ export class Survey {
         outlook = combine({ ...UNLIMITED, ...times, heldBy: `${topic}-${partition}` }, outlook);
       } else if (!isLink && kind !== 'table') {
         const own = progress?.highest ?? NO_TIME;
-        if (own > Math.max(NO_TIME, highest - UNUSED_AFTER_MS))
-          outlook = combine(outlook, { ...UNLIMITED, watermark: own, heldBy: `${topic}-${partition}` });
+        const name = `${topic}-${partition}`;
+        if (!this.#unused.observe({ name, highest: own, highestOfTopic: highest }, this.takenAt))
+          outlook = combine(outlook, { ...UNLIMITED, watermark: own, heldBy: name });
       } else if (isLink && progress?.due !== undefined && progress.due <= outlook.highest) {
         // The task emits a result as soon as it has learned how far its writers are.
         outlook = combine(outlook, { ...UNLIMITED, order: progress.due });

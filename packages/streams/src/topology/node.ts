@@ -121,7 +121,7 @@ export interface TaskContext extends UndoLog {
   retryDelay(error: unknown, attempt: number): number | undefined;
   requestResume(): void;
   count(counter: 'dropped'): void;
-  /** @param store tells the reader of the log which operator has counted the record */
+  /** @param store identifies the operator in the warning */
   count(counter: OperatorCounter, store: string): void;
   setTimer(delayMs: number, callback: () => void): { cancel(): void };
 }
