@@ -193,3 +193,31 @@ it('does not wait forever for a repartitioned table that has the time 0 and keep
     }
     assert(joined[0]! >= 200, `the order has met the row ${joined[0]}`);
   }));
+
+it('joins the orders of last week with a snapshot of today, on four partitions', () =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    const events = topic('customers', { key: string(), value: json<object>() });
+    const topics = [orders, events].map(({ name }) => ({ topic: name, partitions: 4 }));
+    (await kafka.admin.topics.create(topics)).orThrow();
+    const now = Math.floor(world.clock.now());
+    const ids = Array.from({ length: 20 }, (_, id) => `${id}`);
+    const producer = kafka.producer();
+    await Promise.all(
+      ids.flatMap((id) => [
+        producer.send(orders, { key: id, value: 0, timestamp: now - 6 * 24 * 60 * MINUTE }),
+        producer.send(events, { key: `{"id":${id}}`, value: { op: 'r', after: { id }, source: { ts_ms: now } } }),
+      ]),
+    );
+    const app = new Application(world.connect(), { id: 'shop' }, () => new StateDatabase());
+    const customers = app.cdcTable(events.name, { key: (row: { id: string }) => row.id });
+    const met: string[] = [];
+    const timestamps = new Set<number>();
+    app.stream(orders).leftJoin(customers, (_, customer) => met.push(customer?.id ?? 'no row'));
+    customers.toStream().peek((_row, _id, timestamp) => timestamps.add(timestamp));
+    await world.within(MINUTE, app.start());
+    assert(await world.until(MINUTE, () => met.length === ids.length));
+    assert.deepEqual(met.toSorted(), ids.toSorted());
+    assert.deepEqual([...timestamps], [now]);
+    assert.equal(app.status.counters.unsorted, 0);
+  }));

@@ -156,7 +156,8 @@ export interface CdcOptions<K, V> extends Partial<Named> {
   readonly key: (row: V) => K;
   /**
    * Returns the event time of an inserted, updated or copied row. Default: the time of its commit or its
-   * snapshot (`source.ts_ms`), which is also the third argument.
+   * snapshot (`source.ts_ms`), which is also the third argument. By default, older records also meet a row of
+   * a snapshot, back to the previous event of its partition.
    */
   readonly timestamp?: (row: V, key: K, timestamp: number) => number | Date;
 }

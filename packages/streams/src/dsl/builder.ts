@@ -10,10 +10,17 @@ import { storedTableNode, storeLookup, type TableNode } from '../operators/table
 import { discard } from '../operators/topics.ts';
 import type { RowMapping } from '../state/omitted-fields.ts';
 import { inputFormat } from '../state/value-format.ts';
+import { TIME_ZERO } from '../time/backdating.ts';
 import { toMermaid } from '../topology/mermaid.ts';
 import { type Node, PROCESSOR_STORE_KIND, type Source } from '../topology/node.ts';
 import { isAmbiguousFormat } from '../topology/topology.ts';
-import { EVENT_ROWS, keepUnavailableColumns, readChangeEvents, readChangeTime } from './change-events.ts';
+import {
+  EVENT_ROWS,
+  keepUnavailableColumns,
+  readChangeEvents,
+  readChangeTime,
+  SNAPSHOT_ROWS,
+} from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { tableQueries } from './queries.ts';
 import { DslStream, statelessNode, storedTable } from './streams-and-tables.ts';
@@ -28,7 +35,9 @@ export class Builder implements TopologyBuilder {
 
   stream<K, V>(topic: Topic<string, K, V>, options: SourceOptions<K, V> = {}): Stream<K, V> {
     checkOptions('stream()', options, { timestamp: true, repartition: 'boolean' });
-    const source = sourceNode(this.#graph, 'stream', topic, readEventTime('stream', options.timestamp));
+    const source = sourceNode(this.#graph, 'stream', topic, {
+      timestamp: readEventTime('stream', options.timestamp),
+    });
     return new DslStream(
       this.#graph,
       source,
@@ -47,7 +56,10 @@ export class Builder implements TopologyBuilder {
       repartition: 'boolean',
     });
     const graph = this.#graph;
-    const source = graph.add(sourceNode(graph, 'table', topic, readEventTime('table', options.timestamp)));
+    const timestamp = readEventTime('table', options.timestamp);
+    // A row expires by the time with which it is stored, so that time must be its timestamp.
+    const backdating = timestamp !== undefined && options.retention === undefined ? TIME_ZERO : undefined;
+    const source = graph.add(sourceNode(graph, 'table', topic, { timestamp, backdating }));
     const store = graph.defineStore(storeName(topic, options), 'a table', {
       reflects: topic.name,
       values: source.values,
@@ -63,7 +75,7 @@ export class Builder implements TopologyBuilder {
   ): GlobalTable<NonNullable<K>, NonNullable<V>> {
     checkOptions('globalTable()', options, { name: true });
     const graph = this.#graph;
-    const source = sourceNode(graph, 'global', topic, undefined);
+    const source = sourceNode(graph, 'global', topic, {});
     const store = graph.defineStore(storeName(topic, options), 'a global table', { values: source.values });
     const node = graph.add<TableNode>({
       ...source,
@@ -87,7 +99,8 @@ export class Builder implements TopologyBuilder {
     const events = { ...typed, key: nullable(bytes()) } as AnyTopic;
     const keyOf = options.key as (row: object) => unknown;
     const timestamp = readChangeTime(keyOf, readEventTime('table', options.timestamp));
-    const source = graph.add(sourceNode(graph, 'table', events, timestamp, EVENT_ROWS));
+    const backdating = options.timestamp === undefined ? SNAPSHOT_ROWS : TIME_ZERO;
+    const source = graph.add(sourceNode(graph, 'table', events, { timestamp, backdating }, EVENT_ROWS));
     const { values } = source;
     const store = graph.defineStore(storeName(typed, options), 'a table', { reflects: typed.name, values });
     const rows = graph.add({
@@ -114,12 +127,12 @@ function sourceNode(
   graph: Graph,
   kind: Source['kind'],
   topic: AnyTopic,
-  timestamp: Source['timestamp'],
+  times: Pick<Source, 'timestamp' | 'backdating'>,
   rows?: RowMapping,
 ): Node {
   checkTopic(kind === 'global' ? 'globalTable()' : `${kind}()`, topic);
   const { values, serde } = inputFormat(topic.name, topic.value, rows);
-  const source = { topic: topic.name, key: topic.key, value: serde, kind, timestamp };
+  const source = { topic: topic.name, key: topic.key, value: serde, kind, ...times };
   const node: Node = {
     label: 'stream',
     parents: [],

@@ -3,7 +3,7 @@
 import { copy } from '../operators/copies.ts';
 import type { Combine } from '../operators/tables.ts';
 import type { RowMapping } from '../state/omitted-fields.ts';
-import type { Forward, Source } from '../topology/node.ts';
+import type { Backdating, Forward, Source } from '../topology/node.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
@@ -61,6 +61,12 @@ export function readChangeTime(
     return timeOfRow(event.op === 'd' ? null : row, keyOf(row), time, highest);
   };
 }
+
+/** A row of a snapshot has existed since an unknown earlier time. */
+export const SNAPSHOT_ROWS: Backdating = {
+  kind: 'snapshot',
+  timestampOf: (value, time) => (unwrap(value)?.op === 'r' ? time : undefined),
+};
 
 const WRAPPED_FIELDS = ['op', 'before', 'after'];
 

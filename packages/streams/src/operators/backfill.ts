@@ -35,7 +35,9 @@ export function withBackfill(node: Node, table: TableNode, id: string): Node {
       };
       const insert: Forward = (key) => {
         const row = lookup(key);
-        if (row !== undefined) target(key, row.value, row.timestamp, null);
+        // The store does not have the timestamp of a row that is backdated to 0.
+        if (row !== undefined)
+          target(key, row.value, row.timestamp === 0 ? context.now : row.timestamp, null);
       };
       const resume = (): void => {
         const current = backfills.get(id)!;

@@ -148,7 +148,7 @@ function resolveNode(
     lookup: (context) => storeLookup(context, result),
     create(context, forward) {
       const reader = new HistoryReader(context, node, 0);
-      const rows = new TableRows(context, result.name);
+      const rows = new TableRows(context, result.name, responses);
       const lookup = left.lookup(context);
       const input: Forward = (key, response, timestamp) => {
         const [, expected, right] = response as Response;

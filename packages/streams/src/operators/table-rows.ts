@@ -18,8 +18,9 @@ import { invariant } from '@moldau/primitives';
 import { AFTER_ALL, decodeTime, type Encoded, encodeTime, SEPARATOR } from '../state/encoding.ts';
 import type { Entry } from '../state/state-database.ts';
 import type { Progress, Store } from '../state/store.ts';
+import { findBackdating, rowTimeOf } from '../time/backdating.ts';
 import { QuietTimeout } from '../time/quiet-timeout.ts';
-import type { Flow, Node, TaskContext } from '../topology/node.ts';
+import type { Backdating, Flow, Node, TaskContext } from '../topology/node.ts';
 import { TimeQueue } from './time-queue.ts';
 
 /** Keys with the same hash have one read time, which can make a row count as unsorted although it is not. */
@@ -32,9 +33,15 @@ export class TableRows {
   readonly store: Store;
   readonly #context: TaskContext;
   readonly #history: History | undefined;
+  readonly #backdating: Backdating['kind'] | undefined;
 
-  /** A task creates the readers of a table's history before the table's own operator. */
-  constructor(context: TaskContext, name: string) {
+  /**
+   * A task creates the readers of a table's history before the table's own operator.
+   *
+   * @param parent the node whose records become the rows
+   */
+  constructor(context: TaskContext, name: string, parent?: Node) {
+    this.#backdating = parent && findBackdating(parent);
     this.store = context.store(name);
     this.#context = context;
     this.#history = HISTORIES.get(context)?.get(name);
@@ -50,9 +57,16 @@ export class TableRows {
 
   /** @param value undefined to delete the row */
   set(id: string, value: Encoded | undefined, timestamp: number): void {
-    this.#history?.replace(id, this.store.get(id), timestamp, value === undefined);
+    const time = rowTimeOf(this.#backdating, timestamp, this.#context.order);
+    if (this.#history !== undefined) {
+      const old = this.store.get(id);
+      const isSnapshot = this.#backdating === 'snapshot' && time < timestamp;
+      // A snapshot can repeat a row. The rows of a table that has the time 0 are not meant to be in order.
+      if (isSnapshot ? value !== old?.value : time > 0) this.#history.countIfRead(id, time);
+      this.#history.replace(id, old, time, value === undefined);
+    }
     if (value === undefined) this.#context.delete(this.store, id);
-    else this.#context.put(this.store, id, value, timestamp);
+    else this.#context.put(this.store, id, value, time);
   }
 }
 
@@ -138,13 +152,15 @@ class History {
     return version !== undefined && version.timestamp <= time ? version : undefined;
   }
 
+  /** Counts a change as unsorted if its key has been read as of a later time. */
+  countIfRead(id: string, time: number): void {
+    if (time < this.#readTimes[slotOf(id)]!) this.#context.count('unsorted', this.#store.id.split('/')[0]!);
+  }
+
   /** Notes that the row `old` is replaced or deleted at `timestamp`. */
   replace(id: string, old: Entry | undefined, timestamp: number, isDeletion: boolean): void {
     const context = this.#context;
     const { observed, time, sequence, head } = this.progress;
-    // The rows of a table that has the time 0 are not meant to be in order.
-    if (timestamp > 0 && timestamp < this.#readTimes[slotOf(id)]!)
-      context.count('unsorted', this.#store.id.split('/')[0]!);
     const isOutOfOrder = timestamp < (old?.timestamp ?? observed);
     const replaced = isOutOfOrder ? this.#removeVersionsAfter(id, timestamp) : old;
     const wasVisible = replaced !== undefined && replaced.timestamp < timestamp;

@@ -49,7 +49,7 @@ export interface Aggregator {
 export function storedTableNode(parent: Node, definition: StoreDefinition, combine?: Combine): TableNode {
   return withStore('table', parent, definition, (context, forward) => {
     const { name, values } = definition;
-    const rows = new TableRows(context, name);
+    const rows = new TableRows(context, name, parent);
     const { store } = rows;
     const needsOld = forward !== undefined || combine !== undefined;
     const input: Forward = (key, received, timestamp) => {
@@ -75,7 +75,7 @@ export function aggregateNode(
   const node = withStore(label, parent, definition, (context, forward) => {
     const { add } = aggregator.open(context);
     const { name, values } = definition;
-    const rows = new TableRows(context, name);
+    const rows = new TableRows(context, name, parent);
     const { store } = rows;
     const input: Forward = (key, value, timestamp) => {
       if (key === null || value === null) return context.count('dropped');

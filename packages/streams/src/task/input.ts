@@ -71,6 +71,8 @@ export abstract class Input {
   key: unknown;
   value: unknown;
   timestamp = NO_TIME;
+  /** Whether the first record leaves the order time of the partition as it is. */
+  isBackdated = false;
   /** The offset after the added records, and after the transaction markers that follow them. */
   end = 0;
   /** The highest timestamp that has been processed: by this task, or for a link by its writers. */
@@ -137,6 +139,7 @@ export abstract class Input {
     this.key = undefined;
     this.value = undefined;
     this.timestamp = NO_TIME;
+    this.isBackdated = false;
   }
 }
 
@@ -168,7 +171,7 @@ export class PlainInput extends Input {
   }
 
   get order(): number {
-    return Math.max(this.highest, this.timestamp);
+    return Math.max(this.highest, this.isBackdated ? 0 : this.timestamp);
   }
 
   get watermark(): number {

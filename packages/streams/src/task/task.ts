@@ -372,7 +372,7 @@ export class Task implements TaskContext {
   /** Returns false if the first record has failed, or must wait for its serde. */
   #decode(input: Input): boolean {
     const record = input.first!;
-    const { topic, kind, key, value } = input.source;
+    const { topic, kind, key, value, backdating } = input.source;
     try {
       // A table needs no serde that accepts null.
       const isTable = kind === 'table';
@@ -385,7 +385,9 @@ export class Task implements TaskContext {
       const ms = eventTimeOf(input, record);
       if (ms > this.now + this.#host.maxTimestampLead && kind !== 'repartition')
         throw new RangeError(`the timestamp ${ms} is more than \`maxTimestampLead\` in the future`);
-      input.timestamp = ms;
+      const backdated = backdating?.timestampOf(input.value, ms, record.timestamp, input.highest);
+      input.isBackdated = backdated !== undefined;
+      input.timestamp = backdated ?? ms;
       return true;
     } catch (error) {
       this.#onInputFailure(input, error, 0);

@@ -165,11 +165,19 @@ export interface Source {
   readonly timestamp?:
     | ((value: unknown, key: unknown, timestamp: number, highest: number) => number | Date)
     | undefined;
+  readonly backdating?: Backdating | undefined;
   /** For a repartition topic, the node that writes it and the requested number of partitions. */
   readonly writer?: Node;
   readonly partitions?: number | undefined;
   /** For the requests of a foreign-key join, the topic of their responses. */
   readonly responseTopic?: string | undefined;
+}
+
+/** Selects the records of a table's input that count from the previous record of their partition on. */
+export interface Backdating {
+  readonly kind: 'snapshot' | 'time zero';
+  /** Returns the timestamp of such a record, or undefined for any other. `time` is its event time. */
+  timestampOf(value: unknown, time: number, sentAt: number, highest: number): number | undefined;
 }
 
 /**

@@ -11,6 +11,7 @@ export interface Times {
   /**
    * The time by which records are merged. For an input record, it is the highest timestamp of its partition
    * so far, so a partition keeps its order. For a result, it is the time at which the result was due.
+   * It omits the timestamps of backdated records (see time/backdating.ts).
    */
   readonly order: number;
   /** No later record has an earlier timestamp, unless it was out of order in its input partition. */

@@ -1,0 +1,113 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { json, string, topic } from '@moldau/client';
+import { testDriver } from '../test-driver.ts';
+
+interface Row {
+  readonly id: number;
+  readonly name: string;
+}
+
+const IDS = [1, 2, 3, 4, 5, 6];
+const SNAPSHOT_AT = 5000;
+const orders = topic('orders', { key: json<number>(), value: json<number>() });
+const output = topic('output', { key: json(), value: json() });
+const key = ({ id }: Row): number => id;
+const eventsOf = (name: string) => topic(name, { key: string(), value: json<object>() });
+const event = (op: string, id: number, name: string, timestamp = SNAPSHOT_AT) => ({
+  key: `${id}`,
+  value: { op, after: { id, name }, source: { ts_ms: timestamp } },
+  timestamp,
+});
+const snapshot = (name: string, time?: number) => IDS.map((id) => event('r', id, name, time));
+const ordersAt = (...times: number[]) =>
+  times.flatMap((timestamp) => IDS.map((id) => ({ key: id, value: timestamp, timestamp })));
+
+function setUp(partitions = 4) {
+  const driver = testDriver({ partitions });
+  const users = driver.cdcTable('users', { key });
+  const met = new Set<string>();
+  driver.stream(orders).leftJoin(users, (time, user) => met.add(`${time} ${user?.name}`) && 0);
+  return {
+    driver,
+    met,
+    send: (...events: ReturnType<typeof event>[]) => driver.send(eventsOf('users'), ...events),
+  };
+}
+
+it('joins a backlog that is older than the first snapshot with its rows', async () => {
+  const { driver, met, send } = setUp();
+  const updates = IDS.map((id) => event('u', id, 'Bo', 6000));
+  await Promise.all([driver.send(orders, ...ordersAt(10, 5500, 7000)), send(...snapshot('Ada'), ...updates)]);
+  assert.deepEqual([...met].sort(), ['10 Ada', '5500 Ada', '7000 Bo']);
+  assert.equal(driver.counters.unsorted, 0);
+});
+
+it('uses a row of a later snapshot from the previous event of its partition on', async () => {
+  const { driver, met, send } = setUp(1);
+  await Promise.all([
+    driver.send(orders, ...ordersAt(10, 30)),
+    send(...snapshot('Ada', 15), event('c', 7, 'Cy', 20), ...snapshot('Bo')),
+  ]);
+  assert.deepEqual([...met], ['10 Ada', '30 Bo']);
+});
+
+it('counts a row of a snapshot whose key a record has missed, but not a repeated row', async () => {
+  const { driver, send } = setUp();
+  await driver.send(orders, ...ordersAt(10));
+  await send(...snapshot('Ada'), event('r', 7, 'Cy'));
+  assert.equal(driver.counters.unsorted, IDS.length);
+  await send(...snapshot('Ada', 6000));
+  assert.equal(driver.counters.unsorted, IDS.length);
+});
+
+it('joins older records with the tables that are derived from snapshots', async () => {
+  const driver = testDriver();
+  const users = driver.cdcTable('users', { key });
+  const teams = driver.cdcTable('teams', { key });
+  const names = users.joinByForeignKey(
+    teams,
+    ({ id }) => 7 - id,
+    (_, { name }) => name,
+    { name: 'names' },
+  );
+  const met: string[] = [];
+  driver
+    .stream(orders)
+    .leftJoin(names, (_, name) => name ?? 'no row')
+    .leftJoin(users.groupBy(key).count({ name: 'counts' }), (name, count) => met.push(`${name} ${count}`));
+  await Promise.all([
+    driver.send(orders, ...ordersAt(10)),
+    driver.send(eventsOf('users'), ...snapshot('Ada')),
+    driver.send(eventsOf('teams'), ...snapshot('red', 6000)),
+  ]);
+  assert.deepEqual(
+    met,
+    IDS.map(() => 'red 1'),
+  );
+  assert.equal(driver.counters.unsorted, 0);
+});
+
+it('keeps the timestamps of backdated rows in the outputs', async () => {
+  for (const kind of ['snapshot', 'cdcTable() at 0', 'table() at 0']) {
+    const driver = testDriver();
+    const options = kind === 'snapshot' ? {} : { timestamp: () => 0 };
+    const table =
+      kind === 'table() at 0'
+        ? driver.table(eventsOf('users'), options).mapValues(() => 0)
+        : driver.cdcTable('users', { key, ...options }).mapValues(() => 0);
+    table.to(output);
+    table.toStream().to(output);
+    table
+      .groupBy(() => 'all')
+      .count({ name: 'count' })
+      .to(output);
+    await driver.send(eventsOf('users'), ...snapshot('Ada'));
+    const timestamps = (await driver.read(output)).map(({ timestamp }) => timestamp);
+    assert.deepEqual(
+      timestamps,
+      Array.from({ length: 3 * IDS.length }, () => SNAPSHOT_AT),
+      kind,
+    );
+  }
+});
