@@ -206,7 +206,10 @@ it('joins the orders of last week with a snapshot of today, on four partitions',
     await Promise.all(
       ids.flatMap((id) => [
         producer.send(orders, { key: id, value: 0, timestamp: now - 6 * 24 * 60 * MINUTE }),
-        producer.send(events, { key: `{"id":${id}}`, value: { op: 'r', after: { id }, source: { ts_ms: now } } }),
+        producer.send(events, {
+          key: `{"id":${id}}`,
+          value: { op: 'r', after: { id }, source: { ts_ms: now } },
+        }),
       ]),
     );
     const app = new Application(world.connect(), { id: 'shop' }, () => new StateDatabase());
@@ -220,4 +223,36 @@ it('joins the orders of last week with a snapshot of today, on four partitions',
     assert.deepEqual(met.toSorted(), ids.toSorted());
     assert.deepEqual([...timestamps], [now]);
     assert.equal(app.status.counters.unsorted, 0);
+  }));
+
+it('reports a window after a processor that needs a later record in its own partition', () =>
+  simulate({}, async (world) => {
+    const { app, holds, producer } = await setUp(world);
+    const closed: string[] = [];
+    app
+      .stream(orders)
+      .process<string, number>({
+        name: 'pass',
+        onRecord({ key, value }, context) {
+          if (value > 0) context.forward(key, value);
+        },
+      })
+      .groupByKey()
+      .window({ size: SECOND, grace: 0, emit: 'final' })
+      .count({ name: 'counts' })
+      .toStream()
+      .peek((_, { key }) => closed.push(key));
+    await world.within(MINUTE, app.start());
+    const time = Math.floor(world.clock.now()) - MINUTE;
+    await producer.send(orders, { key: 'd', value: 1, timestamp: time });
+    for (const key of ['a', 'd'])
+      await producer.send(orders, { key, value: 0, timestamp: time + 2 * SECOND });
+    await world.sleep(90 * SECOND);
+    const listHolders = (): string[] =>
+      app.status.tasks.flatMap(({ heldBy, heldBecause }) => (heldBy ? `${heldBy} ${heldBecause}` : []));
+    assert.deepEqual(listHolders(), ['shop.counts-repartition-1 processor']);
+    assert.match(holds.join(), /later record in this partition.*`idleTimeout`/);
+    await producer.send(orders, { key: 'd', value: 1, timestamp: time + 2 * SECOND });
+    await world.sleep(5 * SECOND);
+    assert.deepEqual({ closed, holders: listHolders() }, { closed: ['d'], holders: [] });
   }));

@@ -141,9 +141,9 @@ export interface TaskStatus {
   readonly heldBy?: string;
   /**
    * Whether `heldBy` has no new records, has unprocessed ones, is read by a task that has an earlier window
-   * or timer open, or is a topic whose readers are behind.
+   * or timer open, follows a processor and needs a later record, or is a topic whose readers are behind.
    */
-  readonly heldBecause?: 'quiet' | 'lag' | 'results' | 'readers';
+  readonly heldBecause?: 'quiet' | 'lag' | 'results' | 'processor' | 'readers';
   /** The new stores and outputs to which the task is still passing the existing rows of its tables. */
   readonly backfills?: readonly string[];
   /** The number of committed entries in each store. */

@@ -67,6 +67,10 @@ export class EventClock implements OperatorClock {
     return this.#nextDue() + this.#grace;
   }
 
+  get needsRecord(): boolean {
+    return this.#rule === 'both' && this.#store.progress.observed < this.nextDue;
+  }
+
   observe(timestamp: number): void {
     this.#lastRecordAtMs = this.#context.monotonic;
     const observed = Math.max(timestamp, this.#store.progress.observed);

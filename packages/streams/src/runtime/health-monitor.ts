@@ -28,6 +28,9 @@ const REMEDIES = {
   results:
     'The task that reads the input has an earlier window or timer open. Check the status of that task, or ' +
     'set `idleTimeout` on its operator.',
+  processor:
+    'After a processor, a window or a timer needs a later record in this partition. Set `idleTimeout` on ' +
+    'the operator that has the window or the timer.',
   readers: 'The tasks that read this topic are behind. Check their status.',
 } as const;
 

@@ -260,6 +260,8 @@ export class Timeline {
     // Partitions rarely end at the same time, and an idle timeout passes a quiet one. Only results matter.
     if (slowest !== undefined && slowest.watermark < reached && this.#isResultHeld(reached))
       return { heldBy: nameOf(slowest), heldBecause: reasonOf(slowest) };
+    if (slowest !== undefined && this.#needsRecord(reached))
+      return { heldBy: `${slowest.source.topic}-${this.#options.partition}`, heldBecause: 'processor' };
     const quiet = this.#passableInputs.find(
       ({ ceiling, highest, highestOfTopic }) =>
         ceiling === Infinity && highest < highestOfTopic && this.#isResultHeld(highestOfTopic),
@@ -270,6 +272,18 @@ export class Timeline {
   /** Whether a window, a timer or a sorted record would be due if no input held the watermark back. */
   #isResultHeld(reached: number): boolean {
     return this.#clocks.some(({ nextDue }) => nextDue <= reached);
+  }
+
+  /** Whether a result after a processor would be due if its operator had received a later record. */
+  #needsRecord(reached: number): boolean {
+    return this.#options.operators
+      .values()
+      .some(
+        (operator) =>
+          operator.clock?.needsRecord === true &&
+          operator.clock.nextDue <= reached &&
+          (operator.hold?.().watermark ?? Infinity) < Infinity,
+      );
   }
 
   #upstreamOf(nodes: readonly Receiver[]): Upstream {

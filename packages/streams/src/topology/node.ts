@@ -32,6 +32,8 @@ export interface Operator {
 export interface OperatorClock {
   /** The event time at which the operator closes its next window, or Infinity. */
   readonly nextDue: number;
+  /** Whether the watermark cannot move the clock to `nextDue` before a later record has arrived. */
+  readonly needsRecord?: boolean;
   /** Moves the clock if that makes something due by the task's order time. Returns whether it has. */
   poll(order: number): boolean;
 }
