@@ -15,6 +15,15 @@ test('masks a value that a message quotes entirely, in parts or escaped', () => 
   assert.equal(mask(JSON.stringify('a "b" c\n')), '"********"');
 });
 
+test('keeps the common words of an address readable, unless they are a whole value or a password', () => {
+  const message = 'The schema registry returned 409';
+  const mask = createValueMask(['http://db7:8081/schema-registry']);
+  assert.equal(mask(message), message);
+  assert.equal(mask('GET http://db7:8081/schema-registry failed at db7'), 'GET ******** failed at ********');
+  for (const value of ['registry', 'http://app:registry@db7/schema', 'http://db7/schema?password=registry'])
+    assert.equal(createValueMask([value])(message), 'The schema ******** returned 409');
+});
+
 test('the traces and dead letters of a worker do not show the value of a placeholder', () =>
   SimulatedConnect.run(async (simulation) => {
     const sink = defineSink({
