@@ -4,9 +4,9 @@
 //
 //     { op: 'u', before: { id: 1, … }, after: { id: 1, … }, source: { table: … } }  ->  { id: 1, … }
 //
-// Debezium sends two records for a deleted row: an event without `after`, and a tombstone. By default both
-// are dropped, as in Debezium 2.x. Unlike Debezium's transform, this transform also accepts events without a
-// schema.
+// Debezium sends two records for a deleted row: an event without `after`, and a tombstone. By default they
+// become one tombstone, as in Debezium 3.7. Unlike Debezium's transform, this transform also accepts events
+// without a schema.
 //
 // ExtractNewDocumentState replaces a MongoDB change event with the document after the change. The event's
 // `after` and the key's `id` are text in MongoDB Extended JSON.
@@ -51,24 +51,29 @@ import {
   withFields,
 } from './transform.ts';
 
+const FORMER_DELETE_CONFIGS = {
+  'delete.handling.mode': optional(
+    oneOf(
+      "Debezium 2's config for a delete event: nothing (`drop`), a tombstone (`none`), or the last state " +
+        'with __deleted (`rewrite`)',
+      ['drop', 'none', 'rewrite'],
+    ),
+  ),
+  'drop.tombstones': optional(
+    boolean('with delete.handling.mode, whether tombstones are dropped. Default: true'),
+  ),
+};
+
 const CONFIG_DEF = {
   'delete.tombstone.handling.mode': optional(
     oneOf(
       "what a deleted row becomes. `drop`: no record. `tombstone`: a tombstone. `rewrite`: the row's " +
         'last state with a `__deleted` field. `rewrite-with-tombstone`: the same as `rewrite`, ' +
-        'followed by a tombstone',
-      ['drop', 'tombstone', 'rewrite', 'rewrite-with-tombstone'],
+        'followed by a tombstone. `delete-to-tombstone`: a tombstone without a schema. Default: `tombstone`',
+      ['drop', 'tombstone', 'rewrite', 'rewrite-with-tombstone', 'delete-to-tombstone'],
     ),
   ),
-  'delete.handling.mode': oneOf(
-    'if delete.tombstone.handling.mode is not set, what a delete event becomes: nothing (`drop`), a ' +
-      'tombstone (`none`), or the last state with __deleted (`rewrite`)',
-    ['drop', 'none', 'rewrite'],
-    { default: 'drop' },
-  ),
-  'drop.tombstones': boolean('if delete.tombstone.handling.mode is not set, whether tombstones are dropped', {
-    default: true,
-  }),
+  ...FORMER_DELETE_CONFIGS,
   'add.fields': list("the event's metadata to add as fields, such as op,table,source.ts_ms:changed", {
     default: [],
   }),
@@ -80,6 +85,7 @@ const CONFIG_DEF = {
 };
 
 type Config = ParsedConfig<typeof CONFIG_DEF>;
+type DeleteConfig = Pick<Config, 'delete.tombstone.handling.mode' | keyof typeof FORMER_DELETE_CONFIGS>;
 
 /**
  * An entry of `add.fields` or `add.headers`. `path` selects a field of the event, and `name` names the field
@@ -93,16 +99,22 @@ interface Metadata {
 const EVENT_FIELDS = new Set(['op', 'ts_ms', 'ts_us', 'ts_ns']);
 const TRANSACTION_FIELDS = new Set(['id', 'total_order', 'data_collection_order']);
 const DELETED = '__deleted';
+const NULL: Data = { schema: undefined, value: null };
 
 export const extractNewRecordState = defineTransform({
   name: 'ExtractNewRecordState',
   className: 'io.debezium.transforms.ExtractNewRecordState',
   doc: 'replaces a Debezium change event with the row after the change',
   configDef: CONFIG_DEF,
+  warnings: findDeleteWarnings,
   open(config) {
     const { deleteMode, keepTombstones } = deleteHandling(config);
     const headers = parseMetadata(config['add.headers'], config['add.headers.prefix']);
     const extractRow = rowExtractor(config, deleteMode === 'rewrite');
+    const toTombstone = (event: Data): Data =>
+      config['delete.tombstone.handling.mode'] === 'delete-to-tombstone'
+        ? NULL
+        : extract(event, 'after', false);
     return (record) => {
       const event = record.value;
       if (event.value === null) {
@@ -121,7 +133,7 @@ export const extractNewRecordState = defineTransform({
       return {
         ...record,
         topic: routeTopic(record, state, config['route.by.field']),
-        value: deleted && deleteMode === 'none' ? extract(event, 'after', false) : extractRow(event, state),
+        value: deleted && deleteMode === 'none' ? toTombstone(event) : extractRow(event, state),
         headers: [...record.headers, ...headers.map((header) => toHeader(event, header))],
       };
     };
@@ -145,16 +157,29 @@ export const unwrapFromEnvelope = defineTransform({
   },
 });
 
-function deleteHandling(config: Config): {
-  readonly deleteMode: Config['delete.handling.mode'];
+function deleteHandling(config: DeleteConfig): {
+  readonly deleteMode: 'drop' | 'none' | 'rewrite';
   readonly keepTombstones: boolean;
 } {
-  const mode = config['delete.tombstone.handling.mode'];
-  if (mode === undefined)
-    return { deleteMode: config['delete.handling.mode'], keepTombstones: !config['drop.tombstones'] };
+  const { 'delete.tombstone.handling.mode': mode, 'delete.handling.mode': former } = config;
+  if (mode === undefined && former !== undefined)
+    return { deleteMode: former, keepTombstones: config['drop.tombstones'] === false };
   if (mode === 'drop') return { deleteMode: 'drop', keepTombstones: false };
-  if (mode === 'tombstone') return { deleteMode: 'none', keepTombstones: false };
-  return { deleteMode: 'rewrite', keepTombstones: mode === 'rewrite-with-tombstone' };
+  if (mode === 'rewrite' || mode === 'rewrite-with-tombstone')
+    return { deleteMode: 'rewrite', keepTombstones: mode === 'rewrite-with-tombstone' };
+  return { deleteMode: 'none', keepTombstones: false };
+}
+
+function findDeleteWarnings(config: DeleteConfig): string[] {
+  const names = (['delete.handling.mode', 'drop.tombstones'] as const).filter(
+    (name) => config[name] !== undefined,
+  );
+  const isApplied =
+    config['delete.tombstone.handling.mode'] === undefined && config['delete.handling.mode'] !== undefined;
+  return names.map(
+    (name) =>
+      `"${name}" ${isApplied ? 'is applied, but Debezium 3.7 ignores it' : 'has no effect, as in Debezium 3.7'}. Use "delete.tombstone.handling.mode".`,
+  );
 }
 
 /** Parses entries such as `op`, `table` and `source.ts_ms:changed`. */
@@ -218,20 +243,25 @@ function rowExtractor(
   };
 }
 
-const NULL: Data = { schema: undefined, value: null };
-
 export const extractNewDocumentState = defineTransform({
   name: 'ExtractNewDocumentState',
   className: 'io.debezium.connector.mongodb.transforms.ExtractNewDocumentState',
   doc: 'replaces a Debezium change event from MongoDB with the document after the change',
   configDef: {
-    'delete.handling.mode': oneOf(
-      'what a delete event becomes: nothing (`drop`) or a tombstone (`none`)',
-      ['drop', 'none'],
-      { default: 'drop' },
+    'delete.tombstone.handling.mode': optional(
+      oneOf('what a deleted document becomes. Default: `tombstone`', ['drop', 'tombstone'], {
+        aliases: { 'delete-to-tombstone': 'tombstone' },
+      }),
     ),
-    'drop.tombstones': boolean('whether tombstones are dropped', { default: true }),
+    ...FORMER_DELETE_CONFIGS,
+    'delete.handling.mode': optional(
+      oneOf("Debezium 2's config for a delete event: nothing (`drop`) or a tombstone (`none`)", [
+        'drop',
+        'none',
+      ]),
+    ),
   },
+  warnings: findDeleteWarnings,
   open: (config) => (record) => {
     const id = isFieldHolder(record.key.value) ? getField(record.key.value, 'id') : undefined;
     const event = record.value.value;
@@ -239,10 +269,10 @@ export const extractNewDocumentState = defineTransform({
       if (typeof id !== 'string') throw mismatch('a key with the text field "id"', record.key.value);
       return { ...record, key: withInferredSchema({ id: fromExtendedJson(parseJson(id)) }), value };
     };
-    if (event === null) return config['drop.tombstones'] ? undefined : withValue(NULL);
+    if (event === null) return deleteHandling(config).keepTombstones ? withValue(NULL) : undefined;
     if (!isFieldHolder(event) || !Object.hasOwn(event, 'op')) return record;
     if (getField(event, 'op') === 'd')
-      return config['delete.handling.mode'] === 'drop' ? undefined : withValue(NULL);
+      return deleteHandling(config).deleteMode === 'drop' ? undefined : withValue(NULL);
     const after = getField(event, 'after');
     if (typeof after !== 'string')
       throw new DataError(

@@ -69,7 +69,13 @@ function normalize(value: unknown): unknown {
   );
 }
 
-function runCase({ settings: config, record }: Case): Outcome {
+function runCase({ settings, record }: Case): Outcome {
+  // The golden file is from Debezium 2, which had this default. vendor-transforms.test.ts covers today's.
+  const isUnwrap = settings['transforms.a.type']!.endsWith('ExtractNewRecordState');
+  const config: Case['settings'] = {
+    ...(isUnwrap && { 'transforms.a.delete.handling.mode': 'drop' }),
+    ...settings,
+  };
   const errors: string[] = [];
   const names = (name: string): readonly string[] => config[name]?.split(',') ?? [];
   const transform = planTransforms(

@@ -37,8 +37,27 @@ void test('UnwrapFromEnvelope turns a delete into a tombstone if drop.deletes is
   const type = 'io.debezium.transforms.UnwrapFromEnvelope';
   const deleted = { op: 'd', before: { id: 1 }, after: null };
   assert.deepEqual(apply({ type }, { op: 'c', after: { id: 1 } })?.value.value, { id: 1 });
-  assert.equal(apply({ type }, deleted), undefined);
+  assert.equal(apply({ type, 'drop.deletes': 'true' }, deleted), undefined);
   assert.equal(apply({ type, 'drop.deletes': 'false' }, deleted)?.value.value, null);
+});
+
+void test('ExtractNewRecordState turns a delete into one tombstone, unless a config drops it', () => {
+  const type = 'io.debezium.transforms.ExtractNewRecordState';
+  const deleted = { op: 'd', before: { id: 1 }, after: null };
+  for (const [config, expected] of [
+    [{}, [null]],
+    [{ 'drop.tombstones': 'true' }, [null]],
+    [{ 'drop.tombstones': 'false' }, [null]],
+    [{ 'delete.tombstone.handling.mode': 'delete-to-tombstone' }, [null]],
+    [{ 'delete.handling.mode': 'drop' }, []],
+  ] as const) {
+    const records = [deleted, null].flatMap((value) => apply({ type, ...config }, value) ?? []);
+    assert.deepEqual(
+      records.map(({ value }) => value.value),
+      expected,
+      JSON.stringify(config),
+    );
+  }
 });
 
 const MONGO = { type: 'io.debezium.connector.mongodb.transforms.ExtractNewDocumentState' };
@@ -70,10 +89,12 @@ void test('ExtractNewDocumentState converts Extended JSON without losing digits'
 });
 
 void test('ExtractNewDocumentState converts the key of a tombstone, and rejects partial documents', () => {
-  const tombstone = apply({ ...MONGO, 'drop.tombstones': 'false' }, null, KEY)!;
+  const tombstone = apply(MONGO, { op: 'd', after: null }, KEY)!;
   assert.deepEqual([tombstone.key.value, tombstone.value.value], [{ id: 7 }, null]);
   assert.equal(apply(MONGO, null, KEY), undefined);
-  assert.equal(apply(MONGO, { op: 'd', after: null }, KEY), undefined);
+  const former = { ...MONGO, 'delete.handling.mode': 'drop', 'drop.tombstones': 'false' };
+  assert.equal(apply(former, { op: 'd', after: null }, KEY), undefined);
+  assert.deepEqual(apply(former, null, KEY), tombstone);
   for (const after of [
     null,
     '{',
