@@ -292,7 +292,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ['ci', 60, '--short --only stream,safety,repair'],
       ['nightly', 60, '--short --only ddl,security,outbox,commands'],
       ['nightly', 150, '--only recovery,replicas,search'],
-      ['nightly', 90, '--only snapshots,docs,fidelity'],
+      ['nightly', 90, '--only snapshots,configs,docs,fidelity'],
       ['nightly', 400, '--only servers,debezium'],
       ['nightly', 700, '--only faults'],
       ['nightly', 120, '--postgres 14 --only stream,snapshots,ddl,safety,outbox'],

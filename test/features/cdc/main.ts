@@ -7,6 +7,7 @@ const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }
   stream: () => import('./stream-cases.ts'),
   snapshots: () => import('./snapshot-cases.ts'),
   ddl: () => import('./ddl-cases.ts'),
+  configs: () => import('./config-cases.ts'),
   safety: () => import('./safety-cases.ts'),
   repair: () => import('./repair-cases.ts'),
   recovery: () => import('./recovery-cases.ts'),

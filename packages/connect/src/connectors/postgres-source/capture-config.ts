@@ -6,6 +6,7 @@ import type { RawConfig } from '../../config/parse-config.ts';
 import { ConnectorFailure } from '../../connector.ts';
 import { parseConnectionUrl } from '../postgres/connection-url.ts';
 import { validateUrl } from '../postgres/postgres-writer.ts';
+import { findIneffectiveFilters } from './filter-configs.ts';
 import { compilePatterns, type SourceConfigs } from './postgres-source-configs.ts';
 
 export interface TableName {
@@ -173,9 +174,9 @@ export class CaptureConfig {
     return (included ?? excluded) !== undefined && selects(included, excluded, prefix);
   }
 
+  /** Applies "column.include.list". A ColumnFilter applies "column.exclude.list". */
   includesColumn(table: TableName, column: string): boolean {
-    const { 'column.include.list': included, 'column.exclude.list': excluded } = this.configs;
-    return selects(included, excluded, `${qualify(table)}.${column}`);
+    return selects(this.configs['column.include.list'], undefined, `${qualify(table)}.${column}`);
   }
 
   sendsAsText(table: TableName, column: string): boolean {
@@ -258,7 +259,7 @@ export function findConfigErrors(configs: SourceConfigs, raw: RawConfig): string
     errors.push('"outbox.table" needs "outbox.topics".');
   if (configs['snapshot.request.tables'] !== undefined && configs['snapshot.request.id'] === undefined)
     errors.push('"snapshot.request.tables" needs "snapshot.request.id".');
-  return errors;
+  return [...errors, ...findIneffectiveFilters(raw)];
 }
 
 export function qualify({ schema, name }: TableName): string {
@@ -270,7 +271,7 @@ export function matches(patterns: Patterns, text: string): boolean {
 }
 
 /** Returns a pattern as the config has it, with plain dots. */
-function textOf({ source }: RegExp): string {
+export function textOf({ source }: RegExp): string {
   return source.slice('^(?:'.length, -')$'.length).replaceAll('\\.', '.');
 }
 

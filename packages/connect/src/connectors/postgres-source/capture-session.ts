@@ -21,10 +21,11 @@ import { errorMessage } from '../../sink/retry.ts';
 import { toUuid } from '../unavailable-values.ts';
 import { type CaptureConfig, qualify } from './capture-config.ts';
 import { ChangeProcessor } from './change-processor.ts';
+import { ColumnFilter } from './column-filter.ts';
 import { BATCH_RECORDS, EventWriter } from './events/event-writer.ts';
 import { TableFormat } from './events/table-format.ts';
 import type { CONFIG_DEF } from './postgres-source-configs.ts';
-import { inspectDatabase } from './preflight.ts';
+import { checkColumnFilter, inspectDatabase } from './preflight.ts';
 import { Repairs } from './repair/repairs.ts';
 import { RepeatCheck } from './repair/repeat-check.ts';
 import { findSlotGap } from './repair/slot-gap.ts';
@@ -81,6 +82,7 @@ export class CaptureSession {
   #catalog!: Connection;
   #transactions!: SourceTransactions;
   #states!: StoredStates;
+  #filter!: ColumnFilter;
   #written!: WrittenPartitions;
   #repeats!: RepeatCheck;
   #work!: SnapshotContext;
@@ -169,6 +171,9 @@ export class CaptureSession {
       throw new ConnectorFailure(
         `The slot ${config.slot} cannot be read, because the publication ${config.publication} does not exist. Correct "publication.name", or drop the slot and reset the offsets.`,
       );
+    this.#filter = new ColumnFilter(config.configs['column.exclude.list'], this.#states.get('excluded'));
+    const unmatched = await checkColumnFilter(this.#catalog, config, this.#filter);
+    if (unmatched.length > 0) throw new ConnectorFailure(unmatched.join('\n'));
     this.#serverWarnings = warnings;
     const extended = await extendPublication(this.#catalog, config, publication);
     const replication = await this.#server.connect('replication');
@@ -200,7 +205,7 @@ export class CaptureSession {
     const confirmedLsn = (await readSlot(this.#catalog, config.slot))?.confirmedLsn ?? start.position.lsn;
     this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
     await this.#updateRetention();
-    status.findWarnings = () => repairs.warnings.concat(this.#retention.warning ?? []);
+    status.findWarnings = () => repairs.warnings.concat(this.#retention.warning ?? [], this.#filter.warnings);
     await this.#commit();
     status.isFirstSession = false;
     return { replication, start };
@@ -281,6 +286,7 @@ export class CaptureSession {
     const options = {
       config,
       formats: { ...config.configs, moneyScale },
+      filter: this.#filter,
       canResend: (table: Table) => this.#work.repairs.canResend(table),
       onDiscarded: (reason: string) =>
         logger.warn(
@@ -348,6 +354,7 @@ export class CaptureSession {
     this.#problems = publication.problems;
     const warnings = new Set([
       ...this.#serverWarnings,
+      ...this.#filter.warnings,
       ...publication.warnings,
       ...publication.unmatched.map(({ message }) => message),
       ...this.#problems,
@@ -448,7 +455,7 @@ export class CaptureSession {
       this.#states.store(
         tx,
         { ...position.toOffset(), ...standby, ...repeats, moldau_partitions: recent },
-        { ...plan.toOffsets(), ...repairs.toOffsets(), partitions: all },
+        { ...plan.toOffsets(), ...repairs.toOffsets(), partitions: all, excluded: this.#filter.toOffset() },
       );
       return position.lsn;
     });

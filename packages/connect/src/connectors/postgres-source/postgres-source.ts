@@ -11,6 +11,7 @@ import { SourceSessions } from '../../source/source-sessions.ts';
 import { urlWarnings } from '../postgres/postgres-writer.ts';
 import { CaptureConfig, findConfigErrors } from './capture-config.ts';
 import { CaptureSession, type CaptureStatus } from './capture-session.ts';
+import { ColumnFilter } from './column-filter.ts';
 import {
   CONFIG_DEF,
   CONFIGS_THAT_MUST_BE_OFF,
@@ -21,7 +22,7 @@ import {
   SHORT_NAME_DEFAULTS,
   UNSUPPORTED_CONFIGS,
 } from './postgres-source-configs.ts';
-import { inspectDatabase } from './preflight.ts';
+import { checkColumnFilter, inspectDatabase } from './preflight.ts';
 import { type Connection, Server, stateOf } from './server/connection.ts';
 import { dropPublication, ownsPublication } from './server/publication.ts';
 import { listSlots, readServerState, readSlot } from './server/server-state.ts';
@@ -117,6 +118,8 @@ function verify(context: Context): Promise<readonly string[]> {
   return withConnection(context, async (connection, config) => {
     const { problems, publication } = await inspectDatabase(connection, config);
     const unmatched = publication.unmatched.map(({ message }) => message);
+    const filter = new ColumnFilter(config.configs['column.exclude.list']);
+    unmatched.push(...(await checkColumnFilter(connection, config, filter)));
     return [...new Set([...problems, ...publication.problems, ...unmatched])];
   });
 }

@@ -1,6 +1,8 @@
 // Inspects a database before the source uses it. It changes nothing.
 
 import type { CaptureConfig } from './capture-config.ts';
+import type { ColumnFilter } from './column-filter.ts';
+import { readAttributes } from './server/attributes.ts';
 import type { Connection } from './server/connection.ts';
 import { inspectPublication, type PublicationState } from './server/publication.ts';
 import {
@@ -36,4 +38,14 @@ export async function inspectDatabase(connection: Connection, config: CaptureCon
     ],
     warnings: findServerWarnings(server, config),
   };
+}
+
+/** Returns a problem for each pattern of "column.exclude.list" that has never matched a column. */
+export async function checkColumnFilter(
+  connection: Connection,
+  config: CaptureConfig,
+  filter: ColumnFilter,
+): Promise<string[]> {
+  if (config.configs['column.exclude.list'] === undefined) return [];
+  return filter.check(await readAttributes(connection));
 }

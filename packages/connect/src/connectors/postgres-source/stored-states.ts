@@ -14,7 +14,7 @@ import type {
 } from '../../source/source-api.ts';
 
 /** The order is part of the stored format. */
-const STATE_NAMES = ['snapshots', 'tables', 'repairs', 'partitions'] as const;
+const STATE_NAMES = ['snapshots', 'tables', 'repairs', 'partitions', 'excluded'] as const;
 /** Enough for millions of partitions. It only guards against an edited offset. */
 const MAX_PAGES = 10_000;
 
@@ -48,7 +48,7 @@ export class StoredStates {
     if (typeof listed !== 'string') return [];
     const versions = listed.split(',').map(Number);
     return STATE_NAMES.filter((state, index) =>
-      this.#readPages(state).some((page) => versionOf(page) !== versions[index]),
+      this.#readPages(state).some((page) => versionOf(page) !== (versions[index] ?? 0)),
     );
   }
 

@@ -12,6 +12,7 @@ import { type DataSchema, type FieldSchema, setField } from '@moldau/schemas/dat
 import { ConnectorFailure } from '../../../connector.ts';
 import { isPlaceholder, toPlaceholder } from '../../unavailable-values.ts';
 import type { CaptureConfig } from '../capture-config.ts';
+import type { ColumnFilter } from '../column-filter.ts';
 import type { Table, TableColumn } from '../server/catalog.ts';
 import type { Tuple } from '../server/pgoutput.ts';
 import { formatOfType } from '../values/type-formats.ts';
@@ -29,6 +30,7 @@ export interface ConvertedRow {
 export interface TableFormatOptions {
   readonly config: CaptureConfig;
   readonly formats: FormatOptions;
+  readonly filter: ColumnFilter;
   /** Returns whether the source sends a table's rows again if the log loses them. */
   readonly canResend: (table: Table) => boolean;
   /** Called for the first value of each column that becomes null because it cannot be converted. */
@@ -67,8 +69,9 @@ export class TableFormat {
     this.marksInserts = table.key.length > 0 && options.canResend(table);
     this.topic = config.topicOf(table);
     this.#options = options;
+    const excluded = options.filter.findExcluded(table);
     this.#fields = table.columns.flatMap(({ name }, index) =>
-      config.includesColumn(table, name) ? [this.#createField(index, false)] : [],
+      config.includesColumn(table, name) && !excluded.has(index) ? [this.#createField(index, false)] : [],
     );
     this.#keyFields = (config.findKeyColumns(table) ?? table.key).map((index) =>
       this.#createField(index, true),

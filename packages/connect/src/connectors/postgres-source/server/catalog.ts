@@ -5,6 +5,7 @@
 //
 // Invariant: a table's key is part of its replica identity, so every update and delete includes it.
 
+import { TABLE_ATTRIBUTES, type TableAttributes } from './attributes.ts';
 import type { Connection } from './connection.ts';
 import type { Relation, RelationColumn } from './pgoutput.ts';
 
@@ -35,6 +36,8 @@ export interface Table extends Relation {
   readonly columns: readonly TableColumn[];
   /** The indexes of the columns that identify a row. Empty if there are none. */
   readonly key: readonly number[];
+  /** The columns that the table has now. Undefined if it has been dropped. */
+  readonly current: TableAttributes | undefined;
 }
 
 /** A table as it is now, with the columns and rows that the publication includes. */
@@ -62,6 +65,7 @@ interface CatalogRow {
   })[];
   readonly primary: readonly IndexColumn[];
   readonly replica: readonly IndexColumn[];
+  readonly attributes: TableAttributes;
 }
 
 interface TypeRow extends Pick<PostgresType, 'name' | 'origin' | 'cast' | 'modifier' | 'delimiter'> {
@@ -84,6 +88,7 @@ const indexColumns = (flag: string): string => `(
 const TABLE_QUERY = `
 select n.nspname as schema, c.relname as name, c.relreplident as identity, c.relkind = 'p' as partitioned,
   ${indexColumns('indisprimary')} as primary, ${indexColumns('indisreplident')} as replica,
+  ${TABLE_ATTRIBUTES} as attributes,
   (select coalesce(json_agg(json_build_object('name', attname, 'typeOid', atttypid::int8, 'modifier', atttypmod,
       'isRequired', attnotnull, 'generated', attgenerated <> '', 'stored', attgenerated = 's', 
       'default', case when attgenerated = '' then pg_get_expr(adbin, 0) end)
@@ -208,7 +213,7 @@ async function complete(
       default: now?.typeOid === column.typeOid ? now.default : null,
     };
   });
-  return { ...relation, columns, key: findKey(relation, current) };
+  return { ...relation, columns, key: findKey(relation, current), current: current?.attributes };
 }
 
 function resolveType(types: ReadonlyMap<number, TypeRow>, oid: number, modifier: number): PostgresType {

@@ -1,0 +1,42 @@
+// Finds the configs that are meant to hide a column, but would have no effect on any table.
+
+import { type RawConfig, toConfigString } from '../../config/parse-config.ts';
+import { CONFIG_DEF } from './postgres-source-configs.ts';
+
+const ENVELOPE_FIELDS = new Set([
+  'before',
+  'after',
+  'source',
+  'transaction',
+  'op',
+  'ts_ms',
+  'ts_us',
+  'ts_ns',
+]);
+const HIDES_FIELDS = /(?:MaskField|ReplaceField)\$Value$/;
+const KEEPS_VALUE = /(?:\$Key|(?:Regex|Timestamp|Table|Topic)Router|Filter|InsertHeader|DropHeaders)$/;
+
+/** Returns one error for each such config. */
+export function findIneffectiveFilters(raw: RawConfig): string[] {
+  const listOf = (name: string): string[] => toConfigString(raw[name])?.match(/[^,\s]+/g) ?? [];
+  // With Debezium's class name, any other unknown config is only a warning.
+  const errors = Object.keys(raw)
+    .filter((name) => /^columns?[._]|^(?:exclude|include)d?\.columns?/i.test(name))
+    .filter((name) => !Object.hasOwn(CONFIG_DEF, name) && listOf(name).length > 0)
+    .map(
+      (name) => `"${name}" is not a known column filter. Use "column.exclude.list" or "column.include.list".`,
+    );
+  for (const alias of listOf('transforms')) {
+    const type = toConfigString(raw[`transforms.${alias}.type`]) ?? '';
+    if (KEEPS_VALUE.test(type)) continue;
+    if (!HIDES_FIELDS.test(type)) break;
+    for (const name of ['fields', 'exclude', 'blacklist'].map((key) => `transforms.${alias}.${key}`)) {
+      if (listOf(name).some((field) => !ENVELOPE_FIELDS.has(field)))
+        errors.push(
+          `"${name}" would not hide a column, because the columns of a change event are inside "before" and "after". Use "column.exclude.list", or apply ExtractNewRecordState first.`,
+        );
+    }
+    if (listOf(`transforms.${alias}.renames`).length > 0) break;
+  }
+  return errors;
+}
