@@ -25,7 +25,7 @@ export const CASES: CaseTable = {
         await f.sql(migration);
         await f.start(WITH_SCHEMAS);
         const replica = await f.replicate('create table a (id int primary key, n int)', ['a']);
-        await f.waitForLog('postgres.table_replaced');
+        await f.waitForLog('postgres.table_migrated');
         await replica.waitUntilEqual();
       },
     ]),

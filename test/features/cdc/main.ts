@@ -8,6 +8,7 @@ const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }
   snapshots: () => import('./snapshot-cases.ts'),
   ddl: () => import('./ddl-cases.ts'),
   configs: () => import('./config-cases.ts'),
+  migrations: () => import('./migration-cases.ts'),
   safety: () => import('./safety-cases.ts'),
   repair: () => import('./repair-cases.ts'),
   recovery: () => import('./recovery-cases.ts'),

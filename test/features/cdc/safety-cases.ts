@@ -96,13 +96,13 @@ export const CASES: CaseTable = {
   },
 
   async 'a table that was removed from the publication for a while is copied again'(f) {
-    await f.sql(TABLE);
+    await f.sql(`${TABLE}; insert into t values (0)`);
     await f.start();
     await f.stop();
     await f.sql(`alter publication ${f.slot} drop table t`);
-    await f.sql('insert into t values (1)');
+    await f.sql('delete from t; insert into t values (1)');
     await f.start();
-    assert.deepEqual((await f.events('t', 2)).map(brief), ['t', 'r1']);
+    assert.deepEqual((await f.events('t', 4)).map(brief), ['r0', 'd0', '-0', 'r1']);
   },
 
   async 'PostgreSQL shuts down promptly, and the source continues after its restart'(f) {

@@ -148,7 +148,7 @@ export interface TopicExtent {
 
 export interface StoredKey {
   readonly partition: number;
-  /** Undefined if the key converter cannot read the key. */
+  /** Null if the record has no key, and undefined if the key converter cannot read it. */
   readonly key: unknown;
   readonly isTombstone: boolean;
 }

@@ -68,21 +68,21 @@ export async function* readKeys(
 ): AsyncGenerator<readonly StoredKey[], void> {
   const ends = await listOffsets(kafka, await describeExisting(kafka, [topic], signal), 'latest', signal);
   for (const [partition, endOffset] of (ends.get(topic) ?? []).entries()) {
-    const fetched: { readonly bytes: Uint8Array; readonly isTombstone: boolean }[] = [];
+    const fetched: { readonly bytes: Uint8Array | null; readonly isTombstone: boolean }[] = [];
     const reader = new StateReader(kafka.cluster, {
       topic,
       partitions: [partition],
       signal,
       apply(batch) {
         for (const { key, value } of recordsOf(batch))
-          if (key !== null) fetched.push({ bytes: Buffer.from(key), isTombstone: value === null });
+          fetched.push({ bytes: key && Buffer.from(key), isTombstone: value === null });
       },
     });
     while (reader.position(partition) < endOffset) {
       await reader.poll();
       const keys: StoredKey[] = [];
       for (const { bytes, isTombstone } of fetched.splice(0))
-        keys.push({ partition, key: await decodeKey(bytes, topic, converter), isTombstone });
+        keys.push({ partition, key: bytes && (await decodeKey(bytes, topic, converter)), isTombstone });
       yield keys;
     }
   }

@@ -183,6 +183,13 @@ export class CaptureConfig {
     return matches(this.configs['text.columns'], `${qualify(table)}.${column}`);
   }
 
+  /** Returns whether `message.key.columns` names the column. */
+  namesKeyColumn(table: TableName, column: string): boolean {
+    return this.#keyRules.some(
+      ([tables, columns]) => matches(tables, qualify(table)) && matches(columns, column),
+    );
+  }
+
   /**
    * Returns the indexes of the columns that `message.key.columns` names for a table, if it names any.
    *

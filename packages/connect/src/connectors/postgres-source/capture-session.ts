@@ -26,6 +26,7 @@ import { BATCH_RECORDS, EventWriter } from './events/event-writer.ts';
 import { TableFormat } from './events/table-format.ts';
 import type { CONFIG_DEF } from './postgres-source-configs.ts';
 import { checkColumnFilter, inspectDatabase } from './preflight.ts';
+import { Migrations } from './repair/migrations.ts';
 import { Repairs } from './repair/repairs.ts';
 import { RepeatCheck } from './repair/repeat-check.ts';
 import { findSlotGap } from './repair/slot-gap.ts';
@@ -35,6 +36,7 @@ import { type Connection, Server, stateOf } from './server/connection.ts';
 import { extendPublication, inspectPublication, type PublicationState } from './server/publication.ts';
 import { ReplicationStream } from './server/replication-stream.ts';
 import { readSlot, type ServerState } from './server/server-state.ts';
+import { type DefinedTable, readTableDefinitions } from './server/table-definitions.ts';
 import { SlotMonitor } from './slot-monitor.ts';
 import { type SlotStart, slotStart } from './slot-start.ts';
 import { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
@@ -176,6 +178,8 @@ export class CaptureSession {
     if (unmatched.length > 0) throw new ConnectorFailure(unmatched.join('\n'));
     this.#serverWarnings = warnings;
     const extended = await extendPublication(this.#catalog, config, publication);
+    // A new slot's snapshot must not be older than the definitions, or it could lack a migration.
+    const definitions = await readTableDefinitions(this.#catalog, config, this.#filter, extended.captured);
     const replication = await this.#server.connect('replication');
     const storedPlan = stored && this.#loadPlan(publication);
     const hasKnownTables = storedPlan?.recognizes(publication) === true;
@@ -191,9 +195,9 @@ export class CaptureSession {
     const plan = start.isFresh ? new SnapshotPlan(config, undefined) : storedPlan!;
     this.#work = this.#createWork(server, start, plan);
     this.#resumedRows = new Map(plan.pending.map(({ oid, rows }) => [oid, rows]));
-    await this.#applyPublication(extended);
+    await this.#applyPublication(extended, definitions);
     if (status.isFirstSession && config.configs['snapshot.mode'] === 'always') plan.request(() => true);
-    const { repairs, topics } = this.#work;
+    const { repairs, migrations, topics } = this.#work;
     const extents = await topics.describe(repairs.topicNames);
     if (start.gap !== undefined) repairs.onGap(start.gap, start.isFresh);
     else if (stored === undefined && slot !== undefined)
@@ -205,7 +209,8 @@ export class CaptureSession {
     const confirmedLsn = (await readSlot(this.#catalog, config.slot))?.confirmedLsn ?? start.position.lsn;
     this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
     await this.#updateRetention();
-    status.findWarnings = () => repairs.warnings.concat(this.#retention.warning ?? [], this.#filter.warnings);
+    status.findWarnings = () =>
+      repairs.warnings.concat(migrations.warnings, this.#retention.warning ?? [], this.#filter.warnings);
     await this.#commit();
     status.isFirstSession = false;
     return { replication, start };
@@ -278,7 +283,7 @@ export class CaptureSession {
 
   #createWork(
     { database, moneyScale }: ServerState,
-    { position }: SlotStart,
+    { position, isFresh }: SlotStart,
     plan: SnapshotPlan,
   ): SnapshotContext {
     const { clock, random, logger, signal } = this.#context;
@@ -303,6 +308,10 @@ export class CaptureSession {
       server: this.#server,
       plan,
       repairs: new Repairs({ config, plan, topics, clock, logger }, this.#states.get('repairs')),
+      migrations: new Migrations(
+        { config, plan, topics, logger },
+        isFresh ? [] : this.#states.getPages('definitions'),
+      ),
       topics,
       position,
       events: new EventWriter(config, database, toUuid(random.bytes(16))),
@@ -329,12 +338,15 @@ export class CaptureSession {
       );
   }
 
-  async #applyPublication(publication: PublicationState): Promise<void> {
+  async #applyPublication(
+    publication: PublicationState,
+    definitions: readonly DefinedTable[],
+  ): Promise<void> {
     const [status, { logger }] = [this.#status, this.#context];
     const config = this.#config;
     const { plan } = this.#work;
     const earlier = new Set(plan.names);
-    plan.update(publication);
+    this.#work.migrations.update(definitions, plan.update(publication));
     for (const table of earlier.difference(new Set(plan.names)))
       logger.warn({ event: 'postgres.table_released', table }, 'the table is no longer captured');
     const tables = new Map(
@@ -356,6 +368,7 @@ export class CaptureSession {
       ...this.#serverWarnings,
       ...this.#filter.warnings,
       ...publication.warnings,
+      ...this.#work.migrations.omissions,
       ...publication.unmatched.map(({ message }) => message),
       ...this.#problems,
     ]);
@@ -393,6 +406,7 @@ export class CaptureSession {
         events.records.length === 0 &&
         !plan.isChanged &&
         !repairs.isChanged &&
+        !this.#work.migrations.isChanged &&
         !this.#written.isChanged &&
         !(isMaintained && position.lsn > this.#committedLsn)
       )
@@ -455,7 +469,13 @@ export class CaptureSession {
       this.#states.store(
         tx,
         { ...position.toOffset(), ...standby, ...repeats, moldau_partitions: recent },
-        { ...plan.toOffsets(), ...repairs.toOffsets(), partitions: all, excluded: this.#filter.toOffset() },
+        {
+          ...plan.toOffsets(),
+          ...repairs.toOffsets(),
+          ...this.#work.migrations.toOffsets(),
+          partitions: all,
+          excluded: this.#filter.toOffset(),
+        },
       );
       return position.lsn;
     });
@@ -472,7 +492,14 @@ export class CaptureSession {
       const publication = await inspectPublication(this.#catalog, this.#config);
       if (!publication.exists)
         throw new RetriableError(`The publication ${this.#config.publication} has been dropped.`);
-      await this.#applyPublication(await extendPublication(this.#catalog, this.#config, publication));
+      const extended = await extendPublication(this.#catalog, this.#config, publication);
+      const definitions = await readTableDefinitions(
+        this.#catalog,
+        this.#config,
+        this.#filter,
+        extended.captured,
+      );
+      await this.#applyPublication(extended, definitions);
     } catch (error) {
       // A table can be dropped while the catalog is read.
       if (stateOf(error) === undefined) throw error;

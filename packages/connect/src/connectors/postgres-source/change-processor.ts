@@ -51,6 +51,8 @@ export class ChangeProcessor {
   readonly #toast: ToastReader;
   readonly #tables = new Map<number, StreamedTable>();
   #transaction: Transaction | undefined;
+  /** The OID of the latest relation message, until the next change. */
+  #describedOid: number | undefined;
 
   constructor(context: SnapshotContext, catalog: Connection, snapshot: IncrementalSnapshot) {
     this.#context = context;
@@ -107,6 +109,7 @@ export class ChangeProcessor {
     // The stream does not report dropped tables. A new session frees them.
     if (this.#tables.size >= MAX_TABLES && !this.#tables.has(relation.oid))
       throw new RetriableError(`The session has seen ${MAX_TABLES} tables, and starts again.`);
+    this.#describedOid = relation.oid;
     plan.observeName(relation.oid, qualify(relation));
     const selected = config.roleOf(relation);
     // A publication FOR ALL TABLES also sends Moldau's own tables.
@@ -123,12 +126,21 @@ export class ChangeProcessor {
     const { position, events } = this.#context;
     const transaction = this.#requireTransaction();
     this.changes++;
+    if (this.#describedOid !== undefined) this.#observePartition(change, this.#describedOid);
     if (position.admit(change.lsn)) return this.#addEvents(change, transaction, true);
     // The transaction's metadata still counts the events.
     if (transaction.counts === undefined) return;
     const { length } = events.records;
     void this.#addEvents(change, transaction, false);
     events.records.length = length;
+  }
+
+  /** Before a partition's first change, PostgreSQL describes its table and then the partition. */
+  #observePartition(change: Change, describedOid: number): void {
+    this.#describedOid = undefined;
+    if (change.kind === 'message' || change.kind === 'truncate' || change.oid === describedOid) return;
+    const table = this.#getTable(change.oid);
+    if (table.role === 'data') this.#context.migrations.observePartition(table.format.table, describedOid);
   }
 
   #addEvents(change: Change, transaction: Transaction, isNew: boolean): Promise<void> | void {

@@ -113,6 +113,15 @@ export class ColumnFilter {
     return excluded;
   }
 
+  /** Returns whether a column of the current catalog is omitted. */
+  excludes(table: TableName & { readonly oid: number }, { number, name }: Attribute): boolean {
+    return this.#rules.some(
+      ({ pattern, matches }) =>
+        pattern.test(`${qualify(table)}.${name}`) ||
+        matches.get(table.oid)?.some(([each]) => each === number) === true,
+    );
+  }
+
   /** Returns the state to store, if it has changed since the last call. */
   toOffset(): SourceOffset | undefined {
     if (!this.#isChanged) return undefined;

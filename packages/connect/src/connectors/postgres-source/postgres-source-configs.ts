@@ -109,6 +109,14 @@ export const CONFIG_DEF = {
     nonEmptyString('any text. When it changes, snapshot.request.tables are repaired'),
   ),
   'snapshot.request.tables': patterns('the tables of that request. Default: all'),
+  'migration.copy.max.rows': integer(
+    'the estimated rows up to which a table is copied again after a migration. A larger table is reported, and with 0 every table. Default with the short name: 10000000',
+    { default: 0 },
+  ),
+  'migration.copy.rows.per.second': integer('the rate at which such a table is read', {
+    default: 20_000,
+    min: 1,
+  }),
   'signal.data.collection': optional(
     nonEmptyString("the table, as schema.table, for Debezium's execute-snapshot signals"),
   ),
@@ -203,6 +211,7 @@ export const SHORT_NAME_DEFAULTS = {
   'publish.via.partition.root': 'true',
   'skipped.operations': 'none',
   'offset.mismatch.strategy': 'repair',
+  'migration.copy.max.rows': '10000000',
   'extended.headers.enabled': 'false',
   'decimal.handling.mode': 'string',
   'interval.handling.mode': 'string',

@@ -14,7 +14,7 @@ import type {
 } from '../../source/source-api.ts';
 
 /** The order is part of the stored format. */
-const STATE_NAMES = ['snapshots', 'tables', 'repairs', 'partitions', 'excluded'] as const;
+const STATE_NAMES = ['snapshots', 'tables', 'repairs', 'partitions', 'excluded', 'definitions'] as const;
 /** Enough for millions of partitions. It only guards against an edited offset. */
 const MAX_PAGES = 10_000;
 

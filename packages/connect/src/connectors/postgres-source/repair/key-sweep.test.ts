@@ -55,6 +55,12 @@ test('a tombstone cancels only the key of its own partition, and other formats a
   assert.deepEqual([sweep.take(), sweep.unreadableKeys, sweep.state], [[{ id: 1 }], 3, 'done']);
 });
 
+test('the keys in another format do not count after a truncate event', () => {
+  using sweep = new KeySweep(SCHEMA);
+  sweep.addTopicKeys([{ other: 1 }, null, { other: 2 }].map((key) => ({ ...stored(0), key })));
+  assert.equal(sweep.unreadableKeys, 1);
+});
+
 function* run(sweep: KeySweep, topic: StoredKey[], table: ReadonlySet<number>): Generator<void> {
   for (const key of topic.slice()) yield sweep.addTopicKeys([key]);
   sweep.endTopic();

@@ -57,6 +57,11 @@ export class KeySweep implements Disposable {
   addTopicKeys(keys: readonly StoredKey[]): void {
     invariant(this.#state === 'reading-topic', 'a key was added after the table had been read');
     for (const { partition, key, isTombstone } of keys) {
+      // A truncate event has removed the rows that had an earlier key. It is in partition 0, which is first.
+      if (key === null) {
+        this.unreadableKeys = 0;
+        continue;
+      }
       const text = this.#toText(key);
       if (text === undefined) this.unreadableKeys++;
       else if (isTombstone) this.#removeFromPartition.run(text, partition);

@@ -33,6 +33,8 @@ export const WATERMARK_PREFIX = 'moldau.watermark';
 const RETRY_MS = 250;
 /** A wait for open transactions or for a lock is reported after this time. */
 const REPORTED_WAIT_MS = 60_000;
+/** A throttled copy can catch up by this much, because an idle stream wakes it only once per second. */
+const BURST_MS = 1000;
 const NO_ROWS: Chunk = { rows: [], isLast: false, cursor: undefined };
 
 interface HeldChunk extends Chunk {
@@ -56,6 +58,8 @@ export class IncrementalSnapshot implements Disposable {
   #held: HeldChunk | undefined;
   #sweep: TableSweep | undefined;
   #wait: { readonly reason: string; readonly sinceMs: number; readonly untilMs: number } | undefined;
+  /** When a throttled copy may read its next chunk. */
+  #nextChunkMs = -Infinity;
 
   constructor(context: SnapshotContext) {
     this.#context = context;
@@ -88,6 +92,7 @@ export class IncrementalSnapshot implements Disposable {
       return;
     }
     if (this.#held !== undefined || clock.monotonic() < (this.#wait?.untilMs ?? 0)) return;
+    if (pending.isThrottled === true && clock.monotonic() < this.#nextChunkMs) return;
     if (this.#open === undefined) {
       const connection = await server.connect();
       // The stream must not wait for a standby, or for long for a lock.
@@ -207,13 +212,12 @@ export class IncrementalSnapshot implements Disposable {
   ): Promise<Chunk | undefined> {
     const { plan, repairs } = this.#context;
     const { pending, table, format } = target;
-    const { reader } = this.#open!;
     // The truncate event waits for the watermark, so that it follows the changes of the topic's earlier
     // table.
     if (pending.replaces === true) return NO_ROWS;
     if (this.#sweep !== undefined) {
       if (table.key.length === 0) throw new TableChangedError('A table has lost its key.');
-      const chunk = await reader.readChunk(table, this.#sweep.cursor);
+      const chunk = await this.#readRows(target, this.#sweep.cursor);
       this.#sweep.onRows(format, chunk.rows);
       return { ...chunk, rows: [] };
     }
@@ -227,8 +231,20 @@ export class IncrementalSnapshot implements Disposable {
       plan.endRemoval(pending);
     }
     return await (table.key.length > 0
-      ? reader.readChunk(table, pending.cursor)
+      ? this.#readRows(target, pending.cursor)
       : this.#copyWithoutKey(target));
+  }
+
+  async #readRows(
+    { pending, table }: Pick<HeldChunk, 'pending' | 'table'>,
+    cursor: PendingTable['cursor'],
+  ): Promise<Chunk> {
+    const { config, clock } = this.#context;
+    const chunk = await this.#open!.reader.readChunk(table, cursor);
+    if (pending.isThrottled !== true) return chunk;
+    const durationMs = (1000 * chunk.rows.length) / config.configs['migration.copy.rows.per.second'];
+    this.#nextChunkMs = Math.max(this.#nextChunkMs, clock.monotonic() - BURST_MS) + durationMs;
+    return chunk;
   }
 
   /** Leaves the last chunk uncommitted, so that a small table is replaced in one Kafka transaction. */

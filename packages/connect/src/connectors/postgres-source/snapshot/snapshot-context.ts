@@ -6,6 +6,7 @@ import type { SourceTopics, SourceTransaction } from '../../../source/source-api
 import type { CaptureConfig } from '../capture-config.ts';
 import type { EventWriter } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
+import type { Migrations } from '../repair/migrations.ts';
 import type { Repairs } from '../repair/repairs.ts';
 import type { CurrentTable, Table } from '../server/catalog.ts';
 import type { Server } from '../server/connection.ts';
@@ -20,6 +21,7 @@ export interface SnapshotContext {
   readonly server: Server;
   readonly plan: SnapshotPlan;
   readonly repairs: Repairs;
+  readonly migrations: Migrations;
   readonly topics: SourceTopics;
   readonly position: StreamPosition;
   readonly events: EventWriter;

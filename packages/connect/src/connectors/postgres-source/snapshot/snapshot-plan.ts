@@ -2,14 +2,15 @@
 // source offsets, in the same transaction as the rows that it describes.
 //
 // Invariants:
-// - A captured table is copied whenever the stream can lack some of its history, unless the config asks for
-//   no copy of the rows that existed before.
+// - A new table is copied whenever the stream can lack some of its history, unless the config asks for no
+//   copy of the rows that existed before. `Migrations` decides about a table that already has a topic.
 // - If its topic can have rows that the table lacks, a truncate or deletes precede the copy.
 
 import { invariant } from '@moldau/primitives';
 import { ConnectorFailure } from '../../../connector.ts';
 import type { SourceOffset } from '../../../source/source-api.ts';
 import { type CaptureConfig, matches, qualify } from '../capture-config.ts';
+import type { Divergence } from '../repair/find-divergence.ts';
 import type { CapturedTable, PublicationState } from '../server/publication.ts';
 import { Visibility } from './visibility.ts';
 
@@ -21,6 +22,8 @@ export interface PendingTable {
   repair?: 'deleting' | 'copying' | undefined;
   /** True if the source copies the table because it is new. It would do so again if the log lost the copy. */
   isFirstCopy?: boolean | undefined;
+  /** True if the copy follows a migration, so that its rate is limited. */
+  isThrottled?: boolean | undefined;
   /** The number of rows that have been published. */
   rows?: number | undefined;
   /** The key of the last row that was published, and the columns and types of that key. */
@@ -40,6 +43,7 @@ type KnownTable = readonly [entry: number, name: string, ...key: string[]];
 interface StoredTables {
   readonly tables: Readonly<Record<string, KnownTable>>;
   readonly formerNames: readonly string[];
+  readonly divergences?: Readonly<Record<string, Divergence>>;
 }
 
 interface StoredPlan {
@@ -72,6 +76,7 @@ export class SnapshotPlan {
   readonly #storedTables: ReadonlyMap<number, KnownTable> = new Map();
   /** The names that captured tables had before they were dropped, renamed or excluded. */
   #formerNames: readonly string[] = [];
+  #divergences = new Map<string, Divergence>();
   #overlaps: Overlap[] = [];
   #newestOid = Infinity;
   #requestId: string | undefined;
@@ -91,14 +96,16 @@ export class SnapshotPlan {
         `This source has published an outbox from ${outbox}, whose events it would now lose. Restore "outbox.topics" and "outbox.table", or start it once with outbox.allow.change=true.`,
       );
     try {
-      const { tables, formerNames, pending, overlaps, newestOid, requestId } =
+      const { tables, formerNames, divergences, pending, overlaps, newestOid, requestId } =
         stored as unknown as StoredPlan & StoredTables;
       this.#storedTables = this.#tables = new Map(
         Object.entries(tables).map(([oid, table]) => [Number(oid), [...table]]),
       );
       this.#formerNames = [...formerNames];
-      this.pending = pending.map(({ oid, cursor, rows, replaces, repair, isFirstCopy }) => ({
+      this.#divergences = new Map(Object.entries(divergences ?? {}));
+      this.pending = pending.map(({ oid, cursor, rows, replaces, repair, isFirstCopy, isThrottled }) => ({
         oid,
+        isThrottled,
         isFirstCopy,
         cursor,
         rows,
@@ -141,9 +148,19 @@ export class SnapshotPlan {
     return this.pending.flatMap(({ oid, repair }) => (repair && this.#tables.get(oid)?.[1]) ?? []);
   }
 
-  /** Applies the tables that are captured now, and a new snapshot request of the config. */
-  update({ captured, hasAllTables, newestOid }: PublicationState): void {
-    const { configs } = this.#config;
+  /** The captured tables that differ from their topics until a repair is requested, by name. */
+  get divergences(): ReadonlyMap<string, Divergence> {
+    if (this.#divergences.size === 0) return this.#divergences;
+    const names = new Set(this.names);
+    return new Map(this.#divergences.entries().filter(([name]) => names.has(name)));
+  }
+
+  /**
+   * Applies the tables that are captured now, and a new snapshot request of the config.
+   *
+   * @returns the tables whose topics have the rows of an earlier table, or lack changes. They are not copied.
+   */
+  update({ captured, hasAllTables, newestOid }: PublicationState): CapturedTable[] {
     const known = this.#tables;
     this.#captured = captured;
     this.#tables = new Map(captured.map((table) => [table.oid, describe(table)]));
@@ -155,15 +172,21 @@ export class SnapshotPlan {
     this.#formerNames = [...formerNames].slice(-MAX_FORMER_NAMES);
     this.pending = this.pending.filter(({ oid }) => this.#tables.has(oid));
     const isWanted = (table: CapturedTable): boolean =>
-      changed.has(table.oid) ||
+      (changed.has(table.oid) && this.#config.includesInSnapshot(table)) ||
       (!known.has(table.oid) &&
         ((table.oid > this.#newestOid && !hasAllTables) || this.#config.includesInSnapshot(table)));
     this.request((table) => isWanted(table) && !formerNames.has(qualify(table)), 'first');
-    this.request((table) => isWanted(table) && formerNames.has(qualify(table)), 'replace');
     // A new table can be captured late, for example once it has a primary key.
     this.#newestOid = Math.min(this.#newestOid, newestOid);
+    this.#applyRequest();
+    return this.tables.filter(
+      (table) => (changed.has(table.oid) || !known.has(table.oid)) && formerNames.has(qualify(table)),
+    );
+  }
+
+  #applyRequest(): void {
     const { 'snapshot.request.id': requestId = this.#requestId, 'snapshot.request.tables': requested } =
-      configs;
+      this.#config.configs;
     if (requestId === this.#requestId) return;
     this.#requestId = requestId;
     this.isChanged = true;
@@ -186,26 +209,55 @@ export class SnapshotPlan {
   }
 
   /** Copies the selected tables from their start. A truncate or deletes that are still due precede that. */
-  request(
-    selects: (table: CapturedTable) => boolean,
-    kind: 'first' | 'copy' | 'repair' | 'replace' = 'copy',
-  ): void {
+  request(selects: (table: CapturedTable) => boolean, kind: 'first' | 'copy' | 'repair' = 'copy'): void {
     const tables = this.tables.filter(selects);
     if (tables.length === 0) return;
     const pending = new Map(this.pending.map((each) => [each.oid, each]));
-    for (const { oid } of tables) {
+    for (const table of tables) {
+      const { oid } = table;
       const earlier = pending.get(oid);
+      const resolves = kind === 'repair' || this.#divergences.get(qualify(table))?.extent === 'values';
+      const divergence = resolves ? this.#takeDivergence(table) : undefined;
       pending.delete(oid);
       pending.set(oid, {
         oid,
         isFirstCopy: kind === 'first' || undefined,
-        replaces: kind === 'replace' || earlier?.replaces,
+        replaces: divergence?.extent === 'keys' || earlier?.replaces,
         repair: kind === 'repair' ? 'deleting' : earlier?.repair,
       });
     }
     this.pending = [...pending.values()];
     this.generation++;
     this.isChanged = true;
+  }
+
+  /** Copies a table from its start at a limited rate, after a truncate or deletes if it needs them. */
+  requestAfterMigration(table: CapturedTable, { extent }: Divergence): void {
+    this.#takeDivergence(table);
+    this.request(({ oid }) => oid === table.oid);
+    const pending = this.pending.at(-1)!;
+    invariant(pending.oid === table.oid, 'a migrated table is not captured');
+    pending.isThrottled = true;
+    if (extent === 'keys') pending.replaces = true;
+    // Without a truncate event, the search for deleted rows reports the earlier keys.
+    const deletes = extent === 'rows' || (extent === 'keys' && this.#config.skippedOperations.includes('t'));
+    pending.repair = deletes ? 'deleting' : (pending.repair ?? 'copying');
+  }
+
+  /** Returns whether a repair of the table has been requested, and has not copied a row yet. */
+  isRepairDue(oid: number): boolean {
+    return this.pending.some((each) => each.oid === oid && each.repair === 'deleting');
+  }
+
+  addDivergence(name: string, divergence: Divergence): void {
+    this.#divergences.set(name, divergence);
+    this.isChanged = this.#areTablesChanged = true;
+  }
+
+  #takeDivergence(table: CapturedTable): Divergence | undefined {
+    const divergence = this.#divergences.get(qualify(table));
+    if (this.#divergences.delete(qualify(table))) this.isChanged = this.#areTablesChanged = true;
+    return divergence;
   }
 
   cancel(selects: (table: CapturedTable) => boolean): void {
@@ -260,9 +312,14 @@ export class SnapshotPlan {
       requestId: this.#requestId,
       outbox: this.#config.outbox,
     } satisfies StoredPlan;
+    const names = new Set(this.#divergences.size === 0 ? [] : [...this.names, ...this.#formerNames]);
     const tables =
       this.#areTablesChanged &&
-      ({ tables: Object.fromEntries(this.#tables), formerNames: this.#formerNames } satisfies StoredTables);
+      ({
+        tables: Object.fromEntries(this.#tables),
+        formerNames: this.#formerNames,
+        divergences: Object.fromEntries(this.#divergences.entries().filter(([name]) => names.has(name))),
+      } satisfies StoredTables);
     this.isChanged = this.#areTablesChanged = false;
     return { snapshots, ...(tables && { tables }) };
   }

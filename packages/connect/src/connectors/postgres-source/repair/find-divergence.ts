@@ -1,0 +1,120 @@
+// Decides from two definitions of a table whether a migration has changed rows without streaming them.
+//
+// A record that lacks a field equals a row in which that column is null. A new column without a value
+// therefore needs no repair.
+//
+// Invariant: if the catalog cannot tell a harmless change from a harmful one, the result is a divergence.
+
+import type { ColumnDefinition, TableDefinition } from '../server/table-definitions.ts';
+
+/**
+ * What differs between a topic and its table. Each extent includes the earlier ones.
+ *
+ * - `values`: the topic can lack rows, or have outdated ones.
+ * - `rows`: it can also have rows that the table lacks.
+ * - `keys`: its keys have other columns or types, so that none of them identifies a row.
+ */
+const EXTENTS = ['values', 'rows', 'keys'] as const;
+
+export interface Divergence {
+  readonly extent: (typeof EXTENTS)[number];
+  /** A sentence that names the change. */
+  readonly reason: string;
+}
+
+/** The OIDs of varchar and text. */
+const TEXT_TYPES = [1043, 25];
+/** The OIDs of smallint, integer and bigint. */
+const INTEGER_TYPES = [21, 23, 20];
+
+/** Returns the widest divergence, or undefined if the stream has all changes between the definitions. */
+export function findDivergence(before: TableDefinition, after: TableDefinition): Divergence | undefined {
+  if (!hasSameKey(before, after)) return { extent: 'keys', reason: 'Its key has changed.' };
+  if (before.oid !== after.oid) return { extent: 'rows', reason: 'Another table has taken its name.' };
+  return widest([...compareColumns(before, after), ...comparePartitions(before, after)]);
+}
+
+/** Returns the first of the divergences that have the widest extent. */
+export function widest(divergences: readonly (Divergence | undefined)[]): Divergence | undefined {
+  return divergences
+    .filter((each) => each !== undefined)
+    .toSorted((a, b) => EXTENTS.indexOf(b.extent) - EXTENTS.indexOf(a.extent))[0];
+}
+
+function hasSameKey(before: TableDefinition, after: TableDefinition): boolean {
+  if (before.key.join('\0') !== after.key.join('\0')) return false;
+  return after.key.every((name) => {
+    const old = before.columns.find((column) => column.name === name);
+    const current = after.columns.find((column) => column.name === name);
+    if (old === undefined || current === undefined) return old === current;
+    return hasSameFormat(old, current) || areBothIn(INTEGER_TYPES, old, current);
+  });
+}
+
+function* compareColumns(before: TableDefinition, after: TableDefinition): Generator<Divergence> {
+  const isRewritten = before.file !== after.file;
+  const remaining = new Map(before.columns.map((column) => [column.number, column]));
+  for (const column of after.columns) {
+    const old = remaining.get(column.number);
+    remaining.delete(column.number);
+    const change =
+      old === undefined
+        ? describeAddition(column, before, isRewritten)
+        : describeChange(old, column, isRewritten);
+    if (change === undefined) continue;
+    const extent = after.key.includes(column.name) ? 'rows' : 'values';
+    yield { extent, reason: `The column ${column.name} ${change}.` };
+  }
+  for (const { name } of remaining.values())
+    yield { extent: 'values', reason: `The column ${name} was dropped or excluded.` };
+  if (after.lastDroppedColumn > before.lastColumn)
+    yield { extent: 'values', reason: 'A column was added and dropped again.' };
+}
+
+function describeAddition(
+  { number, isFilled }: ColumnDefinition,
+  before: TableDefinition,
+  isRewritten: boolean,
+): string | undefined {
+  if (number <= before.lastColumn) return 'was not captured before';
+  return isFilled || isRewritten ? 'was added with a value' : undefined;
+}
+
+function describeChange(
+  old: ColumnDefinition,
+  column: ColumnDefinition,
+  isRewritten: boolean,
+): string | undefined {
+  if (old.name !== column.name) return `was renamed from ${old.name}`;
+  if (!hasSameFormat(old, column)) return 'has another type';
+  // TRUNCATE and VACUUM FULL also replace the file, but alter no column.
+  if (isRewritten && old.xid !== column.xid) return 'was rewritten';
+  if (Object.entries(old.labels ?? {}).some(([oid, label]) => column.labels?.[oid] !== label))
+    return 'has a type whose labels or attributes have changed';
+  return undefined;
+}
+
+function* comparePartitions(before: TableDefinition, after: TableDefinition): Generator<Divergence> {
+  const earlier = new Map(before.partitions.map((partition) => [partition.oid, partition]));
+  const remaining = new Set([...earlier.keys(), ...(before.streamedPartitions ?? [])]);
+  for (const { oid, file, xid, isAttached } of after.partitions) {
+    const old = earlier.get(oid);
+    remaining.delete(oid);
+    if (old !== undefined && old.xid !== xid)
+      yield { extent: 'rows', reason: 'A partition was detached for a while.' };
+    if (old === undefined && isAttached) yield { extent: 'values', reason: 'A partition was attached.' };
+    // PostgreSQL does not stream the TRUNCATE of a single partition.
+    if (file !== 0 && file !== (old?.file ?? oid))
+      yield { extent: 'rows', reason: 'A partition was truncated or rewritten.' };
+  }
+  if (remaining.size > 0) yield { extent: 'rows', reason: 'A partition was dropped or detached.' };
+}
+
+/** A modifier can change the format, as with the precision of a timestamp. */
+function hasSameFormat(a: ColumnDefinition, b: ColumnDefinition): boolean {
+  return (a.typeOid === b.typeOid && a.modifier === b.modifier) || areBothIn(TEXT_TYPES, a, b);
+}
+
+function areBothIn(types: readonly number[], a: ColumnDefinition, b: ColumnDefinition): boolean {
+  return types.includes(a.typeOid) && types.includes(b.typeOid);
+}

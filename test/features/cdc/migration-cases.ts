@@ -1,0 +1,144 @@
+// Migrations that change rows without streaming them. The topic must equal the table, or the status says why.
+import assert from 'node:assert/strict';
+import type { CaseTable, Fixture } from './fixture.ts';
+import { MigratedDatabase } from './migrated-database.ts';
+
+const ROWS = "values (1, 5, 'free', '{paid}'), (2, 7, 'paid', '{}')";
+const COLUMNS = '(id int primary key, price int, plan plan, plans plan[])';
+const PLAN = "create type plan as enum ('free', 'paid');";
+const plain = (t: string): string => `create table ${t} ${COLUMNS}; insert into ${t} ${ROWS};`;
+const partitioned = (t: string): string => `create table ${t} ${COLUMNS} partition by range (id);
+  create table ${t}_1 partition of ${t} for values from (1) to (2);
+  create table ${t}_2 partition of ${t} for values from (2) to (3); insert into ${t} ${ROWS};`;
+const addPartition = (t: string): string =>
+  `create table ${t}_3 partition of ${t} for values from (3) to (4); insert into ${t} values (3)`;
+const findMigrated = (f: Fixture): unknown[] =>
+  f.logged.filter(({ event }) => event === 'postgres.table_migrated').map(({ fields }) => fields.table);
+
+/** By the table's name: its schema, its migration, and the operations after the first two `r` events. */
+const MIGRATIONS: Readonly<Record<string, readonly [(table: string) => string, string, string]>> = {
+  constant: [
+    plain,
+    'alter table constant add a bool default true; alter table constant alter a drop default',
+    'rr',
+  ],
+  volatile: [plain, 'alter table volatile add a uuid default gen_random_uuid()', 'rr'],
+  renamed: [plain, 'alter table renamed rename price to amount', 'rr'],
+  rewritten: [plain, 'alter table rewritten alter price type int using price * 100', 'rr'],
+  readded: [plain, 'alter table readded drop price; alter table readded add price int', 'rr'],
+  shifted: [plain, 'alter table shifted alter id type bigint using id + 1', 'drr'],
+  textual: [plain, 'alter table textual alter id type text', 'trr'],
+  rekeyed: [plain, 'alter table rekeyed drop id, add id uuid primary key default gen_random_uuid()', 'trr'],
+  swapped: [
+    plain,
+    `drop table swapped; ${plain('new')} delete from new where id = 1; alter table new rename to swapped`,
+    'dr',
+  ],
+  dropped: [partitioned, 'drop table dropped_1', 'dr'],
+  truncated: [partitioned, 'truncate truncated_1', 'dr'],
+  filled: [partitioned, 'alter table filled add a int default 1', 'rr'],
+  attached: [
+    partitioned,
+    `create table attached_3 (like attached); insert into attached_3 values (3);
+      alter table attached attach partition attached_3 for values from (3) to (4)`,
+    'rrr',
+  ],
+};
+
+export const CASES: CaseTable = {
+  async 'repairs the migrations that ran while it was stopped'(f) {
+    const entries = Object.entries(MIGRATIONS);
+    const db = await MigratedDatabase.create(
+      f,
+      PLAN + entries.map(([name, [create]]) => create(name)).join(''),
+    );
+    await db.start();
+    await f.stop();
+    for (const [, [, migration]] of entries) await db.sql(migration);
+    await db.start();
+    for (const [name, [, , operations]] of entries) {
+      await db.waitUntilEqual(name);
+      await f.until(() => db.listOperations(name).length >= 2 + operations.length);
+      assert.equal(db.listOperations(name), `rr${operations}`, name);
+    }
+    await f.until(() => f.status.warning === undefined);
+  },
+
+  async 'repairs a renamed label and a short-lived partition while it runs'(f) {
+    const db = await MigratedDatabase.create(
+      f,
+      `${PLAN} create table a (id int primary key, plans plan[]); insert into a values (1, '{paid}');
+      create table b (id int primary key) partition by range (id)`,
+    );
+    await db.start();
+    await db.sql(`alter type plan rename value 'paid' to 'pro'; ${addPartition('b')}; drop table b_3`);
+    await db.waitUntilEqual('a');
+    await f.until(() => db.listOperations('b') === 'cd');
+  },
+
+  async 'copies nothing after migrations that keep the rows'(f) {
+    const db = await MigratedDatabase.create(f, PLAN + plain('a') + partitioned('b') + plain('c'));
+    const config = { 'column.exclude.list': 'public.c.price' };
+    await db.start(config);
+    await f.stop();
+    await db.sql('truncate a; insert into a values (1, 1)');
+    await f.sql('vacuum full a');
+    await db.start(config);
+    await f.stop();
+    await db.sql(`alter table a add note varchar(5), alter price set not null, alter price set default 1;
+      create index on a (price); alter type plan add value 'pro'; ${addPartition('b')};
+      alter table c alter price type bigint`);
+    assert.deepEqual(findMigrated(f), []);
+    await db.start(config);
+    assert.deepEqual([findMigrated(f), f.status.warning], [[], undefined]);
+  },
+
+  async 'reports a table above the limit until the command has repaired it'(f) {
+    const db = await MigratedDatabase.create(f, `${PLAN} ${partitioned('t')} analyze t`);
+    const config = { 'migration.copy.max.rows': 1 };
+    await db.start(config);
+    await f.stop();
+    await db.sql('alter table t alter price type int using price * 100; analyze t');
+    await db.start(config);
+    await db.start(config);
+    assert.match(f.status.warning!, /public\.t can differ.*rewritten.*snapshot\.request\.tables=public\.t/);
+    assert.equal(db.listOperations('t').replace('rr', ''), '');
+    await db.start({ ...config, 'snapshot.request.tables': 'public.t', 'snapshot.request.id': '1' });
+    await db.waitUntilEqual('t');
+    await f.until(() => f.status.warning === undefined);
+  },
+
+  async 'streams changes while the rate limits a copy'(f) {
+    const db = await MigratedDatabase.create(
+      f,
+      'create table t (id int primary key); insert into t select generate_series(1, 2000)',
+    );
+    await db.start();
+    await f.stop();
+    await db.sql('alter table t add a int default 1');
+    await db.start({ 'migration.copy.rows.per.second': 1 });
+    await f.until(() => db.listOperations('t').length > 2000);
+    for (let id = 1; id <= 10; id++) {
+      await db.sql(`insert into t values (${-id})`);
+      await f.until(() => db.listOperations('t').replaceAll('r', '').length === id);
+    }
+    assert.match(f.status.warning!, /repair of public\.t is in progress/);
+    await db.start();
+    await db.waitUntilEqual('t');
+  },
+
+  async 'reports generated columns and inherited rows that it omits'(f) {
+    const db = await MigratedDatabase.create(
+      f,
+      `create table t (id int primary key, twice int generated always as (2 * id) stored);
+      create table child (primary key (id)) inherits (t); insert into t values (1)`,
+    );
+    await db.start({ 'table.include.list': 'public.t' });
+    assert.match(f.status.warning!, /generated columns twice.*lacks the rows of public\.child/);
+    if (Number((await f.sql('show server_version_num'))[0]!.server_version_num) < 180_000) return;
+    await db.sql(/ALTER PUBLICATION .*?;/.exec(f.status.warning!)![0]);
+    await db.start();
+    await db.waitUntilEqual('t');
+    await f.until(() => f.status.warning === undefined);
+  },
+};
