@@ -107,6 +107,8 @@ const WITHOUT_ORACLE = new Set([
   'TombstoneHandler',
   'UnwrapFromEnvelope',
   'EventRouter',
+  'ByLogicalTableRouter',
+  'ToLogicalTopicRouter',
   'DecodeLogicalDecodingMessageContent',
 ]);
 

@@ -27,7 +27,10 @@ void test("accepts Kafka Connect's full and simple class names", () => {
 
 void test('names the invalid config and suggests a fix', () => {
   const invalidCases: readonly (readonly [Readonly<Record<string, string>>, RegExp])[] = [
-    [{ transforms: 'a' }, /"transforms.a.type" is missing. It must be one of Cast\$Value/],
+    [
+      { transforms: 'a' },
+      /"transforms.a.type" is missing. It must be one of ByLogicalTableRouter, Cast\$Value/,
+    ],
     [
       { ...ROUTER, 'transforms.a.type': 'RegexRuter' },
       /"transforms.a.type" is "RegexRuter".*Did you mean "RegexRouter"/,

@@ -33,6 +33,7 @@ import {
 import { filter, tombstoneHandler } from './filters.ts';
 import { dropHeaders, headerFrom, insertHeader } from './header-transforms.ts';
 import { anchored, javaPattern } from './java-pattern.ts';
+import { byLogicalTableRouter, logicalRouter } from './logical-router.ts';
 import { decodeLogicalMessage, eventRouter } from './outbox.ts';
 import { regexRouter, timestampRouter } from './routers.ts';
 import { timestampConverter } from './timestamp-converter.ts';
@@ -40,6 +41,7 @@ import type { DataRecord, Part, Transform, TransformDefinition } from './transfo
 
 /** The built-in transforms: all that ship with Kafka Connect 4.3, and some of Debezium's and Confluent's. */
 export const TRANSFORMS: readonly TransformDefinition[] = [
+  byLogicalTableRouter,
   cast,
   decodeLogicalMessage,
   dropHeaders,
@@ -59,10 +61,14 @@ export const TRANSFORMS: readonly TransformDefinition[] = [
   setSchemaMetadata,
   timestampConverter,
   timestampRouter,
+  logicalRouter,
   tombstoneHandler,
   unwrapFromEnvelope,
   valueToKey,
 ];
+
+/** The transforms that choose the new topic only from the original one. */
+const TOPIC_ROUTERS = new Set<TransformDefinition>([regexRouter, logicalRouter, byLogicalTableRouter]);
 
 export interface PredicateDefinition<S extends ConfigDef = ConfigDef> {
   readonly name: string;
@@ -133,8 +139,8 @@ function findEffect(steps: readonly Step[], topic: string): TransformEffect {
   for (const { definition, changesKeys, selects, apply } of steps) {
     if (!selects(record)) continue;
     if (definition === eventRouter) return 'makes-events';
-    if (definition === regexRouter) record = apply(record)!;
-    if (changesKeys || record.topic !== topic) effect = 'changes-keys';
+    if (TOPIC_ROUTERS.has(definition)) record = apply(record)!;
+    if (changesKeys || record.topic !== topic || record.key !== data) effect = 'changes-keys';
   }
   return effect;
 }

@@ -60,6 +60,24 @@ void test('ExtractNewRecordState turns a delete into one tombstone, unless a con
   }
 });
 
+void test('ToLogicalTopicRouter adds the original topic to the key of a matching record', () => {
+  const config = { type: 'ToLogicalTopicRouter', 'topic.regex': '(cl)icks', 'topic.replacement': 'all-$1' };
+  for (const [overrides, topic, key] of [
+    [{}, 'all-cl', { id: 1, __dbz__sourceIdentifier: 'clicks' }],
+    [
+      { 'key.field.name': 's', 'key.field.regex': '.*(.)', 'key.field.replacement': '$1' },
+      'all-cl',
+      { id: 1, s: 's' },
+    ],
+    [{ 'key.enforce.uniqueness': 'false' }, 'all-cl', { id: 1 }],
+    [{ 'topic.regex': 'click' }, 'clicks', { id: 1 }],
+  ] as const) {
+    const routed = apply({ ...config, ...overrides }, null, { id: 1 })!;
+    assert.deepEqual([routed.topic, routed.key.value, routed.value.value], [topic, key, null]);
+  }
+  assert.equal(apply(config, {}, null)!.key.value, null);
+});
+
 const MONGO = { type: 'io.debezium.connector.mongodb.transforms.ExtractNewDocumentState' };
 const KEY = { id: '{"$numberLong": "7"}' };
 
