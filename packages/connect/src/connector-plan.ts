@@ -38,7 +38,8 @@ import {
   type SinkConfig,
   validateSinkConfig,
 } from './sink/sink-config.ts';
-import { SOURCE_CONFIG_DEF } from './source/source-config.ts';
+import { SOURCE_CONFIG_DEF, type SourceConfig } from './source/source-config.ts';
+import { defineTopicGroups, validateTopicGroups } from './source/topic-creation.ts';
 
 const CLIENT_OVERRIDE_REASON =
   "a connector uses the worker's brokers and credentials. Run the connector on a worker that has " +
@@ -185,12 +186,13 @@ function planConnector(
     allowedPaths: access.allowedPaths,
   };
   warnings.push(...checkRuntimeConfigs(definition.kind, raw, options, errors));
-  const parsed = parseConfig(getConfigDef(definition), omitConversionConfigs(raw), options, errors);
+  const configDef = { ...(!isSink && defineTopicGroups(raw)), ...getConfigDef(definition) };
+  const parsed = parseConfig(configDef, omitConversionConfigs(raw), options, errors);
   const common = parsed as SinkConfig | PlannedSource['common'];
   const conversion = planConversion(common, raw, options, errors);
   if (errors.length === initialErrorCount) {
     const crossFieldErrors = [
-      ...(isSink ? validateSinkConfig(parsed as SinkConfig) : []),
+      ...(isSink ? validateSinkConfig(parsed as SinkConfig) : validateTopicGroups(parsed as SourceConfig)),
       ...(definition.check?.(parsed, raw) ?? []),
       ...validatePaths(definition, parsed, raw, access),
       ...(isSink ? validateCredentialsEndpoint(definition, parsed, access) : []),

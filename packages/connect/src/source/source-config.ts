@@ -1,6 +1,6 @@
 // The configs that every source has.
 
-import { integer, nonEmptyString, oneOf, optional, type ParsedConfig } from '../config/config-def.ts';
+import { integer, list, nonEmptyString, oneOf, optional, type ParsedConfig } from '../config/config-def.ts';
 import { TRANSFORM_CONFIG_DEF } from '../transforms/transform-chain.ts';
 
 export const SOURCE_CONFIG_DEF = {
@@ -32,6 +32,10 @@ export const SOURCE_CONFIG_DEF = {
   'topic.creation.default.cleanup.policy': optional(nonEmptyString('the cleanup.policy of those topics')),
   'topic.creation.default.retention.ms': optional(integer('the retention.ms of those topics', { min: -1 })),
   'topic.creation.default.max.message.bytes': optional(integer('the max.message.bytes of those topics')),
+  'topic.creation.groups': list(
+    'groups of topics with other configs; each needs topic.creation.NAME.include',
+    { default: [] },
+  ),
 };
 
 export type SourceConfig = ParsedConfig<typeof SOURCE_CONFIG_DEF>;

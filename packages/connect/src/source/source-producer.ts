@@ -41,6 +41,7 @@ import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
 import { classifyRecordError, type SerializedRecord, serializeRecord } from './source-record.ts';
 import { checkRecords, describeExtents, findCommitted, readKeys } from './source-topics.ts';
 import type { SourceWrites } from './source-writes.ts';
+import { specifyTopic } from './topic-creation.ts';
 
 /** The topic's `max.message.bytes` is the effective limit. The producer allocates on demand. */
 const MAX_RECORD_BYTES = 64 * 1024 * 1024;
@@ -48,7 +49,6 @@ const MAX_RECORD_BYTES = 64 * 1024 * 1024;
 const SEND_TIMEOUT_MS = 30_000;
 /** A failover or a restore interrupts a source for longer, so a busy source rarely pays for the check. */
 const VERIFY_AFTER_MS = 250;
-const TOPIC_CONFIGS = ['cleanup.policy', 'retention.ms', 'max.message.bytes'] as const;
 const MAX_KNOWN_TOPICS = 10_000;
 const CONFIG_ERRORS = /_AUTHORIZATION_FAILED$|^INVALID_(?:CONFIG|PARTITIONS|TRANSACTION_TIMEOUT)$|^POLICY_/;
 
@@ -267,19 +267,9 @@ export class SourceProducer {
   /** Creates a missing topic, if the source is configured to (KIP-158). */
   async #createTopic(topic: string): Promise<void> {
     const { kafka, config } = this.#options;
-    const partitions = config['topic.creation.default.partitions'];
-    const replicationFactor = config['topic.creation.default.replication.factor'] ?? -1;
-    if (partitions === undefined) return;
-    const configs = TOPIC_CONFIGS.flatMap((name) => {
-      const value = config[`topic.creation.default.${name}`];
-      return value === undefined ? [] : [[name, value] as const];
-    });
-    await createTopicIfMissing(kafka, {
-      topic,
-      ...(partitions >= 0 && { partitions }),
-      ...(replicationFactor >= 0 && { replicationFactor }),
-      configs: Object.fromEntries(configs),
-    });
+    const spec = specifyTopic(config, topic);
+    if (spec === undefined) return;
+    await createTopicIfMissing(kafka, spec);
     if (this.#knownTopics.size === MAX_KNOWN_TOPICS) this.#knownTopics.clear();
     this.#knownTopics.add(topic);
   }
