@@ -1,6 +1,6 @@
 // Column filters, and the configs that public Debezium connectors have.
 import assert from 'node:assert/strict';
-import { type CaseTable, type Fixture, WITH_SCHEMAS } from './fixture.ts';
+import { brief, type CaseTable, type Fixture, WITH_SCHEMAS } from './fixture.ts';
 
 const DEBEZIUM = 'io.debezium.connector.postgresql.PostgresConnector';
 const debezium = (f: Fixture) => ({ 'connector.class': DEBEZIUM, 'slot.name': f.slot });
@@ -49,5 +49,92 @@ export const CASES: CaseTable = {
     const rows = (await f.events('t', 3)).map(({ value }) => value?.payload ?? null);
     assert.deepEqual(rows, [{ id: 1 }, null, { id: 2 }]);
     await (await f.replicate(table, ['t'], { 'collection.name.format': 't' })).waitUntilEqual();
+  },
+
+  async 'a config with former names and with modes that round runs'(f) {
+    await f.sql(`create table t (id int primary key, at timestamp, clock time, period interval);
+      insert into t values (1, '1969-12-31 23:59:59.999999', '00:00:01.0019', '-1 year -1 month 1 day')`);
+    await f.start({
+      ...debezium(f),
+      'database.server.name': 'former',
+      'plugin.name': 'decoderbufs',
+      'time.precision.mode': 'connect',
+    });
+    const { after } = (await f.events('t', 1))[0]!.value;
+    assert.deepEqual(after, {
+      id: 1,
+      at: '1969-12-31T23:59:59.999Z',
+      clock: '00:00:01.001',
+      period: `PT${(1 - 13 * 30.4375) * 86_400}S`,
+    });
+    assert.match(JSON.stringify(f.logged), /database.server.name.{1,2} has no effect/);
+  },
+
+  async 'a delete has no key until the replica identity includes message.key.columns'(f) {
+    await f.sql('create table t (id int primary key, tenant int not null default 1)');
+    await f.start({ ...debezium(f), 'message.key.columns': 'public.t:tenant' });
+    await f.sql(
+      'insert into t values (1, 7), (2, 8); update t set id = 3 where id = 1; delete from t where id = 3',
+    );
+    await f.events('t', 4);
+    await f.sql(/Run: (.*?;)/.exec(f.status.warning!)![1]!);
+    await f.sql('delete from t');
+    assert.deepEqual((await f.events('t', 6)).map(brief), ['c7', 'c8', 'u7', 'd', 'd8', '-8']);
+    assert.equal(f.status.warning, undefined);
+  },
+
+  async 'a table without a key is captured if it is append-only, or with the suggested index'(f) {
+    await f.sql(`create table log (line text); create table t (a int, b int not null, c int not null);
+      create unique index on t (a); create unique index on t (b) where b > 0; create unique index on t (c)`);
+    const writer = await f.connect();
+    await writer.query('insert into t values (1, 2, 3); update t set a = 2');
+    await f.until(async () => {
+      await writer.query('select');
+      return (await f.sql('select from pg_stat_user_tables where n_tup_upd > 0')).length > 0;
+    });
+    const config = { ...debezium(f), 'table.include.list': 'public.log,public.t' };
+    const problems = (await f.verify(config)).join('\n');
+    assert.match(problems, /^The table public.t .* REPLICA IDENTITY USING INDEX t_c_idx;$/);
+    await f.sql(/run: (.*)/.exec(problems)![1]!);
+    await f.start(config);
+    await f.sql("insert into log values ('a'); update t set a = 3");
+    assert.deepEqual((await f.events('log', 1)).map(brief), ['c']);
+    assert.deepEqual((await f.events('t', 2)).map(brief), ['r3', 'u3']);
+  },
+
+  async 'skip.messages.without.change omits an update of an excluded column'(f) {
+    await f.sql('create table t (id int primary key, n int, seen int); alter table t replica identity full');
+    await f.start({ 'skip.messages.without.change': true, 'column.exclude.list': 'public.t.seen' });
+    await f.sql('insert into t values (1, 1, 1); update t set seen = 2; update t set n = 2; delete from t');
+    assert.deepEqual((await f.events('t', 4)).map(brief), ['c1', 'u1', 'd1', '-1']);
+  },
+
+  async 'ByLogicalTableRouter merges tables into a topic of a topic.creation group'(f) {
+    await f.sql('create table t1 (id int primary key); create table t2 (id int primary key)');
+    await f.start({
+      ...debezium(f),
+      ...WITH_SCHEMAS,
+      transforms: 'a',
+      'transforms.a.type': 'io.debezium.transforms.ByLogicalTableRouter',
+      'transforms.a.topic.regex': '(.*)\\d',
+      'transforms.a.topic.replacement': '$1',
+      'topic.creation.default.partitions': 3,
+      'topic.creation.groups': 'merged',
+      'topic.creation.merged.include': '.*\\.t',
+      'topic.creation.merged.partitions': 1,
+    });
+    await f.sql('insert into t1 values (1); insert into t2 values (1); delete from t1');
+    const events = await f.events('t', 4);
+    const topic = `${f.name}.public.t`;
+    assert.deepEqual(
+      events.map(({ key }) => key.payload),
+      [1, 2, 1, 1].map((shard) => ({ id: 1, __dbz__physicalTableIdentifier: `${topic}${shard}` })),
+    );
+    const { key, value } = events[1]!;
+    assert.deepEqual(
+      [key.schema.name, value.schema.name, value.schema.fields[1].name],
+      ['Key', 'Envelope', 'Value'].map((name) => `${topic}.${name}`),
+    );
+    assert.equal((await f.kafka.admin.topics.describe(topic)).partitions.length, 1);
   },
 };

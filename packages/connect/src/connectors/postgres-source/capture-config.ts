@@ -15,7 +15,7 @@ export interface TableName {
 }
 
 interface KeyedTable extends TableName {
-  readonly columns: readonly { readonly name: string; readonly isIdentity: boolean }[];
+  readonly columns: readonly { readonly name: string }[];
 }
 
 type Patterns = readonly RegExp[] | undefined;
@@ -23,6 +23,7 @@ type KeyRule = readonly [tables: readonly RegExp[], columns: readonly RegExp[]];
 
 const MAX_IDENTIFIER_LENGTH = 63;
 const MAX_TOPIC_LENGTH = 249;
+const TOPIC_POLICY = /^topic\.creation\..*\.cleanup\.policy$/;
 const TLS_CONFIGS = ['sslmode', 'sslrootcert', 'sslcert', 'sslkey', 'sslpassword'] as const;
 const DATABASE_CONFIGS = ['hostname', 'port', 'dbname', ...TLS_CONFIGS] as const;
 
@@ -52,6 +53,7 @@ export class CaptureConfig {
   /** True if the source repairs a table whose topic can lack changes. */
   readonly repairsGaps: boolean;
   readonly skippedOperations: readonly string[];
+  readonly skipsUnchanged: boolean;
   readonly emitsTombstones: boolean;
   readonly hasContextHeaders: boolean;
   readonly discardsInvalidValues: boolean;
@@ -78,6 +80,7 @@ export class CaptureConfig {
     this.repairsGaps =
       configs['offset.mismatch.strategy'] === 'repair' || configs['snapshot.mode'] === 'when_needed';
     this.skippedOperations = configs['skipped.operations'];
+    this.skipsUnchanged = configs['skip.messages.without.change'];
     this.emitsTombstones = configs['tombstones.on.delete'];
     this.hasContextHeaders = configs['extended.headers.enabled'];
     this.discardsInvalidValues = configs['event.converting.failure.handling.mode'] === 'warn';
@@ -179,6 +182,10 @@ export class CaptureConfig {
     return selects(this.configs['column.include.list'], undefined, `${qualify(table)}.${column}`);
   }
 
+  isAppendOnly(table: TableName): boolean {
+    return matches(this.configs['append.only.tables'], qualify(table));
+  }
+
   sendsAsText(table: TableName, column: string): boolean {
     return matches(this.configs['text.columns'], `${qualify(table)}.${column}`);
   }
@@ -193,7 +200,7 @@ export class CaptureConfig {
   /**
    * Returns the indexes of the columns that `message.key.columns` names for a table, if it names any.
    *
-   * @throws ConnectorFailure if PostgreSQL would not send them with a delete
+   * @throws ConnectorFailure if the table has none of those columns
    */
   findKeyColumns(table: KeyedTable): readonly number[] | undefined {
     const patterns = this.#keyRules.flatMap(([tables, columns]) =>
@@ -203,11 +210,9 @@ export class CaptureConfig {
     const indexes = patterns.flatMap((pattern) =>
       table.columns.flatMap(({ name }, index) => (pattern.test(name) ? [index] : [])),
     );
-    const hasIdentity = table.columns.some(({ isIdentity }) => isIdentity);
-    if (indexes.length > 0 && (!hasIdentity || indexes.every((index) => table.columns[index]!.isIdentity)))
-      return [...new Set(indexes)];
+    if (indexes.length > 0) return [...new Set(indexes)];
     throw new ConnectorFailure(
-      `"message.key.columns" must name columns of the replica identity of ${qualify(table)}, or its deletes would have no key. Correct the names, or set REPLICA IDENTITY FULL first.`,
+      `"message.key.columns" names no column of ${qualify(table)}. Correct the names.`,
     );
   }
 
@@ -254,7 +259,7 @@ export function findConfigErrors(configs: SourceConfigs, raw: RawConfig): string
   if (!configs['skipped.operations'].every((item) => /^(?:[cudt]|none)$/.test(item)))
     errors.push('"skipped.operations" must be a list of c, u, d and t, or none.');
   if (
-    /compact/.test(String(raw['topic.creation.default.cleanup.policy'])) &&
+    Object.entries(raw).some(([name, value]) => TOPIC_POLICY.test(name) && /compact/.test(String(value))) &&
     !configs['skipped.operations'].includes('t')
   )
     errors.push(

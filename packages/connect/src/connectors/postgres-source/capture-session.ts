@@ -81,6 +81,8 @@ export class CaptureSession {
   readonly #status: CaptureStatus;
   readonly #onProgress: () => void;
   readonly #server: Server;
+  /** The warnings of the tables' formats, by table. */
+  readonly #formatWarnings = new Map<number, string>();
   #catalog!: Connection;
   #transactions!: SourceTransactions;
   #states!: StoredStates;
@@ -210,7 +212,9 @@ export class CaptureSession {
     this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
     await this.#updateRetention();
     status.findWarnings = () =>
-      repairs.warnings.concat(migrations.warnings, this.#retention.warning ?? [], this.#filter.warnings);
+      repairs.warnings.concat(migrations.warnings, this.#retention.warning ?? [], this.#filter.warnings, [
+        ...this.#formatWarnings.values(),
+      ]);
     await this.#commit();
     status.isFirstSession = false;
     return { replication, start };
@@ -315,7 +319,12 @@ export class CaptureSession {
       topics,
       position,
       events: new EventWriter(config, database, toUuid(random.bytes(16))),
-      createFormat: (table) => new TableFormat(table, options),
+      createFormat: (table) => {
+        const format = new TableFormat(table, options);
+        if (format.warning === undefined) this.#formatWarnings.delete(table.oid);
+        else this.#formatWarnings.set(table.oid, format.warning);
+        return format;
+      },
       commit: (sendMore) => this.#commit(sendMore),
       onCopied: (table, rows, isLast) => this.#reportCopy(table, rows, isLast),
     };
@@ -367,6 +376,7 @@ export class CaptureSession {
     const warnings = new Set([
       ...this.#serverWarnings,
       ...this.#filter.warnings,
+      ...this.#formatWarnings.values(),
       ...publication.warnings,
       ...this.#work.migrations.omissions,
       ...publication.unmatched.map(({ message }) => message),

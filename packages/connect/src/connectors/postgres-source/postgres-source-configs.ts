@@ -50,6 +50,9 @@ export const CONFIG_DEF = {
   'message.key.columns': optional(
     nonEmptyString('other keys than the primary key, as table:column,column;table:column'),
   ),
+  'append.only.tables': patterns(
+    "the tables that are captured although they have no key. PostgreSQL then rejects their updates and deletes. Default: none, or table.include.list with Debezium's class name",
+  ),
   'database.hostname': optional(list('the server, or several servers of which the primary is used')),
   'database.port': optional(integer('the port. Default: 5432', { min: 1, max: 65_535 })),
   'database.dbname': optional(nonEmptyString('the database')),
@@ -65,7 +68,11 @@ export const CONFIG_DEF = {
   'database.sslcert': optional(readablePath(nonEmptyString("the file with the client's certificate"))),
   'database.sslkey': optional(readablePath(nonEmptyString("the file with the client's key"))),
   'database.sslpassword': optional(secret(nonEmptyString("the password of the client's key"))),
-  'plugin.name': oneOf('the logical decoding plugin', ['pgoutput'], { default: 'pgoutput' }),
+  'plugin.name': oneOf(
+    'the logical decoding plugin. The source always uses pgoutput',
+    ['pgoutput', 'decoderbufs'],
+    { default: 'pgoutput' },
+  ),
   'slot.name': optional(
     matching(
       /^[a-z\d_]{1,63}$/,
@@ -123,6 +130,10 @@ export const CONFIG_DEF = {
   'skipped.operations': list('the changes to omit: c, u, d, t or none. Default with the short name: none', {
     default: ['t'],
   }),
+  'skip.messages.without.change': boolean(
+    'whether an update that changes no published column is omitted. The table needs REPLICA IDENTITY FULL',
+    { default: false },
+  ),
   'tombstones.on.delete': boolean('whether a tombstone follows each delete event', { default: true }),
   'provide.transaction.metadata': boolean(
     'whether events name their transaction, and PREFIX.transaction gets its boundaries',
@@ -236,6 +247,9 @@ export const FORMER_NAMES: Readonly<Record<string, string>> = {
 };
 
 export const IGNORED_CONFIGS = {
+  ...Object.fromEntries(
+    Object.entries(FORMER_NAMES).map(([former, name]) => [former, `"${name}" replaces it, as in Debezium`]),
+  ),
   ...withReason(
     'the source sizes its batches and chunks by itself',
     'max.batch.size max.queue.size max.queue.size.in.bytes poll.interval.ms query.fetch.size snapshot.fetch.size',
@@ -278,14 +292,12 @@ export const UNSUPPORTED_CONFIGS = {
   'replica.identity.autoset.values': 'the source does not alter tables. Run ALTER TABLE ... REPLICA IDENTITY',
   'database.initial.statements': "the source sets the session's parameters that it needs",
   'slot.stream.params': "the source chooses pgoutput's options",
-  'topic.creation.groups': 'create those topics yourself',
   'offsets.storage.topic': "the source uses the worker's offsets topic",
 };
 
 export const CONFIGS_THAT_MUST_BE_OFF = {
   'slot.drop.on.stop':
     'the changes until the next start would be lost. Drop the slot when you delete the connector',
-  'skip.messages.without.change': 'every update becomes an event',
   'include.schema.comments': 'schemas have no comments',
 };
 

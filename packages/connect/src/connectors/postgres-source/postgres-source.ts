@@ -53,10 +53,17 @@ export const postgresSource = defineSource({
   defaults(raw) {
     if (raw['connector.class'] === SHORT_NAME) return SHORT_NAME_DEFAULTS;
     const filtersMessages = Object.keys(raw).some((name) => name.startsWith('message.prefix.'));
-    return { ...DEBEZIUM_DEFAULTS, ...(!filtersMessages && { 'message.prefix.include.list': '[^]*' }) };
+    return {
+      ...DEBEZIUM_DEFAULTS,
+      'append.only.tables': raw['table.include.list'],
+      ...(!filtersMessages && { 'message.prefix.include.list': '[^]*' }),
+    };
   },
   check: findConfigErrors,
-  warnings: ({ 'connection.url': url }) => (url === undefined ? [] : urlWarnings(url)),
+  warnings: ({ 'connection.url': url, 'plugin.name': plugin }) => [
+    ...(url === undefined ? [] : urlWarnings(url)),
+    ...(plugin === 'pgoutput' ? [] : ['"plugin.name" has no effect: the source always uses pgoutput.']),
+  ],
   verify,
   resources: {
     describe: (configs) => `the replication slot ${new CaptureConfig(configs).slot}`,
@@ -104,12 +111,16 @@ function addRemedy(error: unknown): never {
   throw new ConnectorFailure(`${asSentence(errorMessage(error))} ${REMEDIES[remedy]}`, { cause: error });
 }
 
+/** Renames the former names. One that contradicts its current name remains, and is reported as ignored. */
 function translate(raw: RawConfig, errors: string[]): RawConfig {
   const entries = Object.entries(raw).map(([name, value]) => {
     const current = Object.hasOwn(FORMER_NAMES, name) ? FORMER_NAMES[name]! : name;
-    if (current !== name && raw[current] !== undefined && raw[current] !== value)
+    if (current === name || raw[current] === undefined || raw[current] === value)
+      return [current, value] as const;
+    // Ignoring a column filter could publish a secret.
+    if (name.startsWith('column.'))
       errors.push(`"${name}" is the former name of "${current}", which has another value. Remove it.`);
-    return [current, value] as const;
+    return [name, value] as const;
   });
   return Object.fromEntries(entries);
 }

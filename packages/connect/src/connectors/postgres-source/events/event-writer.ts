@@ -132,17 +132,18 @@ export class EventWriter {
     origin: Origin,
     isCopying: boolean,
   ): void {
-    const { skippedOperations, emitsTombstones } = this.#config;
+    const { skippedOperations, skipsUnchanged, emitsTombstones } = this.#config;
     const op = kind === 'insert' ? 'c' : kind === 'update' ? 'u' : 'd';
     if (skippedOperations.includes(op)) return;
     const source = this.#toSource(format.table, origin, lsn, 'false');
     const block = (): Row | null => this.#count(`${format.table.schema}.${format.table.name}`, origin, lsn);
     const before = old === undefined ? null : format.toOldRow(old);
     if (row !== undefined && (old === undefined || format.hasSameKey(old, row))) {
+      if (skipsUnchanged && old !== undefined && !isCopying && format.hasSameValue(old, row)) return;
       const header = isCopying && op === 'u' && format.marksInserts ? COPY_MARK : null;
       return this.#add(format, op, format.toKey(row), before, format.toRow(row), source, block(), header);
     }
-    const oldKey = format.toKey(old!);
+    const oldKey = format.toOldKey(old!);
     const newKey = row && format.toKey(row);
     const keyHeader = (name: string, key: Row | null): Header => [
       `__debezium.${name}`,

@@ -10,8 +10,9 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import { toPayload } from '@moldau/schemas/data/payload';
 import { type DataSchema, type FieldSchema, setField } from '@moldau/schemas/data/schema';
 import { ConnectorFailure } from '../../../connector.ts';
+import { quoteIdentifier } from '../../postgres/table-definition.ts';
 import { isPlaceholder, toPlaceholder } from '../../unavailable-values.ts';
-import type { CaptureConfig } from '../capture-config.ts';
+import { type CaptureConfig, qualify } from '../capture-config.ts';
 import type { ColumnFilter } from '../column-filter.ts';
 import type { Table, TableColumn } from '../server/catalog.ts';
 import type { Tuple } from '../server/pgoutput.ts';
@@ -56,11 +57,15 @@ export class TableFormat {
   readonly topic: string;
   /** Whether the events of new rows get INSERT_HEADER. */
   readonly marksInserts: boolean;
+  /** Present if the config cannot be applied to every change of the table. */
+  readonly warning: string | undefined;
   keySchema: DataSchema | undefined;
   valueSchema!: DataSchema;
   readonly #options: TableFormatOptions;
   readonly #fields: readonly Field[];
   readonly #keyFields: readonly Field[];
+  /** False if "message.key.columns" names a column that PostgreSQL omits from an old tuple. */
+  readonly #hasOldKeys: boolean;
 
   /** @throws ConnectorFailure if the config cannot be applied to the table */
   constructor(table: Table, options: TableFormatOptions) {
@@ -73,9 +78,11 @@ export class TableFormat {
     this.#fields = table.columns.flatMap(({ name }, index) =>
       config.includesColumn(table, name) && !excluded.has(index) ? [this.#createField(index, false)] : [],
     );
-    this.#keyFields = (config.findKeyColumns(table) ?? table.key).map((index) =>
-      this.#createField(index, true),
-    );
+    const keyColumns = config.findKeyColumns(table);
+    this.#keyFields = (keyColumns ?? table.key).map((index) => this.#createField(index, true));
+    this.#hasOldKeys = keyColumns?.every((index) => table.columns[index]!.isIdentity) ?? true;
+    if (!this.#hasOldKeys && table.key.length > 0)
+      this.warning = `The deletes of ${qualify(table)} have no key, because "message.key.columns" names a column outside its replica identity. Run: ALTER TABLE ${quoteIdentifier(table.schema)}.${quoteIdentifier(table.name)} REPLICA IDENTITY FULL;`;
     if (new Set(this.#fields.map(({ name }) => name)).size < this.#fields.length)
       throw new ConnectorFailure(
         `"field.name.adjustment.mode" gives two columns of ${table.schema}.${table.name} the same name. Rename or exclude one.`,
@@ -87,13 +94,24 @@ export class TableFormat {
    * Returns the indexes of the columns that the tuple lacks. If not `all`, only those without a placeholder.
    */
   findMissing(tuple: Tuple, all: boolean): number[] {
-    return this.#fields
-      .filter(({ index, placeholder }) => tuple[index] === undefined && (all || placeholder === undefined))
-      .map(({ index }) => index);
+    const fields = this.#fields.filter(({ placeholder }) => all || placeholder === undefined);
+    const indexes = new Set([...fields, ...this.#keyFields].map(({ index }) => index));
+    return [...indexes].filter((index) => tuple[index] === undefined);
   }
 
-  hasSameKey(a: Tuple, b: Tuple): boolean {
-    return this.#keyFields.every(({ index }) => a[index] === b[index]);
+  /** Returns true also if the old key is unknown. */
+  hasSameKey(old: Tuple, row: Tuple): boolean {
+    return !this.#hasOldKeys || this.#keyFields.every(({ index }) => old[index] === row[index]);
+  }
+
+  /** Returns whether an update is known to change no column of the value. */
+  hasSameValue(old: Tuple, row: Tuple): boolean {
+    return this.table.hasFullIdentity && this.#fields.every(({ index }) => old[index] === row[index]);
+  }
+
+  /** Returns null if the old tuple lacks the key. A stand-in could be the key of another row. */
+  toOldKey(old: Tuple): Row | null {
+    return this.#hasOldKeys ? this.toKey(old) : null;
   }
 
   /** Returns null for a table without a key. */

@@ -57,7 +57,7 @@ export class TableSweep implements Disposable {
 
   /** Called before the stream publishes a change of the table. */
   onChange(format: TableFormat, { old, row }: RowChange): void {
-    if (old !== undefined) this.#keys.keep(format.toKey(old));
+    if (old !== undefined) this.#keys.keep(format.toOldKey(old));
     if (row === undefined) return;
     // Only the old row has an unchanged TOAST value of the key.
     this.#keys.keep(format.toKey(row.map((text, index) => (text === undefined ? old?.[index] : text))));

@@ -1,7 +1,7 @@
 // Compares the tables that the source should capture with its publication, and adds those that are missing.
 //
 // PostgreSQL rejects every UPDATE and DELETE of a published table that has no replica identity. The source
-// therefore never creates a publication FOR ALL TABLES, and never adds such a table.
+// therefore never creates a publication FOR ALL TABLES, and adds such a table only if it is append-only.
 //
 // Invariants:
 // - A table that should be captured, and is not, has a problem or a warning that names the remedy.
@@ -60,6 +60,10 @@ interface TableRow extends CapturedTable {
   readonly identity: 'd' | 'f' | 'i' | 'n';
   /** Whether the replica identity has a stored or a virtual generated column. */
   readonly generated: '' | 's' | 'v';
+  /** True if the statistics count an update or a delete. */
+  readonly modified: boolean;
+  /** The quoted name of an index that could be the replica identity, if the table has none. */
+  readonly uniqueIndex: string | null;
 }
 
 interface PublicationRow {
@@ -85,6 +89,13 @@ const MOLDAU_SCHEMAS = `select relnamespace, relowner from pg_class where relnam
 const KEY_INDEX = `pg_index i where i.indrelid = c.oid and i.indisvalid and i.indimmediate
   and case c.relreplident when 'i' then i.indisreplident else i.indisprimary end`;
 
+/** PostgreSQL accepts only such an index for REPLICA IDENTITY USING INDEX. */
+const UNIQUE_INDEX = `select quote_ident(x.relname) from pg_index u join pg_class x on x.oid = u.indexrelid
+  where u.indrelid = c.oid and u.indisunique and u.indisvalid and u.indimmediate and u.indpred is null
+    and u.indexprs is null and not exists (select from pg_attribute where attrelid = c.oid
+      and attnum = any(u.indkey[0:u.indnkeyatts - 1]) and (not attnotnull or attgenerated <> ''))
+  order by u.indisprimary desc, u.indnkeyatts, x.relname limit 1`;
+
 /** It avoids the view pg_publication_tables, which waits for the lock of every published table. */
 const TABLES_QUERY = `
 select c.oid, n.nspname as schema, c.relname as name, format('%I.%I', n.nspname, c.relname) as quoted,
@@ -96,6 +107,9 @@ select c.oid, n.nspname as schema, c.relname as name, format('%I.%I', n.nspname,
   has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select') as readable,
   coalesce(r.oid, 0) as entry, r.oid is not null or n.oid = any($2) as listed,
   coalesce(k.names, '{}') as key,
+  pg_stat_get_tuples_updated(c.oid) + pg_stat_get_tuples_deleted(c.oid) > 0 as modified,
+  case when (k.names is null or c.relreplident = 'n') and c.relkind = 'r' and not c.relispartition
+    then (${UNIQUE_INDEX}) end as "uniqueIndex",
   case when c.relreplident = 'f' and current_setting('server_version_num')::int >= 180000
     then (select max(attgenerated::text) from pg_attribute where attrelid = c.oid and not attisdropped)
     else coalesce(k.generated, '') end as generated
@@ -268,9 +282,10 @@ function findIdentityProblem(
   leaves: readonly TableRow[],
   publication: PublicationRow | undefined,
 ): string | undefined {
-  for (const { quoted, key, identity, generated } of [table, ...leaves]) {
+  for (const { quoted, key, identity, generated, uniqueIndex } of [table, ...leaves]) {
+    const remedy = uniqueIndex === null ? 'FULL' : `USING INDEX ${uniqueIndex}`;
     if (identity !== 'f' && (identity === 'n' || key.length === 0))
-      return `The table ${quoted} has no primary key or other replica identity, so publishing it breaks its updates. Add a primary key, or run: ALTER TABLE ${quoted} REPLICA IDENTITY FULL;`;
+      return `The table ${quoted} has no primary key or other replica identity, so publishing it breaks its updates. Add a primary key, or run: ALTER TABLE ${quoted} REPLICA IDENTITY ${remedy};`;
     if (generated === 'v' || (generated === 's' && publication?.hasGenerated !== true))
       return `The replica identity of ${quoted} has a generated column that is not published, so publishing it breaks its updates or its keys. Use a key without that column, and not REPLICA IDENTITY FULL.`;
     if (identity !== 'f' && key.toSorted().join() !== table.key.toSorted().join())
@@ -315,7 +330,9 @@ function findObstacle(
     return `Reading ${quoted} would let its owner run code as ${user}. If you trust the owner, name the table in "table.include.list".`;
   if (table.partitioned && table.key.length === 0)
     return `The partitioned table ${quoted} has no primary key, so publishing it would break updates of its new partitions. Add a primary key.`;
-  const problem = findIdentityProblem(table, leaves, publication);
+  const isAppendOnly =
+    config.isAppendOnly(table) && table.identity !== 'f' && table.key.length === 0 && !table.modified;
+  const problem = isAppendOnly ? undefined : findIdentityProblem(table, leaves, publication);
   if (problem !== undefined) return problem;
   if (publication?.puballtables === true)
     return `The publication ${name} sends the changes of ${quoted} as those of its partitioned table. Include that table.`;

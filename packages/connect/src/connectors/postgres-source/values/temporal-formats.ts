@@ -3,7 +3,8 @@
 //
 // Invariants:
 // - Dates are in the proleptic Gregorian calendar, as in PostgreSQL, also before 1582.
-// - A value that the format would round or overflow is rejected.
+// - A value that would overflow its format is rejected.
+// - Only two modes round, as in Debezium: `connect` omits microseconds, and `numeric` averages months.
 
 import { DataError, describeValue, mismatch } from '@moldau/schemas/data/data-error';
 import { fromBigInt, toBigInt } from '@moldau/schemas/data/exact-number';
@@ -17,6 +18,9 @@ const MOMENT = /^(\d{4,})-(\d\d)-(\d\d)(?: (\d\d):(\d\d):(\d\d)(?:\.(\d{1,6}))?(
 const CLOCK = /^([+-]?)(\d+):(\d\d):(\d\d)(?:\.(\d{1,6}))?$/;
 const INTERVAL = /^(?:([+-]?\d+) years? ?)?(?:([+-]?\d+) mons? ?)?(?:([+-]?\d+) days? ?)?(.*)$/;
 const DAYS_PER_ERA = 146_097;
+/** A twelfth of 365.25 days. */
+const MICROS_PER_MONTH = 2_629_800_000_000n;
+const MICROS_PER_DAY = 86_400_000_000n;
 const MAX_MICROS = toBigInt(INFINITIES.millis.infinity);
 
 export function dateFormat(mode: Mode): ValueFormat {
@@ -37,7 +41,7 @@ export function timeFormat(mode: Mode, precision: number): ValueFormat {
     return { schema: debeziumSchema('int64', 'time.MicroTime'), parse: micros, zero: 0 };
   return {
     schema: mode === 'connect' ? connectSchema('int32', TIME) : debeziumSchema('int32', 'time.Time'),
-    parse: (text) => toMillis(micros(text), text),
+    parse: (text) => toMillis(micros(text)),
     zero: 0,
   };
 }
@@ -53,7 +57,7 @@ export function timestampFormat(mode: Mode, precision: number): ValueFormat {
     const seconds =
       toEpochDays(parts) * 86_400 + Number(parts[4]) * 3600 + Number(parts[5]) * 60 + Number(parts[6]);
     const fraction = Number((parts[7] ?? '').padEnd(6, '0'));
-    const [scale, added] = inMillis ? [1000, toMillis(fraction, text)] : [1_000_000, fraction];
+    const [scale, added] = inMillis ? [1000, toMillis(fraction)] : [1_000_000, fraction];
     if (Math.abs(seconds * scale) < 2 ** 52) return seconds * scale + added;
     const count = BigInt(seconds) * BigInt(scale) + BigInt(added);
     if (count >= MAX_MICROS) throw new DataError(`The timestamp ${describeValue(text)} exceeds 64 bits.`);
@@ -83,11 +87,14 @@ export function zonedTimeFormat(): ValueFormat {
 export function intervalFormat(mode: FormatOptions['interval.handling.mode']): ValueFormat {
   if (mode === 'string') return isoFormat('time.Interval', toIsoInterval, '00:00:00');
   const parse = (text: string): unknown => {
-    const [matched, years, months, days = '0', clock] = INTERVAL.exec(text) ?? [];
-    const isFixed =
-      matched !== undefined && years === undefined && months === undefined && !text.endsWith('infinity');
-    const micros = isFixed ? BigInt(days) * 86_400_000_000n + clockMicros(clock || '0:00:00') : undefined;
-    if (micros !== undefined && BigInt.asIntN(64, micros) === micros) return fromBigInt(micros);
+    if (!text.endsWith('infinity')) {
+      const [, years = '0', months = '0', days = '0', clock] = INTERVAL.exec(text) ?? [];
+      const micros =
+        (BigInt(years) * 12n + BigInt(months)) * MICROS_PER_MONTH +
+        BigInt(days) * MICROS_PER_DAY +
+        clockMicros(clock || '0:00:00');
+      if (BigInt.asIntN(64, micros) === micros) return fromBigInt(micros);
+    }
     throw new DataError(
       `The interval ${describeValue(text)} is not a 64-bit number of microseconds. Set "interval.handling.mode" to string.`,
     );
@@ -101,19 +108,13 @@ function isoFormat(name: string, format: (text: string) => string, zero: string)
 }
 
 const connectSchema = (type: 'int32' | 'int64', name: string): DataSchema => ({ type, name, version: 1 });
+const toMillis = (micros: number): number => Math.floor(micros / 1000);
 const hasMillis = (precision: number): boolean => precision >= 0 && precision <= 3;
 
 function isInfinite(text: string, mode: Mode): text is 'infinity' | '-infinity' {
   if (text !== 'infinity' && text !== '-infinity') return false;
   if (mode !== 'connect') return true;
   throw new DataError(`Kafka Connect's types have no ${text}. Choose another "time.precision.mode".`);
-}
-
-function toMillis(micros: number, text: string): number {
-  if (micros % 1000 === 0) return micros / 1000;
-  throw new DataError(
-    `Milliseconds would round ${describeValue(text)}. Choose another "time.precision.mode".`,
-  );
 }
 
 function splitMoment(text: string): RegExpExecArray {

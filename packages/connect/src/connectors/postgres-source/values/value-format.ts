@@ -7,7 +7,7 @@ export interface ValueFormat {
   /**
    * Converts PostgreSQL's text to a value of the schema.
    *
-   * @throws DataError if the schema cannot hold the value exactly
+   * @throws DataError if the schema cannot hold the value
    */
   readonly parse: (text: string) => unknown;
   /** Stands in for a required value that PostgreSQL has not sent, as in the old row of a delete. */
