@@ -12,7 +12,7 @@ const FURTHER_VALUES: Readonly<Record<string, readonly string[]>> = {
 };
 
 export const CASES: CaseTable = Object.fromEntries([
-  ...(['json', 'avro', 'protobuf'] as const).flatMap((format) =>
+  ...(['no converter', 'json', 'avro', 'protobuf'] as const).flatMap((format) =>
     [false, true].map((isDebezium) => [
       `every type is copied exactly through ${format}, with ${isDebezium ? "Debezium's" : 'our'} defaults`,
       (f: Fixture) => copyAllTypes(f, format, isDebezium),
@@ -26,18 +26,10 @@ export const CASES: CaseTable = Object.fromEntries([
 
 async function copyAllTypes(
   f: Fixture,
-  format: 'json' | 'avro' | 'protobuf',
+  format: 'no converter' | 'json' | 'avro' | 'protobuf',
   isDebezium: boolean,
 ): Promise<string> {
-  const converters =
-    format === 'json'
-      ? WITH_SCHEMAS
-      : Object.fromEntries(
-          ['key', 'value'].flatMap((part) => [
-            [`${part}.converter`, format],
-            [`${part}.converter.schema.registry.url`, f.broker.schemaRegistryUrl],
-          ]),
-        );
+  const converters = toConverters(f, format);
   // Protobuf has no null in a list, and no null list.
   const isNullable = format !== 'protobuf';
   const columns = COLUMN_TYPES.map(({ type, values, exotic }) => ({
@@ -83,6 +75,17 @@ async function copyAllTypes(
     columns.flatMap(({ hasArray }, at) => (hasArray ? [`c${at}`, `a${at}`] : [`c${at}`])),
   );
   return `${columns.length} types`;
+}
+
+function toConverters(f: Fixture, format: string): Readonly<Record<string, string | undefined>> {
+  if (format === 'no converter') return { 'key.converter': undefined, 'value.converter': undefined };
+  if (format === 'json') return WITH_SCHEMAS;
+  return Object.fromEntries(
+    ['key', 'value'].flatMap((part) => [
+      [`${part}.converter`, format],
+      [`${part}.converter.schema.registry.url`, f.broker.schemaRegistryUrl],
+    ]),
+  );
 }
 
 async function repairAllKeyTypes(f: Fixture, converter: string | undefined): Promise<void> {

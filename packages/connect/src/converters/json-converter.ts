@@ -127,7 +127,7 @@ function requireEnvelope(json: unknown, part: string): Readonly<Record<string, u
  *
  * @throws DataError if the schema is invalid
  */
-function readEnvelopeSchema(json: unknown): DataSchema {
+export function readEnvelopeSchema(json: unknown): DataSchema {
   if (!isPlainObject(json)) throw mismatch('a schema', json);
   const type = ENVELOPE_TYPES.find((item) => item === json.type);
   if (type === undefined) throw mismatch(`a schema type (${ENVELOPE_TYPES.join(', ')})`, json.type);

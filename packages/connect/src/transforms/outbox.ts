@@ -14,6 +14,7 @@ import { getTemporalType, temporalCount } from '@moldau/schemas/data/logical-typ
 import { type Data, type DataSchema, getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { headerText } from '@moldau/schemas/data/value-text';
 import { boolean, list, nonEmptyString, oneOf, optional, type ParsedConfig } from '../config/config-def.ts';
+import { TYPES_HEADER } from '../converters/field-types.ts';
 import { javaPattern } from './java-pattern.ts';
 import { regexRouter } from './routers.ts';
 import { type DataRecord, defineTransform, fieldSchema } from './transform.ts';
@@ -130,7 +131,11 @@ function toEvent(record: DataRecord, config: ParsedConfig<typeof CONFIG_DEF>): D
   if (typeof topic !== 'string') throw mismatch(`a string in the column ${config['route.by.field']}`, topic);
   const stored = column(config['table.field.event.payload']);
   const payload = config['table.expand.json.payload'] ? expand(stored) : stored;
-  const headers = [...record.headers, toHeader('id', column(config['table.field.event.id']))];
+  const headers = [
+    // The types describe the row of the outbox, and not its payload.
+    ...record.headers.filter(([name]) => name !== TYPES_HEADER),
+    toHeader('id', column(config['table.field.event.id'])),
+  ];
   const enveloped: (readonly [string, Data])[] = [];
   let partition: number | undefined;
   for (const entry of config['table.fields.additional.placement']) {

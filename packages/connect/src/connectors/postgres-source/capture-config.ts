@@ -4,6 +4,7 @@ import type { PostgresUrl } from '@moldau/postgres';
 import { hash } from 'node:crypto';
 import type { RawConfig } from '../../config/parse-config.ts';
 import { ConnectorFailure } from '../../connector.ts';
+import type { ConversionConfig } from '../../conversion.ts';
 import { parseConnectionUrl } from '../postgres/connection-url.ts';
 import { validateUrl } from '../postgres/postgres-writer.ts';
 import { findIneffectiveFilters } from './filter-configs.ts';
@@ -56,6 +57,8 @@ export class CaptureConfig {
   readonly skipsUnchanged: boolean;
   readonly emitsTombstones: boolean;
   readonly hasContextHeaders: boolean;
+  /** Whether the values are JSON without a schema, because no converter is set. */
+  readonly hasDefaultFormat: boolean;
   readonly discardsInvalidValues: boolean;
   readonly placeholder: string;
   readonly #keyRules: readonly KeyRule[];
@@ -83,6 +86,7 @@ export class CaptureConfig {
     this.skipsUnchanged = configs['skip.messages.without.change'];
     this.emitsTombstones = configs['tombstones.on.delete'];
     this.hasContextHeaders = configs['extended.headers.enabled'];
+    this.hasDefaultFormat = (configs as Partial<ConversionConfig>)['value.converter'] === undefined;
     this.discardsInvalidValues = configs['event.converting.failure.handling.mode'] === 'warn';
     this.placeholder = configs['unavailable.value.placeholder'];
     this.#outboxTopics = (configs['outbox.topics'] ?? []).map(

@@ -6,6 +6,7 @@
 // truncate.
 
 import { getDefault, hasDefault } from '@moldau/schemas/data/conform';
+import { parseJson } from '@moldau/schemas/data/json';
 import {
   type Data,
   type DataSchema,
@@ -14,6 +15,7 @@ import {
   memoizeBySchema,
 } from '@moldau/schemas/data/schema';
 import { RecordError } from '../../connector.ts';
+import { readFieldTypes, restoreType } from '../../converters/field-types.ts';
 import { type SinkRecord, uniqueOffset } from '../../sink/writer-api.ts';
 import { findUnavailableFields } from '../unavailable-values.ts';
 import { checkIdentifier } from './table-definition.ts';
@@ -26,6 +28,8 @@ export interface Change {
   readonly key: ReadonlyMap<string, Data>;
   /** The other columns, by name. */
   readonly fields: ReadonlyMap<string, Data>;
+  /** Whether the record comes from change data capture, which writes bytes in JSON as encoded text. */
+  readonly isCaptured?: boolean;
 }
 
 export interface ChangeRules {
@@ -67,24 +71,38 @@ const NO_COLUMNS: ReadonlyMap<string, Data> = new Map();
  * @param operation the `op` of the change event whose row the record's value is
  * @throws RecordError or DataError if the record cannot be mapped to a row
  */
-export function toChange(record: SinkRecord, rules: ChangeRules, operation?: unknown): Change {
-  const table = tableFor(record, rules);
+export function toChange(original: SinkRecord, rules: ChangeRules, operation?: unknown): Change {
+  const table = tableFor(original, rules);
+  const types = readFieldTypes(original);
+  const record = types !== undefined && rules.keyMode === 'record_key' ? withParsedKey(original) : original;
+  const isCaptured = types !== undefined || operation !== undefined;
   if (record.value === null) {
     if (!rules.deletes)
       throw new RecordError('The value is null. Set "delete.enabled" to true to delete the row instead.');
-    return { table, action: 'delete', key: toColumns(keyFields(record, rules), rules), fields: NO_COLUMNS };
+    const key = toColumns(keyFields(record, rules), rules, types);
+    return { table, action: 'delete', key, fields: NO_COLUMNS, isCaptured };
   }
   const keys = keyFields(record, rules);
-  const key = toColumns(keys, rules);
+  const key = toColumns(keys, rules, types);
   const keyNames = new Set(keys.map(([name]) => name));
   const unavailable = rules.overwrites ? findUnavailableFields(record, record.value, operation) : [];
   const written = valueFields(record, rules).filter(
     ([name]) => !keyNames.has(name) && rules.includes(name, record.topic),
   );
   const known = unavailable.length === 0 ? written : written.filter(([name]) => !unavailable.includes(name));
-  const fields = toColumns(known, rules);
+  const fields = toColumns(known, rules, types);
   for (const name of key.keys()) if (fields.has(name)) throw duplicateColumn(name);
-  return { table, action: known.length < written.length ? 'update' : 'write', key, fields };
+  return { table, action: known.length < written.length ? 'update' : 'write', key, fields, isCaptured };
+}
+
+/**
+ * Parses a key that the PostgreSQL source has written as JSON, and that the default converter has read as
+ * text.
+ */
+function withParsedKey(record: SinkRecord): SinkRecord {
+  const { key } = record;
+  if (typeof key !== 'string' || !key.startsWith('{"') || key.startsWith('{"schema":{')) return record;
+  return { ...record, key: parseJson(key), keySchema: undefined };
 }
 
 /**
@@ -108,9 +126,14 @@ export function foldCase(name: string, { foldsCase }: Pick<ChangeRules, 'foldsCa
 
 type Field = readonly [name: string, data: Data];
 
-function toColumns(fields: readonly Field[], rules: ChangeRules): ReadonlyMap<string, Data> {
+function toColumns(
+  fields: readonly Field[],
+  rules: ChangeRules,
+  types: ReadonlyMap<string, DataSchema> | undefined,
+): ReadonlyMap<string, Data> {
   const columns = new Map<string, Data>();
-  for (const [field, data] of fields) {
+  for (const [field, untyped] of fields) {
+    const data = restoreType(untyped, types?.get(field));
     const name = foldCase(field, rules);
     checkIdentifier('column', name);
     if (columns.has(name)) throw duplicateColumn(name);

@@ -106,7 +106,50 @@ export function newColumn(
     name = schema === undefined ? schemalessTypeName(value, isKey, instants) : typeName(schema, instants);
   if (name === undefined) return undefined;
   const cast = array ? `${name}[]` : name;
-  return { name, modifier: -1, array, cast, declared: cast, generated: false };
+  return {
+    name,
+    modifier: -1,
+    array,
+    cast,
+    declared: cast,
+    generated: null,
+    isDeterministic: true,
+    isNotNull: false,
+    hasDefault: false,
+  };
+}
+
+/** For each type, the types that hold all of its values. */
+const WIDER_TYPES: Readonly<Partial<Record<string, readonly string[]>>> = {
+  int2: ['int4', 'int8', 'numeric'],
+  int4: ['int8', 'numeric'],
+  int8: ['numeric'],
+  float4: ['float8'],
+  varchar: ['text'],
+  numeric: ['numeric'],
+};
+
+const INTEGER_BITS: Readonly<Partial<Record<string, number>>> = { int2: 16, int4: 32, int8: 64 };
+
+/** Returns false if the column's type has a wider one, and cannot hold the value. */
+export function fitsColumn(data: Data, column: Column): boolean {
+  if (WIDER_TYPES[column.name] === undefined) return true;
+  try {
+    const text = encodeValue(data, column, UTC);
+    const bits = INTEGER_BITS[column.name];
+    if (text === null || bits === undefined || column.array) return true;
+    return BigInt.asIntN(bits, BigInt(text)) === BigInt(text);
+  } catch (error) {
+    if (error instanceof DataError) return false;
+    throw error;
+  }
+}
+
+/** Returns the column that the sink would create for a value, if that holds every value of `column`. */
+export function widerColumn(column: Column, data: Data, isKey: boolean): Column | undefined {
+  const wider = newColumn(data, isKey, 'timestamp');
+  if (wider?.array !== column.array) return undefined;
+  return WIDER_TYPES[column.name]?.includes(wider.name) === true ? wider : undefined;
 }
 
 /**
@@ -304,9 +347,18 @@ export function encodeValue({ schema, value }: Data, column: ColumnType, zone: T
   return encodeArray(value, schema, column, zone, 1);
 }
 
+/** The types whose equal values always have the same comparableKey(). */
+const COMPARABLE_TYPES =
+  /^(?:int[248]|float[48]|numeric|text|varchar|bpchar|uuid|bytea|date|timestamp(?:tz)?|jsonb)$/;
+
+/** Returns false if only PostgreSQL knows which values of the column are equal, as for `citext`. */
+export function isComparable({ name, array, isDeterministic }: Column): boolean {
+  return !array && isDeterministic && COMPARABLE_TYPES.test(name);
+}
+
 /**
- * Returns a comparison key for an encoded value. Two values get the same key if PostgreSQL considers them
- * equal.
+ * Returns a comparison key for an encoded value. If the column isComparable(), two values get the same key if
+ * PostgreSQL considers them equal.
  */
 export function comparableKey(text: string, { name, array }: ColumnType): string {
   if (array) return text;

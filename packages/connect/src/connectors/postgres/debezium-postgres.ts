@@ -80,6 +80,11 @@ const CONFIG_DEF = {
   'schema.evolution': oneOf('with `basic`, the sink creates missing tables and columns', ['none', 'basic'], {
     default: 'none',
   }),
+  'replica.mode': boolean(
+    'whether the tables are replicas, whose foreign keys and triggers the sink disables for its own ' +
+      'writes. Default if connector.class is debezium-postgres and insert.mode is upsert: true',
+    { default: false },
+  ),
   'quote.identifiers': boolean('with `false`, table and column names are folded to lower case', {
     default: false,
   }),
@@ -110,6 +115,10 @@ export const debeziumPostgres = defineSink({
   doc: 'applies Debezium change events to PostgreSQL tables, exactly once',
   aliases: ['io.debezium.connector.jdbc.JdbcSinkConnector'],
   configDef: CONFIG_DEF,
+  defaults: (raw) =>
+    raw['connector.class'] === 'debezium-postgres' && /^upsert$/i.test(String(raw['insert.mode']))
+      ? { 'replica.mode': 'true' }
+      : {},
   ignoredConfigs: {
     'connection.provider': 'the sink has its own connection pool',
     'connection.pool.min_size': 'connections are opened on demand',
@@ -167,6 +176,7 @@ export const debeziumPostgres = defineSink({
         offsetsTable: config['offsets.table'],
         mode: config['insert.mode'],
         deletes: rules.deletes,
+        isReplica: config['replica.mode'],
         toChange: (record) => eventToChange(record, rules, config),
         async checkTruncate({ topic, originalTopic = topic }) {
           if ((await countPartitions(originalTopic)) > 1)
@@ -247,7 +257,8 @@ function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumC
     return config['truncate.enabled']
       ? { table, action: 'truncate', key: new Map(), fields: new Map() }
       : undefined;
-  if (operation === 'd') return rules.deletes ? toChange({ ...record, value: null }, tableRules) : undefined;
+  if (operation === 'd')
+    return rules.deletes ? toChange({ ...record, value: null }, tableRules, operation) : undefined;
   const after = getField(value as object, 'after');
   if (!isPlainObject(after)) throw new RecordError('The change event has no row in its field "after".');
   const schema = valueSchema?.fields?.find(({ field }) => field === 'after');

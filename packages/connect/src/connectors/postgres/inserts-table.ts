@@ -99,6 +99,7 @@ export function toDelete([, table, ...key]: InsertedRow): Row {
     keyCount,
     values: key.slice(keyCount),
     identity: undefined,
+    isOrdered: false,
   };
 }
 

@@ -57,6 +57,7 @@ import {
 } from './inserts-table.ts';
 import { checkHistoryColumn, OffsetRow, type StoredOffset } from './offset-row.ts';
 import { rethrowAsConnectorFailure, type PostgresDatabase, type Query } from './postgres-database.ts';
+import { enterReplicaMode, type TableWrite } from './replica-mode.ts';
 import {
   ddlStatement,
   groupRows,
@@ -113,15 +114,18 @@ interface Batch {
 const DEFINITION_CHANGED = new Set(['42P01', '42703', '42804']);
 /**
  * Maximum number of DDL rounds per batch. One round creates the table. If another session created the table
- * first, the next round adds the missing columns.
+ * first, the next round adds the missing columns. Another round renames a key column.
  */
-const MAX_DDL_ROUNDS = 3;
+const MAX_DDL_ROUNDS = 4;
+/** The header of a delete event whose row continues to exist under another key. */
+const NEW_KEY_HEADER = '__debezium.newkey';
 
 class PostgresWriter implements PartitionWriter {
   readonly #options: WriterOptions;
   readonly #offset: OffsetRow;
   readonly #inserts: InsertsTable;
   readonly #journal: InsertJournal;
+  readonly #countPartitions: () => Promise<number>;
   #start: WriterStart | undefined;
   #position = 0;
   #next = 0;
@@ -134,7 +138,8 @@ class PostgresWriter implements PartitionWriter {
     this.#options = options;
     this.#offset = new OffsetRow(options.offsetsTable, options.connector, partition);
     this.#inserts = new InsertsTable(options.offsetsTable, options.connector, partition);
-    this.#journal = new InsertJournal({ clock, countPartitions: () => countPartitions(partition.topic) });
+    this.#countPartitions = () => countPartitions(partition.topic);
+    this.#journal = new InsertJournal({ clock, countPartitions: this.#countPartitions });
   }
 
   async open(): Promise<this> {
@@ -270,6 +275,7 @@ class PostgresWriter implements PartitionWriter {
         this.#pending.filter((item) => !ddlErrors.has(item)),
       );
       for (const [pending, error] of ddlErrors) batch.rejected.set(pending, error);
+      await this.#checkRenamedKeys(batch);
       const incomplete = [...batch.plans].find(([table, plan]) => ddlStatement(table, plan) !== undefined);
       if (incomplete === undefined) return batch;
       if (round === MAX_DDL_ROUNDS)
@@ -290,6 +296,32 @@ class PostgresWriter implements PartitionWriter {
         (pending, error) => ddlErrors.set(pending, error),
       );
     }
+  }
+
+  /** A new name changes the partition of a key, so the delete of its former name could follow its write. */
+  async #checkRenamedKeys({ plans }: Batch): Promise<void> {
+    for (const [table, { hasRenamedKeys }] of plans)
+      if (hasRenamedKeys && (await this.#countPartitions()) > 1)
+        throw new ConnectorFailure(
+          `The source has renamed a key column of the table ${table}. The sink cannot follow that, because the topic has several partitions. Copy the table into a new topic and a new replica.`,
+        );
+  }
+
+  async #describeWrites({ rows, plans }: Batch): Promise<TableWrite[]> {
+    const writes: TableWrite[] = [];
+    for (const [table, { existing }] of plans) {
+      if (!this.#options.isReplica || existing?.hasSideEffects !== true) continue;
+      const deletes = rows.filter(
+        ({ row }) => row.table === table && (row.action === 'delete' || row.action === 'truncate'),
+      );
+      if (deletes.length === 0) writes.push({ table, deletes: 'none' });
+      else {
+        const changesKeys = deletes.some(({ pending }) => pending.record.headers.has(NEW_KEY_HEADER));
+        const isOrdered = !changesKeys && (await this.#countPartitions()) === 1;
+        writes.push({ table, deletes: isOrdered ? 'ordered' : 'unordered' });
+      }
+    }
+    return writes;
   }
 
   async #encode(query: Query, changes: readonly Pending[]): Promise<Batch> {
@@ -321,9 +353,11 @@ class PostgresWriter implements PartitionWriter {
   async #commit(query: Query, batch: Batch, stored: StoredOffset): Promise<void> {
     const inserts = undoesInserts(this.#options) ? await findInserts(query, batch) : [];
     if (inserts.length > 0) await this.#inserts.create(query);
+    const writes = await this.#describeWrites(batch);
     // A deferred constraint would fail at commit, where the record that violates it cannot be identified.
     await query('begin; set constraints all immediate');
     if (!(await this.#offset.advance(query, stored))) return;
+    const findBlocker = await enterReplicaMode(query, writes);
     await bisectBatch(
       batch.rows,
       (part) =>
@@ -332,7 +366,11 @@ class PostgresWriter implements PartitionWriter {
           part.map(({ row }) => row),
           batch.plans,
         ),
-      ({ pending }, error) => batch.rejected.set(pending, error),
+      ({ pending }, error) => {
+        const blocker = findBlocker(error);
+        if (blocker !== undefined) throw blocker;
+        batch.rejected.set(pending, error);
+      },
     );
     // An operator has deleted the offset, so the journal can be from another log.
     if (undoesInserts(this.#options) && this.history === undefined) await this.#inserts.clear(query);

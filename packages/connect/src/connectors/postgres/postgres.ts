@@ -182,6 +182,7 @@ export const postgres = defineSink({
         offsetsTable: offsetsTable(config),
         mode: config['insert.mode'],
         deletes: rules.deletes,
+        isReplica: false,
         toChange: (record) => toChange(record, rules),
         tableOf: (topic) => tableFor({ topic } as SinkRecord, rules),
         zone: config['db.timezone'] ?? UTC,

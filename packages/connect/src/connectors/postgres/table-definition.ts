@@ -27,10 +27,13 @@ export interface Column extends ColumnType {
   readonly cast: string;
   /** The type as the user declared it, for error messages. */
   readonly declared: string;
-  /**
-   * Whether this is a generated column or a GENERATED ALWAYS identity column. Such a column accepts no value.
-   */
-  readonly generated: boolean;
+  /** How PostgreSQL computes the value of a GENERATED ALWAYS column. Null for any other column. */
+  readonly generated: 'expression' | 'identity' | null;
+  /** False if the column's collation can consider different strings equal. */
+  readonly isDeterministic: boolean;
+  readonly isNotNull: boolean;
+  /** Whether PostgreSQL provides a value if an INSERT omits the column. */
+  readonly hasDefault: boolean;
 }
 
 export interface TableDefinition {
@@ -40,6 +43,10 @@ export interface TableDefinition {
    * limit.
    */
   readonly usedSlots: number;
+  /** The columns of the primary key. Empty if there is none. */
+  readonly primaryKey: readonly string[];
+  /** Whether a write can affect other rows, through a foreign key, a trigger, a rule or a view. */
+  readonly hasSideEffects: boolean;
 }
 
 /** PostgreSQL silently truncates longer identifiers (NAMEDATALEN - 1). */
@@ -62,23 +69,38 @@ select c.relnatts as slots, a.attname as column, b.modifier, b.is_array as array
   t.typname as "ownName",
   case when b.is_array then format_type(a.atttypid, -1) else format_type(b.type, -1) end as cast,
   format_type(a.atttypid, a.atttypmod) as declared,
-  a.attgenerated <> '' or a.attidentity = 'a' as generated
+  case when a.attgenerated <> '' then 'expression' when a.attidentity = 'a' then 'identity' end as generated,
+  not exists (select from pg_collation where oid = a.attcollation and not collisdeterministic) as "isDeterministic",
+  a.attnotnull as "isNotNull", a.atthasdef or a.attidentity <> '' as "hasDefault",
+  exists (select from pg_index where indrelid = c.oid and indisprimary and a.attnum = any(indkey)) as "isKey",
+  c.relhastriggers or c.relhasrules or (
+    select coalesce(bool_or(p.relhastriggers), false) from pg_partition_tree(to_regclass($1)) join pg_class p on p.oid = relid
+  ) as "hasSideEffects"
 from pg_class c
   left join base b on true
   left join pg_attribute a on a.attrelid = c.oid and a.attnum = b.attnum
   left join pg_type t on t.oid = b.type
 where c.oid = to_regclass($1) order by b.attnum`;
 
+interface ColumnRow extends Column {
+  readonly column: string | null;
+  readonly isKey: boolean;
+  readonly slots: number;
+  readonly hasSideEffects: boolean;
+}
+
 /** Reads a table's definition. Returns undefined if the table does not exist. */
 export async function readTable(query: Query, table: string): Promise<TableDefinition | undefined> {
-  const { rows } = await query<Column & { slots: number; column: string | null }>(COLUMNS_QUERY, [
-    quoteTable(table),
-  ]);
+  const { rows } = await query<ColumnRow>(COLUMNS_QUERY, [quoteTable(table)]);
   if (rows.length === 0) return undefined;
   const columns = new Map<string, Column>();
-  for (const { slots: _, column, ...definition } of rows)
-    if (column !== null) columns.set(column, definition);
-  return { columns, usedSlots: rows[0]!.slots };
+  const primaryKey: string[] = [];
+  for (const { slots: _slots, hasSideEffects: _effects, isKey, column, ...definition } of rows) {
+    if (column === null) continue;
+    columns.set(column, definition);
+    if (isKey) primaryKey.push(column);
+  }
+  return { columns, usedSlots: rows[0]!.slots, primaryKey, hasSideEffects: rows[0]!.hasSideEffects };
 }
 
 /** Quotes a table name for SQL. Dots separate the database, schema and table, as in the JDBC sinks. */

@@ -218,7 +218,8 @@ export class EventWriter {
     let headers = op === 'c' && format.marksInserts ? this.#insertHeaders : this.#headers;
     if (header) headers = [header, ...headers];
     if (unavailable !== undefined) headers = [...headers, [UNAVAILABLE_HEADER, JSON.stringify(unavailable)]];
-    const { topic, keySchema, valueSchema } = format;
+    const { topic, keySchema, valueSchema, typesHeader } = format;
+    if (typesHeader !== undefined) headers = [...headers, typesHeader];
     const value = { before, after, source, transaction, op, ts_ms: ms, ts_us: us, ts_ns: ns };
     this.records.push(
       key === null

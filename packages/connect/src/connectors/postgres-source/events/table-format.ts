@@ -11,6 +11,7 @@ import { toPayload } from '@moldau/schemas/data/payload';
 import { type DataSchema, type FieldSchema, setField } from '@moldau/schemas/data/schema';
 import { ConnectorFailure } from '../../../connector.ts';
 import { quoteIdentifier } from '../../postgres/table-definition.ts';
+import { formatFieldTypes, TYPES_HEADER } from '../../../converters/field-types.ts';
 import { isPlaceholder, toPlaceholder } from '../../unavailable-values.ts';
 import { type CaptureConfig, qualify } from '../capture-config.ts';
 import type { ColumnFilter } from '../column-filter.ts';
@@ -61,6 +62,8 @@ export class TableFormat {
   readonly warning: string | undefined;
   keySchema: DataSchema | undefined;
   valueSchema!: DataSchema;
+  /** Undefined if the config has a converter, which decides whether the events have a schema. */
+  typesHeader: readonly [name: string, value: Uint8Array] | undefined;
   readonly #options: TableFormatOptions;
   readonly #fields: readonly Field[];
   readonly #keyFields: readonly Field[];
@@ -211,7 +214,10 @@ export class TableFormat {
       fields: fields.map(toFieldSchema),
     });
     this.keySchema = this.#keyFields.length === 0 ? undefined : struct('Key', this.#keyFields);
-    this.valueSchema = envelopeSchema(prefix, struct('Value', this.#fields));
+    const row = struct('Value', this.#fields);
+    this.valueSchema = envelopeSchema(prefix, row);
+    if (this.#options.config.hasDefaultFormat)
+      this.typesHeader = [TYPES_HEADER, Buffer.from(formatFieldTypes(row))];
   }
 }
 

@@ -1,0 +1,198 @@
+// Tier: ci, because it needs PostgreSQL.
+// Applies change events to replicas on a real server, as a user who is not a superuser.
+import assert from 'node:assert/strict';
+import { after, before, describe, test, type TestContext } from 'node:test';
+import { testDatabase } from '@moldau/broker/test-support/database';
+import { Client } from 'pg';
+import type { RawConfig } from '../../config/parse-config.ts';
+import { TYPES_HEADER } from '../../converters/field-types.ts';
+import { openSink, sinkRecord, writeAndFlush } from '../../../test-support/open-sink.ts';
+
+type Row = Readonly<Record<string, unknown>>;
+type Event = readonly [op: 'c' | 'u' | 'd', row: Row, headers?: Readonly<Record<string, string>>];
+
+const testDb = await testDatabase('replica');
+const USER = `replica_${process.pid}`;
+const GRANT = `GRANT SET ON PARAMETER session_replication_role TO ${USER};`;
+const EVOLVING = { 'schema.evolution': 'basic' };
+after(() => testDb.drop());
+
+async function sql(text: string, user = USER): Promise<unknown[]> {
+  const client = new Client(testDb.url.replace('postgres@', `${user}@`));
+  await client.connect();
+  try {
+    return (await client.query({ text, rowMode: 'array' })).rows;
+  } finally {
+    await client.end();
+  }
+}
+
+async function grant(t: TestContext): Promise<void> {
+  await sql(GRANT, 'postgres');
+  t.after(() => sql(`revoke set on parameter session_replication_role from ${USER}`, 'postgres'));
+}
+
+/** Applies one batch, whose keys are the first fields of the rows. Returns the rejections. */
+async function apply(
+  table: string,
+  events: readonly Event[],
+  config: RawConfig = {},
+): Promise<readonly string[]> {
+  const sink = await openSink({
+    'connector.class': 'debezium-postgres',
+    'connection.url': testDb.url.replace('postgres@', `${USER}@`),
+    'collection.name.format': table,
+    'insert.mode': 'upsert',
+    'primary.key.mode': 'record_key',
+    'delete.enabled': true,
+    ...config,
+  });
+  try {
+    const writer = await sink.openPartition({ topic: table, partition: 0 }, new AbortController().signal);
+    const records = events.map(([op, row, headers = {}], index) => {
+      const key = Object.fromEntries(Object.entries(row).slice(0, 1));
+      const value = { op, source: {}, after: op === 'd' ? null : row };
+      return {
+        ...sinkRecord(writer.position + index, TYPES_HEADER in headers ? JSON.stringify(key) : key, value),
+        headers: { has: (name: string) => name in headers, text: (name: string) => headers[name] } as never,
+      };
+    });
+    return await writeAndFlush(writer, records);
+  } finally {
+    await sink.close?.();
+  }
+}
+
+const needsGrant = (name: string, reason: string) => ({ name, message: new RegExp(`${reason}.*${GRANT}$`) });
+
+describe('a replica', { skip: testDb.missing }, () => {
+  before(() =>
+    sql(
+      `create role ${USER} login; grant all on schema public to ${USER}; create extension citext`,
+      'postgres',
+    ),
+  );
+  after(() => sql(`drop owned by ${USER} cascade; drop role ${USER}`, 'postgres'));
+
+  void test('creates columns with the types from the header, and decodes bytes in keys and values', async () => {
+    const types = { [TYPES_HEADER]: '{"id":"bytes","b":"bytes","day":"time.Date"}' };
+    const events: Event[] = [
+      ['c', { id: 'AA==', b: 'YWI=', day: 'infinity' }, types],
+      ['c', { id: 'AQ==', b: null, day: '2026-01-02' }, types],
+    ];
+    await apply('typed', events, EVOLVING);
+    await apply('typed', [['d', { id: 'AQ==' }, types]]);
+    assert.deepEqual(await sql('select id, b, isfinite(day) from typed'), [
+      [Buffer.of(0), Buffer.from('ab'), false],
+    ]);
+  });
+
+  void test('rejects bytes whose encoding is unknown, and an invalid header', async () => {
+    await sql('create table untyped (id int primary key, b bytea)');
+    const rejected = await apply('untyped', [
+      ['c', { id: 1 }, { [TYPES_HEADER]: '{"b":"blob"}' }],
+      ['c', { id: 2, b: 'YWI=' }],
+    ]);
+    assert.match(rejected.join('\n'), /^0: .*schema type.*\n1: .*how its bytes are encoded/);
+  });
+
+  void test('keeps a subtree that moves before its former parent is deleted', async () => {
+    await sql(`create table tree (id int primary key, parent int references tree on delete cascade);
+      insert into tree values (1, null), (2, null), (3, 2), (4, 3), (5, null)`);
+    await apply('tree', [
+      ['d', { id: 1 }],
+      ['u', { id: 3, parent: 5 }],
+      ['d', { id: 2 }],
+    ]);
+    assert.deepEqual(await sql('select id from tree order by id'), [[3], [4], [5]]);
+    await assert.rejects(
+      apply('tree', [['d', { id: 5 }, { '__debezium.newkey': '{"id":6}' }]]),
+      needsGrant('ConnectorFailure', 'tree_parent_fkey'),
+    );
+  });
+
+  void test('keeps a row whose key changes to an equal text', async () => {
+    await sql("create collation nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false)");
+    for (const [index, type] of ['citext', 'text collate nocase'].entries()) {
+      await sql(`create table mail${index} (email ${type} primary key)`);
+      await apply(`mail${index}`, [
+        ['c', { email: 'A' }],
+        ['d', { email: 'A' }],
+        ['c', { email: 'a' }],
+      ]);
+      assert.deepEqual(await sql(`select email from mail${index}`), [['a']]);
+    }
+  });
+
+  void test('keeps the values of an identity key, and computes generated columns', async () => {
+    await sql(
+      'create table made (id int generated always as identity primary key, twice int generated always as (id * 2) stored)',
+    );
+    assert.deepEqual(await apply('made', [['c', { id: 7, twice: 14 }]]), []);
+    assert.deepEqual(await sql('table made'), [[7, 14]]);
+  });
+
+  void test('waits for a referenced row, unless the user may disable foreign keys', async (t) => {
+    await sql(
+      'create table users (id int primary key); create table posts (id int primary key, owner int references users)',
+    );
+    const post: Event[] = [['c', { id: 1, owner: 1 }]];
+    await assert.rejects(apply('posts', post), needsGrant('RetriableError', 'posts_owner_fkey'));
+    await grant(t);
+    assert.deepEqual(await apply('posts', post), []);
+    assert.deepEqual(await sql('table posts'), [[1, 1]]);
+    assert.match(
+      (await apply('posts', [['c', { id: 2, owner: 2 }]], { 'replica.mode': false })).join(),
+      /violates foreign key/,
+    );
+  });
+
+  void test('never cascades a delete to another table', async (t) => {
+    await sql(`create table carts (id int primary key); create table items (cart int references carts on delete cascade);
+      insert into carts values (1); insert into items values (1)`);
+    await assert.rejects(
+      apply('carts', [['d', { id: 1 }]]),
+      needsGrant('ConnectorFailure', 'items_cart_fkey'),
+    );
+    await grant(t);
+    await apply('carts', [['d', { id: 1 }]]);
+    assert.deepEqual([await sql('table carts'), await sql('table items')], [[], [[1]]]);
+  });
+
+  void test('never runs the trigger of a partition', async (t) => {
+    await sql(`create table notes (id int primary key, n int) partition by list (id);
+      create table all_notes partition of notes default;
+      create function touch() returns trigger language plpgsql as 'begin new.n = 0; return new; end';
+      create trigger touch before insert on all_notes for each row execute function touch()`);
+    const note: Event[] = [['c', { id: 1, n: 5 }]];
+    await assert.rejects(apply('notes', note), needsGrant('ConnectorFailure', 'trigger touch'));
+    await grant(t);
+    await apply('notes', note);
+    assert.deepEqual(await sql('table notes'), [[1, 5]]);
+  });
+
+  void test('widens only the columns that cannot hold a value', async () => {
+    await sql('create table wide (id int primary key, name varchar(2), price numeric(5,1), n int)');
+    const row = { id: 3_000_000_000, name: 'abc', price: 1.25, n: 1 };
+    assert.equal((await apply('wide', [['c', row]])).length, 1);
+    assert.deepEqual(await apply('wide', [['c', row]], EVOLVING), []);
+    assert.deepEqual(await sql('table wide'), [['3000000000', 'abc', '1.25', 1]]);
+  });
+
+  void test('continues after the source has renamed a required column, or made one optional', async () => {
+    await sql('create table people (id int primary key, name text not null, age int not null)');
+    assert.deepEqual(await apply('people', [['c', { id: 1, full_name: 'Ann', age: null }]], EVOLVING), []);
+    assert.deepEqual(await sql('select full_name, age from people'), [['Ann', null]]);
+  });
+
+  void test('renames a key column within a batch that has both names', async () => {
+    await sql('create table keyed (id int primary key); insert into keyed values (1)');
+    const events: Event[] = [
+      ['c', { id: 2 }],
+      ['c', { new_id: 3, n: 1 }],
+      ['d', { id: 1 }],
+    ];
+    assert.deepEqual(await apply('keyed', events, EVOLVING), []);
+    assert.deepEqual(await sql('select new_id from keyed order by 1'), [[2], [3]]);
+  });
+});
