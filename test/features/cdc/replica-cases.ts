@@ -74,6 +74,43 @@ export const CASES: CaseTable = {
 };
 
 export const SEARCH_CASES: CaseTable = {
+  async 'an index stays equal to its table without a converter'(f) {
+    const service = await KillableService.start('opensearch');
+    f.cleanup.defer(() => service.stop());
+    const url = `http://127.0.0.1:${service.port}`;
+    await f.sql(`create table t (id int primary key, price float8, note text, day date, body text);
+      alter table t alter body set storage external;
+      insert into t values (1, 10, '2026-01-02', '2026-01-02', repeat('a', 9000)), (2, 1, null, null, null)`);
+    await f.start();
+    const sink = {
+      'connector.class': 'search',
+      'connection.url': url,
+      topics: `${f.name}.public.t`,
+      index: 'rows',
+      'write.method': 'replica',
+    };
+    const running = f.cleanup.use(
+      await startConnectors({ kafka: f.kafka, connectors: { sink }, logger: recordInto([]) }),
+    );
+    const assertEqual = async (): Promise<void> => {
+      const expected = await f.sql('select to_json(t) as row from t order by id');
+      await fetch(`${url}/rows/_refresh`);
+      const { hits }: Json = await (await fetch(`${url}/rows/_search?sort=id`)).json();
+      const rows = hits?.hits.map(({ _source }: Json) => ({ row: _source }));
+      assert.deepEqual(rows, expected, `${rows?.length} documents: ${JSON.stringify(running.status)}`);
+    };
+    for (const step of [
+      'select',
+      "update t set price = 0.5, note = 'not a date'",
+      'update t set id = 3 where id = 1; delete from t where id = 2',
+      'insert into t values (4); truncate t; insert into t values (5)',
+      'alter table t drop note; update t set price = 2',
+    ]) {
+      await f.sql(step);
+      await eventually(assertEqual, { timeoutMs: 90_000, intervalMs: 300 });
+    }
+  },
+
   async 'an index deletes a document whose insert a restore has lost'(f) {
     const service = await KillableService.start('opensearch');
     f.cleanup.defer(() => service.stop());

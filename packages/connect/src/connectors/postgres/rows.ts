@@ -22,8 +22,8 @@ import type { Change } from './changes.ts';
 import {
   comparableKey,
   encodeValue,
-  type InstantType,
   fitsColumn,
+  type InstantType,
   isComparable,
   newColumn,
   type TimeZone,

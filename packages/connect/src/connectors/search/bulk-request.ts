@@ -44,8 +44,11 @@ export interface BulkOptions {
   readonly versionHeader: string | undefined;
   /** How to handle a record whose value is null. */
   readonly nulls: 'delete' | 'ignore' | 'fail';
-  /** How a document is written. `upsert` keeps the fields of the stored document that the record lacks. */
-  readonly method: 'insert' | 'upsert';
+  /**
+   * How a document is written. `upsert` keeps the fields of the stored document that the record lacks.
+   * `replica` does that only for a change event that lacks an unchanged value.
+   */
+  readonly method: 'insert' | 'upsert' | 'replica';
 }
 
 /** The operation that a record performs on an index, without the document. */
@@ -88,11 +91,12 @@ export function toAction(record: SinkRecord, options: BulkOptions): BulkAction |
     idSource = 'offset';
   }
   const id = idSource === 'generated' ? undefined : idSource === 'key' ? keyId(record) : offsetId(record);
-  let type: BulkAction['type'] = options.method === 'upsert' ? 'update' : 'index';
+  const isPartial = options.method === 'replica' && findUnavailableFields(record, record.value).length > 0;
+  let type: BulkAction['type'] = options.method === 'upsert' || isPartial ? 'update' : 'index';
   if (record.value === null) type = 'delete';
   else if (options.usesDataStreams) type = 'create';
-  // With `upsert`, no action gets a version, not even a delete. The search engine increments the stored
-  // version on each update, so that version cannot be compared with an offset.
+  // Only `insert` has versions, also for a delete. The search engine increments the stored version on each
+  // update, so that version cannot be compared with an offset.
   const versioned = id !== undefined && !options.usesDataStreams && options.method === 'insert';
   return {
     record,
@@ -161,7 +165,8 @@ function getVersion(record: SinkRecord, { versionHeader }: BulkOptions): bigint 
   );
 }
 
-function indexName({ topic, timestamp }: SinkRecord, { index, indexes }: BulkOptions): string {
+/** @throws RecordError if the name is invalid */
+export function indexName({ topic, timestamp }: SinkRecord, { index, indexes }: BulkOptions): string {
   const name = (indexes.get(topic) ?? index)
     .replaceAll(/\$?\{(topic|day|month)\}/g, (_, part) =>
       part === 'topic' ? topic : isoTimestamp(timestamp).slice(0, part === 'day' ? 10 : 7),

@@ -1,7 +1,7 @@
 // The InsertJournal of one partition of the search sink. Its pages are documents of the history index.
 //
 // Invariant: every request has a version, so a former owner of the partition replaces no later page, and
-// deletes no later document. With `write.method: upsert`, documents have no such version.
+// deletes no later document. Only with `write.method: insert` do documents have such a version.
 
 import type { TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';

@@ -34,6 +34,7 @@ import {
   type MappingNode,
   mappingUpdate,
 } from './index-mapping.ts';
+import { isTruncate, type ReplicaIndex, toRowRecord } from './replica-index.ts';
 import { type IndexCatalog, requireJson, type SearchEngine } from './search-engine.ts';
 
 /**
@@ -51,7 +52,9 @@ export interface SearchWriterOptions {
   readonly histories: HistoryStore | undefined;
   readonly trackInserts?: SinkWriter['trackInserts'];
   readonly bulk: BulkOptions;
-  readonly documentOptions: (topic: string) => DocumentOptions;
+  /** Present if the documents are the rows of change events. */
+  readonly replica?: ReplicaIndex | undefined;
+  readonly documentOptions: (topic: string) => Omit<DocumentOptions, 'merged'>;
   readonly maxRequestBytes: number;
   /** Whether a record overwrites a stored document that has a higher version. */
   readonly overwritesOnConflict: boolean;
@@ -88,14 +91,31 @@ export class SearchWriter implements SinkWriter {
     this.trackInserts = options.trackInserts;
   }
 
-  async write(records: readonly SinkRecord[], { reject: rejectRecord, signal }: WriteContext): Promise<void> {
+  async write(records: readonly SinkRecord[], context: WriteContext): Promise<void> {
+    const { replica } = this.#options;
+    let start = 0;
+    if (replica !== undefined)
+      for (const [position, record] of records.entries()) {
+        if (!isTruncate(record)) continue;
+        await this.#writeDocuments(records.slice(start, position), context);
+        await replica.truncate(record, context.signal);
+        start = position + 1;
+      }
+    await this.#writeDocuments(start === 0 ? records : records.slice(start), context);
+  }
+
+  async #writeDocuments(
+    records: readonly SinkRecord[],
+    { reject: rejectRecord, signal }: WriteContext,
+  ): Promise<void> {
+    const { bulk, replica } = this.#options;
     const reject: RejectHandler = (kind, record, error) => {
       if (!(error instanceof RecordError || error instanceof DataError)) throw error;
       this.#options.reject(kind, record, error, rejectRecord);
     };
     const actions = records.flatMap((record) => {
       try {
-        return toAction(record, this.#options.bulk) ?? [];
+        return toAction(replica === undefined ? record : toRowRecord(record), bulk) ?? [];
       } catch (error) {
         reject(record.value === null ? 'null' : 'invalid', record, error);
         return [];
@@ -158,12 +178,10 @@ export class SearchWriter implements SinkWriter {
       const { record } = action;
       if (action.type === 'delete') return [{ item: { ...action, source: undefined }, document: undefined }];
       try {
-        const document = encodeDocument(
-          withoutUnavailableFields(action),
-          record.valueSchema,
-          mapping,
-          documentOptions(record.topic),
-        );
+        const document = encodeDocument(withoutUnavailableFields(action), record.valueSchema, mapping, {
+          ...documentOptions(record.topic),
+          merged: action.type === 'update',
+        });
         const source = bulk.usesDataStreams
           ? withTimestamp(document.source, record, bulk.timeFields)
           : document.source;

@@ -25,6 +25,7 @@ import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
 import type { BulkOptions } from './bulk-request.ts';
 import { HistoryIndex } from './history-index.ts';
 import { InsertedDocuments } from './inserted-documents.ts';
+import { ReplicaIndex } from './replica-index.ts';
 import { IndexCatalog, SearchEngine } from './search-engine.ts';
 import { type RejectionReason, SearchWriter, type SearchWriterOptions } from './search-writer.ts';
 
@@ -109,15 +110,16 @@ const CONFIG_DEF = {
     nonEmptyString("the header with the document's version; by default the offset"),
   ),
   'write.method': oneOf(
-    'with `upsert`, the document keeps the stored fields that the record lacks',
-    ['insert', 'upsert'],
+    'with `upsert`, the document keeps the stored fields that the record lacks. With `replica`, the ' +
+      'records are change events, and the index has the rows of their table',
+    ['insert', 'upsert', 'replica'],
     {
       default: 'insert',
     },
   ),
   'index.write.method': optional(oneOf("Aiven's name for write.method", ['insert', 'upsert'])),
   'behavior.on.null.values': oneOf(
-    "how to handle a null value. Default with Aiven's class names: ignore",
+    "how to handle a null value. Default with Aiven's class names: ignore. With write.method=replica: delete",
     ['fail', 'ignore', 'delete'],
     { default: 'fail' },
   ),
@@ -173,6 +175,7 @@ export const search = defineSink({
   configDef: CONFIG_DEF,
   defaults(raw) {
     const className = String(raw['connector.class']);
+    if (/^replica$/i.test(String(raw['write.method']))) return { 'behavior.on.null.values': 'delete' };
     if (className === 'search') return {};
     const isAiven = /aiven|opensearch/i.test(className);
     return { 'behavior.on.null.keys': 'fail', ...(isAiven ? { 'behavior.on.null.values': 'ignore' } : {}) };
@@ -214,6 +217,11 @@ export const search = defineSink({
       (usesDataStreams || versionHeader !== undefined || idSource('') === 'generated')
     )
       errors.push('"write.method" cannot be upsert with data streams, a version header or generated ids.');
+    if (config['write.method'] === 'replica' && !identifiesRows(config))
+      errors.push(
+        '"write.method" is replica, which needs keys as ids and "behavior.on.null.values" set to delete. It ' +
+          'cannot be combined with "index.write.method", a version header, or {day} or {month} in "index".',
+      );
     if (usesDataStreams && config['behavior.on.null.values'] === 'delete')
       errors.push('"behavior.on.null.values" cannot be delete, because data streams are append-only.');
     return errors;
@@ -256,10 +264,18 @@ export const search = defineSink({
           }
         : undefined,
       bulk,
+      replica:
+        bulk.method === 'replica'
+          ? new ReplicaIndex({
+              engine,
+              bulk,
+              countPartitions,
+              hasOneTopic: (config as Partial<SinkConfig>).topics?.length === 1,
+            })
+          : undefined,
       documentOptions: (topic) => ({
         usesSchema: !config['schema.ignore'] && !schemaless.has(topic),
         compactMaps: config['compact.map.entries'],
-        merged: bulk.method === 'upsert',
       }),
       maxRequestBytes: config['bulk.size.bytes'] < 0 ? Number.MAX_SAFE_INTEGER : config['bulk.size.bytes'],
       overwritesOnConflict: conflictBehavior(config) === 'overwrite',
@@ -267,6 +283,19 @@ export const search = defineSink({
     });
   },
 });
+
+/** Returns whether all changes of a row reach the same document. */
+function identifiesRows(config: SearchConfig): boolean {
+  const { method, nulls, versionHeader, index, idSource } = bulkOptions(config);
+  const usesKeys = ['', ...(config['topic.key.ignore'] ?? [])].every((topic) => idSource(topic) === 'key');
+  return (
+    method === 'replica' &&
+    usesKeys &&
+    nulls === 'delete' &&
+    versionHeader === undefined &&
+    !/\{(?:day|month)\}/.test(index)
+  );
+}
 
 function usesStreamType(config: SearchConfig): boolean {
   return config['data.stream.type'].toLowerCase() !== 'none';
