@@ -293,7 +293,7 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
       ['nightly', 60, '--short --only ddl,security,outbox,commands'],
       ['nightly', 120, '--only migrations'],
       ['nightly', 150, '--only recovery,replicas,search'],
-      ['nightly', 90, '--only snapshots,configs,docs,fidelity'],
+      ['nightly', 90, '--only snapshots,configs,schemas,docs,fidelity'],
       ['nightly', 400, '--only servers,debezium'],
       ['nightly', 700, '--only faults'],
       ['nightly', 120, '--postgres 14 --only stream,snapshots,ddl,migrations,safety,outbox'],

@@ -186,6 +186,12 @@ export class Fixture implements AsyncDisposable {
     assert.match(this.status.reason!, pattern);
   }
 
+  /** Waits until the status says that a table is set aside for this reason. */
+  async waitUntilSetAside(pattern: RegExp): Promise<void> {
+    await this.until(() => /is set aside/.test(this.status.reason ?? ''));
+    assert.match(this.status.reason!, pattern);
+  }
+
   /** Follows a topic as a `read_committed` consumer. The result grows as records arrive. */
   follow(topic: string, partition = 0): RawRecord[] {
     const records: RawRecord[] = [];
@@ -262,6 +268,9 @@ export interface Replica {
    */
   waitUntilEqual(columns?: readonly string[]): Promise<void>;
 }
+
+/** Without repairs, a table that cannot continue fails the task instead of being set aside. */
+export const WITHOUT_REPAIRS = { 'offset.mismatch.strategy': 'trust_offset' };
 
 /** JSON with schemas, as Kafka Connect's default. */
 export const WITH_SCHEMAS = {

@@ -16,6 +16,7 @@ const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }
   search: async () => ({ CASES: (await import('./replica-cases.ts')).SEARCH_CASES }),
   security: () => import('./security-cases.ts'),
   outbox: () => import('./outbox-cases.ts'),
+  schemas: () => import('./schema-cases.ts'),
   commands: () => import('./command-cases.ts'),
   docs: () => import('./docs-cases.ts'),
   fidelity: () => import('./fidelity-cases.ts'),

@@ -5,9 +5,48 @@ import type { CaseTable, Fixture } from './fixture.ts';
 
 const text = (bytes: Uint8Array | null): string | null => bytes && Buffer.from(bytes).toString();
 
+const ROUTED_TABLE =
+  'create table events (id text primary key, aggregatetype text, aggregateid text, payload text);';
+const ROUTER = {
+  transforms: 'route',
+  'transforms.route.type': 'EventRouter',
+  'transforms.route.predicate': 'events',
+  predicates: 'events',
+  'predicates.events.type': 'TopicNameMatches',
+  'predicates.events.pattern': '.*events',
+};
+
 export const CASES: CaseTable = {
   'logical messages publish the records of committed transactions': (f) => checkOutbox(f, undefined),
   'an outbox table publishes the records of committed transactions': (f) => checkOutbox(f, 'public.outbox'),
+
+  async 'an outbox table with a new key is not published again'(f) {
+    await f.sql(ROUTED_TABLE + insertEvents(f, 1));
+    await f.start(ROUTER);
+    await f.sql(
+      `${insertEvents(f, 2)} alter table events drop constraint events_pkey, add primary key (id, aggregateid)`,
+    );
+    await f.start({ ...ROUTER, 'snapshot.request.id': 'all tables' });
+    await assertEventsAfterCopies(f, ['1', '2']);
+    assert.equal(f.status.warning, undefined);
+  },
+
+  async 'the events before a new outbox table was published are reported, and not copied'(f) {
+    await f.start(ROUTER);
+    await f.sql(ROUTED_TABLE + insertEvents(f, 1, 2));
+    await f.waitForLog('postgres.events_lost');
+    await assertEventsAfterCopies(f, []);
+    assert.match(f.status.warning!, /may be lost if they were written to public\.events before/);
+  },
+
+  async 'a new outbox table that the publication includes has its events once and in order'(f) {
+    await f.sql(`create publication ${f.slot} for all tables`);
+    await f.start(ROUTER);
+    await f.sql(`${ROUTED_TABLE} ${insertEvents(f, 1)} delete from events; ${insertEvents(f, 2, 3, 4, 5)}`);
+    await f.waitForLog('postgres.table_captured');
+    await assertEventsAfterCopies(f, ['1', '2', '3', '4', '5']);
+    assert.equal(f.status.warning, undefined);
+  },
 
   async "Debezium's transforms route a logical message"(f) {
     await f.start({
@@ -29,6 +68,27 @@ export const CASES: CaseTable = {
     );
   },
 };
+
+function insertEvents(f: Fixture, ...numbers: number[]): string {
+  return numbers.map((n) => `insert into events values (md5('${n}'), '${f.name}', 'a', '${n}');`).join('');
+}
+
+/** Tables are copied in order, so any copy of the outbox precedes that of a newer table. */
+async function assertEventsAfterCopies(f: Fixture, expected: readonly string[]): Promise<void> {
+  await f.sql('create table later (id int primary key); insert into later values (1)');
+  await f.until(() =>
+    f.logged.some(
+      ({ event, fields }) => event === 'postgres.table_copied' && fields.table === 'public.later',
+    ),
+  );
+  await f.sql(insertEvents(f, 9));
+  const records = f.follow(`outbox.event.${f.name}`);
+  await f.until(() => records.some(({ value }) => text(value) === '9'));
+  assert.deepEqual(
+    records.map(({ value }) => text(value)),
+    [...expected, '9'],
+  );
+}
 
 async function checkOutbox(f: Fixture, table: string | undefined): Promise<void> {
   const orders = topic(`${f.name}-orders`, { key: string(), value: json<{ total: number }>() });

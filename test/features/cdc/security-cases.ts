@@ -59,7 +59,7 @@ export const CASES: CaseTable = {
     );
   },
 
-  async 'a change above 64 MiB is skipped unless it is captured, and then stops the source'(f) {
+  async 'a change above 64 MiB is skipped unless it is captured, and then sets its table aside'(f) {
     await f.sql(`create table t (id int primary key, v text); create table other (v text);
       create publication p for all tables`);
     const config = { 'publication.name': 'p', 'table.include.list': 'public.t' };
@@ -69,15 +69,17 @@ export const CASES: CaseTable = {
       insert into t values (1)`);
     assert.deepEqual((await f.events('t', 1)).map(brief), ['c1']);
     await f.sql(`insert into t values (2, ${huge})`);
-    await f.waitForFailure(/A change of public.t exceeds the limit of 64 MiB/);
+    await f.waitUntilSetAside(/A change of public.t exceeds the limit of 64 MiB/);
   },
 
-  async 'a snapshot fails at a row above 64 MiB'(f) {
+  async 'a snapshot sets a table with a row above 64 MiB aside'(f) {
     await f.sql(
       "create table t (id int primary key, v text); insert into t values (1, repeat('x', 70000000))",
     );
     await f.launch({});
-    await f.waitForFailure(/exceeds the limit of 64 MiB. If a table has such values, exclude their column/);
+    await f.waitUntilSetAside(
+      /exceeds the limit of 64 MiB. If a table has such values, exclude their column/,
+    );
   },
 
   async "a router cannot write to the worker's topics"(f) {

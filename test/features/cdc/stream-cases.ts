@@ -1,6 +1,7 @@
 // The events of the stream, and where it resumes.
 import assert from 'node:assert/strict';
-import { brief, type CaseTable, toEvent, WITH_SCHEMAS } from './fixture.ts';
+import { sendToOutbox } from '@moldau/client';
+import { brief, type CaseTable, toEvent, WITH_SCHEMAS, WITHOUT_REPAIRS } from './fixture.ts';
 
 const LARGE = "(select string_agg(md5(i::text), '') from generate_series(1, 300) i)";
 
@@ -137,10 +138,10 @@ export const CASES: CaseTable = {
 
   async 'a value that its schema cannot hold fails the task with a remedy that works'(f) {
     await f.sql('create table t (id int primary key, a int[], n numeric(5, 2))');
-    await f.start({ 'decimal.handling.mode': 'precise' });
+    await f.start({ ...WITHOUT_REPAIRS, 'decimal.handling.mode': 'precise' });
     await f.sql("insert into t values (1, '{{1,2},{3,4}}', 'NaN')");
     await f.waitForFailure(/public\.t\.a of the row with id="1".*several dimensions.*"text\.columns"/);
-    await f.launch({ 'decimal.handling.mode': 'precise', 'text.columns': 'public.t.a' });
+    await f.launch({ ...WITHOUT_REPAIRS, 'decimal.handling.mode': 'precise', 'text.columns': 'public.t.a' });
     await f.waitForFailure(/public\.t\.n .*"decimal\.handling\.mode" to string/);
     await f.start({ 'text.columns': 'public.t.a' });
     assert.deepEqual((await f.events('t', 1))[0]!.value.after, { id: 1, a: '{{1,2},{3,4}}', n: 'NAN' });
@@ -154,12 +155,35 @@ export const CASES: CaseTable = {
     const topic = `${f.name}.public.t`;
     await f.kafka.admin.topics.create({ topic, partitions: 1, configs: { 'max.message.bytes': 2000 } });
     await f.sql('create table t (id int primary key, v text)');
-    await f.start();
+    await f.start(WITHOUT_REPAIRS);
     await f.sql(`insert into t values (1, 'a'), (2, ${LARGE})`);
     await f.waitForFailure(/max\.message\.bytes/);
     await f.kafka.admin.configs.alter({ type: 'topic', name: topic, set: { 'max.message.bytes': '100000' } });
     await f.start();
     assert.deepEqual((await f.events('t', 2)).map(brief), ['c1', 'c2']);
+  },
+
+  async 'tables that cannot continue are set aside, and a restart repairs them'(f) {
+    const topic = `${f.name}.public.large`;
+    const config = { 'outbox.topics': `${f.name}-events` };
+    await f.kafka.admin.topics.create({ topic, partitions: 1, configs: { 'max.message.bytes': 4000 } });
+    await f.sql(`create table large (id int primary key, v text); create table other (id int primary key);
+      create table nested (id int primary key, a int[]); insert into large values (1); insert into nested values (1)`);
+    await f.start(config);
+    await f.sql(`insert into other values (1); insert into large values (2, ${LARGE});
+      insert into nested values (2, '{{1},{2}}'); delete from large where id = 1; insert into other values (2)`);
+    await sendToOutbox(await f.connect(), `${f.name}-events`, { value: 'a' });
+    const outbox = f.follow(`${f.name}-events`);
+    await f.until(() => outbox.length === 1);
+    assert.deepEqual((await f.events('other', 2)).map(brief), ['c1', 'c2']);
+    await f.waitUntilSetAside(/public\.nested is set aside.*"text\.columns".*restart/);
+    await f.waitUntilSetAside(/public\.large is set aside.*max\.message\.bytes/);
+    await f.stop();
+    await f.kafka.admin.configs.alter({ type: 'topic', name: topic, set: { 'max.message.bytes': '100000' } });
+    await f.start({ ...config, 'text.columns': 'public.nested.a' });
+    assert.deepEqual((await f.events('large', 4)).map(brief), ['r1', 'd1', '-1', 'r2']);
+    assert.deepEqual((await f.events('nested', 3)).map(brief), ['r1', 'r1', 'r2']);
+    assert.equal(f.status.reason, undefined);
   },
 
   async 'a second process waits for the slot, and takes over when the first stops'(f) {

@@ -1,8 +1,13 @@
 // The format of a record on its way through a PostgreSQL outbox. It is JSON text, with bytes in base64:
 //
 //     {"topic":"orders","key":"bzE=","value":"e30=","headers":[["trace","YQ=="]]}
+//
+// A key or value is an object if the application could not get the id of its schema. The source adds the id.
+//
+//     {"subject":"orders-value","schemaType":"AVRO","schema":"...","body":"AmE=",...}
 
 import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
+import type { BytesWithoutId } from '../serde/serde.ts';
 
 /** The prefix of the logical messages that hold such a record. */
 export const OUTBOX_PREFIX = 'moldau.outbox';
@@ -12,19 +17,23 @@ export const MAX_OUTBOX_BYTES = 1_000_000;
 
 type Bytes = Uint8Array | null;
 
+export type OutboxPart = Bytes | BytesWithoutId;
+
 export interface OutboxMessage {
   readonly topic: string;
-  readonly key: Bytes;
-  readonly value: Bytes;
+  readonly key: OutboxPart;
+  readonly value: OutboxPart;
   readonly headers: readonly (readonly [name: string, value: Bytes])[];
 }
 
 export function formatOutboxMessage({ topic, key, value, headers }: OutboxMessage): string {
   const encode = (bytes: Bytes): string | null => bytes && Buffer.from(bytes).toString('base64');
+  const encodePart = (part: OutboxPart): unknown =>
+    lacksId(part) ? { ...part, body: encode(part.body) } : encode(part);
   return JSON.stringify({
     topic,
-    key: encode(key),
-    value: encode(value),
+    key: encodePart(key),
+    value: encodePart(value),
     headers: headers.map(([name, bytes]) => [name, encode(bytes)]),
   });
 }
@@ -46,10 +55,33 @@ export function parseOutboxMessage(content: Uint8Array): OutboxMessage | undefin
     );
     if (pairs.length > MAX_RECORD_HEADERS || pairs.some(([name]) => typeof name !== 'string'))
       return undefined;
-    return { topic, key: decode(key), value: decode(value), headers: pairs };
+    return { topic, key: decodePart(key), value: decodePart(value), headers: pairs };
   } catch {
     return undefined;
   }
+}
+
+export function lacksId(part: OutboxPart): part is BytesWithoutId {
+  return part !== null && !(part instanceof Uint8Array);
+}
+
+function decodePart(part: unknown): OutboxPart {
+  if (typeof part !== 'object' || part === null) return decode(part);
+  const { registry, subject, schemaType, schema, autoRegister, normalize, body } = part as Record<
+    string,
+    unknown
+  >;
+  if (
+    typeof registry !== 'string' ||
+    typeof subject !== 'string' ||
+    (schemaType !== 'AVRO' && schemaType !== 'PROTOBUF' && schemaType !== 'JSON') ||
+    typeof schema !== 'string' ||
+    typeof autoRegister !== 'boolean' ||
+    typeof normalize !== 'boolean' ||
+    typeof body !== 'string'
+  )
+    throw new TypeError('invalid schema');
+  return { registry, subject, schemaType, schema, autoRegister, normalize, body: decode(body)! };
 }
 
 function decode(text: unknown): Bytes {

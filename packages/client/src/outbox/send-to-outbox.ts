@@ -7,8 +7,6 @@ import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { Sendable } from '../producer/producer-api.ts';
 import {
-  DeferredPart,
-  serializeDeferred,
   serializeHeaders,
   serializeKey,
   serializeValue,
@@ -16,6 +14,7 @@ import {
 } from '../producer/record-serialization.ts';
 import type { AnyTopic } from '../topic.ts';
 import { formatOutboxMessage, MAX_OUTBOX_BYTES, OUTBOX_PREFIX } from './outbox-message.ts';
+import { resolvePart } from './resolve-part.ts';
 
 /** A connection with an open transaction, such as a `Client` or a `PoolClient` of `pg`. */
 export interface OutboxConnection {
@@ -96,17 +95,6 @@ export async function toOutboxMessage<T extends AnyTopic | string>(
     value: true,
     headers: 'opaque',
   });
-  const resolve = async (
-    part: 'key' | 'value',
-    first: Uint8Array | null | DeferredPart,
-  ): Promise<Uint8Array | null> => {
-    let bytes = first;
-    while (bytes instanceof DeferredPart) {
-      await bytes.notReady.load();
-      bytes = serializeDeferred(name, part, bytes);
-    }
-    return bytes;
-  };
   const sendable = record as Sendable<string>;
   const key = serializeKey(topic, sendable);
   const value = serializeValue(topic, sendable);
@@ -114,8 +102,8 @@ export async function toOutboxMessage<T extends AnyTopic | string>(
     serializeHeaders(topic, sendable.headers)?.map((header) => [header.key, header.value] as const) ?? [];
   const message = formatOutboxMessage({
     topic: name,
-    key: await resolve('key', key),
-    value: await resolve('value', value),
+    key: await resolvePart(name, 'key', key),
+    value: await resolvePart(name, 'value', value),
     headers,
   });
   const size = Buffer.byteLength(message);

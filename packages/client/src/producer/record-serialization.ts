@@ -257,7 +257,12 @@ function isPairs(headers: HeadersToSend): headers is Iterable<readonly [string, 
   return Symbol.iterator in headers;
 }
 
-function serializationError(topic: string, part: 'key' | 'value', serde: string, cause: unknown): KafkaError {
+export function serializationError(
+  topic: string,
+  part: 'key' | 'value',
+  serde: string,
+  cause: unknown,
+): KafkaError {
   const reason = cause instanceof Error ? cause.message : String(cause);
   return clientError('SERIALIZATION_FAILED', `cannot serialize the record's ${part} as ${serde}: ${reason}`, {
     topic,

@@ -44,6 +44,24 @@ export interface Serde<T> {
     bytes: Uint8Array,
     headers?: { get(name: string): Uint8Array | null | undefined },
   ): { readonly value: unknown; readonly bytes: Uint8Array } | undefined;
+  /**
+   * Serializes a value without its schema registry. `sendToOutbox()` calls it while the registry is
+   * unavailable. Resolves to undefined if only the registry has the schema.
+   */
+  serializeWithoutId?(value: T, topic: string, part: 'key' | 'value'): Promise<BytesWithoutId | undefined>;
+}
+
+/** A key or value in Confluent's wire format, without the prefix that has the id of its schema. */
+export interface BytesWithoutId {
+  /** The URL of the schema registry, without credentials. */
+  readonly registry: string;
+  readonly subject: string;
+  readonly schemaType: 'AVRO' | 'PROTOBUF' | 'JSON';
+  readonly schema: string;
+  /** If false, the subject must already have the schema. */
+  readonly autoRegister: boolean;
+  readonly normalize: boolean;
+  readonly body: Uint8Array;
 }
 
 /**
@@ -87,6 +105,7 @@ export function nullable<T>(inner: Serde<T>): Serde<T | null> {
     ...(inner.applyDefaults && {
       applyDefaults: (value) => (value === null ? null : inner.applyDefaults!(value)),
     }),
+    ...(inner.serializeWithoutId && { serializeWithoutId: inner.serializeWithoutId.bind(inner) }),
     ...(inner.describeSchema && { describeSchema: inner.describeSchema.bind(inner) }),
     ...(inner.deserializeAll && { deserializeAll: inner.deserializeAll.bind(inner) }),
   };

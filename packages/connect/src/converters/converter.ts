@@ -26,7 +26,8 @@ export interface Converter {
   /** True if `write` checks a struct against its schema itself, and accepts whatever conform() does. */
   readonly checksStructs?: boolean;
   read(bytes: Uint8Array, topic: string): Data | Promise<Data>;
-  write(data: Data, topic: string): Uint8Array | null | Promise<Uint8Array | null>;
+  /** @param isExternal see `SourceRecord.hasExternalSchemas` */
+  write(data: Data, topic: string, isExternal?: boolean): Uint8Array | null | Promise<Uint8Array | null>;
 }
 
 export interface ConverterContext {

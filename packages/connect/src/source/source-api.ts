@@ -24,6 +24,11 @@ export interface SourceRecord {
   readonly partition?: number;
   /** True if the key and the value are bytes or null, which bypass the transforms and the converters. */
   readonly isSerialized?: boolean;
+  /**
+   * True if the external system changes the schemas on its own, as a database does in a migration. If a
+   * subject rejects such a schema, the converter sets its compatibility to NONE, unless a user has set one.
+   */
+  readonly hasExternalSchemas?: boolean;
 }
 
 /** A position within a source partition, for example `{ position: 1024 }`. */
@@ -78,6 +83,8 @@ export interface SourceTransactions {
   readonly topics: SourceTopics;
   /** The id of the latest transaction's producer. A failover always changes it, and a restart rarely does. */
   readonly producerId: number;
+  /** The advertised hosts of the cluster's brokers. */
+  readonly brokerHosts: readonly string[];
 }
 
 export interface RecoveryPoint {

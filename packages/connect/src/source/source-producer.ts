@@ -111,6 +111,7 @@ export class SourceProducer {
         get producerId() {
           return getProducerId();
         },
+        brokerHosts: Array.from(kafka.cluster.image.brokers.values(), ({ host }) => host),
         get: (partition) => committed.get(partition),
         findRecoveryPoints: () =>
           this.#read(async () => {

@@ -47,6 +47,7 @@ const RECORD_RULES: OptionRules<SourceRecord> = {
   timestamp: true,
   partition: true,
   isSerialized: 'boolean',
+  hasExternalSchemas: 'boolean',
 };
 
 /**
@@ -92,8 +93,10 @@ export function serializeRecord(
           headers: headers === undefined ? [] : toHeaderPairs(headers),
         });
   if (output === undefined) return undefined;
-  const key = serialize(conversion.key, output.key, output.topic);
-  const writeValue = (): Bytes | Promise<Bytes> => serialize(conversion.value, output.value, output.topic);
+  const isExternal = record.hasExternalSchemas === true;
+  const key = serialize(conversion.key, output.key, output.topic, isExternal);
+  const writeValue = (): Bytes | Promise<Bytes> =>
+    serialize(conversion.value, output.value, output.topic, isExternal);
   if (key instanceof Promise)
     return key.then(async (bytes) => toSerialized(output, bytes, await writeValue()));
   const value = writeValue();
@@ -124,8 +127,13 @@ function toData(schema: DataSchema | undefined, value: unknown, isChecked: boole
   return { schema: schema?.optional === true ? schema : undefined, value: null };
 }
 
-function serialize(converter: Converter | undefined, data: Data, topic: string): Bytes | Promise<Bytes> {
-  if (converter !== undefined) return converter.write(data, topic);
+function serialize(
+  converter: Converter | undefined,
+  data: Data,
+  topic: string,
+  isExternal: boolean,
+): Bytes | Promise<Bytes> {
+  if (converter !== undefined) return converter.write(data, topic, isExternal);
   const { schema, value } = data;
   if (value === null || value instanceof Uint8Array) return value;
   return encodeUtf8(typeof value === 'string' ? value : stringifyJson(value, schema));

@@ -11,7 +11,7 @@
 // - A record is rejected only after the registry has responded for its schema id.
 // - A schema that has worked stays usable, unless the registry responds that a writer's id is gone.
 
-import { requireBytes, type Serde, SerdeNotReadyError } from '@moldau/client/serde';
+import { type BytesWithoutId, requireBytes, type Serde, SerdeNotReadyError } from '@moldau/client/serde';
 import { MoldauError } from '@moldau/primitives';
 import {
   type RegistryClient,
@@ -65,6 +65,8 @@ export interface RegistrySerde<T> extends Serde<T> {
 
 export interface SerdeContext {
   readonly client: RegistryClient;
+  /** The registry's first URL, without credentials. */
+  readonly url: string;
   readonly type: SchemaType;
   readonly name: string;
   readonly loadFormat: () => Promise<NativeFormat>;
@@ -123,6 +125,23 @@ export class CachingSerde<T> implements RegistrySerde<T> {
     if (writer === undefined)
       throw new SerdeNotReadyError(`the ${this.name} schema of the ${part}`, () => this.#writer(topic, part));
     return write(writer, value);
+  }
+
+  async serializeWithoutId(value: T, topic: string, part: RecordPart): Promise<BytesWithoutId | undefined> {
+    const { schema, references = [], schemaId, useLatest } = this.#options;
+    const { autoRegister = true, normalize = false } = this.#options;
+    if (schema === undefined || references.length > 0 || schemaId !== undefined || useLatest === true)
+      return undefined;
+    const codec = (await this.#loadOwn())!;
+    return {
+      registry: this.#context.url,
+      subject: this.#subject(topic, part, codec.recordName),
+      schemaType: this.#context.type,
+      schema: toText(schema),
+      autoRegister,
+      normalize,
+      body: codec.encode(value),
+    };
   }
 
   deserialize(...[bytes, , part = 'value', headers]: Parameters<Serde<T>['deserialize']>): T {

@@ -56,7 +56,7 @@ const RULES: OptionRules<SchemaRegistryOptions> = {
  *     const orders = topic('orders', { key: string(), value: registry.avro<Order>({ schema }) });
  */
 export class SchemaRegistry extends RegistryClient {
-  readonly #shared: Pick<SerdeContext, 'client' | 'clock' | 'maxCachedSchemas'>;
+  readonly #shared: Pick<SerdeContext, 'client' | 'url' | 'clock' | 'maxCachedSchemas'>;
 
   /** @throws MoldauError INVALID_ARGUMENT if an option is invalid */
   constructor(options: SchemaRegistryOptions) {
@@ -69,7 +69,8 @@ export class SchemaRegistry extends RegistryClient {
         'INVALID_ARGUMENT',
         `"maxCachedSchemas" must be at least 1, but is ${maxCachedSchemas}.`,
       );
-    this.#shared = { client: this, maxCachedSchemas, clock };
+    const { origin, pathname } = new URL(String(options.url).match(/[^\s,]+/)![0]);
+    this.#shared = { client: this, url: origin + pathname, maxCachedSchemas, clock };
   }
 
   /**

@@ -3,12 +3,12 @@
 import type { PostgresUrl } from '@moldau/postgres';
 import { hash } from 'node:crypto';
 import type { RawConfig } from '../../config/parse-config.ts';
-import { ConnectorFailure } from '../../connector.ts';
 import type { ConversionConfig } from '../../conversion.ts';
 import { parseConnectionUrl } from '../postgres/connection-url.ts';
 import { validateUrl } from '../postgres/postgres-writer.ts';
 import { findIneffectiveFilters } from './filter-configs.ts';
 import { compilePatterns, type SourceConfigs } from './postgres-source-configs.ts';
+import { TableFailure } from './table-failure.ts';
 
 export interface TableName {
   readonly schema: string;
@@ -204,7 +204,7 @@ export class CaptureConfig {
   /**
    * Returns the indexes of the columns that `message.key.columns` names for a table, if it names any.
    *
-   * @throws ConnectorFailure if the table has none of those columns
+   * @throws TableFailure if the table has none of those columns
    */
   findKeyColumns(table: KeyedTable): readonly number[] | undefined {
     const patterns = this.#keyRules.flatMap(([tables, columns]) =>
@@ -215,7 +215,8 @@ export class CaptureConfig {
       table.columns.flatMap(({ name }, index) => (pattern.test(name) ? [index] : [])),
     );
     if (indexes.length > 0) return [...new Set(indexes)];
-    throw new ConnectorFailure(
+    throw new TableFailure(
+      table,
       `"message.key.columns" names no column of ${qualify(table)}. Correct the names.`,
     );
   }
@@ -273,6 +274,9 @@ export function findConfigErrors(configs: SourceConfigs, raw: RawConfig): string
     errors.push('"message.key.columns" must have the form schema.table:column,column;schema.table:column.');
   if (configs['outbox.table'] !== undefined && configs['outbox.topics'] === undefined)
     errors.push('"outbox.table" needs "outbox.topics".');
+  const registries = configs['outbox.schema.registry.url']?.split(',') ?? [];
+  if (!registries.every((registry) => /^https?:$/.test(URL.parse(registry)?.protocol ?? '')))
+    errors.push('"outbox.schema.registry.url" must be one or more URLs such as http://host:port.');
   if (configs['snapshot.request.tables'] !== undefined && configs['snapshot.request.id'] === undefined)
     errors.push('"snapshot.request.tables" needs "snapshot.request.id".');
   return [...errors, ...findIneffectiveFilters(raw)];

@@ -24,11 +24,13 @@ import { ChangeProcessor } from './change-processor.ts';
 import { ColumnFilter } from './column-filter.ts';
 import { BATCH_RECORDS, EventWriter } from './events/event-writer.ts';
 import { TableFormat } from './events/table-format.ts';
+import { OutboxSchemas } from './outbox-schemas.ts';
 import type { CONFIG_DEF } from './postgres-source-configs.ts';
 import { checkColumnFilter, inspectDatabase } from './preflight.ts';
 import { Migrations } from './repair/migrations.ts';
 import { Repairs } from './repair/repairs.ts';
 import { RepeatCheck } from './repair/repeat-check.ts';
+import { rejectRecord, type SetAsideTables } from './repair/set-aside-tables.ts';
 import { findSlotGap } from './repair/slot-gap.ts';
 import { WrittenPartitions } from './repair/written-partitions.ts';
 import type { CurrentTable, Table } from './server/catalog.ts';
@@ -68,6 +70,7 @@ export interface CaptureStatus {
   findProblem: () => string | undefined;
   /** Returns how the topics can differ from the database. */
   findWarnings: () => readonly string[];
+  readonly setAside: SetAsideTables;
   /** True until a session has started. */
   isFirstSession: boolean;
   /** The tables and the warnings that have been logged, and still apply. */
@@ -154,6 +157,11 @@ export class CaptureSession {
     await monitor.check();
   }
 
+  /** Ends the session with a RetriableError instead, if the failure affects only one table. */
+  setAside(error: unknown): never {
+    throw this.#work === undefined ? error : this.#status.setAside.onFailure(error, this.#work);
+  }
+
   async #start(): Promise<{ readonly replication: Connection; readonly start: SlotStart }> {
     const [config, status, { logger }] = [this.#config, this.#status, this.#context];
     const { server, slot, publication, problems, warnings } = await inspectDatabase(this.#catalog, config);
@@ -198,8 +206,9 @@ export class CaptureSession {
     this.#work = this.#createWork(server, start, plan);
     this.#resumedRows = new Map(plan.pending.map(({ oid, rows }) => [oid, rows]));
     await this.#applyPublication(extended, definitions);
-    if (status.isFirstSession && config.configs['snapshot.mode'] === 'always') plan.request(() => true);
     const { repairs, migrations, topics } = this.#work;
+    if (status.isFirstSession && config.configs['snapshot.mode'] === 'always')
+      plan.request((table) => !repairs.hasEvents(table));
     const extents = await topics.describe(repairs.topicNames);
     if (start.gap !== undefined) repairs.onGap(start.gap, start.isFresh);
     else if (stored === undefined && slot !== undefined)
@@ -208,6 +217,7 @@ export class CaptureSession {
     const isSameCluster = repairs.clusterId === extents.clusterId;
     repairs.checkTopics(extents);
     await this.#checkEarlierCommits(start, { isInTransaction: stored?.partial !== undefined, isSameCluster });
+    status.setAside.onSessionStart(plan);
     const confirmedLsn = (await readSlot(this.#catalog, config.slot))?.confirmedLsn ?? start.position.lsn;
     this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
     await this.#updateRetention();
@@ -259,7 +269,7 @@ export class CaptureSession {
       if (repeated) repairs.onRepeats(repeated);
       this.#written.add(record, position, hasEvents);
     }
-    if (plan.pending.length === 0) this.#repeats.reach(position.lsn);
+    if (plan.next === undefined) this.#repeats.reach(position.lsn);
   }
 
   async #updateRetention(): Promise<void> {
@@ -297,6 +307,7 @@ export class CaptureSession {
       formats: { ...config.configs, moneyScale },
       filter: this.#filter,
       canResend: (table: Table) => this.#work.repairs.canResend(table),
+      hasEvents: (table: Table) => this.#work.repairs.hasEvents(table),
       onDiscarded: (reason: string) =>
         logger.warn(
           { event: 'postgres.value_discarded', reason },
@@ -353,9 +364,11 @@ export class CaptureSession {
   ): Promise<void> {
     const [status, { logger }] = [this.#status, this.#context];
     const config = this.#config;
-    const { plan } = this.#work;
+    const { plan, repairs } = this.#work;
     const earlier = new Set(plan.names);
-    this.#work.migrations.update(definitions, plan.update(publication));
+    repairs.onUnstreamed(plan.findUnstreamed(publication));
+    const replaced = plan.update(publication, (table) => repairs.hasEvents(table));
+    this.#work.migrations.update(definitions, replaced);
     for (const table of earlier.difference(new Set(plan.names)))
       logger.warn({ event: 'postgres.table_released', table }, 'the table is no longer captured');
     const tables = new Map(
@@ -390,7 +403,9 @@ export class CaptureSession {
   async #follow(stream: ReplicationStream): Promise<void> {
     const { clock, signal, events, position, plan, repairs } = this.#work;
     using snapshot = new IncrementalSnapshot(this.#work);
-    const processor = new ChangeProcessor(this.#work, this.#catalog, snapshot);
+    const registryUrl = this.#config.configs['outbox.schema.registry.url'];
+    const outboxSchemas = new OutboxSchemas(registryUrl, this.#transactions.brokerHosts);
+    const processor = new ChangeProcessor(this.#work, this.#catalog, snapshot, outboxSchemas);
     this.#status.findProblem = () => this.#problems[0] ?? snapshot.problem;
     const heartbeatMs = this.#config.configs['heartbeat.interval.ms'];
     let [maintainAtMs, heartbeatAtMs] = [
@@ -439,7 +454,7 @@ export class CaptureSession {
         }
       });
       const pauseMs = startedAtMs + MIN_COMMIT_INTERVAL_MS - clock.monotonic();
-      if (pauseMs > 0 && plan.pending.length === 0) await sleep(clock, pauseMs, signal);
+      if (pauseMs > 0 && plan.next === undefined) await sleep(clock, pauseMs, signal);
     }
   }
 
@@ -469,7 +484,8 @@ export class CaptureSession {
   /** Commits the collected events, those that `sendMore` sends, and the position after them. */
   async #commit(sendMore?: (tx: SourceTransaction) => Promise<void>): Promise<void> {
     const { events, position, plan, repairs } = this.#work;
-    this.#committedLsn = await this.#transactions.run(async (tx) => {
+    this.#committedLsn = await this.#transactions.run(async (plain) => {
+      const tx: SourceTransaction = { ...plain, send: (records) => plain.send(records, rejectRecord) };
       await tx.send(events.drain());
       await sendMore?.(tx);
       const standby = this.#retention.hasStandby && { moldau_standby: true };
@@ -517,5 +533,6 @@ export class CaptureSession {
     }
     repairs.checkTopics(await topics.describe(repairs.topicNames));
     repairs.onLosses(await this.#written.findLosses('running'), position.lsn);
+    this.#status.setAside.check(this.#work.plan);
   }
 }

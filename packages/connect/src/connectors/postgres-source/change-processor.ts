@@ -1,18 +1,19 @@
 // Applies the messages of the replication stream: it tracks the position, and adds the events of each change.
 //
-// It returns a promise only if it must query the database, for a table's definition or for a TOAST value.
+// It returns a promise only if it must look up a table's definition, a TOAST value or a schema id.
 //
 // Invariants:
 // - Every change is counted before it is filtered, so a position stays valid when the config changes.
 // - A change that was published before the restart adds no event.
 
-import { OUTBOX_PREFIX, parseOutboxMessage } from '@moldau/client/outbox-message';
+import { lacksId, OUTBOX_PREFIX, parseOutboxMessage } from '@moldau/client/outbox-message';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
 import { MAX_MESSAGE_BYTES } from '../postgres/bounded-client.ts';
 import { matches, qualify } from './capture-config.ts';
 import { type Origin, toEventTime, wallClockEventTime } from './events/event-writer.ts';
 import type { TableFormat } from './events/table-format.ts';
+import type { OutboxSchemas } from './outbox-schemas.ts';
 import { compilePatterns } from './postgres-source-configs.ts';
 import { describeRelation, type Table } from './server/catalog.ts';
 import type { Connection } from './server/connection.ts';
@@ -27,6 +28,7 @@ import type {
 import { isMoldauTable } from './server/publication.ts';
 import { type IncrementalSnapshot, WATERMARK_PREFIX } from './snapshot/incremental-snapshot.ts';
 import type { SnapshotContext } from './snapshot/snapshot-context.ts';
+import { TableFailure } from './table-failure.ts';
 import { ToastReader } from './toast-reader.ts';
 
 const MAX_TABLES = 50_000;
@@ -49,12 +51,19 @@ export class ChangeProcessor {
   readonly #catalog: Connection;
   readonly #snapshot: IncrementalSnapshot;
   readonly #toast: ToastReader;
+  readonly #outboxSchemas: OutboxSchemas;
   readonly #tables = new Map<number, StreamedTable>();
   #transaction: Transaction | undefined;
   /** The OID of the latest relation message, until the next change. */
   #describedOid: number | undefined;
 
-  constructor(context: SnapshotContext, catalog: Connection, snapshot: IncrementalSnapshot) {
+  constructor(
+    context: SnapshotContext,
+    catalog: Connection,
+    snapshot: IncrementalSnapshot,
+    outboxSchemas: OutboxSchemas,
+  ) {
+    this.#outboxSchemas = outboxSchemas;
     this.#context = context;
     this.#catalog = catalog;
     this.#snapshot = snapshot;
@@ -90,7 +99,8 @@ export class ChangeProcessor {
         return position.isInTransaction ? undefined : this.#snapshot.onPosition();
       default:
         if (message.kind !== 'message' || message.isTransactional) return this.#applyChange(message);
-        this.#addMessage(message, {
+        // A message outside a transaction never needs a schema id, because the outbox rejects it.
+        void this.#addMessage(message, {
           xid: null,
           time: wallClockEventTime(this.#context.clock.now()),
           previousLsn: position.lsn,
@@ -111,7 +121,7 @@ export class ChangeProcessor {
       throw new RetriableError(`The session has seen ${MAX_TABLES} tables, and starts again.`);
     this.#describedOid = relation.oid;
     plan.observeName(relation.oid, qualify(relation));
-    const selected = config.roleOf(relation);
+    const selected = plan.isSuspended(relation.oid) ? undefined : config.roleOf(relation);
     // A publication FOR ALL TABLES also sends Moldau's own tables.
     const role = selected === 'data' && (await isMoldauTable(this.#catalog, relation)) ? undefined : selected;
     if (role !== 'data') return void this.#tables.set(relation.oid, { role, relation });
@@ -146,7 +156,7 @@ export class ChangeProcessor {
   #addEvents(change: Change, transaction: Transaction, isNew: boolean): Promise<void> | void {
     const { events, plan, config } = this.#context;
     const { xid } = transaction;
-    if (change.kind === 'message') return this.#addMessage(change, transaction);
+    if (change.kind === 'message') return this.#addMessage(change, transaction, isNew);
     if (change.kind === 'oversized') return isNew ? this.#rejectOversized(change, transaction) : undefined;
     if (change.kind === 'truncate') {
       for (const table of change.oids.map((oid) => this.#getTable(oid))) {
@@ -176,14 +186,17 @@ export class ChangeProcessor {
       .then((completed) => events.addChange(format, { ...change, row: completed }, transaction, isCopying));
   }
 
-  /** Only the change of a captured table stops the source, because its event would be missing. */
+  /** Only the change of a captured table is a failure, because its event would be missing. */
   #rejectOversized({ oid, lsn }: OversizedChange, transaction: Transaction): void {
     const table = this.#getTable(oid);
     if (table.role === 'outbox') {
       const message = { kind: 'message', lsn, isTransactional: true, prefix: OUTBOX_PREFIX } as const;
-      this.#addOutboxRecord({ ...message, content: new Uint8Array(), isCut: true }, transaction);
+      void this.#addOutboxRecord({ ...message, content: new Uint8Array(), isCut: true }, transaction);
     } else if (table.role === 'data' && !this.#context.plan.isCopied(oid, transaction.xid))
-      throw tooLarge(`A change of ${qualify(table.format.table)}`, 'table.exclude.list');
+      throw new TableFailure(
+        table.format.table,
+        describeTooLarge(`A change of ${qualify(table.format.table)}`, 'table.exclude.list'),
+      );
   }
 
   #getTable(oid: number): StreamedTable {
@@ -197,13 +210,13 @@ export class ChangeProcessor {
     { role, relation }: Exclude<StreamedTable, { role: 'data' }>,
     change: RowChange,
     origin: Origin,
-  ): void {
+  ): Promise<void> | void {
     if (role === undefined || change.kind !== 'insert') return;
     const column = (name: string): string =>
       change.row![relation.columns.findIndex((each) => each.name === name)] ?? '';
     if (role === 'signal') return this.#applySignal(column('type'), column('data'));
     const content = Buffer.from(column('message'));
-    this.#addOutboxRecord(
+    return this.#addOutboxRecord(
       { kind: 'message', lsn: change.lsn, isTransactional: true, prefix: OUTBOX_PREFIX, content },
       origin,
     );
@@ -217,29 +230,47 @@ export class ChangeProcessor {
     this.#context.logger.warn({ event: 'postgres.signal_ignored', reason }, 'signal was ignored');
   }
 
-  #addMessage(message: LogicalMessage, origin: Origin): void {
+  #addMessage(message: LogicalMessage, origin: Origin, isNew = true): Promise<void> | void {
     const { config, events } = this.#context;
-    if (message.prefix === OUTBOX_PREFIX && config.hasOutboxMessages) this.#addOutboxRecord(message, origin);
-    else if (message.prefix !== WATERMARK_PREFIX && config.capturesMessage(message.prefix)) {
+    if (message.prefix === OUTBOX_PREFIX && config.hasOutboxMessages)
+      return this.#addOutboxRecord(message, origin, isNew);
+    if (message.prefix !== WATERMARK_PREFIX && config.capturesMessage(message.prefix)) {
       if (message.isCut)
-        throw tooLarge(
-          `A message with the prefix ${JSON.stringify(message.prefix)}`,
-          'message.prefix.exclude.list',
+        throw new ConnectorFailure(
+          describeTooLarge(
+            `A message with the prefix ${JSON.stringify(message.prefix)}`,
+            'message.prefix.exclude.list',
+          ),
         );
       events.addMessage(message, origin);
     }
   }
 
   /** An invalid message is kept as a logical message, so that it is neither lost nor stops the others. */
-  #addOutboxRecord(message: LogicalMessage, origin: Origin): void {
-    const { config, events, logger } = this.#context;
+  #addOutboxRecord(message: LogicalMessage, origin: Origin, isNew = true): Promise<void> | void {
+    const { config, events } = this.#context;
     const record = message.isCut ? undefined : parseOutboxMessage(message.content);
-    if (record !== undefined && message.isTransactional && config.allowsOutboxTopic(record.topic))
-      return void events.records.push({ ...record, isSerialized: true });
+    if (record !== undefined && message.isTransactional && config.allowsOutboxTopic(record.topic)) {
+      if (!isNew) return;
+      if (!lacksId(record.key) && !lacksId(record.value))
+        return void events.records.push({ ...record, isSerialized: true });
+      return this.#outboxSchemas
+        .complete(record)
+        .then((completed) =>
+          completed.ok
+            ? void events.records.push(completed.record)
+            : this.#divert(message, origin, completed.reason),
+        );
+    }
     const reason =
       record === undefined || !message.isTransactional
         ? `The message of ${message.isCut ? `over ${MAX_MESSAGE_BYTES}` : message.content.length} bytes is malformed, too large or not transactional.`
         : `"outbox.topics" does not allow the topic ${record.topic}.`;
+    this.#divert(message, origin, reason);
+  }
+
+  #divert(message: LogicalMessage, origin: Origin, reason: string): void {
+    const { config, events, logger } = this.#context;
     logger.warn(
       { event: 'postgres.outbox_rejected', topic: `${config.topicPrefix}.message`, reason },
       'outbox message was sent to the message topic instead',
@@ -248,10 +279,8 @@ export class ChangeProcessor {
   }
 }
 
-function tooLarge(what: string, config: string): ConnectorFailure {
-  return new ConnectorFailure(
-    `${what} exceeds the limit of ${MAX_MESSAGE_BYTES / 2 ** 20} MiB. Skip it with "${config}".`,
-  );
+function describeTooLarge(what: string, config: string): string {
+  return `${what} exceeds the limit of ${MAX_MESSAGE_BYTES / 2 ** 20} MiB. Skip it with "${config}".`;
 }
 
 function keyNamesOf({ key, columns }: Table): string[] {

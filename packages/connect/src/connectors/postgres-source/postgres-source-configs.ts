@@ -147,6 +147,14 @@ export const CONFIG_DEF = {
   'outbox.table': optional(
     nonEmptyString('the outbox table, as schema.table. Default: the outbox uses logical messages'),
   ),
+  'outbox.schema.registry.url': optional(
+    secret(
+      nonEmptyString(
+        'the schema registry, with any user and password, for outbox events that were written while it was ' +
+          "unavailable. Default: the application's URL, if it is that of a broker",
+      ),
+    ),
+  ),
   'outbox.allow.change': boolean(
     "whether the source starts without its earlier outbox. That outbox's unpublished events are lost",
     { default: false },

@@ -23,6 +23,7 @@ import {
   UNSUPPORTED_CONFIGS,
 } from './postgres-source-configs.ts';
 import { checkColumnFilter, inspectDatabase } from './preflight.ts';
+import { SetAsideTables } from './repair/set-aside-tables.ts';
 import { type Connection, Server, stateOf } from './server/connection.ts';
 import { dropPublication, ownsPublication } from './server/publication.ts';
 import { listSlots, readServerState, readSlot } from './server/server-state.ts';
@@ -77,17 +78,22 @@ export const postgresSource = defineSource({
       retainedBytes: undefined,
       findProblem: () => undefined,
       findWarnings: () => [],
+      setAside: new SetAsideTables(context),
       isFirstSession: true,
       tables: new Set(),
       warnings: new Set(),
     };
-    const sessions = new SourceSessions(context, (onProgress) =>
-      new CaptureSession(context, config, status, onProgress).run().catch(addRemedy),
-    );
+    const sessions = new SourceSessions(context, (onProgress) => {
+      const session = new CaptureSession(context, config, status, onProgress);
+      return session
+        .run()
+        .catch(addRemedy)
+        .catch((error: unknown) => session.setAside(error));
+    });
     return Promise.resolve({
       ended: sessions.ended,
       get lastError() {
-        return sessions.lastError ?? status.findProblem();
+        return sessions.lastError ?? status.setAside.problem ?? status.findProblem();
       },
       get warning() {
         return status.findWarnings().join(' ') || undefined;

@@ -35,6 +35,7 @@ import { type Data, type DataSchema, memoizeBySchema } from '@moldau/schemas/dat
 import type { SchemaType } from '@moldau/schemas/language';
 import { ConnectorFailure } from '../../connector.ts';
 import { type Converter, RegistryUnavailableError } from '../converter.ts';
+import { registerExternalSchema } from './register-external-schema.ts';
 
 export interface RegistryOptions {
   readonly type: SchemaType;
@@ -98,9 +99,9 @@ export class RegistryConverter implements Converter {
     return codec instanceof Promise ? codec.then((loaded) => loaded.read(body)) : codec.read(body);
   }
 
-  write(data: Data, topic: string): Uint8Array | null | Promise<Uint8Array | null> {
+  write(data: Data, topic: string, isExternal = false): Uint8Array | null | Promise<Uint8Array | null> {
     if (data.value === null) return null;
-    const writerSchema = this.#writerFor(data.schema, topic);
+    const writerSchema = this.#writerFor(data.schema, topic, isExternal);
     return writerSchema instanceof Promise
       ? writerSchema.then((loaded) => encodeWithHeader(loaded, data))
       : encodeWithHeader(writerSchema, data);
@@ -110,7 +111,11 @@ export class RegistryConverter implements Converter {
    * Returns the schema to write with. As in Confluent's serializers, if the data has a schema,
    * `auto.register.schemas` takes priority over `use.schema.id` and `use.latest.version`.
    */
-  #writerFor(schema: DataSchema | undefined, topic: string): WriterSchema | Promise<WriterSchema> {
+  #writerFor(
+    schema: DataSchema | undefined,
+    topic: string,
+    isExternal: boolean,
+  ): WriterSchema | Promise<WriterSchema> {
     const { register, latest, schemaId, part, type, normalize } = this.#options;
     const registry = this.#registry;
     if (schema === undefined || !register) {
@@ -147,7 +152,11 @@ export class RegistryConverter implements Converter {
       const request = [subject, definition, { normalize }] as const;
       const registerSchema = (): Promise<{ readonly id: number }> =>
         cached === undefined ? registry.register(...request) : registerIfMissing(registry, ...request);
-      const { id } = await this.#ask(register ? registerSchema() : registry.lookup(...request));
+      const findId = (): Promise<{ readonly id: number }> => {
+        if (!register) return registry.lookup(...request);
+        return isExternal ? registerExternalSchema(registry, subject, registerSchema) : registerSchema();
+      };
+      const { id } = await this.#ask(findId());
       return this.#createWriter(cacheKey, id, definition, () => subject);
     });
   }

@@ -216,7 +216,7 @@ const protobufConverter = defineConverter({
     );
     return {
       read: (bytes, topic) => converter.read(bytes, topic),
-      write: (data, topic) => converter.write(fillOldRow(data), topic),
+      write: (data, topic, isExternal) => converter.write(fillOldRow(data), topic, isExternal),
     };
   },
 });

@@ -218,13 +218,13 @@ export class EventWriter {
     let headers = op === 'c' && format.marksInserts ? this.#insertHeaders : this.#headers;
     if (header) headers = [header, ...headers];
     if (unavailable !== undefined) headers = [...headers, [UNAVAILABLE_HEADER, JSON.stringify(unavailable)]];
-    const { topic, keySchema, valueSchema, typesHeader } = format;
+    const { topic, keySchema, valueSchema, typesHeader, hasExternalSchemas } = format;
     if (typesHeader !== undefined) headers = [...headers, typesHeader];
     const value = { before, after, source, transaction, op, ts_ms: ms, ts_us: us, ts_ns: ns };
     this.records.push(
       key === null
-        ? { topic, partition: 0, value, valueSchema, headers }
-        : { topic, key, keySchema: keySchema!, value, valueSchema, headers },
+        ? { topic, partition: 0, value, valueSchema, headers, hasExternalSchemas }
+        : { topic, key, keySchema: keySchema!, value, valueSchema, headers, hasExternalSchemas },
     );
   }
 

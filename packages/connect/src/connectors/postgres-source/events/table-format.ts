@@ -3,13 +3,12 @@
 // Invariants:
 // - A null is never replaced. Only a required field has a default, and a field whose value turns out to be
 //   null becomes optional. That happens if the change is older than the column's NOT NULL constraint.
-// - A value that cannot be converted fails the task, unless the config asks for null instead.
+// - A value that cannot be converted causes a TableFailure, unless the config asks for null instead.
 
 import { conform } from '@moldau/schemas/data/conform';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { toPayload } from '@moldau/schemas/data/payload';
 import { type DataSchema, type FieldSchema, setField } from '@moldau/schemas/data/schema';
-import { ConnectorFailure } from '../../../connector.ts';
 import { quoteIdentifier } from '../../postgres/table-definition.ts';
 import { formatFieldTypes, TYPES_HEADER } from '../../../converters/field-types.ts';
 import { isPlaceholder, toPlaceholder } from '../../unavailable-values.ts';
@@ -17,6 +16,7 @@ import { type CaptureConfig, qualify } from '../capture-config.ts';
 import type { ColumnFilter } from '../column-filter.ts';
 import type { Table, TableColumn } from '../server/catalog.ts';
 import type { Tuple } from '../server/pgoutput.ts';
+import { TableFailure } from '../table-failure.ts';
 import { formatOfType } from '../values/type-formats.ts';
 import { type FormatOptions, textFormat, type ValueFormat } from '../values/value-format.ts';
 import { envelopeSchema } from './event-schemas.ts';
@@ -35,6 +35,8 @@ export interface TableFormatOptions {
   readonly filter: ColumnFilter;
   /** Returns whether the source sends a table's rows again if the log loses them. */
   readonly canResend: (table: Table) => boolean;
+  /** Returns whether a transform turns the table's rows into the events of an outbox. */
+  readonly hasEvents: (table: Table) => boolean;
   /** Called for the first value of each column that becomes null because it cannot be converted. */
   readonly onDiscarded: (reason: string) => void;
 }
@@ -60,6 +62,8 @@ export class TableFormat {
   readonly marksInserts: boolean;
   /** Present if the config cannot be applied to every change of the table. */
   readonly warning: string | undefined;
+  /** False for an outbox, whose schemas are a contract between applications. */
+  readonly hasExternalSchemas: boolean;
   keySchema: DataSchema | undefined;
   valueSchema!: DataSchema;
   /** Undefined if the config has a converter, which decides whether the events have a schema. */
@@ -70,11 +74,12 @@ export class TableFormat {
   /** False if "message.key.columns" names a column that PostgreSQL omits from an old tuple. */
   readonly #hasOldKeys: boolean;
 
-  /** @throws ConnectorFailure if the config cannot be applied to the table */
+  /** @throws TableFailure if the config cannot be applied to the table */
   constructor(table: Table, options: TableFormatOptions) {
     const { config } = options;
     this.table = table;
     this.marksInserts = table.key.length > 0 && options.canResend(table);
+    this.hasExternalSchemas = !options.hasEvents(table);
     this.topic = config.topicOf(table);
     this.#options = options;
     const excluded = options.filter.findExcluded(table);
@@ -87,7 +92,8 @@ export class TableFormat {
     if (!this.#hasOldKeys && table.key.length > 0)
       this.warning = `The deletes of ${qualify(table)} have no key, because "message.key.columns" names a column outside its replica identity. Run: ALTER TABLE ${quoteIdentifier(table.schema)}.${quoteIdentifier(table.name)} REPLICA IDENTITY FULL;`;
     if (new Set(this.#fields.map(({ name }) => name)).size < this.#fields.length)
-      throw new ConnectorFailure(
+      throw new TableFailure(
+        table,
         `"field.name.adjustment.mode" gives two columns of ${table.schema}.${table.name} the same name. Rename or exclude one.`,
       );
     this.#buildSchemas();
@@ -182,7 +188,8 @@ export class TableFormat {
     const column = `${schema}.${name}.${field.column.name}`;
     const reason = `Cannot convert ${column}${key.length === 0 ? '' : ` of the row with ${values.join(', ')}`}. ${cause.message}`;
     if (isKey || !config.discardsInvalidValues)
-      throw new ConnectorFailure(
+      throw new TableFailure(
+        this.table,
         `${reason} To send the column as PostgreSQL's text, add ${column} to "text.columns".`,
       );
     if (!field.hasDiscarded) onDiscarded(reason);

@@ -4,12 +4,15 @@ import { recordInto } from '../../../../test-support/recorded-log.ts';
 import type { RawConfig } from '../../../config/parse-config.ts';
 import { trustedAccess } from '../../../connector-access.ts';
 import { planConnectors } from '../../../connector-plan.ts';
+import { RetriableError } from '../../../connector.ts';
 import type { SourceOffset, TopicExtents } from '../../../source/source-api.ts';
 import { CaptureConfig } from '../capture-config.ts';
 import type { SourceConfigs } from '../postgres-source-configs.ts';
 import { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
 import { StoredStates } from '../stored-states.ts';
+import { TableFailure } from '../table-failure.ts';
 import { Repairs } from './repairs.ts';
+import { SetAsideTables } from './set-aside-tables.ts';
 import { respondToGap } from './slot-gap.ts';
 
 const TABLE = { oid: 1, schema: 'public', name: 't', entry: 1, key: ['id'] };
@@ -26,6 +29,7 @@ const PUBLICATION = {
 const GAP = { response: 'repair', reason: 'A gap.', fromLsn: 16, toLsn: 32, fromTimeMs: 0 } as const;
 const DEBEZIUM = { 'connector.class': 'io.debezium.connector.postgresql.PostgresConnector' };
 const OUTBOX = { 'outbox.topics': 'events' };
+const ROUTER = { transforms: 'a', 'transforms.a.type': 'EventRouter' };
 const WEEK_MS = 7 * 24 * 60 * 60 * 1000;
 
 test('a gap is repaired only from the same database, unless the config decides otherwise', async () => {
@@ -64,7 +68,7 @@ test('a restart or another request keeps the deletes that are due, and the warni
 test('events are reported, and never copied as a repair', async () => {
   for (const [raw, warning] of [
     [{ ...OUTBOX, 'outbox.table': 'public.t' }, /^Outbox events/],
-    [{ transforms: 'a', 'transforms.a.type': 'EventRouter' }, /^Outbox events/],
+    [ROUTER, /^Outbox events/],
     [{ 'snapshot.mode': 'no_data' }, /^The topic of public\.t can lack changes/],
   ] as const) {
     const { plan, repairs } = await open(raw);
@@ -165,6 +169,53 @@ function extents(clusterId: string, id: string, endOffset: number): TopicExtents
 }
 
 /** Starts a session of a source that has copied its table. */
+test('a changed or new outbox table is never copied, and is reported if it can lack events', async () => {
+  for (const [change, hasAllTables, isReported] of [
+    [{ key: ['id', 'n'] }, false, false],
+    [{ entry: 2 }, false, true],
+    [{ oid: 2, entry: 2 }, false, true],
+    [{ oid: 2, entry: 2, name: 'new' }, false, true],
+    [{ oid: 2, entry: 0, name: 'new' }, false, true],
+    [{ oid: 2, entry: 0, name: 'new' }, true, false],
+  ] as const) {
+    const { plan, repairs } = await open(ROUTER);
+    const publication = { ...PUBLICATION, hasAllTables, captured: [{ ...TABLE, ...change }] };
+    repairs.onUnstreamed(plan.findUnstreamed(publication));
+    plan.update(publication, (table) => repairs.hasEvents(table));
+    assert.deepEqual([plan.pending, repairs.warnings.length > 0], [[], isReported], JSON.stringify(change));
+  }
+});
+
+test('a table that is set aside is repaired after a doubling delay', async () => {
+  let nowMs = 0;
+  const tables = new SetAsideTables({ clock: { monotonic: () => nowMs }, logger: recordInto([]) });
+  let session = await open({});
+  const restart = async (): Promise<void> => {
+    session = await open({}, session.store());
+    tables.onSessionStart(session.plan);
+  };
+  for (const delayMs of [30_000, 60_000]) {
+    assert.ok(tables.onFailure(new TableFailure(TABLE, 'A reason.'), session) instanceof RetriableError);
+    await restart();
+    assert.deepEqual([session.plan.next, session.plan.namesInRepair], [undefined, []]);
+    assert.match(tables.problem!, /public\.t is set aside.*A reason/);
+    nowMs += delayMs - 1;
+    tables.check(session.plan);
+    nowMs++;
+    assert.throws(() => tables.check(session.plan), RetriableError);
+    await restart();
+    assert.equal(session.plan.next?.repair, 'deleting');
+    assert.deepEqual([session.plan.namesInRepair, tables.problem], [['public.t'], undefined]);
+  }
+});
+
+test('a table that no repair can restore fails the task', async () => {
+  const tables = new SetAsideTables({ clock: { monotonic: () => 0 }, logger: recordInto([]) });
+  const failure = new TableFailure(TABLE, 'A reason.');
+  for (const raw of [ROUTER, DEBEZIUM, { 'snapshot.mode': 'no_data' }, { 'skipped.operations': 'd' }])
+    assert.equal(tables.onFailure(failure, await open(raw)), failure);
+});
+
 async function open(raw: RawConfig, stored: Readonly<Record<string, SourceOffset>> = {}, nowMs = 0) {
   const shop = {
     'connector.class': 'postgres-source',
@@ -186,5 +237,5 @@ async function open(raw: RawConfig, stored: Readonly<Record<string, SourceOffset
   const repairs = new Repairs({ config, plan, topics, clock, logger: recordInto([]) }, stored.repairs);
   const store = () =>
     JSON.parse(JSON.stringify({ ...stored, ...plan.toOffsets(), ...repairs.toOffsets() })) as typeof stored;
-  return { config, plan, repairs, store };
+  return { config, plan, repairs, topics, store };
 }

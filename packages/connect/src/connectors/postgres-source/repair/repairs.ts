@@ -187,6 +187,12 @@ export class Repairs {
     return config.repairsGaps && config.includesInSnapshot(table);
   }
 
+  /** Returns whether the rows of a table are the events of an outbox. */
+  hasEvents(table: TableName): boolean {
+    const role = this.#options.config.roleOf(table);
+    return role === 'outbox' || (role === 'data' && this.#effectOn(table) === 'makes-events');
+  }
+
   /** Returns false for the topics of tables and heartbeats. A transform can send events to any other. */
   canHaveEvents(topic: string): boolean {
     const { config } = this.#options;
@@ -212,6 +218,22 @@ export class Repairs {
       .filter(({ topic }) => otherTopics.has(topic) || this.canHaveEvents(topic))
       .toSorted((a, b) => a.fromLsn - b.fromLsn);
     if (earliest !== undefined) this.#reportLostEvents({ ...earliest, toLsn });
+  }
+
+  /** Called with the tables of which the stream can have missed inserts. Reports those of an outbox. */
+  onUnstreamed(tables: readonly TableName[]): void {
+    for (const table of tables.filter((each) => this.hasEvents(each))) {
+      const name = qualify(table);
+      const reason =
+        `Outbox events may be lost if they were written to ${name} before ` +
+        `${new Date(this.#options.clock.now()).toISOString()}, while it was not captured. ` +
+        'Check your consumers, and write the missing events again.';
+      this.#options.logger.warn(
+        { event: 'postgres.events_lost', table: name, reason },
+        'outbox events may be lost',
+      );
+      this.#addWarning(undefined, reason);
+    }
   }
 
   /** Called with the stored states that are not from the same moment as the position. */

@@ -81,7 +81,7 @@ export class IncrementalSnapshot implements Disposable {
   /** Reads the next chunk, unless one is held. Call it between transactions, with no uncommitted events. */
   async step(): Promise<void> {
     const { plan, server, clock } = this.#context;
-    const [pending] = plan.pending;
+    const pending = plan.next;
     if (this.#held?.pending !== pending) this.#held = undefined;
     if (this.#sweep?.pending !== pending || pending?.repair !== 'deleting') this.#closeSweep();
     if (this.canStep) return await this.#sweep!.step();

@@ -72,6 +72,7 @@ export async function initialSnapshot(context: SnapshotContext, name: string): P
 async function* readChunks(context: SnapshotContext, connection: Connection): AsyncGenerator<TableChunk> {
   const { plan, config } = context;
   for (const pending of plan.pending) {
+    if (plan.isSuspended(pending.oid)) continue;
     const table = await describeForReading(connection, pending.oid, config.publication);
     if (table === undefined) continue;
     const format = context.createFormat(table);

@@ -70,6 +70,8 @@ export class SnapshotPlan {
   /** True until the next call of `toOffsets`. */
   isChanged = true;
   #areTablesChanged = true;
+  #isUpdated = false;
+  readonly #suspended = new Set<number>();
   readonly #config: CaptureConfig;
   #captured: readonly CapturedTable[] = [];
   #tables = new Map<number, KnownTable>();
@@ -144,8 +146,15 @@ export class SnapshotPlan {
     return this.#captured.filter((table) => this.#config.roleOf(table) === 'data');
   }
 
+  /** The table to copy now. */
+  get next(): PendingTable | undefined {
+    return this.pending.find(({ oid }) => !this.#suspended.has(oid));
+  }
+
   get namesInRepair(): string[] {
-    return this.pending.flatMap(({ oid, repair }) => (repair && this.#tables.get(oid)?.[1]) ?? []);
+    return this.pending
+      .filter(({ oid }) => !this.#suspended.has(oid))
+      .flatMap(({ oid, repair }) => (repair && this.#tables.get(oid)?.[1]) ?? []);
   }
 
   /** The captured tables that differ from their topics until a repair is requested, by name. */
@@ -158,11 +167,16 @@ export class SnapshotPlan {
   /**
    * Applies the tables that are captured now, and a new snapshot request of the config.
    *
+   * @param hasEvents selects the outbox tables
    * @returns the tables whose topics have the rows of an earlier table, or lack changes. They are not copied.
    */
-  update({ captured, hasAllTables, newestOid }: PublicationState): CapturedTable[] {
+  update(
+    { captured, hasAllTables, newestOid }: PublicationState,
+    hasEvents: (table: CapturedTable) => boolean = () => false,
+  ): CapturedTable[] {
     const known = this.#tables;
     this.#captured = captured;
+    this.#isUpdated = true;
     this.#tables = new Map(captured.map((table) => [table.oid, describe(table)]));
     const changed = new Set(
       known.keys().filter((oid) => known.get(oid)!.join('\0') !== this.#tables.get(oid)?.join('\0')),
@@ -175,22 +189,47 @@ export class SnapshotPlan {
       (changed.has(table.oid) && this.#config.includesInSnapshot(table)) ||
       (!known.has(table.oid) &&
         ((table.oid > this.#newestOid && !hasAllTables) || this.#config.includesInSnapshot(table)));
-    this.request((table) => isWanted(table) && !formerNames.has(qualify(table)), 'first');
+    // A copy would repeat the events that the stream has, and send the others out of order.
+    const isNewOutbox = (table: CapturedTable): boolean => table.oid > this.#newestOid && hasEvents(table);
+    this.request(
+      (table) => isWanted(table) && !isNewOutbox(table) && !formerNames.has(qualify(table)),
+      'first',
+    );
     // A new table can be captured late, for example once it has a primary key.
     this.#newestOid = Math.min(this.#newestOid, newestOid);
-    this.#applyRequest();
+    this.#applyRequest(hasEvents);
     return this.tables.filter(
       (table) => (changed.has(table.oid) || !known.has(table.oid)) && formerNames.has(qualify(table)),
     );
   }
 
-  #applyRequest(): void {
+  #applyRequest(hasEvents: (table: CapturedTable) => boolean): void {
     const { 'snapshot.request.id': requestId = this.#requestId, 'snapshot.request.tables': requested } =
       this.#config.configs;
     if (requestId === this.#requestId) return;
     this.#requestId = requestId;
     this.isChanged = true;
-    this.request((table) => requested === undefined || matches(requested, qualify(table)), 'repair');
+    this.request(
+      (table) => (requested === undefined ? !hasEvents(table) : matches(requested, qualify(table))),
+      'repair',
+    );
+  }
+
+  /**
+   * Returns the tables of which the stream can have missed inserts since the source first started. Call it
+   * before `update`.
+   */
+  findUnstreamed({ captured, hasAllTables }: PublicationState): CapturedTable[] {
+    const names = new Set([...this.#formerNames, ...this.names]);
+    // The publication includes these through their schema or their partitioned table.
+    const listedSchemas = new Set(this.#captured.flatMap(({ entry, schema }) => (entry === 0 ? schema : [])));
+    return captured.filter((table) => {
+      const known = this.#tables.get(table.oid);
+      if (known !== undefined) return known[0] !== table.entry || known[1] !== qualify(table);
+      if (table.oid <= this.#newestOid) return names.has(qualify(table));
+      // Before the first update, the table can be new to the config instead of to the database.
+      return !(this.#isUpdated && table.entry === 0 && (hasAllTables || listedSchemas.has(table.schema)));
+    });
   }
 
   /** Records the name under which the stream delivers a table's changes. */
@@ -258,6 +297,16 @@ export class SnapshotPlan {
     const divergence = this.#divergences.get(qualify(table));
     if (this.#divergences.delete(qualify(table))) this.isChanged = this.#areTablesChanged = true;
     return divergence;
+  }
+
+  /** Skips a table's changes and its copy in this session. The stored plan has its repair for a later one. */
+  suspend(oid: number): void {
+    this.request((table) => table.oid === oid, 'repair');
+    this.#suspended.add(oid);
+  }
+
+  isSuspended(oid: number): boolean {
+    return this.#suspended.has(oid);
   }
 
   cancel(selects: (table: CapturedTable) => boolean): void {

@@ -7,9 +7,11 @@
 // - A table that was truncated or rewritten after the transaction's snapshot is never read. It would appear
 //   empty (https://www.postgresql.org/docs/current/mvcc-caveats.html).
 
+import { ResponseTooLargeError } from '../../postgres/bounded-client.ts';
 import { quoteIdentifier } from '../../postgres/table-definition.ts';
 import { type CurrentTable, describeCurrentTable } from '../server/catalog.ts';
 import { type Connection, stateOf, type TextRow } from '../server/connection.ts';
+import { TableFailure } from '../table-failure.ts';
 import type { PendingTable } from './snapshot-plan.ts';
 
 const MAX_CHUNK_BYTES = 2 * 1024 * 1024;
@@ -59,7 +61,7 @@ export class TableReader {
     const limit = this.#limit;
     const select = toSelect(table, values.length === 0 ? undefined : toCondition(table));
     const { rows, bytes, isCut } = await this.#lock(table, () =>
-      this.#connection.readRows(`${select} order by ${order} limit ${limit}`, values, MAX_CHUNK_BYTES),
+      this.#readRows(table, `${select} order by ${order} limit ${limit}`, values, MAX_CHUNK_BYTES),
     );
     await this.#unlock();
     if (rows.length < limit && !isCut) return { rows, isLast: true, cursor: undefined };
@@ -85,12 +87,24 @@ export class TableReader {
         this.#connection.query(`declare rows no scroll cursor for ${toSelect(table)}`),
       );
       for (let limit = FIRST_CHUNK_ROWS, isLast = false; !isLast;) {
-        const { rows, bytes } = await this.#connection.readRows(`fetch ${limit} from rows`, []);
+        const { rows, bytes } = await this.#readRows(table, `fetch ${limit} from rows`, []);
         isLast = rows.length < limit;
         limit = nextLimit(rows.length, bytes, MAX_FETCH_ROWS);
         yield { rows, isLast, cursor: undefined };
       }
       await this.#unlock();
+    }
+  }
+
+  async #readRows(
+    table: CurrentTable,
+    ...query: Parameters<Connection['readRows']>
+  ): ReturnType<Connection['readRows']> {
+    try {
+      return await this.#connection.readRows(...query);
+    } catch (cause) {
+      if (!(cause instanceof Error && cause.cause instanceof ResponseTooLargeError)) throw cause;
+      throw new TableFailure(table, cause.message, { cause });
     }
   }
 

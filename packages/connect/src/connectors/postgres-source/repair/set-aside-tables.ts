@@ -1,0 +1,133 @@
+// Keeps a table that cannot continue from stopping the other tables and the outbox. It does no I/O.
+//
+//     captured ── failure ──> set aside ── delay, or restart of the task ──> in repair ──> captured
+//                                 ^─────────────────── failure ──────────────────┘
+//
+// Each step but the last ends the session. This state outlives sessions, and is not stored.
+//
+// Invariants:
+// - A table is set aside only if a repair can make its topic equal to it. Any other failure fails the task,
+//   and the slot then keeps the changes.
+// - A session skips a table's changes only after it has committed a plan with that table's repair.
+
+import { KafkaError, type Logger } from '@moldau/client';
+import type { Clock } from '@moldau/runtime';
+import { ConnectorFailure, RetriableError } from '../../../connector.ts';
+import { asSentence } from '../../../sink/retry.ts';
+import type { SourceRecord } from '../../../source/source-api.ts';
+import { classifyRecordError } from '../../../source/source-record.ts';
+import { qualify } from '../capture-config.ts';
+import type { SnapshotContext } from '../snapshot/snapshot-context.ts';
+import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
+import { TableFailure } from '../table-failure.ts';
+
+/** Each attempt can read the table and its topic, so the delay doubles. */
+const FIRST_DELAY_MS = 30_000;
+const MAX_DELAY_MS = 60 * 60 * 1000;
+const MAX_LISTED_TABLES = 10;
+
+interface FailedTable {
+  readonly state: 'set-aside' | 'resumed';
+  readonly name: string;
+  readonly problem: string;
+  readonly delayMs: number;
+  /** In monotonic time. */
+  readonly retryAtMs: number;
+}
+
+interface SetAsideOptions {
+  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly logger: Logger;
+}
+
+type Session = Pick<SnapshotContext, 'config' | 'plan' | 'repairs'> & {
+  readonly topics: Pick<SnapshotContext['topics'], 'findTransformEffect'>;
+};
+
+export class SetAsideTables {
+  readonly #options: SetAsideOptions;
+  /** By OID. A resumed table keeps its delay. */
+  readonly #tables = new Map<number, FailedTable>();
+
+  constructor(options: SetAsideOptions) {
+    this.#options = options;
+  }
+
+  /** Names the tables that are set aside, with their reasons and their repair. */
+  get problem(): string | undefined {
+    const problems = [...this.#tables.values()].flatMap(({ state, problem }) =>
+      state === 'set-aside' ? problem : [],
+    );
+    if (problems.length === 0) return undefined;
+    const more = problems.length > MAX_LISTED_TABLES ? ['The log lists further tables.'] : [];
+    return [...problems.slice(0, MAX_LISTED_TABLES), ...more].join(' ');
+  }
+
+  /** Returns the error with which the session ends. It is retriable if a table has been set aside. */
+  onFailure(error: unknown, { config, plan, repairs, topics }: Session): unknown {
+    if (!(error instanceof ConnectorFailure)) return error;
+    const topic = error instanceof TableFailure ? config.topicOf(error.table) : findRejectingTopic(error);
+    const table = plan.tables.find((each) => config.topicOf(each) === topic);
+    if (table === undefined || plan.isSuspended(table.oid)) return error;
+    if (!repairs.canResend(table) || topics.findTransformEffect(topic!) !== 'keeps-keys') return error;
+    const { clock, logger } = this.#options;
+    const name = qualify(table);
+    const earlier = this.#tables.get(table.oid);
+    const delayMs = earlier === undefined ? FIRST_DELAY_MS : Math.min(2 * earlier.delayMs, MAX_DELAY_MS);
+    const problem =
+      `The table ${name} is set aside, and the others continue. ${asSentence(error.message)} ` +
+      'Once that is corrected, the source repairs the table within an hour, or at once if you restart it.';
+    const retryAtMs = clock.monotonic() + delayMs;
+    this.#tables.set(table.oid, { state: 'set-aside', name, problem, delayMs, retryAtMs });
+    logger.warn(
+      { event: 'postgres.table_set_aside', table: name, reason: problem },
+      'a table cannot continue',
+    );
+    return new RetriableError(problem, { cause: error });
+  }
+
+  /** Suspends the tables that are set aside. A resumed table already has its repair in the plan. */
+  onSessionStart(plan: SnapshotPlan): void {
+    for (const [oid, table] of this.#tables) if (table.state === 'set-aside') plan.suspend(oid);
+  }
+
+  /**
+   * Forgets the tables that are no longer captured, and resumes those whose delay has passed.
+   *
+   * @throws RetriableError to start the session that repairs them
+   */
+  check(plan: SnapshotPlan): void {
+    const captured = new Set(plan.tables.map(({ oid }) => oid));
+    const resumed: string[] = [];
+    for (const [oid, table] of this.#tables) {
+      const isDue = table.retryAtMs <= this.#options.clock.monotonic();
+      if (table.state === 'set-aside' && (isDue || !captured.has(oid))) {
+        this.#tables.set(oid, { ...table, state: 'resumed' });
+        resumed.push(table.name);
+      }
+      if (!captured.has(oid)) this.#tables.delete(oid);
+    }
+    if (resumed.length > 0)
+      throw new RetriableError(`The source checks whether ${resumed.join(', ')} can continue.`);
+  }
+}
+
+/** Attributes the error of a transform or a converter to the record's topic. */
+export function rejectRecord({ topic }: SourceRecord, cause: Error): never {
+  throw new RejectedRecord(topic, cause);
+}
+
+class RejectedRecord extends ConnectorFailure {
+  readonly topic: string | undefined;
+
+  constructor(topic: string | undefined, cause: Error) {
+    super(`A record for ${topic} cannot be written. ${cause.message}`, { cause });
+    this.topic = topic;
+  }
+}
+
+function findRejectingTopic(error: ConnectorFailure): string | undefined {
+  if (error instanceof RejectedRecord) return error.topic;
+  const { cause } = error;
+  return cause instanceof KafkaError && classifyRecordError(cause) !== undefined ? cause.topic : undefined;
+}
