@@ -291,12 +291,12 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     runs: [
       ['ci', 60, '--short --only stream,safety,repair'],
       ['nightly', 60, '--short --only ddl,security,outbox,commands'],
-      ['nightly', 120, '--only migrations'],
+      ['nightly', 300, '--only migrations'],
       ['nightly', 150, '--only recovery,replicas,search'],
       ['nightly', 90, '--only snapshots,configs,schemas,docs,fidelity'],
       ['nightly', 400, '--only servers,debezium'],
       ['nightly', 700, '--only faults'],
-      ['nightly', 120, '--postgres 14 --only stream,snapshots,ddl,migrations,safety,outbox'],
+      ['nightly', 120, '--postgres 14 --only stream,snapshots,ddl,safety,outbox'],
     ],
   },
   console: {

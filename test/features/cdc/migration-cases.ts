@@ -1,6 +1,8 @@
 // Migrations that change rows without streaming them. The topic must equal the table, or the status says why.
 import assert from 'node:assert/strict';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import type { CaseTable, Fixture } from './fixture.ts';
+import { GeneratedTable } from './generated-table.ts';
 import { MigratedDatabase } from './migrated-database.ts';
 
 const ROWS = "values (1, 5, 'free', '{paid}'), (2, 7, 'paid', '{}')";
@@ -46,6 +48,28 @@ const MIGRATIONS: Readonly<Record<string, readonly [(table: string) => string, s
 };
 
 export const CASES: CaseTable = {
+  async 'the topics equal the tables after generated migrations, writes and restarts'(f) {
+    const random = new SeededRandom(f.options.seed);
+    const rounds = f.options.short ? 6 : 50;
+    const tables = Array.from({ length: 10 }, (_, n) => new GeneratedTable(`t${n}`, random, n % 3 === 0));
+    const write = (): Promise<unknown> => db.sql(tables.map((table) => table.write()).join(';'));
+    const db = await MigratedDatabase.create(f, tables.map((table) => table.create()).join(';'));
+    await db.start();
+    for (let round = 1; round <= rounds; round++) {
+      await write();
+      const isStopped = random.integer(4) > 0;
+      if (isStopped) await f.stop();
+      for (const table of tables) await db.sql(table.migrate());
+      await write();
+      if (isStopped) await db.start();
+      // Otherwise the next round interrupts the repairs.
+      if (round < rounds && random.integer(3) === 0) continue;
+      for (const { name } of tables) await db.waitUntilEqual(name);
+    }
+    await f.until(() => f.status.warning === undefined);
+    return `${rounds * tables.length} migrations`;
+  },
+
   async 'repairs the migrations that ran while it was stopped'(f) {
     const entries = Object.entries(MIGRATIONS);
     const db = await MigratedDatabase.create(

@@ -1,0 +1,163 @@
+// Generates the migrations that Prisma, Drizzle and Rails write, and writes that fit the schema after each.
+import type { SeededRandom } from '@moldau/runtime/simulated';
+
+interface ColumnType {
+  readonly name: string;
+  readonly constant: string;
+  /** Gives another value for each row. */
+  readonly volatile: string;
+}
+
+interface Column {
+  name: string;
+  type: ColumnType;
+}
+
+const NUMBER = '(random() * 1000)::int';
+const TEXT = { name: 'text', constant: "'a'", volatile: 'left(md5(random()::text), 5)' };
+/** The source and to_jsonb give these types the same JSON. */
+const TYPES: readonly ColumnType[] = [
+  TEXT,
+  { name: 'int', constant: '7', volatile: NUMBER },
+  { name: 'bigint', constant: '7', volatile: NUMBER },
+  { name: 'boolean', constant: 'true', volatile: 'random() < 0.5' },
+  { name: 'uuid', constant: `'${'0'.repeat(32)}'`, volatile: 'gen_random_uuid()' },
+];
+const PARTITION_IDS = 1000;
+
+/** A table with the key `id`, the enum column `state`, and columns that come and go. */
+export class GeneratedTable {
+  readonly name: string;
+  readonly #random: SeededRandom;
+  readonly #isPartitioned: boolean;
+  #columns: Column[] = [];
+  /** The numbers of the partitions. Each has a range of PARTITION_IDS ids. */
+  #partitions = [0];
+  #label = 'b';
+  #counter = 0;
+
+  constructor(name: string, random: SeededRandom, isPartitioned: boolean) {
+    this.name = name;
+    this.#random = random;
+    this.#isPartitioned = isPartitioned;
+  }
+
+  create(): string {
+    const t = this.name;
+    const table = `create type ${t}_state as enum ('a', 'b'); create table ${t} (id int primary key, state ${t}_state)`;
+    if (!this.#isPartitioned) return table;
+    return `${table} partition by range (id); create table ${t}_0 partition of ${t} ${toBounds(0)}`;
+  }
+
+  /** Returns two inserts, an update and sometimes a delete. */
+  write(): string {
+    const t = this.name;
+    const names = ['id', 'state', ...this.#columns.map(({ name }) => name)];
+    const values = [`'${this.#label}'`, ...this.#columns.map(({ type }) => type.volatile)];
+    const insert = (): string => {
+      const id = this.#pick(this.#partitions) * PARTITION_IDS + ++this.#counter;
+      return `insert into ${t} (${names.join()}) values (${id}, ${values.join()});`;
+    };
+    return `${insert()} ${insert()} update ${t} set state = 'a' where id % 7 = ${this.#random.integer(7)};
+      delete from ${t} where id % 11 = ${this.#random.integer(11)}`;
+  }
+
+  migrate(): string {
+    const column = this.#columns.length === 0 ? undefined : this.#pick(this.#columns);
+    return this.#pick([
+      ...this.#listTableMigrations(),
+      ...(column === undefined ? [] : this.#listColumnMigrations(column)),
+      ...(this.#isPartitioned ? this.#listPartitionMigrations() : this.#listPlainMigrations()),
+    ])();
+  }
+
+  #listTableMigrations(): (() => string)[] {
+    const t = this.name;
+    const name = `c${++this.#counter}`;
+    const type = this.#pick(TYPES);
+    const add = (rest: string) => (): string => {
+      this.#columns.push({ name, type });
+      return `alter table ${t} add ${name} ${type.name}${rest}`;
+    };
+    return [
+      add(''),
+      add(` not null default ${type.constant}`),
+      add(` default (${type.volatile})`),
+      add(` default ${type.constant}; alter table ${t} alter ${name} drop default`),
+      add(`; update ${t} set ${name} = ${type.volatile}; alter table ${t} alter ${name} set not null`),
+      () => `alter type ${t}_state add value '${name}'`,
+      () => {
+        const label = this.#label;
+        this.#label = name;
+        return `alter type ${t}_state rename value '${label}' to '${name}'`;
+      },
+      () => `create type ${t}_new as enum ('a', '${this.#label}');
+        alter table ${t} alter state type ${t}_new using state::text::${t}_new;
+        drop type ${t}_state; alter type ${t}_new rename to ${t}_state`,
+    ];
+  }
+
+  #listColumnMigrations(column: Column): (() => string)[] {
+    const alter = `alter table ${this.name}`;
+    const { name, type } = column;
+    return [
+      () => `${alter} alter ${name} drop not null`,
+      () => `${alter} alter ${name} set default ${type.constant}`,
+      () => `create index on ${this.name} (${name})`,
+      () => `${alter} alter ${name} type ${type.name} using ${type.volatile}`,
+      () => `${alter} drop ${name}, add ${name} ${type.name}`,
+      () => {
+        column.name = `c${++this.#counter}`;
+        return `${alter} rename ${name} to ${column.name}`;
+      },
+      () => {
+        column.type = TEXT;
+        return `${alter} alter ${name} drop default, alter ${name} type text`;
+      },
+      () => {
+        this.#columns = this.#columns.filter((each) => each !== column);
+        return `${alter} drop ${name}`;
+      },
+    ];
+  }
+
+  #listPartitionMigrations(): (() => string)[] {
+    const t = this.name;
+    const number = ++this.#counter;
+    const existing = this.#pick(this.#partitions);
+    const add = (statement: string) => (): string => {
+      this.#partitions.push(number);
+      return `${statement} ${toBounds(number)}`;
+    };
+    const remove = (statement: string) => (): string => {
+      this.#partitions = this.#partitions.filter((each) => each !== existing);
+      return `${statement} ${t}_${existing}`;
+    };
+    const columns = this.#columns.map(({ name }) => `, ${name}`).join('');
+    return [
+      add(`create table ${t}_${number} partition of ${t}`),
+      add(`create table ${t}_${number} (like ${t}); insert into ${t}_${number} (id${columns})
+        select ${number * PARTITION_IDS}${columns} from ${t} limit 1; alter table ${t} attach partition ${t}_${number}`),
+      () => `truncate ${t}_${existing}`,
+      ...(this.#partitions.length > 1 ? [remove('drop table')] : []),
+    ];
+  }
+
+  /** PostgreSQL cannot change the type of a partition key. */
+  #listPlainMigrations(): (() => string)[] {
+    const t = this.name;
+    return [
+      () => `alter table ${t} alter id type bigint`,
+      () => `create table ${t}_copy (like ${t} including all); insert into ${t}_copy select * from ${t} where id % 3 > 0;
+        drop table ${t}; alter table ${t}_copy rename to ${t}`,
+    ];
+  }
+
+  #pick<T>(items: readonly T[]): T {
+    return items[this.#random.integer(items.length)]!;
+  }
+}
+
+function toBounds(partition: number): string {
+  return `for values from (${partition * PARTITION_IDS}) to (${(partition + 1) * PARTITION_IDS})`;
+}
