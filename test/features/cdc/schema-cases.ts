@@ -51,18 +51,16 @@ export const CASES: CaseTable = {
       const events = topic(name, { key: nullable(key), value: down.avro<string>({ schema }) });
       return sendToOutbox(client, events, { key: { id: text }, value: text });
     };
-    await f.start(config);
+    await f.start({ ...config, ...avro(f) });
     await assert.rejects(send('invalid', { schema: '"int"' }), { code: 'SERIALIZATION_FAILED' });
     await send('a');
     await send('incompatible', { schema: '{"type": "enum", "name": "E", "symbols": ["incompatible"]}' });
     await send('b');
-    await f.events('message', 1);
+    const rejected = f.follow(`${f.name}.message`);
     const records = f.follow(name);
-    await f.until(() => records.length === 2);
-    await send('c', { url: 'http://registry.invalid/schema-registry' });
-    await f.waitForFailure(/not the registry of a broker.*"outbox\.schema\.registry\.url"/);
-    await f.start({ ...config, 'outbox.schema.registry.url': f.broker.schemaRegistryUrl });
-    await f.until(() => records.length === 3);
+    await send('unknown', { url: 'http://127.0.0.1:1/schema-registry' });
+    await send('c');
+    await f.until(() => records.length === 3 && rejected.length === 2);
     const registry = openRegistry(f);
     const decoded = records.map(async ({ key, value }) => [
       (await registry.protobuf<{ id: string }>().decode(key!)).id,

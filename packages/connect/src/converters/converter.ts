@@ -10,6 +10,7 @@
 
 import type { Clock } from '@moldau/runtime';
 import type { KafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
+import type { RegistryClient } from '@moldau/schemas/client/registry-client';
 import type { Data } from '@moldau/schemas/data/schema';
 import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
 import type { ConfigSection } from '../config/parse-config.ts';
@@ -25,9 +26,16 @@ import { RetriableError } from '../connector.ts';
 export interface Converter {
   /** True if `write` checks a struct against its schema itself, and accepts whatever conform() does. */
   readonly checksStructs?: boolean;
+  readonly registry?: ConverterRegistry;
   read(bytes: Uint8Array, topic: string): Data | Promise<Data>;
   /** @param isExternal see `SourceRecord.hasExternalSchemas` */
   write(data: Data, topic: string, isExternal?: boolean): Uint8Array | null | Promise<Uint8Array | null>;
+}
+
+/** The schema registry of a converter. The client has the converter's credentials and TLS options. */
+export interface ConverterRegistry {
+  readonly urls: readonly string[];
+  readonly client: RegistryClient;
 }
 
 export interface ConverterContext {

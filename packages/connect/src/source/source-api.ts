@@ -2,6 +2,7 @@
 
 import type { HeadersToSend } from '@moldau/client';
 import type { DataSchema } from '@moldau/schemas/data/schema';
+import type { ConverterRegistry } from '../converters/converter.ts';
 
 /**
  * A record that a source produces. If no converter is configured, objects are sent as JSON and strings as
@@ -85,6 +86,8 @@ export interface SourceTransactions {
   readonly producerId: number;
   /** The advertised hosts of the cluster's brokers. */
   readonly brokerHosts: readonly string[];
+  /** The schema registries of the source's converters. */
+  readonly registries: readonly ConverterRegistry[];
 }
 
 export interface RecoveryPoint {

@@ -112,6 +112,7 @@ export class SourceProducer {
           return getProducerId();
         },
         brokerHosts: Array.from(kafka.cluster.image.brokers.values(), ({ host }) => host),
+        registries: [conversion.value, conversion.key].flatMap((converter) => converter?.registry ?? []),
         get: (partition) => committed.get(partition),
         findRecoveryPoints: () =>
           this.#read(async () => {

@@ -24,7 +24,7 @@ import { ChangeProcessor } from './change-processor.ts';
 import { ColumnFilter } from './column-filter.ts';
 import { BATCH_RECORDS, EventWriter } from './events/event-writer.ts';
 import { TableFormat } from './events/table-format.ts';
-import { OutboxSchemas } from './outbox-schemas.ts';
+import type { OutboxSchemas } from './outbox-schemas.ts';
 import type { CONFIG_DEF } from './postgres-source-configs.ts';
 import { checkColumnFilter, inspectDatabase } from './preflight.ts';
 import { Migrations } from './repair/migrations.ts';
@@ -71,6 +71,7 @@ export interface CaptureStatus {
   /** Returns how the topics can differ from the database. */
   findWarnings: () => readonly string[];
   readonly setAside: SetAsideTables;
+  readonly outboxSchemas: OutboxSchemas;
   /** True until a session has started. */
   isFirstSession: boolean;
   /** The tables and the warnings that have been logged, and still apply. */
@@ -403,8 +404,8 @@ export class CaptureSession {
   async #follow(stream: ReplicationStream): Promise<void> {
     const { clock, signal, events, position, plan, repairs } = this.#work;
     using snapshot = new IncrementalSnapshot(this.#work);
-    const registryUrl = this.#config.configs['outbox.schema.registry.url'];
-    const outboxSchemas = new OutboxSchemas(registryUrl, this.#transactions.brokerHosts);
+    const { outboxSchemas } = this.#status;
+    outboxSchemas.startSession(this.#transactions);
     const processor = new ChangeProcessor(this.#work, this.#catalog, snapshot, outboxSchemas);
     this.#status.findProblem = () => this.#problems[0] ?? snapshot.problem;
     const heartbeatMs = this.#config.configs['heartbeat.interval.ms'];

@@ -1,22 +1,34 @@
 // Adds the schema ids to the outbox events that an application has written while its registry was down.
 //
-// Any user of the database can write such an event, so its URL and its subject are not trusted.
+// Any user of the database can write such an event, so its URL, its subject and its schema are not trusted.
 //
 // Invariants:
-// - Requests go only to the configured registry, or else to a registry's path on the host of a broker.
-// - A schema is registered only under a subject that is named after the event's topic.
+// - Requests go only to the configured registry, a converter's registry, or a broker's default registry URL.
+// - An event never fails the source, and delays it for a limited time.
+// - A schema is registered only under a subject that is named after the event's topic, and at a limited rate.
 
 import { lacksId, type OutboxMessage, type OutboxPart } from '@moldau/client/outbox-message';
 import type { BytesWithoutId } from '@moldau/client/serde';
+import type { Clock } from '@moldau/runtime';
 import { RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
 import { writeFrame } from '@moldau/schemas/client/wire-format';
 import { hash } from 'node:crypto';
-import { ConnectorFailure, RetriableError } from '../../connector.ts';
-import type { SourceRecord } from '../../source/source-api.ts';
+import { RetriableError } from '../../connector.ts';
+import type { SourceRecord, SourceTransactions } from '../../source/source-api.ts';
 
 const MAX_CACHED_IDS = 1000;
-const BROKER_PATH = /^(?:\/schema-registry)?(?:\/contexts\/\.?[\w-]+)?\/?$/;
+/** The brokers do not tell clients where their registry is, so only its default address is known. */
+const BROKER_PORT_AND_PATH = ':9080/schema-registry';
 const LOOPBACK = /^(?:localhost|127\.0\.0\.1|::1)$/;
+/** The total time for which the source waits for a registry while the brokers are available. */
+const MAX_WAIT_MS = 5 * 60_000;
+/** Each attempt needs a new session, and thus the brokers. A longer interval is usually their outage. */
+const MAX_COUNTED_INTERVAL_MS = 30_000;
+const FORGET_WAIT_AFTER_MS = 30 * 60_000;
+const DAY_MS = 24 * 60 * 60_000;
+const MAX_CHARS_PER_DAY = 2_000_000;
+/** A shorter schema counts as this long, which limits the number of schemas. */
+const MIN_SCHEMA_CHARS = 2000;
 const ADVICE =
   'Set "outbox.schema.registry.url" to the registry of the application, with any user and password.';
 
@@ -24,21 +36,33 @@ export type CompletedEvent =
   | { readonly ok: true; readonly record: SourceRecord }
   | { readonly ok: false; readonly reason: string };
 
-export class OutboxSchemas {
-  readonly #configuredUrl: string | undefined;
-  readonly #brokerHosts: ReadonlySet<string>;
-  /** By the hash of the request. A failover that loses an id also ends the session, and thus this cache. */
-  readonly #ids = new Map<string, number>();
+type KnownAddresses = Pick<SourceTransactions, 'brokerHosts' | 'registries'>;
 
-  constructor(configuredUrl: string | undefined, brokerHosts: readonly string[]) {
-    this.#configuredUrl = configuredUrl;
-    this.#brokerHosts = new Set(brokerHosts.map(normalizeHost));
+/** It outlives the source's sessions, so that a retry does not reset its limits. */
+export class OutboxSchemas {
+  readonly #configured: RegistryClient | undefined;
+  readonly #clock: Pick<Clock, 'monotonic'>;
+  /** By the hash of the request. */
+  readonly #ids = new Map<string, number>();
+  #known: KnownAddresses = { brokerHosts: [], registries: [] };
+  #wait: { readonly request: string; readonly failedAtMs: number; readonly totalMs: number } | undefined;
+  #day = { startMs: -Infinity, registeredChars: 0 };
+
+  constructor(configuredUrl: string | undefined, clock: Pick<Clock, 'monotonic'>) {
+    this.#configured = configuredUrl === undefined ? undefined : new RegistryClient({ url: configuredUrl });
+    this.#clock = clock;
+  }
+
+  /** Forgets the ids, because a failover that loses an id also ends the session. */
+  startSession(known: KnownAddresses): void {
+    this.#known = known;
+    this.#ids.clear();
   }
 
   /**
-   * Returns the record to publish, or why the registry rejects its schema.
+   * Returns the record to publish, or why the event has no schema id.
    *
-   * @throws RetriableError if the registry is unavailable, or ConnectorFailure if the source cannot use it
+   * @throws RetriableError if the registry is unavailable, and the source can still wait for it
    */
   async complete(message: OutboxMessage): Promise<CompletedEvent> {
     try {
@@ -47,48 +71,89 @@ export class OutboxSchemas {
       return { ok: true, record: { ...message, key, value, isSerialized: true } };
     } catch (cause) {
       if (!(cause instanceof RegistryError)) throw cause;
-      const reason = `The source cannot get the schema id of an outbox event for ${message.topic}: ${cause.message}.`;
-      if (cause.code === 'UNAVAILABLE') throw new RetriableError(reason, { cause });
-      if (cause.code === 'ACCESS_DENIED' || cause.code === 'UNEXPECTED_RESPONSE')
-        throw new ConnectorFailure(`${reason} ${ADVICE}`, { cause });
-      return { ok: false, reason };
+      const reason = describeFailure(message.topic, cause);
+      const isSchemaFault = ['NOT_FOUND', 'INCOMPATIBLE', 'REJECTED'].includes(cause.code);
+      return { ok: false, reason: isSchemaFault ? reason : `${reason} ${ADVICE}` };
     }
   }
 
   async #addId(topic: string, part: OutboxPart): Promise<Uint8Array | null> {
     if (!lacksId(part)) return part;
-    const { body, ...request } = part;
-    const cacheKey = hash('sha256', JSON.stringify(request));
-    const id = this.#ids.get(cacheKey) ?? (await this.#findId(topic, part));
-    if (this.#ids.size === MAX_CACHED_IDS) this.#ids.clear();
-    this.#ids.set(cacheKey, id);
-    return writeFrame(id, body);
+    const { body, ...fields } = part;
+    const request = hash('sha256', JSON.stringify(fields));
+    try {
+      const id = this.#ids.get(request) ?? (await this.#findId(topic, part));
+      if (this.#wait?.request === request) this.#wait = undefined;
+      if (this.#ids.size === MAX_CACHED_IDS) this.#ids.clear();
+      this.#ids.set(request, id);
+      return writeFrame(id, body);
+    } catch (cause) {
+      if (cause instanceof RegistryError && cause.retriable && this.#countWait(request) < MAX_WAIT_MS)
+        throw new RetriableError(describeFailure(topic, cause), { cause });
+      throw cause;
+    }
+  }
+
+  /** Returns the time waited so far. All events share it, so that more events cause no longer wait. */
+  #countWait(request: string): number {
+    const failedAtMs = this.#clock.monotonic();
+    const last = this.#wait;
+    const totalMs =
+      last === undefined || failedAtMs - last.failedAtMs > FORGET_WAIT_AFTER_MS
+        ? 0
+        : last.totalMs + Math.min(failedAtMs - last.failedAtMs, MAX_COUNTED_INTERVAL_MS);
+    this.#wait = { request, failedAtMs, totalMs };
+    return totalMs;
   }
 
   async #findId(topic: string, part: BytesWithoutId): Promise<number> {
     const { subject, schema, schemaType, normalize } = part;
-    const client = new RegistryClient({ url: this.#configuredUrl ?? this.#requireBrokerUrl(part.registry) });
+    const client = this.#configured ?? this.#requireKnownRegistry(part.registry);
     const request = [subject, { schema, schemaType }, { normalize }] as const;
     const registers = part.autoRegister && [`${topic}-key`, `${topic}-value`].includes(subject);
-    const { id } = await (registers ? client.register(...request) : client.lookup(...request));
+    try {
+      return (await client.lookup(...request)).id;
+    } catch (error) {
+      if (!(registers && error instanceof RegistryError && error.code === 'NOT_FOUND')) throw error;
+    }
+    const nowMs = this.#clock.monotonic();
+    if (nowMs - this.#day.startMs >= DAY_MS) this.#day = { startMs: nowMs, registeredChars: 0 };
+    const chars = Math.max(schema.length, MIN_SCHEMA_CHARS);
+    if (this.#day.registeredChars + chars > MAX_CHARS_PER_DAY)
+      throw new RegistryError(
+        'REJECTED',
+        `The source has reached its daily limit of new schemas. Register the schema under ${subject}`,
+      );
+    const { id } = await client.register(...request);
+    this.#day.registeredChars += chars;
     return id;
   }
 
-  #requireBrokerUrl(text: string): string {
-    const url = URL.parse(text);
-    if (
-      url !== null &&
-      /^https?:$/.test(url.protocol) &&
-      this.#brokerHosts.has(normalizeHost(url.hostname)) &&
-      BROKER_PATH.test(url.pathname)
-    )
-      return url.origin + url.pathname;
-    throw new ConnectorFailure(
-      `An outbox event needs a schema id from ${JSON.stringify(text.slice(0, 200))}, which is not the registry of a broker. ${ADVICE}`,
+  /** The application's URL must match, because an id from another registry would name another schema. */
+  #requireKnownRegistry(text: string): RegistryClient {
+    const address = normalizeUrl(text);
+    const { registries, brokerHosts } = this.#known;
+    const found = registries.find(({ urls }) => urls.some((url) => normalizeUrl(url) === address));
+    if (address !== undefined && found !== undefined) return found.client;
+    const url = brokerHosts
+      .map((host) => (host.includes(':') ? `[${host}]` : host) + BROKER_PORT_AND_PATH)
+      .flatMap((rest) => [`http://${rest}`, `https://${rest}`])
+      .find((candidate) => normalizeUrl(candidate) === address);
+    if (address !== undefined && url !== undefined) return new RegistryClient({ url });
+    throw new RegistryError(
+      'REJECTED',
+      `The source does not know the registry ${JSON.stringify(text.slice(0, 200))}. ${ADVICE.slice(0, -1)}`,
     );
   }
 }
 
-function normalizeHost(host: string): string {
-  return host.toLowerCase().replaceAll(/[[\]]/g, '').replace(LOOPBACK, 'localhost');
+function describeFailure(topic: string, { message }: RegistryError): string {
+  return `The source cannot get the schema id of an outbox event for ${topic}: ${message}.`;
+}
+
+function normalizeUrl(text: string): string | undefined {
+  const url = URL.parse(text);
+  if (url === null) return undefined;
+  const host = url.hostname.replaceAll(/[[\]]/g, '').replace(LOOPBACK, 'localhost');
+  return `${url.protocol}//${host}:${url.port}${url.pathname.replace(/\/$/, '')}`;
 }

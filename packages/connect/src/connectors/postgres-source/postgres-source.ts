@@ -12,6 +12,7 @@ import { urlWarnings } from '../postgres/postgres-writer.ts';
 import { CaptureConfig, findConfigErrors } from './capture-config.ts';
 import { CaptureSession, type CaptureStatus } from './capture-session.ts';
 import { ColumnFilter } from './column-filter.ts';
+import { OutboxSchemas } from './outbox-schemas.ts';
 import {
   CONFIG_DEF,
   CONFIGS_THAT_MUST_BE_OFF,
@@ -79,6 +80,7 @@ export const postgresSource = defineSource({
       findProblem: () => undefined,
       findWarnings: () => [],
       setAside: new SetAsideTables(context),
+      outboxSchemas: new OutboxSchemas(config.configs['outbox.schema.registry.url'], context.clock),
       isFirstSession: true,
       tables: new Set(),
       warnings: new Set(),

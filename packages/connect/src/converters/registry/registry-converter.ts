@@ -34,10 +34,11 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import { type Data, type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
 import type { SchemaType } from '@moldau/schemas/language';
 import { ConnectorFailure } from '../../connector.ts';
-import { type Converter, RegistryUnavailableError } from '../converter.ts';
+import { type Converter, type ConverterRegistry, RegistryUnavailableError } from '../converter.ts';
 import { registerExternalSchema } from './register-external-schema.ts';
 
 export interface RegistryOptions {
+  readonly urls: readonly string[];
   readonly type: SchemaType;
   readonly part: 'key' | 'value';
   /** Whether new schemas are registered (`auto.register.schemas`). */
@@ -84,6 +85,10 @@ export class RegistryConverter implements Converter {
     this.#readers = new SchemaCache(cache);
     this.#writers = new SchemaCache(cache);
     this.#lostIds = new LostIdWait(registry, options.now);
+  }
+
+  get registry(): ConverterRegistry {
+    return { urls: this.#options.urls, client: this.#registry };
   }
 
   read(bytes: Uint8Array): Data | Promise<Data> {

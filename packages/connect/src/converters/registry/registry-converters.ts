@@ -153,6 +153,7 @@ function open(
   const inherits = config['basic.auth.credentials.source'] === 'SASL_INHERIT';
   const registry = new RegistryClient(inherits ? withKafkaCredentials(options, kafkaCredentials) : options);
   return new RegistryConverter(registry, loadFormat, {
+    urls: options.url,
     type,
     part,
     register: config['auto.register.schemas'],
