@@ -14,7 +14,7 @@ export {
 export { authenticate, authenticateWithScram, computeScramProof, handshake } from './requests/sasl.ts';
 export { buildMessage, type RequestSender, sendRequest } from './requests/send-request.ts';
 export { createTopic, describeTopic, fetch, newProducerId, produce, readAll } from './requests/topics.ts';
-export { backUpDataDirectory } from './simulation/back-up-data-directory.ts';
+export { backUpDataDirectory } from './back-up-data-directory.ts';
 export { runClusterSimulation } from './simulation/cluster-simulation.ts';
 export { runShareSimulation } from './simulation/share-simulation.ts';
 export { DisconnectedError, SimulatedClient } from './simulation/simulated-client.ts';

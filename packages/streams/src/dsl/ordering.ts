@@ -15,7 +15,13 @@ import { type SortConfig, sortNode } from '../operators/sort.ts';
 import type { TableNode } from '../operators/tables.ts';
 import { delaysOf, type Links, upstreamOf } from '../topology/links.ts';
 import { type Node, SORT_STORE_KIND, type StoreDefinition } from '../topology/node.ts';
-import type { Graph } from './graph.ts';
+
+/** The part of the graph that the rules change. */
+interface Graph {
+  defineStore(name: string, kind: string, traits?: Pick<StoreDefinition, 'historyOf'>): StoreDefinition;
+  findStore(name: string): StoreDefinition | undefined;
+  insertBefore(node: Node, inserted: Node): void;
+}
 
 /** Changes the graph, and returns true, if the topology needs that. */
 type Rule = (links: Links) => boolean;

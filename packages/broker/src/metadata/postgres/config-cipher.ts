@@ -24,7 +24,7 @@ import {
   ENCRYPTED_PREFIX as PREFIX,
   type ValueCipher,
   type ValueMapper,
-} from '../value-cipher.ts';
+} from '../../security/value-cipher.ts';
 import { fingerprintKey, IdentityTables } from './cluster-identity.ts';
 import { readSnapshot } from './metadata-tables.ts';
 

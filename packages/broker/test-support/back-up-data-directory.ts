@@ -1,6 +1,6 @@
 // Backs up and restores the data directory of a simulated broker by copying its files, as an operator would.
 import type { Disk } from '@moldau/runtime';
-import type { SimulatedCluster } from './simulated-cluster.ts';
+import type { SimulatedCluster } from './simulation/simulated-cluster.ts';
 
 const ZEROS = Buffer.alloc(256 * 1024);
 let backups = 0;
