@@ -10,11 +10,11 @@
 
 import type { Clock } from '@moldau/runtime';
 import type { KafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
-import type { RegistryClient } from '@moldau/schemas/client/registry-client';
 import type { Data } from '@moldau/schemas/data/schema';
 import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
 import type { ConfigSection } from '../config/parse-config.ts';
 import { RetriableError } from '../connector.ts';
+import type { ConverterRegistry } from './converter-registry.ts';
 
 /**
  * Deserializes and serializes keys or values. Both methods return a promise only when they need to call a
@@ -30,12 +30,6 @@ export interface Converter {
   read(bytes: Uint8Array, topic: string): Data | Promise<Data>;
   /** @param isExternal see `SourceRecord.hasExternalSchemas` */
   write(data: Data, topic: string, isExternal?: boolean): Uint8Array | null | Promise<Uint8Array | null>;
-}
-
-/** The schema registry of a converter. The client has the converter's credentials and TLS options. */
-export interface ConverterRegistry {
-  readonly urls: readonly string[];
-  readonly client: RegistryClient;
 }
 
 export interface ConverterContext {

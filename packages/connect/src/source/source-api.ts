@@ -2,7 +2,7 @@
 
 import type { HeadersToSend } from '@moldau/client';
 import type { DataSchema } from '@moldau/schemas/data/schema';
-import type { ConverterRegistry } from '../converters/converter.ts';
+import type { ConverterRegistry } from '../converters/converter-registry.ts';
 
 /**
  * A record that a source produces. If no converter is configured, objects are sent as JSON and strings as

@@ -34,7 +34,8 @@ import { DataError } from '@moldau/schemas/data/data-error';
 import { type Data, type DataSchema, memoizeBySchema } from '@moldau/schemas/data/schema';
 import type { SchemaType } from '@moldau/schemas/language';
 import { ConnectorFailure } from '../../connector.ts';
-import { type Converter, type ConverterRegistry, RegistryUnavailableError } from '../converter.ts';
+import { type Converter, RegistryUnavailableError } from '../converter.ts';
+import type { ConverterRegistry } from '../converter-registry.ts';
 import { registerExternalSchema } from './register-external-schema.ts';
 
 export interface RegistryOptions {
