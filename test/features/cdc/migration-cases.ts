@@ -126,7 +126,9 @@ export const CASES: CaseTable = {
     await db.start(config);
     await db.start(config);
     assert.match(f.status.warning!, /public\.t can differ.*rewritten.*snapshot\.request\.tables=public\.t/);
-    assert.equal(db.listOperations('t').replace('rr', ''), '');
+    await db.sql('delete from t where id = 1');
+    await f.until(() => db.listOperations('t').endsWith('d'));
+    assert.equal(db.listOperations('t'), 'rrd');
     await db.start({ ...config, 'snapshot.request.tables': 'public.t', 'snapshot.request.id': '1' });
     await db.waitUntilEqual('t');
     await f.until(() => f.status.warning === undefined);

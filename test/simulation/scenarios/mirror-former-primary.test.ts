@@ -120,7 +120,10 @@ for (const reversal of ['switch', 'failback'] as const)
         await source.kafka.admin.groups.alterOffsets('reader', [{ ...ORDERS, offset }]);
         const command = reversal === 'switch' ? target.switch() : source.failBack(target, () => {});
         command.catch(() => {});
-        while (source.mirrorState !== state) await world.sleep(1);
+        for (let waitedMs = 0; source.mirrorState !== state; waitedMs++) {
+          assert(waitedMs < 60 * SECOND, `the ${reversal} has not reached the state ${state}`);
+          await world.sleep(1);
+        }
         target.brokers.crash(0);
         await source.alter('failover');
         await send(source, ['c', 'd']);

@@ -1,6 +1,6 @@
 // Tier: ci, because each case runs several deployments.
 import assert from 'node:assert/strict';
-import { it } from 'node:test';
+import { before, it } from 'node:test';
 import { json, nullable, SerdeNotReadyError, type StandardSchema, string, topic } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import type { StreamsOptions } from '@moldau/streams';
@@ -22,8 +22,9 @@ const clicks = topic('clicks', { key: string(), value: json<number>() });
 const results = (name: string) => topic(name, { key: string(), value: nullable(json()) });
 const OUTPUTS = ['sums', 'named', 'noted'];
 
+before(loadAdminModules);
+
 async function setUp(world: World) {
-  await loadAdminModules();
   const kafka = world.connect();
   for (const name of ['orders', 'notes', 'customers', 'clicks', ...OUTPUTS])
     await kafka.admin.topics.create({ topic: name, partitions: 2 });

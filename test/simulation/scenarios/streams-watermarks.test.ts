@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict';
-import { it } from 'node:test';
+import { before, it } from 'node:test';
 import { json, string, topic } from '@moldau/client';
 import { createLogger } from '@moldau/client/logger';
 import { describeApplication } from '@moldau/streams/admin';
 import { Application, StateDatabase } from '@moldau/streams/test-support';
+import { loadAdminModules } from '../admin-modules.ts';
 import { MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 const orders = topic('orders', { key: string(), value: json<number>() });
 const payments = topic('payments', { key: string(), value: json<number>() });
+
+before(loadAdminModules);
 
 async function setUp(world: World) {
   const kafka = world.connect();

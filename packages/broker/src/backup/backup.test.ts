@@ -67,6 +67,22 @@ describe('uploads', () => {
       assert.deepEqual(await fixture.restoreValues('idle'), ['old']);
     }));
 
+  test('reports a shutdown during the wait after a crash, and uploads the rest at the next start', () =>
+    simulateBackup({}, async (fixture, client) => {
+      const { primary } = fixture;
+      await createTopic(client, 't');
+      await put(primary, 't', 'first');
+      await primary.sleep(POINT_MS);
+      fixture.crash('powerCut');
+      await primary.start();
+      await put(primary, 't', 'last');
+      await primary.stop();
+      assert(primary.logged.some((line) => line.includes('backup.incomplete')));
+      await primary.start();
+      await primary.sleep(TAKEOVER_MS);
+      assert.deepEqual(await fixture.restoreValues('t'), ['first', 'last']);
+    }));
+
   test('writes nothing while the broker is idle, and stays healthy', () =>
     simulateBackup({}, async ({ primary, store }, client) => {
       await createTopic(client, 't');

@@ -168,7 +168,6 @@ function extents(clusterId: string, id: string, endOffset: number): TopicExtents
   return { clusterId, topics: new Map([['shop.public.t', { id, startOffset: 0, endOffset }]]) };
 }
 
-/** Starts a session of a source that has copied its table. */
 test('a changed or new outbox table is never copied, and is reported if it can lack events', async () => {
   for (const [change, hasAllTables, isReported] of [
     [{ key: ['id', 'n'] }, false, false],
@@ -216,6 +215,7 @@ test('a table that no repair can restore fails the task', async () => {
     assert.equal(tables.onFailure(failure, await open(raw)), failure);
 });
 
+/** Starts a session of a source that has copied its table. */
 async function open(raw: RawConfig, stored: Readonly<Record<string, SourceOffset>> = {}, nowMs = 0) {
   const shop = {
     'connector.class': 'postgres-source',
