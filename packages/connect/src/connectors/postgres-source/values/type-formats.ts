@@ -169,7 +169,9 @@ function numericFormat(modifier: number, options: FormatOptions, isKey: boolean)
   if (modifier >= 0) {
     // The scale is an 11-bit signed integer.
     const scale = (((modifier - MODIFIER_OFFSET) & 0x7ff) ^ 1024) - 1024;
-    return { ...decimalFormat(decimalSchema(scale, (modifier - MODIFIER_OFFSET) >> 16), options), scale };
+    const format = decimalFormat(decimalSchema(scale, (modifier - MODIFIER_OFFSET) >> 16), options);
+    const isPadded = options['decimal.handling.mode'] === 'string' && scale > 0;
+    return { ...format, scale, ...(isPadded && { oldZero: `0.${'0'.repeat(scale)}` }) };
   }
   if (options['decimal.handling.mode'] !== 'precise') return decimalFormat(VARIABLE_SCALE_DECIMAL, options);
   const stripZeros = (text: string): string => (text.includes('.') ? text.replace(/\.?(?<!0)0+$/, '') : text);
