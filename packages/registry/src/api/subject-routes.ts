@@ -57,7 +57,8 @@ export const subjectRoutes: readonly Route[] = [
     operation: 'READ',
     resource: 'subject',
     handle(call) {
-      const [keys, values] = [call.query.all('key'), call.query.all('value')];
+      const keys = call.query.all('key');
+      const values = call.query.all('value');
       if (keys.length !== values.length)
         throw new RegistryError('BAD_REQUEST', 'Each "key" parameter needs one "value" parameter.');
       const entry = visibleVersions(call).findLast(({ schema }) =>

@@ -224,10 +224,9 @@ export class Registration {
   async #withInheritedTags(subject: string, probe: Probe): Promise<Probe> {
     const latest = this.#state.versions(subject).findLast(isLive)?.schema;
     if (latest?.type !== probe.type) return probe;
-    const [previous, next] = [latest, probe].map((schema) =>
-      resolveSource(this.#state, schema, schema.context),
-    );
-    return { ...probe, text: await this.#analyzer.propagateTags(previous!, next!, probe.owner) };
+    const previous = resolveSource(this.#state, latest, latest.context);
+    const next = resolveSource(this.#state, probe, probe.context);
+    return { ...probe, text: await this.#analyzer.propagateTags(previous, next, probe.owner) };
   }
 
   async #findVersion(

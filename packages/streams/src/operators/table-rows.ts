@@ -154,7 +154,7 @@ class History {
 
   /** Counts a change as unsorted if its key has been read as of a later time. */
   countIfRead(id: string, time: number): void {
-    if (time < this.#readTimes[slotOf(id)]!) this.#context.count('unsorted', this.#store.id.split('/')[0]!);
+    if (time < this.#readTimes[slotOf(id)]!) this.#context.count('unsorted', this.#store.name);
   }
 
   /** Notes that the row `old` is replaced or deleted at `timestamp`. */

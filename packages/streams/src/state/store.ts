@@ -165,6 +165,11 @@ export class Store implements Undoable {
     this.#sealedProgress = this.header;
   }
 
+  /** The id without its partition. */
+  get name(): string {
+    return this.id.slice(0, this.id.lastIndexOf('/'));
+  }
+
   get progress(): Progress {
     return this.#progress;
   }

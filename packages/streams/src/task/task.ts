@@ -296,7 +296,7 @@ export class Task implements TaskContext {
       if (error instanceof SerdeNotReadyError || isFatal(error)) throw error;
       this.#undo(undoLength, outputs);
       this.uncommittedBytes = uncommittedBytes;
-      const name = store.id.slice(0, store.id.lastIndexOf('/'));
+      const { name } = store;
       const record: RawRecord = {
         topic: changelogTopic(this.#host.topology.id, name),
         partition: this.partition,

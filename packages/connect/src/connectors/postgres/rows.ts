@@ -297,7 +297,8 @@ export function writeStatement(
     return { text: `insert into ${table} select from generate_series(1, $1::int)`, values: [rows.length] };
   const values = columns.map((_, index) => rows.map((row) => row.values[index]));
   const names = columns.map(quoteIdentifier);
-  const [keys, fields] = [names.slice(0, keyCount), names.slice(keyCount)];
+  const keys = names.slice(0, keyCount);
+  const fields = names.slice(keyCount);
   const casts = columns.map((name, index) => `u.c${index}::${definition.columns.get(name)!.cast}`);
   const keyCasts = casts.slice(0, keyCount).join(', ');
   const selected = casts.map((cast, index) => `${cast} as ${names[index]}`).join(', ');

@@ -317,7 +317,8 @@ function findObstacle(
   viaRoot: boolean,
 ): string | undefined {
   const { quoted } = table;
-  const [name, user] = [config.publication, quoteIdentifier(config.user)];
+  const name = config.publication;
+  const user = quoteIdentifier(config.user);
   if (table.partitioned && !viaRoot)
     return `The changes of ${quoted} have the names of its partitions. Include those, or use a new publication with "publish.via.partition.root".`;
   if (!table.logged) return `The table ${quoted} is unlogged. Run: ALTER TABLE ${quoted} SET LOGGED;`;

@@ -157,7 +157,8 @@ export function toCondition(table: CurrentTable, comparison: '>' | '=' = '>'): s
     terms[position]!.join(` operator(${table.operatorSchemas[position]}.${operator}) `);
   if (comparison === '=') return terms.map((_, position) => compare(position, '=')).join(' and ');
   if (new Set(table.operatorSchemas).size === 1) {
-    const [columns, values] = [0, 1].map((side) => terms.map((term) => term[side]).join(', '));
+    const columns = terms.map(([column]) => column).join(', ');
+    const values = terms.map(([, value]) => value).join(', ');
     return `(${columns}) operator(${table.operatorSchemas[0]}.>) (${values})`;
   }
   const after = (position: number): string =>
