@@ -17,6 +17,8 @@ import type {
 const STATE_NAMES = ['snapshots', 'tables', 'repairs', 'partitions', 'excluded', 'definitions'] as const;
 /** Enough for millions of partitions. It only guards against an edited offset. */
 const MAX_PAGES = 10_000;
+/** The size of one offset. It is less than the default of `max.message.bytes`, also with escaped quotes. */
+export const MAX_PAGE_BYTES = 512 * 1024;
 
 export type StateName = (typeof STATE_NAMES)[number];
 
@@ -78,6 +80,22 @@ export class StoredStates {
   #keyOf(state: StateName, page: number): SourcePartition {
     return { server: this.#server, state, ...(page > 0 && { page }) };
   }
+}
+
+/** Splits the entries of a state into at least one page. Only a single entry can exceed MAX_PAGE_BYTES. */
+export function toPages<Entry>(entries: Iterable<Entry>): Entry[][] {
+  const pages: Entry[][] = [[]];
+  let bytes = 0;
+  for (const entry of entries) {
+    const size = Buffer.byteLength(JSON.stringify(entry)) + 1;
+    if (bytes > 0 && bytes + size > MAX_PAGE_BYTES) {
+      pages.push([]);
+      bytes = 0;
+    }
+    pages.at(-1)!.push(entry);
+    bytes += size;
+  }
+  return pages;
 }
 
 function versionOf(page: SourceOffset | undefined): number {

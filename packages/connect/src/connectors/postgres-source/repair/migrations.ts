@@ -12,12 +12,12 @@ import { type CaptureConfig, qualify, type TableName } from '../capture-config.t
 import type { CapturedTable } from '../server/publication.ts';
 import type { DefinedTable, TableDefinition } from '../server/table-definitions.ts';
 import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
+import { toPages } from '../stored-states.ts';
 import { type Divergence, findDivergence, widest } from './find-divergence.ts';
 
 /** A migration can drop a table, and create it again later. */
 const MAX_FORMER_TABLES = 100;
 const MAX_WARNINGS = 10;
-const PAGE_CHARS = 100_000;
 const UNCAPTURED = 'It was recreated, was renamed, or was not captured for a while.';
 
 export interface MigrationsOptions {
@@ -100,17 +100,7 @@ export class Migrations {
   toOffsets(): { readonly definitions?: readonly SourceOffset[] } {
     if (!this.isChanged) return {};
     this.isChanged = false;
-    const pages: [string, TableDefinition][][] = [[]];
-    let chars = 0;
-    for (const entry of this.#definitions) {
-      if (chars >= PAGE_CHARS) {
-        pages.push([]);
-        chars = 0;
-      }
-      pages.at(-1)!.push(entry);
-      chars += JSON.stringify(entry).length;
-    }
-    return { definitions: pages.map((tables) => ({ tables })) };
+    return { definitions: toPages(this.#definitions).map((tables) => ({ tables })) };
   }
 
   #respond({ table, estimatedRows }: DefinedTable, found: Divergence): void {

@@ -15,10 +15,9 @@ import type { TopicPartition } from '@moldau/client';
 import { partitionKey } from '@moldau/primitives';
 import { ConnectorFailure, RetriableError } from '../../../connector.ts';
 import type { SourceOffset, SourceTopics, WrittenRecord } from '../../../source/source-api.ts';
+import { MAX_PAGE_BYTES, toPages } from '../stored-states.ts';
 import type { StreamPosition } from '../stream-position.ts';
 
-/** The size of one offset. It is less than the default of `max.message.bytes`, also with escaped quotes. */
-const MAX_PAGE_BYTES = 512 * 1024;
 /** This many partitions can stay in the position, so that a small source needs no further offset. */
 const FEW_PARTITIONS = 8;
 const MAX_MARKS = 3;
@@ -162,7 +161,7 @@ export class WrittenPartitions {
     this.isChanged = false;
     this.#carriedCount = 0;
     this.#recent.clear();
-    return { recent: undefined, all: toPages(this.#entries.values()) };
+    return { recent: undefined, all: toPages(this.#entries.values()).map((entries) => ({ entries })) };
   }
 
   #takeUnfetched(): string[] {
@@ -184,21 +183,6 @@ export class WrittenPartitions {
     const checks = await this.#topics.checkRecords(records);
     return earlier.find((_, index) => checks[index]!.state === 'present');
   }
-}
-
-function toPages(entries: Iterable<Entry>): SourceOffset[] {
-  const pages: Entry[][] = [[]];
-  let bytes = 0;
-  for (const entry of entries) {
-    const size = JSON.stringify(entry).length + 1;
-    if (bytes + size > MAX_PAGE_BYTES) {
-      pages.push([]);
-      bytes = 0;
-    }
-    pages.at(-1)!.push(entry);
-    bytes += size;
-  }
-  return pages.map((page) => ({ entries: page }));
 }
 
 function marksOf([, , , ...marks]: Entry): Mark[] {
