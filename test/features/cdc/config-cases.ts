@@ -92,7 +92,11 @@ export const CASES: CaseTable = {
       await writer.query('select');
       return (await f.sql('select from pg_stat_user_tables where n_tup_upd > 0')).length > 0;
     });
-    const config = { ...debezium(f), 'table.include.list': 'public.log,public.t' };
+    const named = { ...debezium(f), 'table.include.list': 'public.log,public.t' };
+    await f.launch({ ...named, 'table.include.list': 'public.log' });
+    await f.waitForFailure(/public.log has no primary key.*"append.only.tables"/);
+    await f.sql("update log set line = ''");
+    const config = { ...named, 'append.only.tables': '.*' };
     const problems = (await f.verify(config)).join('\n');
     assert.match(problems, /^The table public.t .* REPLICA IDENTITY USING INDEX t_c_idx;$/);
     await f.sql(/run: (.*)/.exec(problems)![1]!);

@@ -51,7 +51,7 @@ export const CONFIG_DEF = {
     nonEmptyString('other keys than the primary key, as table:column,column;table:column'),
   ),
   'append.only.tables': patterns(
-    "the tables that are captured although they have no key. PostgreSQL then rejects their updates and deletes. Default: none, or table.include.list with Debezium's class name",
+    'the tables that are captured although they have no key. PostgreSQL then rejects their updates and deletes. Default: none',
   ),
   'database.hostname': optional(list('the server, or several servers of which the primary is used')),
   'database.port': optional(integer('the port. Default: 5432', { min: 1, max: 65_535 })),

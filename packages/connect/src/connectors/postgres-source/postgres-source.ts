@@ -57,7 +57,6 @@ export const postgresSource = defineSource({
     const filtersMessages = Object.keys(raw).some((name) => name.startsWith('message.prefix.'));
     return {
       ...DEBEZIUM_DEFAULTS,
-      'append.only.tables': raw['table.include.list'],
       ...(!filtersMessages && { 'message.prefix.include.list': '[^]*' }),
     };
   },

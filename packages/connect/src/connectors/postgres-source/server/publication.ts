@@ -331,10 +331,11 @@ function findObstacle(
     return `Reading ${quoted} would let its owner run code as ${user}. If you trust the owner, name the table in "table.include.list".`;
   if (table.partitioned && table.key.length === 0)
     return `The partitioned table ${quoted} has no primary key, so publishing it would break updates of its new partitions. Add a primary key.`;
-  const isAppendOnly =
-    config.isAppendOnly(table) && table.identity !== 'f' && table.key.length === 0 && !table.modified;
-  const problem = isAppendOnly ? undefined : findIdentityProblem(table, leaves, publication);
-  if (problem !== undefined) return problem;
+  const canBeAppendOnly = table.identity !== 'f' && table.key.length === 0 && !table.modified;
+  const problem = findIdentityProblem(table, leaves, publication);
+  if (problem !== undefined && !canBeAppendOnly) return problem;
+  if (problem !== undefined && !config.isAppendOnly(table))
+    return `${problem} If it only gets inserts, you can add it to "append.only.tables" instead.`;
   if (publication?.puballtables === true)
     return `The publication ${name} sends the changes of ${quoted} as those of its partitioned table. Include that table.`;
   if (config.editsPublication && table.owned && publication?.owned !== false) return undefined;
