@@ -106,6 +106,26 @@ export const CASES: CaseTable = {
     assert.deepEqual((await f.events('t', 2)).map(brief), ['r3', 'u3']);
   },
 
+  async "with Debezium's class name and a router, a table is set aside without losing its deletes"(f) {
+    await f.sql(`create table t (id int primary key, a int[]); insert into t values (1), (2);
+      create table other (id int primary key)`);
+    const config = {
+      ...debezium(f),
+      'tombstones.on.delete': false,
+      transforms: 'a',
+      'transforms.a.type': 'org.apache.kafka.connect.transforms.RegexRouter',
+      'transforms.a.regex': '(.*)',
+      'transforms.a.replacement': '$1_routed',
+    };
+    await f.start(config);
+    await f.sql(`insert into t values (3, '{{1}}'); delete from t where id = 1;
+      update t set id = 4 where id = 2; insert into other values (1)`);
+    await f.events('other_routed', 1);
+    await f.waitUntilSetAside(/public\.t is set aside/);
+    await f.start({ ...config, 'text.columns': 'public.t.a' });
+    assert.deepEqual((await f.events('t_routed', 6)).map(brief), ['r1', 'r2', 'd1', 'd2', 'r3', 'r4']);
+  },
+
   async 'skip.messages.without.change omits an update of an excluded column'(f) {
     await f.sql('create table t (id int primary key, n int, seen int); alter table t replica identity full');
     await f.start({ 'skip.messages.without.change': true, 'column.exclude.list': 'public.t.seen' });

@@ -269,8 +269,8 @@ export interface Replica {
   waitUntilEqual(columns?: readonly string[]): Promise<void>;
 }
 
-/** Without repairs, a table that cannot continue fails the task instead of being set aside. */
-export const WITHOUT_REPAIRS = { 'offset.mismatch.strategy': 'trust_offset' };
+/** A table that cannot continue fails the task instead of being set aside. */
+export const WITHOUT_REPAIRS = { 'event.processing.failure.handling.mode': 'fail' };
 
 /** JSON with schemas, as Kafka Connect's default. */
 export const WITH_SCHEMAS = {

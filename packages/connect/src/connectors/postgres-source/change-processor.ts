@@ -115,13 +115,16 @@ export class ChangeProcessor {
   }
 
   async #describe(relation: Relation): Promise<void> {
-    const { config, plan, createFormat } = this.#context;
+    const { config, plan, topics, createFormat } = this.#context;
     // The stream does not report dropped tables. A new session frees them.
     if (this.#tables.size >= MAX_TABLES && !this.#tables.has(relation.oid))
       throw new RetriableError(`The session has seen ${MAX_TABLES} tables, and starts again.`);
     this.#describedOid = relation.oid;
     plan.observeName(relation.oid, qualify(relation));
-    const selected = plan.isSuspended(relation.oid) ? undefined : config.roleOf(relation);
+    // A repair cannot find the deleted rows behind a transform that changes keys, so those deletes continue.
+    const isSkipped =
+      plan.isSuspended(relation.oid) && topics.findTransformEffect(config.topicOf(relation)) === 'keeps-keys';
+    const selected = isSkipped ? undefined : config.roleOf(relation);
     // A publication FOR ALL TABLES also sends Moldau's own tables.
     const role = selected === 'data' && (await isMoldauTable(this.#catalog, relation)) ? undefined : selected;
     if (role !== 'data') return void this.#tables.set(relation.oid, { role, relation });
@@ -173,6 +176,7 @@ export class ChangeProcessor {
     const { format } = table;
     const { old } = change;
     checkWidth(format.table, change);
+    if (plan.isSuspended(change.oid)) return this.#addOnlyDelete(format, change, transaction);
     if (isNew) this.#snapshot.beforeChange(format, xid, change);
     const isCopying = plan.pending.some(({ oid }) => oid === change.oid);
     if (change.row?.includes(undefined) !== true)
@@ -186,13 +190,23 @@ export class ChangeProcessor {
       .then((completed) => events.addChange(format, { ...change, row: completed }, transaction, isCopying));
   }
 
+  /** Adds the delete of a row that a change removes, or moves to another key. */
+  #addOnlyDelete(format: TableFormat, change: RowChange, transaction: Transaction): void {
+    const { old, row } = change;
+    if (old === undefined) return;
+    const completed = row?.map((text, index) => (text === undefined ? old[index] : text));
+    if (completed !== undefined && format.hasSameKey(old, completed)) return;
+    this.#context.events.addChange(format, { ...change, kind: 'delete', row: undefined }, transaction, true);
+  }
+
   /** Only the change of a captured table is a failure, because its event would be missing. */
   #rejectOversized({ oid, lsn }: OversizedChange, transaction: Transaction): void {
+    const { plan } = this.#context;
     const table = this.#getTable(oid);
     if (table.role === 'outbox') {
       const message = { kind: 'message', lsn, isTransactional: true, prefix: OUTBOX_PREFIX } as const;
       void this.#addOutboxRecord({ ...message, content: new Uint8Array(), isCut: true }, transaction);
-    } else if (table.role === 'data' && !this.#context.plan.isCopied(oid, transaction.xid))
+    } else if (table.role === 'data' && !plan.isSuspended(oid) && !plan.isCopied(oid, transaction.xid))
       throw new TableFailure(
         table.format.table,
         describeTooLarge(`A change of ${qualify(table.format.table)}`, 'table.exclude.list'),

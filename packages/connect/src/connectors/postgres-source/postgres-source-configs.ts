@@ -207,6 +207,11 @@ export const CONFIG_DEF = {
     ['fail', 'warn'],
     { default: 'fail', aliases: { skip: 'warn' } },
   ),
+  'event.processing.failure.handling.mode': oneOf(
+    'whether a table that cannot continue is set aside until its repair (`warn`), or fails the task, so that the slot keeps each of its changes',
+    ['warn', 'fail'],
+    { default: 'warn', aliases: { skip: 'warn', ignore: 'warn' } },
+  ),
   'schema.name.adjustment.mode': oneOf(
     'whether the names of schemas are made valid for Avro',
     ['none', 'avro'],
@@ -276,10 +281,7 @@ export const IGNORED_CONFIGS = {
     'PostgreSQL needs no schema history',
     'schema.history. database.history. include.schema.changes',
   ),
-  ...withReason(
-    'a failure stops the task, and is always logged',
-    'errors.tolerance errors.log. event.processing.failure.handling.mode',
-  ),
+  ...withReason('no single event is skipped, and a failure is always logged', 'errors.tolerance errors.log.'),
   'exactly.once.support': 'the source is always exactly-once',
   'database.tcpKeepAlive': 'TCP keepalive is always on',
   'money.fraction.digits': "the source uses the server's lc_monetary",

@@ -208,10 +208,29 @@ test('a table that is set aside is repaired after a doubling delay', async () =>
   }
 });
 
+test("with Debezium's class name, a table is set aside, and is reported if it may not be copied", async () => {
+  for (const [mode, repaired, reported] of [
+    ['initial', ['public.t'], []],
+    ['no_data', [], ['public.t']],
+  ] as const) {
+    const raw = { ...DEBEZIUM, 'snapshot.mode': mode };
+    const tables = new SetAsideTables({ clock: { monotonic: () => 0 }, logger: recordInto([]) });
+    const session = await open(raw);
+    assert.ok(tables.onFailure(new TableFailure(TABLE, 'A reason.'), session) instanceof RetriableError);
+    tables.onSessionStart(session.plan);
+    const { plan } = await open(raw, session.store());
+    assert.deepEqual([plan.namesInRepair, [...plan.divergences.keys()]], [repaired, reported]);
+  }
+});
+
 test('a table that no repair can restore fails the task', async () => {
   const tables = new SetAsideTables({ clock: { monotonic: () => 0 }, logger: recordInto([]) });
   const failure = new TableFailure(TABLE, 'A reason.');
-  for (const raw of [ROUTER, DEBEZIUM, { 'snapshot.mode': 'no_data' }, { 'skipped.operations': 'd' }])
+  for (const raw of [
+    ROUTER,
+    { 'event.processing.failure.handling.mode': 'fail' },
+    { 'skipped.operations': 'd' },
+  ])
     assert.equal(tables.onFailure(failure, await open(raw)), failure);
 });
 

@@ -6,9 +6,9 @@
 // Each step but the last ends the session. This state outlives sessions, and is not stored.
 //
 // Invariants:
-// - A table is set aside only if a repair can make its topic equal to it. Any other failure fails the task,
-//   and the slot then keeps the changes.
-// - A session skips a table's changes only after it has committed a plan with that table's repair.
+// - Events are never set aside, because no repair can restore them. The task fails, and the slot keeps them.
+// - A session skips a table's changes only after it has committed a plan with that table's repair. If the
+//   config does not copy the table, the plan reports it until the user requests that repair.
 
 import { KafkaError, type Logger } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
@@ -40,9 +40,7 @@ interface SetAsideOptions {
   readonly logger: Logger;
 }
 
-type Session = Pick<SnapshotContext, 'config' | 'plan' | 'repairs'> & {
-  readonly topics: Pick<SnapshotContext['topics'], 'findTransformEffect'>;
-};
+type Session = Pick<SnapshotContext, 'config' | 'plan' | 'repairs'>;
 
 export class SetAsideTables {
   readonly #options: SetAsideOptions;
@@ -64,19 +62,22 @@ export class SetAsideTables {
   }
 
   /** Returns the error with which the session ends. It is retriable if a table has been set aside. */
-  onFailure(error: unknown, { config, plan, repairs, topics }: Session): unknown {
+  onFailure(error: unknown, { config, plan, repairs }: Session): unknown {
     if (!(error instanceof ConnectorFailure)) return error;
     const topic = error instanceof TableFailure ? config.topicOf(error.table) : findRejectingTopic(error);
     const table = plan.tables.find((each) => config.topicOf(each) === topic);
     if (table === undefined || plan.isSuspended(table.oid)) return error;
-    if (!repairs.canResend(table) || topics.findTransformEffect(topic!) !== 'keeps-keys') return error;
+    if (config.configs['event.processing.failure.handling.mode'] === 'fail') return error;
+    // Without deletes, the topic needs the rows that the table no longer has.
+    if (repairs.hasEvents(table) || config.skippedOperations.includes('d')) return error;
     const { clock, logger } = this.#options;
     const name = qualify(table);
     const earlier = this.#tables.get(table.oid);
     const delayMs = earlier === undefined ? FIRST_DELAY_MS : Math.min(2 * earlier.delayMs, MAX_DELAY_MS);
+    const action = config.includesInSnapshot(table) ? 'repairs' : 'resumes';
     const problem =
       `The table ${name} is set aside, and the others continue. ${asSentence(error.message)} ` +
-      'Once that is corrected, the source repairs the table within an hour, or at once if you restart it.';
+      `Once that is corrected, the source ${action} the table within an hour, or at once if you restart it.`;
     const retryAtMs = clock.monotonic() + delayMs;
     this.#tables.set(table.oid, { state: 'set-aside', name, problem, delayMs, retryAtMs });
     logger.warn(
@@ -86,7 +87,7 @@ export class SetAsideTables {
     return new RetriableError(problem, { cause: error });
   }
 
-  /** Suspends the tables that are set aside. A resumed table already has its repair in the plan. */
+  /** Suspends the tables that are set aside. */
   onSessionStart(plan: SnapshotPlan): void {
     for (const [oid, table] of this.#tables) if (table.state === 'set-aside') plan.suspend(oid);
   }

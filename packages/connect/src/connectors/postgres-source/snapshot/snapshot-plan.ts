@@ -10,7 +10,7 @@ import { invariant } from '@moldau/primitives';
 import { ConnectorFailure } from '../../../connector.ts';
 import type { SourceOffset } from '../../../source/source-api.ts';
 import { type CaptureConfig, matches, qualify } from '../capture-config.ts';
-import type { Divergence } from '../repair/find-divergence.ts';
+import { type Divergence, widest } from '../repair/find-divergence.ts';
 import type { CapturedTable, PublicationState } from '../server/publication.ts';
 import { Visibility } from './visibility.ts';
 
@@ -61,6 +61,7 @@ interface StoredPlan {
 /** The entry of a table whose changes the stream has delivered under another name. */
 const RENAMED = -1;
 const MAX_FORMER_NAMES = 1000;
+const SET_ASIDE: Divergence = { extent: 'rows', reason: 'Its changes were skipped while it was set aside.' };
 
 export class SnapshotPlan {
   /** The tables to copy, in order. */
@@ -299,10 +300,15 @@ export class SnapshotPlan {
     return divergence;
   }
 
-  /** Skips a table's changes and its copy in this session. The stored plan has its repair for a later one. */
+  /** Skips a table's changes and its copy in this session. The stored plan has its repair, or reports it. */
   suspend(oid: number): void {
-    this.request((table) => table.oid === oid, 'repair');
     this.#suspended.add(oid);
+    const table = this.tables.find((each) => each.oid === oid);
+    if (table === undefined) return;
+    if (this.#config.includesInSnapshot(table) || this.pending.some((each) => each.oid === oid))
+      return this.request((each) => each === table, 'repair');
+    const name = qualify(table);
+    this.addDivergence(name, widest([this.#divergences.get(name), SET_ASIDE])!);
   }
 
   isSuspended(oid: number): boolean {
