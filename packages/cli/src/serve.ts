@@ -11,7 +11,7 @@ import { createLogger, type Logger } from '@moldau/broker/logger';
 import { type Address, type Clock, formatAddress } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { collect, parseAddress, parseDuration } from './command/option-values.ts';
+import { collect, parseAddress, parseDuration, readPasswordFile } from './command/option-values.ts';
 import type { SecureMode } from './secure/secure-mode.ts';
 import { isBucketUrl, parseBackupLocation, readKeyFile } from './serve/backup-location.ts';
 import {
@@ -141,17 +141,6 @@ function parseBrokers(text: string): number {
   if (!Number.isInteger(count) || count < 1 || count > MAX_BROKERS)
     throw new InvalidArgumentError(`It must be an integer from 1 to ${MAX_BROKERS}.`);
   return count;
-}
-
-function readPasswordFile(path: string): string {
-  let password: string;
-  try {
-    password = readFileSync(path, 'utf8').replace(/\r?\n$/, '');
-  } catch (error) {
-    throw new InvalidArgumentError((error as Error).message);
-  }
-  if (password === '') throw new InvalidArgumentError('The file is empty.');
-  return password;
 }
 
 async function serve(commandLine: ServeOptions): Promise<void> {

@@ -14,7 +14,6 @@ import { Registry } from '../src/state/registry.ts';
 interface Options extends Pick<ApiOptions, 'authorizer' | 'audit' | 'observe'> {
   readonly records?: readonly LogRecord[];
   readonly maxStateBytes?: number;
-  readonly receiptSecret?: string;
 }
 
 export interface TestResponse {
@@ -39,11 +38,11 @@ export class MemoryRegistry {
   #applied = 0;
   readonly #updates = new Mutex();
 
-  constructor({ records = [], maxStateBytes, receiptSecret, ...options }: Options = {}) {
+  constructor({ records = [], maxStateBytes, ...options }: Options = {}) {
     const { state, clock } = this;
     this.records.push(...records);
     this.#catchUp();
-    const createReceiptKey = options.authorizer && randomUUID;
+    const receipts = options.authorizer && { createKey: randomUUID, secret: 'secret' };
     const log = { sync: () => this.#sync(), update: this.#update.bind(this) };
     this.registry = new Registry({
       state,
@@ -51,8 +50,7 @@ export class MemoryRegistry {
       clock,
       analyzer: this.#countingAnalyzer(),
       maxStateBytes,
-      createReceiptKey,
-      receiptSecret,
+      receipts,
     });
     const logger = { error: ({ err }: Record<string, unknown>) => assert.ifError(err) };
     this.api = new RegistryApi({

@@ -1,5 +1,6 @@
-// Parsers for option values: integers, lists, pairs, addresses, durations, times and sizes.
+// Parsers for option values: integers, lists, pairs, addresses, durations, times, sizes and passwords.
 
+import { readFileSync } from 'node:fs';
 import type { Address } from '@moldau/runtime';
 import { InvalidArgumentError } from 'commander';
 
@@ -178,4 +179,15 @@ export function parseSize(text: string): number {
   if (size === undefined)
     throw new InvalidArgumentError('Expected a size such as 1000, 64KiB, 10MB or 1GiB.');
   return size;
+}
+
+export function readPasswordFile(path: string): string {
+  let password: string;
+  try {
+    password = readFileSync(path, 'utf8').replace(/\r?\n$/, '');
+  } catch (error) {
+    throw new InvalidArgumentError((error as Error).message);
+  }
+  if (password === '') throw new InvalidArgumentError('The file is empty.');
+  return password;
 }

@@ -2,7 +2,7 @@
 //
 // Invariant: unless users log in, the registry is served only on loopback or with --allow-anonymous.
 import type { Address } from '@moldau/runtime';
-import { type Command, Option } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { waitForAbort } from '../command/abort.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { toConnectOptions } from '../command/client-options.ts';
@@ -13,18 +13,22 @@ import {
   checkLoginFactors,
   loadCertificate,
 } from '../command/https-certificate.ts';
-import { collect, collectHostNames, parseAddress } from '../command/option-values.ts';
+import { collect, collectHostNames, parseAddress, readPasswordFile } from '../command/option-values.ts';
 import { VERSION } from '../version.ts';
 import type { SecurityFlags } from './registry-security.ts';
 
 /** The registry has a few series for each route. */
 const MAX_METRIC_SERIES = 10_000;
+/** A reader of the topic can test guesses of the key against a receipt, without sending a request. */
+const MIN_RECEIPT_KEY_LENGTH = 32;
 
 interface Options extends CertificateFlags, SecurityFlags {
   readonly listen: Address;
   readonly topic: string;
   readonly httpAllowHost?: readonly string[];
   readonly allowAnonymous?: boolean;
+  /** The content of the file. */
+  readonly receiptKeyFile?: string;
 }
 
 export function addRegistryServe(parent: Command): void {
@@ -41,6 +45,7 @@ export function addRegistryServe(parent: Command): void {
     .option('--topic <name>', 'the compacted topic that stores the schemas; created if missing', '_schemas')
     .option('--login', "verify each user's password with the cluster, and enforce the cluster's ACLs")
     .option('--super-user <name>', 'with --login: a user who bypasses ACLs; may be repeated', collect)
+.option('--receipt-key-file <file>', 'with --login: the key that signs receipts for schema ids (default: a random key of this process)', readReceiptKey)
     .addOption(
       new Option(
         '--credentials-file <file>',
@@ -56,7 +61,15 @@ export function addRegistryServe(parent: Command): void {
     .action(commandAction<Options>(serveRegistry));
 }
 
+function readReceiptKey(path: string): string {
+  const key = readPasswordFile(path).trim();
+  if (key.length >= MIN_RECEIPT_KEY_LENGTH) return key;
+  throw new InvalidArgumentError(`The file must have at least ${MIN_RECEIPT_KEY_LENGTH} random characters.`);
+}
+
 async function serveRegistry(context: CommandContext, options: Options): Promise<void> {
+  if (options.receiptKeyFile !== undefined && options.login !== true)
+    throw usageFailure('--receipt-key-file requires --login.');
   const { AuditLog } = await import('@moldau/broker/audit-log');
   const { createLogger } = await import('@moldau/broker/logger');
   const { HttpListener } = await import('@moldau/http');
@@ -84,6 +97,7 @@ async function serveRegistry(context: CommandContext, options: Options): Promise
     connection,
     topic: options.topic,
     authorization,
+    receiptSecret: options.receiptKeyFile,
     audit: authenticator && audit,
     clock,
     logger,

@@ -76,23 +76,40 @@ test('restores a lost id only for the subject and the schema that had it', async
   assert.equal((await primary.request(`GET /schemas/ids/${id}`, undefined, EVE)).json.receipts, undefined);
 });
 
-test('denies a receipt that a reader of the schemas topic has computed', async () => {
-  const registry = new MemoryRegistry({ authorizer, receiptSecret: 'token key' });
-  await registry.register('secret', avroRecord('a'));
-  const { records } = registry;
-  const restoreWithReceiptOf = async (issuer: MemoryRegistry) => {
-    const headers = { ...EVE, 'moldau-accept-receipts': 'true' };
-    const { id, receipts } = (await issuer.request('POST /subjects/b/versions', avroRecord('b'), headers))
-      .json;
-    return registry.errorCode(
-      `POST /subjects/b/lost-ids?receipts=${receipts}`,
-      { ...avroRecord('b'), id },
-      EVE,
-    );
-  };
-  assert.equal(await restoreWithReceiptOf(new MemoryRegistry({ authorizer, records })), 40301);
-  const primary = new MemoryRegistry({ authorizer, records, receiptSecret: 'token key' });
-  assert.equal(await restoreWithReceiptOf(primary), undefined);
+const RULES = { domainRules: [{ name: 'r', kind: 'TRANSFORM', type: 'CEL', mode: 'READ', expr: '1' }] };
+
+/** Registers a schema in a copy of the registry, and returns a function that restores its id as Eve. */
+async function loseId(registry: MemoryRegistry, body: object) {
+  const primary = new MemoryRegistry({ authorizer, records: registry.records });
+  await primary.register('padding', avroRecord('padding'));
+  const headers = { ...EVE, 'moldau-accept-receipts': 'true' };
+  const { id, receipts } = (await primary.request('POST /subjects/mine/versions', body, headers)).json;
+  return () => registry.errorCode(`POST /subjects/mine/lost-ids?receipts=${receipts}`, { ...body, id }, EVE);
+}
+
+test('lets a restored id inherit only the rules that it had', async () => {
+  for (const hadRules of [true, false]) {
+    const registry = new MemoryRegistry({ authorizer });
+    await registry.register('mine', { schema: '"int"', ruleSet: hadRules ? RULES : undefined });
+    const restore = await loseId(registry, { schema: '"long"' });
+    await registry.register('mine', { schema: '"int"', ruleSet: RULES });
+    assert.equal(await restore(), hadRules ? undefined : 40301);
+  }
+});
+
+test('denies a receipt if a reference changes while the request waits for the log', async (t) => {
+  const registry = new MemoryRegistry({ authorizer });
+  const inner = (symbols: string[]) => ({ schema: JSON.stringify({ type: 'enum', name: 'Inner', symbols }) });
+  await registry.register('inner', inner(['PAID', 'OPEN']));
+  const restore = await loseId(registry, {
+    schema: '{"type":"array","items":"Inner"}',
+    references: [{ name: 'Inner', subject: 'inner', version: -1 }],
+  });
+  const other = new MemoryRegistry({ authorizer, records: registry.records });
+  await other.register('inner', inner(['OPEN', 'PAID']));
+  const { mock } = t.mock.method(registry, 'beforeSync');
+  mock.mockImplementationOnce(async () => void registry.records.push(other.records.at(-1)!), 1);
+  assert.equal(await restore(), 40301);
 });
 
 test('restores no id during an import, which can still bring that id', async () => {

@@ -40,18 +40,19 @@ export function versionView(call: Call, entry: SubjectVersion, text = entry.sche
   return { subject, version, id, ...schemaView(call, entry, text), ts, deleted: deleted || undefined };
 }
 
-/** Returns the receipts with which the caller can restore the id, if it sends `schema` in that request. */
+/** Returns the receipts with which the caller can restore the id, by sending `request` or else `schema`. */
 export function receiptsView(
   { registry, getsReceipts }: Call,
   versions: readonly SubjectVersion[],
-  schema: SchemaRequest | StoredSchema,
+  schema: StoredSchema,
+  request?: SchemaRequest,
 ): { readonly receipts?: readonly string[] } {
   const own = versions
     .values()
     .filter(({ subject }) => getsReceipts(subject))
     .take(MAX_RECEIPTS)
     .toArray();
-  const receipts = own.length === 0 ? undefined : registry.receiptsFor(schema);
+  const receipts = own.length === 0 ? undefined : registry.receiptsFor(schema, request);
   return receipts === undefined
     ? {}
     : { receipts: own.map(({ subject, id }) => receipts.issue(subject, id)) };

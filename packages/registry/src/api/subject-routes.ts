@@ -106,16 +106,13 @@ export const subjectRoutes: readonly Route[] = [
       const request = readRequest(call);
       const contextScope = qualify('', contextOf(subject));
       const receipts = query.text('receipts')?.split(',') ?? [];
-      const isProven =
-        request.id !== undefined &&
-        registry.receiptsFor(request)?.verify(subject, request.id, receipts) === true;
       // Without a receipt, the caller could decide how any topic's records decode, as with an import.
-      if (
-        !isProven ||
-        [subject, contextScope].some((scope) => registry.state.effectiveMode(scope) === 'IMPORT')
-      )
-        call.require('ALTER_CONFIGS', contextScope);
-      const { result, changed } = await registry.restoreId(request);
+      if (receipts.length === 0) call.require('ALTER_CONFIGS', contextScope);
+      const { result, changed } = await registry.restoreId(request, ({ id, schema }) => {
+        const isProven = registry.receiptsFor(schema, request)?.verify(subject, id, receipts) === true;
+        const modes = [subject, contextScope].map((scope) => registry.state.effectiveMode(scope));
+        if (!isProven || modes.includes('IMPORT')) call.require('ALTER_CONFIGS', contextScope);
+      });
       return { json: { id: result.id }, change: changed && { id: result.id, version: result.version } };
     },
   },
@@ -199,7 +196,7 @@ function readRequest({ body, subject, query, owner, require }: Call): SchemaRequ
 
 /** @param request the client's form of the schema, if it has sent one */
 async function replyWith(call: Call, entry: SubjectVersion, request?: SchemaRequest): Promise<Reply> {
-  const receipts = receiptsView(call, [entry], request ?? entry.schema);
+  const receipts = receiptsView(call, [entry], entry.schema, request);
   return { json: { ...versionView(call, entry, await formatText(call, entry)), ...receipts } };
 }
 

@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { NodeClock } from '@moldau/runtime/node';
+import { createInThreadAnalyzer } from '@moldau/schemas/analyzer/in-thread-analyzer';
 import { startBroker } from '@moldau/testing';
 import { RegistryServer } from './registry-server.ts';
 
@@ -94,4 +95,29 @@ test('makes clients retry on a new connection when a former primary cannot serve
   assert.deepEqual(await callAll(), ['200 keep-alive', '404 keep-alive', '422 keep-alive']);
   isFormerPrimary = true;
   assert.deepEqual(await callAll(), ['200 close', '500 close', '500 close']);
+});
+
+test('computes the receipts of another reader of the topic only with a shared secret', async () => {
+  await using broker = await startBroker();
+  const issue = async (receiptSecret: string | undefined): Promise<string> => {
+    await using server = new RegistryServer({
+      connection: broker.connection,
+      topic: '_schemas',
+      authorization: { acls: async () => new Map(), superUsers: new Set(), allowEveryoneIfNoAclFound: true },
+      receiptSecret,
+      analyzer: createInThreadAnalyzer(),
+      clock: new NodeClock(),
+      logger: { info() {}, warn() {}, error() {} },
+    });
+    const { body } = await server.handle({
+      method: 'POST',
+      target: '/subjects/a/versions',
+      headers: { 'content-type': 'application/json', 'moldau-accept-receipts': 'true' },
+      body: Buffer.from(JSON.stringify({ schema: '"int"' })),
+      caller: { user: 'eve', clientAddress: '127.0.0.1' },
+    });
+    return JSON.parse([...body].join('')).receipts[0];
+  };
+  for (const secret of [undefined, '']) assert.notEqual(await issue(secret), await issue(secret));
+  assert.equal(await issue('shared'), await issue('shared'));
 });

@@ -22,7 +22,7 @@ import { type ApiOptions, type ApiRequest, type ApiResponse, RegistryApi } from 
 import { type KafkaSchemaLog, openSchemaLog } from '../log/kafka-schema-log.ts';
 import { LogUnavailableError } from '../log/schema-log.ts';
 import { reserveIds } from '../state/deletion.ts';
-import { Registry } from '../state/registry.ts';
+import { type ReceiptKeys, Registry } from '../state/registry.ts';
 import { RegistryState } from '../state/registry-state.ts';
 import { RegistryMetrics } from './registry-metrics.ts';
 import { type AclSource, ANONYMOUS, createAclAuthorizer } from './subject-acls.ts';
@@ -52,7 +52,10 @@ export interface RegistryServerOptions extends Pick<ApiOptions, 'isFormerPrimary
   /** Undefined permits everything. */
   readonly authorization?: AclSource | undefined;
   readonly audit?: RegistryAudit | undefined;
-  /** Keeps the readers of the topic from forging receipts. All processes and a standby need the same one. */
+  /**
+   * Signs receipts. Servers with the same secret accept each other's. Default, also for an empty text: a
+   * random secret of this server.
+   */
   readonly receiptSecret?: string | undefined;
   readonly clock: Clock;
   /** Default: an analyzer on a worker thread, which a simulation cannot use. */
@@ -72,6 +75,7 @@ export class RegistryServer extends BaseService {
   readonly #options: RegistryServerOptions;
   readonly #kafka: Kafka;
   readonly #analyzer: SchemaAnalyzer;
+  readonly #receipts: ReceiptKeys | undefined;
   readonly #metrics = new RegistryMetrics();
   #loading: Promise<Loaded> | undefined;
   #loaded: Loaded | undefined;
@@ -90,6 +94,8 @@ export class RegistryServer extends BaseService {
       logger: options.logger,
     });
     this.#analyzer = options.analyzer ?? createWorkerAnalyzer({ clock: options.clock });
+    const createKey = () => Buffer.from(this.#kafka.cluster.random.bytes(RECEIPT_KEY_BYTES)).toString('hex');
+    this.#receipts = options.authorization && { createKey, secret: options.receiptSecret || createKey() };
     this.closeWith(options.signal);
   }
 
@@ -198,7 +204,7 @@ export class RegistryServer extends BaseService {
   }
 
   async #open(): Promise<Loaded> {
-    const { topic, authorization, audit, receiptSecret, clock, logger } = this.#options;
+    const { topic, authorization, audit, clock, logger } = this.#options;
     const startMs = clock.monotonic();
     const state = new RegistryState(logger);
     const log = await openSchemaLog(this.#kafka, {
@@ -214,17 +220,13 @@ export class RegistryServer extends BaseService {
       await log.close();
       throw error;
     }
-    const { random } = this.#kafka.cluster;
-    const createReceiptKey =
-      authorization && (() => Buffer.from(random.bytes(RECEIPT_KEY_BYTES)).toString('hex'));
     const api = new RegistryApi({
       registry: new Registry({
         state,
         log,
         analyzer: this.#analyzer,
         clock,
-        createReceiptKey,
-        receiptSecret,
+receipts: this.#receipts,
       }),
       clusterId: this.#kafka.cluster.image.clusterId ?? '',
       clock,

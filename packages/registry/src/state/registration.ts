@@ -9,7 +9,7 @@
 
 import { hash } from 'node:crypto';
 import { MAX_INT32 } from '@moldau/protocol';
-import type { SchemaAnalysis, TypedSource } from '@moldau/schemas/analyzer/analyzer';
+import type { SchemaAnalysis } from '@moldau/schemas/analyzer/analyzer';
 import type { SchemaType } from '@moldau/schemas/language';
 import type { Update } from '../log/schema-log.ts';
 import type { CachedAnalyzer } from './cached-analyzer.ts';
@@ -152,12 +152,6 @@ export class Registration {
       (await this.#findVersion(request, probe, this.#state.liveVersions(subject))) !== undefined ||
       (await this.#findViolations(request, probe, undefined)).length > 0;
     return this.#add({ subject, version: this.#nextVersion(subject), id, schema, deleted, ts: now });
-  }
-
-  /** Returns the request's schema with the texts that it refers to. */
-  resolve(request: SchemaRequest): TypedSource {
-    const probe = this.#toProbe(request);
-    return resolveSource(this.#state, probe, probe.context);
   }
 
   /** An import keeps the text as it is, and applies neither the compatibility level nor the config. */

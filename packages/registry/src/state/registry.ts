@@ -7,6 +7,7 @@
 // - A write that adds data is rejected at the memory limit. A delete is not.
 // - One subject can use only a part of that limit, so that the user of one topic cannot fill the registry.
 
+import assert from 'node:assert/strict';
 import { getHeapStatistics } from 'node:v8';
 import { CooperativeScheduler } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
@@ -22,6 +23,7 @@ import { resolveSource } from './references.ts';
 import { Registration, type SchemaRequest } from './registration.ts';
 import { RegistryError, subjectNotFound, versionNotFound } from './registry-error.ts';
 import { isLive, type RegistryState } from './registry-state.ts';
+import { sortByName } from './schema-matcher.ts';
 import { deleteConfig, deleteMode, setMode, updateConfig } from './scope-changes.ts';
 import { contextOf, qualify, splitSubject } from './subject-name.ts';
 
@@ -44,10 +46,15 @@ export interface RegistryOptions {
   readonly clock: Pick<Clock, 'now' | 'monotonic' | 'setTimer' | 'defer'>;
   /** The limit for the estimated memory of the state. Default: 512 MiB, or less with a small heap. */
   readonly maxStateBytes?: number | undefined;
-  /** Returns a random secret. Without it, the registry creates no key for receipts. */
-  readonly createReceiptKey?: (() => string) | undefined;
-  /** The part of that key that is not in the log. Without it, a reader of the log can forge receipts. */
-  readonly receiptSecret?: string | undefined;
+  /** Undefined if the registry issues and accepts no receipts. */
+  readonly receipts?: ReceiptKeys | undefined;
+}
+
+export interface ReceiptKeys {
+  /** Returns a random text, as the part of the key that is in the log. */
+  readonly createKey: () => string;
+  /** The other part. It is not empty. */
+  readonly secret: string;
 }
 
 export interface Written<T> {
@@ -69,6 +76,7 @@ export class Registry {
   #overdueSyncs = 0;
 
   constructor(options: RegistryOptions) {
+    assert(options.receipts?.secret !== '', 'the secret of receipts is empty');
     this.state = options.state;
     this.#options = options;
     this.scheduler = new CooperativeScheduler(options.clock, SLICE_MS);
@@ -161,21 +169,32 @@ export class Registry {
     return this.#addVersion(request, (now) => this.#registration.register(request, now));
   }
 
-  /** Call sync() first, as for register(). */
-  restoreId(request: SchemaRequest): Promise<Written<SubjectVersion>> {
-    return this.#addVersion(request, (now) => this.#registration.restoreId(request, now));
+  /**
+   * Call sync() first, as for register().
+   *
+   * @param authorize throws to reject the version. A check before the call would miss concurrent changes.
+   */
+  restoreId(request: SchemaRequest, authorize: (entry: SubjectVersion) => void): Promise<Written<SubjectVersion>> {
+    return this.#addVersion(request, async (now) => {
+      const update = await this.#registration.restoreId(request, now);
+      authorize(update.result);
+      return update;
+    });
   }
 
-  /** Returns undefined if the registry has no key, or if the schema's references cannot be resolved. */
-  receiptsFor(schema: SchemaRequest | StoredSchema): Receipts | undefined {
+  /**
+   * Returns undefined if the registry has no key, or if the schema's references cannot be resolved.
+   *
+   * @param request the client's form of the schema
+   */
+  receiptsFor(schema: StoredSchema, request: SchemaRequest | StoredSchema = schema): Receipts | undefined {
     const { receiptKey } = this.state;
-    if (receiptKey === undefined || schema.text === undefined) return undefined;
+    const { receipts } = this.#options;
+    if (receiptKey === undefined || receipts === undefined || request.text === undefined) return undefined;
     try {
-      const source =
-        'context' in schema
-          ? resolveSource(this.state, schema, schema.context)
-          : this.#registration.resolve(schema);
-      return new Receipts(receiptKey + (this.#options.receiptSecret ?? ''), source, schema);
+      const content = { ...schema, text: request.text, references: sortByName(schema.references) };
+      const source = resolveSource(this.state, content, schema.context);
+      return new Receipts(receiptKey + receipts.secret, source, request, schema);
     } catch (error) {
       if (error instanceof RegistryError) return undefined;
       throw error;
@@ -190,7 +209,7 @@ export class Registry {
       const update = await plan(this.#options.clock.now());
       if (update.records.length === 0) return update;
       this.#checkSubjectSize(request.subject);
-      const key = this.state.receiptKey === undefined ? this.#options.createReceiptKey?.() : undefined;
+      const key = this.state.receiptKey === undefined ? this.#options.receipts?.createKey() : undefined;
       const records = key === undefined ? update.records : [receiptKeyRecord(key), ...update.records];
       return this.#checkSize({ ...update, records }, request.owner);
     };
