@@ -30,7 +30,7 @@ export const AREAS = {
       'packages/cli/src/mirror/*.test.ts',
       'test/simulation/**/mirror*.test.ts',
     ],
-    seeds: { mirror: 6 },
+    seeds: { mirror: 6, switch: 3, failover: 3 },
   },
 } satisfies Record<string, Area>;
 
