@@ -43,7 +43,7 @@ export class MemoryRegistry {
     this.records.push(...records);
     this.#catchUp();
     const receipts = options.authorizer && { createKey: randomUUID, secret: 'secret' };
-    const log = { sync: () => this.#sync(), update: this.#update.bind(this) };
+    const log = { sync: () => this.#sync(), update: this.#update.bind(this), skippedEpochs: 0 };
     this.registry = new Registry({
       state,
       log,

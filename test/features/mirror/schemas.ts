@@ -41,9 +41,11 @@ export async function schemas(fixture: Fixture): Promise<string> {
   await target.promote('old');
   const accepted = await register(url, 'orders-value', 'e');
   assert.equal(accepted.status, 200, accepted.text);
+  // A promotion skips leader epochs, and therefore ids.
+  assert(JSON.parse(accepted.text).id > 5, accepted.text);
   assert.deepEqual(
     (await readSchemas(url)).map(({ id }) => id).sort((a, b) => a - b),
-    [1, 2, 3, 4, 5, 6],
+    [1, 2, 3, 4, 5, JSON.parse(accepted.text).id],
   );
   return `a write before the promotion gets ${rejected.status} ${rejected.text}`;
 }

@@ -82,7 +82,8 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
   await eventually(async () => assert.deepEqual(await snapshot(promoted.url), expected), WAIT);
   await assert.rejects(register(promoted.url, 'new', 'n'), /read-only/);
   await mirror('promote', 'old');
-  assert.equal(await register(promoted.url, 'new', 'n'), maxId + 1);
+  // A promotion skips leader epochs, and therefore ids.
+  assert((await register(promoted.url, 'new', 'n')) > maxId);
 
   const mirrored = await startMoldau('mirrored');
   const properties = join(directory, 'mm2.properties');
@@ -118,7 +119,8 @@ export async function run({ short }: { readonly short: boolean }): Promise<void>
   ]);
   const adopted = await startMoldau('adopted');
   assert.deepEqual(await snapshot(adopted.url), expected);
-  assert.equal(await register(adopted.url, 'new', 'n'), maxId + 1);
+  // Kafka's shutdown and the adoption each start a leader epoch.
+  assert((await register(adopted.url, 'new', 'n')) > maxId);
 }
 
 /** Runs the import, with the soft-deleted versions, and then the comparison. */

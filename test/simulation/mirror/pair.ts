@@ -103,8 +103,9 @@ export async function readTree(
 }
 
 /** Copies the data directory, and returns a function that restores it. */
-export function backUp(side: Side): Promise<() => Promise<void>> {
+export function backUp(side: Side, epochs: 'repeated' | 'new' = 'repeated'): Promise<() => Promise<void>> {
   const cluster = localCluster(side);
+  if (epochs === 'new') return backUpDataDirectory(cluster);
   // Without this file, both runs continue the same leader epochs, as after a restore of Apache Kafka.
   return backUpDataDirectory(cluster, () => cluster.disk.remove('/data/clock.json'));
 }

@@ -23,6 +23,9 @@ export function openRegistry({ world }: Pair, { brokers }: Side) {
     return JSON.parse(typeof body === 'string' ? body : [...body].join(''));
   };
   return {
+    close: () => server.close(),
+    restoreId: (type: string, id: number) =>
+      request('POST', `/subjects/${type}/lost-ids`, { schema: `"${type}"`, id }),
     listSubjects: () => request('GET', '/subjects'),
     async deletePermanently(subject: string) {
       for (const query of ['', '?permanent=true']) await request('DELETE', `/subjects/${subject}${query}`);

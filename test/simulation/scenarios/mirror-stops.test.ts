@@ -14,6 +14,7 @@ import {
   simulatePair,
   writeKeys,
 } from '../mirror/pair.ts';
+import { openRegistry } from '../mirror/registry.ts';
 import { DAY, MINUTE, SECOND } from '../world.ts';
 
 for (const [condition, movesLeader, rewritten, problem] of [
@@ -65,6 +66,51 @@ for (const [change, lost, rewritten, compacted, state] of [
         await expectSoon(() => readState(target, 'state'), state);
         await expectSoon(() => readKeys(target), state === 'running' ? compacted : `abc${lost}`);
       }));
+
+test('stops the copies of a source that is restored with new epochs, until they are deleted', () =>
+  simulatePair({}, async (pair) => {
+    const { source, target, world, expectSoon } = pair;
+    const [original, copy] = [openRegistry(pair, source), openRegistry(pair, target)];
+    await original.register('int');
+    await send(source, ['a']);
+    const restore = await backUp(source, 'new');
+    await original.register('long');
+    await original.close();
+    await send(source, ['b']);
+    await target.follow(source, { standby: true });
+    await world.sleep(3 * SECOND);
+    assert.deepEqual(await copy.listSubjects(), ['int', 'long']);
+    await restore();
+    await send(source, ['x', 'y']);
+    for (const topic of ['orders', '_schemas']) await expectSoon(() => readState(target, topic), 'diverged');
+    assert.deepEqual(await readValues(target), ['a', 'b']);
+    target.setLink(source, 'partition');
+    for (const topic of ['_schemas', 'orders']) await target.deleteCopy(topic);
+    await world.sleep(5 * SECOND);
+    target.setLink(source, 'heal');
+    await expectSoon(() => readState(target), 'running');
+    await expectSoon(() => readValues(target), ['a', 'x', 'y']);
+    await expectSoon(() => readState(target, '_schemas'), 'running');
+    await expectSoon(() => copy.listSubjects().catch(String), ['int']);
+  }));
+
+test('repeats no schema id if a data directory is restored twice, and takes back the lost ids', () =>
+  simulatePair({}, async (pair) => {
+    let registry = openRegistry(pair, pair.source);
+    await registry.register('int');
+    const restore = await backUp(pair.source, 'new');
+    for (const type of ['long', 'string']) {
+      const restoredId = await registry.register(type);
+      const lostId = await registry.register('bytes');
+      assert.equal(lostId, restoredId + 1);
+      await registry.close();
+      await pair.world.skip(10 * MINUTE, 10 * MINUTE);
+      await restore();
+      registry = openRegistry(pair, pair.source);
+      assert.deepEqual(await registry.restoreId(type, restoredId), { id: restoredId });
+      assert((await registry.register('float')) > lostId);
+    }
+  }));
 
 test('does not keep raising the leader epochs after a restore has made a cycle of mirrors', () =>
   simulatePair({}, async ({ source, target, world }) => {

@@ -45,7 +45,11 @@ export function addRegistryServe(parent: Command): void {
     .option('--topic <name>', 'the compacted topic that stores the schemas; created if missing', '_schemas')
     .option('--login', "verify each user's password with the cluster, and enforce the cluster's ACLs")
     .option('--super-user <name>', 'with --login: a user who bypasses ACLs; may be repeated', collect)
-.option('--receipt-key-file <file>', 'with --login: the key that signs receipts for schema ids (default: a random key of this process)', readReceiptKey)
+    .option(
+      '--receipt-key-file <file>',
+      'with --login: the key that signs receipts for schema ids (default: a random key of this process)',
+      readReceiptKey,
+    )
     .addOption(
       new Option(
         '--credentials-file <file>',

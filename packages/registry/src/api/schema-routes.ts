@@ -3,7 +3,6 @@
 // Invariant: a caller can read a schema by id or GUID if it can read any subject that has the schema.
 
 import { SCHEMA_TYPES, type SubjectVersion } from '../state/model.ts';
-import { mayBeLost } from '../state/registration.ts';
 import { schemaNotFound } from '../state/registry-error.ts';
 import { isLive } from '../state/registry-state.ts';
 import { contextOf, qualify, splitSubject } from '../state/subject-name.ts';
@@ -147,8 +146,7 @@ async function findReadable(call: Call): Promise<SubjectVersion> {
   const hint = qualify(subjectHint(call));
   const entry = registry.pickVersion(versions, hint);
   if (entry === undefined) {
-    const isRetriable =
-      params.id !== undefined && mayBeLost(registry.state, contextOf(hint), Number(params.id));
+    const isRetriable = params.id !== undefined && registry.ids.mayBeLost(contextOf(hint), Number(params.id));
     throw schemaNotFound(params.id ?? params.guid, { isRetriable });
   }
   return call.allows(entry.subject)

@@ -83,6 +83,7 @@ export class KafkaSchemaLog implements SchemaLog {
   #nextRead: Promise<void> | undefined;
   #appliedCount = 0;
   #token: WriteToken = { epoch: 0, sequence: 0 };
+  #lastUpdateLeaderEpoch = 0;
   #pending: PendingWrite | undefined;
   #isAvailable = true;
 
@@ -113,6 +114,11 @@ export class KafkaSchemaLog implements SchemaLog {
   /** False if the latest attempt to read the topic failed. */
   get isAvailable(): boolean {
     return this.#isAvailable;
+  }
+
+  get skippedEpochs(): number {
+    const current = this.#kafka.cluster.image.topics.get(this.#topic)?.partitions[0]?.leaderEpoch ?? 0;
+    return Math.max(0, current - this.#lastUpdateLeaderEpoch - 1);
   }
 
   async start(): Promise<void> {
@@ -212,7 +218,7 @@ export class KafkaSchemaLog implements SchemaLog {
     await this.#reader.readToEnd('last-stable');
   }
 
-  #applyBatch({ records, nextToken }: LogBatch): void {
+  #applyBatch({ records, nextToken, leaderEpoch }: LogBatch): void {
     const pending = this.#pending;
     if (nextToken !== undefined && pending !== undefined && pending.outcome === undefined) {
       if (!isSameRecords(pending.records, records)) pending.outcome = 'lost';
@@ -221,6 +227,8 @@ export class KafkaSchemaLog implements SchemaLog {
     for (const record of records) if (record.key !== NOOP.key) this.#options.apply(record, record.offset);
     this.#appliedCount += records.length;
     this.#token = nextToken ?? this.#token;
+    if (nextToken !== undefined && records.some(({ key }) => key !== NOOP.key))
+      this.#lastUpdateLeaderEpoch = leaderEpoch;
   }
 
   /** `sync` logs its own failures, because requests call it too. */

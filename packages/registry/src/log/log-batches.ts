@@ -4,6 +4,7 @@ import { recordsOf, type StateBatch } from '@moldau/client/service';
 import {
   addToSequence,
   batchLastSequence,
+  batchLeaderEpoch,
   batchProducerEpoch,
   batchProducerId,
   buildBatch,
@@ -21,6 +22,7 @@ export interface LogBatch {
   readonly records: readonly (LogRecord & { readonly offset: number })[];
   /** The token for the next write. Undefined if the batch was not written by a Moldau registry. */
   readonly nextToken: WriteToken | undefined;
+  readonly leaderEpoch: number;
 }
 
 const decoder = new TextDecoder();
@@ -60,5 +62,5 @@ export function decodeBatch(batch: StateBatch): LogBatch {
     batchProducerId(bytes, at) === SCHEMA_REGISTRY_PRODUCER_ID
       ? { epoch: batchProducerEpoch(bytes, at), sequence: addToSequence(batchLastSequence(bytes, at), 1) }
       : undefined;
-  return { records, nextToken };
+  return { records, nextToken, leaderEpoch: batchLeaderEpoch(bytes, at) };
 }

@@ -36,6 +36,8 @@ export class UpdateTooLargeError extends UpdateRejectedError {
 }
 
 export interface SchemaLog {
+  /** The number of leader epochs between that of the last update and the current one. */
+  readonly skippedEpochs: number;
   /**
    * Resolves once every record that any process had acknowledged before the call has been applied.
    *

@@ -20,8 +20,7 @@ import type { AuditEntry } from '../api/access.ts';
 import { createNodeHandler } from '../api/node-handler.ts';
 import { type ApiOptions, type ApiRequest, type ApiResponse, RegistryApi } from '../api/registry-api.ts';
 import { type KafkaSchemaLog, openSchemaLog } from '../log/kafka-schema-log.ts';
-import { LogUnavailableError } from '../log/schema-log.ts';
-import { reserveIds } from '../state/deletion.ts';
+import { LogUnavailableError, UpdateRejectedError, UpdateTooLargeError } from '../log/schema-log.ts';
 import { type ReceiptKeys, Registry } from '../state/registry.ts';
 import { RegistryState } from '../state/registry-state.ts';
 import { RegistryMetrics } from './registry-metrics.ts';
@@ -213,21 +212,20 @@ export class RegistryServer extends BaseService {
       onInvalidated: () => this.#reload(state),
       logger,
     });
+    const registry = new Registry({ state, log, analyzer: this.#analyzer, clock, receipts: this.#receipts });
     try {
-      if (this.#usedIds.size > 0) await log.update(() => reserveIds(state, this.#usedIds));
+      if (this.#usedIds.size > 0)
+        await registry.reserveIds(this.#usedIds).catch((error: unknown) => {
+          // A mirrored topic is read-only. When it becomes writable, its new leader epoch skips the ids.
+          if (!(error instanceof UpdateRejectedError) || error instanceof UpdateTooLargeError) throw error;
+        });
       if (this.closing.aborted) throw shuttingDownError();
     } catch (error) {
       await log.close();
       throw error;
     }
     const api = new RegistryApi({
-      registry: new Registry({
-        state,
-        log,
-        analyzer: this.#analyzer,
-        clock,
-receipts: this.#receipts,
-      }),
+      registry,
       clusterId: this.#kafka.cluster.image.clusterId ?? '',
       clock,
       logger,

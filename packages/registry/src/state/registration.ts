@@ -23,6 +23,7 @@ import {
   namedVersion,
 } from './data-contract.ts';
 import { guidOf } from './guid.ts';
+import type { IdFloor } from './id-floor.ts';
 import {
   fingerprintOf,
   formatUuid,
@@ -38,11 +39,9 @@ import { RegistryError, schemaNotFound, subjectNotFound } from './registry-error
 import { isLive, type RegistryState } from './registry-state.ts';
 import { type Probe, SchemaMatcher, sortByName } from './schema-matcher.ts';
 import { checkWritable } from './scope-changes.ts';
-import { checkSubject, contextOf, DEFAULT_CONTEXT, GLOBAL_CONTEXT, qualify } from './subject-name.ts';
+import { checkSubject, contextOf, DEFAULT_CONTEXT, qualify } from './subject-name.ts';
 
 const MAX_VERSIONS_PER_SUBJECT = 10_000;
-/** How far a lost id can be above the known ones. The limit keeps a request from using up the ids. */
-const MAX_LOST_IDS = 100;
 
 export interface SchemaRequest extends Contract {
   readonly subject: string;
@@ -65,8 +64,10 @@ export class Registration {
   readonly #state: RegistryState;
   readonly #analyzer: CachedAnalyzer;
   readonly #matcher: SchemaMatcher;
+  readonly #ids: IdFloor;
 
-  constructor(state: RegistryState, analyzer: CachedAnalyzer) {
+  constructor(state: RegistryState, analyzer: CachedAnalyzer, ids: IdFloor) {
+    this.#ids = ids;
     this.#state = state;
     this.#analyzer = analyzer;
     this.#matcher = new SchemaMatcher(state, analyzer);
@@ -145,7 +146,7 @@ export class Registration {
     const probe = this.#toProbe(request);
     const { context } = probe;
     if (this.#state.versionsWithId(context, id).length > 0) throw notPermitted(`The id ${id} is not lost.`);
-    if (!mayBeLost(this.#state, context, id))
+    if (!this.#ids.mayBeLost(context, id))
       throw notPermitted(`The id ${id} can have been deleted, or is too high. Import the schema instead.`);
     const schema = await this.#toNewSchema(request, probe);
     const deleted =
@@ -329,20 +330,12 @@ export class Registration {
   }
 
   #nextId(context: string): number {
-    const id = highestId(this.#state, context) + 1;
+    const id = this.#ids.highestId(context) + 1;
     if (id > MAX_INT32)
       throw notPermitted(`Context '${context}' has used the highest id. Use another context.`);
     return id;
   }
 }
-
-/** Returns true if a producer could restore an id that the context does not have. */
-export const mayBeLost = (state: RegistryState, context: string, id: number): boolean =>
-  id > state.deletedUpTo(context) && id <= highestId(state, context) + MAX_LOST_IDS;
-
-/** The global context has no schemas. Its highest id is a floor for all contexts (SCHEMA_ID_FLOOR_KEY). */
-const highestId = (state: RegistryState, context: string): number =>
-  Math.max(state.maxId(context), state.maxId(GLOBAL_CONTEXT));
 
 const notPermitted = (message: string): RegistryError =>
   new RegistryError('OPERATION_NOT_PERMITTED', message);

@@ -15,7 +15,8 @@ import type { SchemaAnalyzer } from '@moldau/schemas/analyzer/analyzer';
 import { LogUnavailableError, type SchemaLog, type Update } from '../log/schema-log.ts';
 import { type CachedAnalyzer, withCache, withTimeSlices } from './cached-analyzer.ts';
 import { CapacityReserve } from './capacity-reserve.ts';
-import { deleteContext, deleteSubject, deleteVersion } from './deletion.ts';
+import { deleteContext, deleteSubject, deleteVersion, reserveIds } from './deletion.ts';
+import { IdFloor } from './id-floor.ts';
 import type { Config, ConfigChange, Mode, StoredSchema, SubjectVersion } from './model.ts';
 import { Receipts } from './receipts.ts';
 import { receiptKeyRecord } from './records.ts';
@@ -25,7 +26,7 @@ import { RegistryError, subjectNotFound, versionNotFound } from './registry-erro
 import { isLive, type RegistryState } from './registry-state.ts';
 import { sortByName } from './schema-matcher.ts';
 import { deleteConfig, deleteMode, setMode, updateConfig } from './scope-changes.ts';
-import { contextOf, qualify, splitSubject } from './subject-name.ts';
+import { contextOf, GLOBAL_CONTEXT, qualify, splitSubject } from './subject-name.ts';
 
 /** Validation keeps a second copy of the state in the same heap. */
 const MAX_STATE_BYTES = Math.min(512 * 1024 * 1024, Math.floor(getHeapStatistics().heap_size_limit / 8));
@@ -41,7 +42,7 @@ const MAX_KNOWN_ID_WAIT_MS = 250;
 
 export interface RegistryOptions {
   readonly state: RegistryState;
-  readonly log: Pick<SchemaLog, 'sync' | 'update'>;
+  readonly log: Pick<SchemaLog, 'sync' | 'update' | 'skippedEpochs'>;
   readonly analyzer: SchemaAnalyzer;
   readonly clock: Pick<Clock, 'now' | 'monotonic' | 'setTimer' | 'defer'>;
   /** The limit for the estimated memory of the state. Default: 512 MiB, or less with a small heap. */
@@ -66,6 +67,7 @@ export interface Written<T> {
 /** Subjects and scopes must be in the form that `qualify` returns. */
 export class Registry {
   readonly state: RegistryState;
+  readonly ids: IdFloor;
   /** Divides the registry's work on the event loop into time slices. */
   readonly scheduler: CooperativeScheduler;
   readonly #options: RegistryOptions;
@@ -81,7 +83,8 @@ export class Registry {
     this.#options = options;
     this.scheduler = new CooperativeScheduler(options.clock, SLICE_MS);
     this.#analyzer = withTimeSlices(withCache(options.analyzer), this.scheduler);
-    this.#registration = new Registration(this.state, this.#analyzer);
+    this.ids = new IdFloor(this.state, options.log);
+    this.#registration = new Registration(this.state, this.#analyzer, this.ids);
     this.#reserve = new CapacityReserve(options.maxStateBytes ?? MAX_STATE_BYTES);
   }
 
@@ -174,7 +177,10 @@ export class Registry {
    *
    * @param authorize throws to reject the version. A check before the call would miss concurrent changes.
    */
-  restoreId(request: SchemaRequest, authorize: (entry: SubjectVersion) => void): Promise<Written<SubjectVersion>> {
+  restoreId(
+    request: SchemaRequest,
+    authorize: (entry: SubjectVersion) => void,
+  ): Promise<Written<SubjectVersion>> {
     return this.#addVersion(request, async (now) => {
       const update = await this.#registration.restoreId(request, now);
       authorize(update.result);
@@ -217,6 +223,16 @@ export class Registry {
     return records.length === 0 ? { result, changed: false } : this.#writeFor(request.owner, decide);
   }
 
+  /** Marks the ids of each context as used, up to the given one. */
+  reserveIds(maxIds: ReadonlyMap<string, number>): Promise<Written<void>> {
+    const ids = new Map(maxIds);
+    return this.#write(() => {
+      // An older floor would replace the current one when the topic is compacted.
+      if ((ids.get(GLOBAL_CONTEXT) ?? 0) <= this.ids.highestId(GLOBAL_CONTEXT)) ids.delete(GLOBAL_CONTEXT);
+      return reserveIds(this.state, ids);
+    });
+  }
+
   deleteVersion(subject: string, version: number | 'latest', permanent: boolean): Promise<Written<number>> {
     return this.#write(() => deleteVersion(this.state, subject, version, permanent));
   }
@@ -251,7 +267,7 @@ export class Registry {
 
   #write<T>(decide: () => Update<T> | Promise<Update<T>>): Promise<Written<T>> {
     return this.#options.log.update(async () => {
-      const { records, result } = await decide();
+      const { records, result } = this.ids.addTo(await decide());
       return { records, result: { result, changed: records.length > 0 } };
     });
   }

@@ -261,8 +261,9 @@ function deleteCopies(
   image: MetadataImage,
   mirror: Mirror,
   topics: readonly string[],
-  { config }: MirrorContext,
+  context: MirrorContext,
 ): MetadataChange[] {
+  const { config } = context;
   const isCopy = (name: string): boolean => {
     const owner = image.mirroredTopics.get(name)?.mirror;
     return owner === undefined ? mirror.primary !== undefined : owner === mirror.name;
@@ -270,18 +271,26 @@ function deleteCopies(
   const other = topics.find((name) => !isCopy(name));
   if (other !== undefined)
     throw new MirrorError(ErrorCode.INVALID_REQUEST, `The mirror ${mirror.name} has no copy of ${other}.`);
+  // A stopped copy of the schemas has no other remedy. Schemas that this node has written stay protected.
+  const { enabled, topic } = config.schemaRegistry;
+  const copy = image.mirroredTopics.get(topic);
+  const schemaRegistry = { ...config.schemaRegistry, enabled: enabled && copy === undefined };
   const { changes, response } = deleteTopics(
     // A request from a client may not delete a mirrored topic.
     { ...image, mirroredTopics: new Map() },
     [...new Set(topics)].map((name) => ({ name, topicId: null })),
-    { config },
+    { config: { ...config, schemaRegistry } },
   );
   const failed = response.find(({ errorCode }) => errorCode !== ErrorCode.NONE);
   if (failed !== undefined)
     throw new MirrorError(failed.errorCode, `${failed.name} cannot be deleted. ${failed.errorMessage}`);
   const deleted = new Set(changes.flatMap((change) => (change.kind === 'topic-deleted' ? change.name : [])));
   const releasedTopics = mirror.releasedTopics.filter((name) => !deleted.has(name));
-  return [...changes, setMirror({ ...mirror, releasedTopics })];
+  const deletion = [...changes, setMirror({ ...mirror, releasedTopics })];
+  if (!deleted.has(topic) || copy?.stopped[0] === undefined || copy.isClosing) return deletion;
+  // A running registry would otherwise create a writable topic before the mirror has reached its source.
+  const empty = { name: topic, id: copy.sourceId, leaderEpochs: [0], endOffsets: [0], configs: [] };
+  return [...deletion, ...followTopics(applyChanges(image, deletion), mirror, [empty], context).changes];
 }
 
 function stopPartition(
