@@ -186,7 +186,11 @@ function planConnector(
     allowedPaths: access.allowedPaths,
   };
   warnings.push(...checkRuntimeConfigs(definition.kind, raw, options, errors));
-  const configDef = { ...(!isSink && defineTopicGroups(raw)), ...getConfigDef(definition) };
+  const configDef = {
+    ...(!isSink && defineTopicGroups(raw)),
+    ...definition.defineConfigs?.(raw),
+    ...getConfigDef(definition),
+  };
   const parsed = parseConfig(configDef, omitConversionConfigs(raw), options, errors);
   const common = parsed as SinkConfig | PlannedSource['common'];
   const conversion = planConversion(common, raw, options, errors);

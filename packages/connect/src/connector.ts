@@ -105,6 +105,8 @@ interface BaseDefinition<S extends ConfigDef> {
   translate?(raw: RawConfig, errors: string[]): RawConfig;
   /** Returns the defaults that depend on the class name or on other configs, as raw config values. */
   defaults?(raw: RawConfig): RawConfig;
+  /** Defines the configs of `raw` whose names have a parameter, as in `column.mask.with.8.chars`. */
+  defineConfigs?(raw: RawConfig): ConfigDef;
   /** Returns warnings about valid configs that have no effect in this combination. */
   warnings?(config: ParsedConfig<S>): readonly string[];
   /**
@@ -241,6 +243,7 @@ const DEFINITION_RULES = {
   mustBeOff: true,
   translate: true,
   defaults: true,
+  defineConfigs: true,
   warnings: true,
   check: true,
   open: true,

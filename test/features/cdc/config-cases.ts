@@ -40,6 +40,27 @@ export const CASES: CaseTable = {
     assert.deepEqual((await f.events('p', 1))[0]!.value.after, { id: 1 });
   },
 
+  async 'masks apply to snapshots, old rows and renamed columns, and a new mask copies the table'(f) {
+    await f.sql(`create table t (id int primary key, pin int, email varchar(8), note jsonb);
+      alter table t replica identity full; insert into t values (1, 1234, 'hello', '[1234]')`);
+    assert.match((await f.verify({ 'column.mask.with.3.chars': 'pin' })).join(), /No column matches pin/);
+    const config = {
+      'column.truncate.to.2.chars': 'public.t.(pin|email|note)',
+      'column.mask.with.3.chars': 'public.t.pin',
+      'column.mask.hash.SHA-256.with.salt.salt': 'public.t.email',
+    };
+    await f.start();
+    await f.start(config);
+    const masked = { id: 1, pin: '***', email: 'af5843a0', note: '[1' };
+    assert.deepEqual((await f.events('t', 2))[1]!.value.after, masked);
+    await f.sql('alter table t rename pin to code; update t set code = null, email = null');
+    const { before, after } = (await f.events('t', 3))[2]!.value;
+    assert.deepEqual(
+      [before.code, before.email, after.code, after.email],
+      ['***', masked.email, '***', null],
+    );
+  },
+
   async 'ExtractNewRecordState without options deletes the rows of a replica'(f) {
     const table = 'create table t (id int primary key)';
     await f.sql(table);

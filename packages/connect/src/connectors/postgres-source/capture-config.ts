@@ -9,6 +9,7 @@ import { validateUrl } from '../postgres/postgres-writer.ts';
 import { findIneffectiveFilters } from './filter-configs.ts';
 import { compilePatterns, type SourceConfigs } from './postgres-source-configs.ts';
 import { TableFailure } from './table-failure.ts';
+import { type ColumnMask, columnMask, MASK_KINDS } from './values/column-mask.ts';
 
 export interface TableName {
   readonly schema: string;
@@ -17,6 +18,12 @@ export interface TableName {
 
 interface KeyedTable extends TableName {
   readonly columns: readonly { readonly name: string }[];
+}
+
+/** A pattern of "column.exclude.list", or of a mask. */
+export interface ColumnRule {
+  readonly pattern: RegExp;
+  readonly mask?: ColumnMask;
 }
 
 type Patterns = readonly RegExp[] | undefined;
@@ -61,6 +68,8 @@ export class CaptureConfig {
   readonly hasDefaultFormat: boolean;
   readonly discardsInvalidValues: boolean;
   readonly placeholder: string;
+  /** The first rule that matches a column applies. */
+  readonly columnRules: readonly ColumnRule[];
   readonly #keyRules: readonly KeyRule[];
   readonly #outboxTopics: readonly RegExp[];
 
@@ -92,6 +101,7 @@ export class CaptureConfig {
     this.#outboxTopics = (configs['outbox.topics'] ?? []).map(
       ({ source, flags }) => new RegExp(source, flags.replace('i', '')),
     );
+    this.columnRules = toColumnRules(configs);
     this.#keyRules = parseKeyRules(configs['message.key.columns'])!;
   }
 
@@ -297,6 +307,17 @@ export function textOf({ source }: RegExp): string {
 
 function selects(included: Patterns, excluded: Patterns, text: string): boolean {
   return included === undefined ? !matches(excluded, text) : matches(included, text);
+}
+
+function toColumnRules(configs: SourceConfigs): ColumnRule[] {
+  const masks = Object.entries(configs).flatMap(([name, patterns]) => {
+    const mask = columnMask(name);
+    return mask === undefined ? [] : ((patterns as Patterns) ?? []).map((pattern) => ({ pattern, mask }));
+  });
+  return [
+    ...(configs['column.exclude.list'] ?? []).map((pattern) => ({ pattern })),
+    ...MASK_KINDS.flatMap((kind) => masks.filter(({ mask }) => mask.kind === kind)),
+  ];
 }
 
 function toUrl(configs: SourceConfigs): PostgresUrl {

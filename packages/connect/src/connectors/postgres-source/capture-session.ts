@@ -184,7 +184,7 @@ export class CaptureSession {
       throw new ConnectorFailure(
         `The slot ${config.slot} cannot be read, because the publication ${config.publication} does not exist. Correct "publication.name", or drop the slot and reset the offsets.`,
       );
-    this.#filter = new ColumnFilter(config.configs['column.exclude.list'], this.#states.get('excluded'));
+    this.#filter = new ColumnFilter(config.columnRules, this.#states.get('excluded'));
     const unmatched = await checkColumnFilter(this.#catalog, config, this.#filter);
     if (unmatched.length > 0) throw new ConnectorFailure(unmatched.join('\n'));
     this.#serverWarnings = warnings;

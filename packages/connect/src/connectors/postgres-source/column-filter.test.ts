@@ -4,7 +4,8 @@ import type { SourceOffset } from '../../source/source-api.ts';
 import { ColumnFilter } from './column-filter.ts';
 import { compilePatterns } from './postgres-source-configs.ts';
 
-const PATTERNS = compilePatterns(['public.t.password']);
+const exclude = (text: string) => compilePatterns([text])!.map((pattern) => ({ pattern }));
+const PATTERNS = exclude('public.t.password');
 
 /** A column `-` has been dropped. */
 function catalog(columns: string, names = ['public.t']) {
@@ -15,7 +16,7 @@ function catalog(columns: string, names = ['public.t']) {
 function omitted(filter: ColumnFilter, streamed: string, now: string | undefined, name = 't'): string {
   const columns = streamed.split(' ').map((column) => ({ name: column }));
   const current = now === undefined ? undefined : catalog(now, [`public.${name}`]);
-  const indexes = filter.findExcluded({ oid: 1, schema: 'public', name, columns, current });
+  const indexes = filter.findRules({ oid: 1, schema: 'public', name, columns, current }).keys();
   return Array.from(indexes, (index) => columns[index]!.name).join(' ');
 }
 
@@ -28,7 +29,7 @@ function restarted(patterns = PATTERNS): ColumnFilter {
 test('a pattern is a problem if it has never matched, and a warning if it no longer matches', () => {
   const tables = [catalog('id - secret note')];
   assert.match(new ColumnFilter(PATTERNS).check(tables).join(), /No column matches public.t.password/);
-  assert.equal(restarted(compilePatterns(['t.secret'])).check(tables).length, 1);
+  assert.equal(restarted(exclude('t.secret')).check(tables).length, 1);
   const filter = restarted();
   assert.deepEqual(filter.check(tables), []);
   assert.match(filter.warnings.join(), /any more/);

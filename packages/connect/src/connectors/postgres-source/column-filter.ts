@@ -1,4 +1,4 @@
-// Decides which columns "column.exclude.list" omits. It does no I/O.
+// Decides which columns "column.exclude.list" omits, and which have a mask. It does no I/O.
 //
 // A pattern names a column, but a migration can rename the column or its table. The filter therefore stores
 // the table's OID and the column's number for each match. The stream has only the names of its time, so a
@@ -6,12 +6,12 @@
 //
 // Invariants:
 // - The source publishes no row while the config has a pattern that has never matched a column.
-// - A column that a pattern has matched stays excluded, under any name, while the config has that pattern.
-// - A column of the stream is omitted if it can be an excluded column.
+// - A column that a pattern has matched keeps its rule, under any name, while the config has that pattern.
+// - A column of the stream gets a rule if it can be a column of that rule.
 
 import { ConnectorFailure } from '../../connector.ts';
 import type { SourceOffset } from '../../source/source-api.ts';
-import { qualify, type TableName, textOf } from './capture-config.ts';
+import { type ColumnRule, qualify, type TableName, textOf } from './capture-config.ts';
 import type { Attribute, TableAttributes } from './server/attributes.ts';
 
 /** A table as the stream or a snapshot has it, with the columns that the catalog has now. */
@@ -24,8 +24,7 @@ interface FilteredTable extends TableName {
 /** `name` is the name that the pattern has matched. */
 type Match = readonly [number: number, name: string];
 
-interface Rule {
-  readonly pattern: RegExp;
+interface Rule extends ColumnRule {
   /** By the table's OID. */
   readonly matches: Map<number, readonly Match[]>;
 }
@@ -40,16 +39,16 @@ export class ColumnFilter {
   #isChanged: boolean;
 
   /** @throws ConnectorFailure if the stored state is malformed */
-  constructor(patterns: readonly RegExp[] = [], stored?: SourceOffset) {
+  constructor(configured: readonly ColumnRule[], stored?: SourceOffset) {
     try {
       const rules = new Map(Object.entries((stored?.['rules'] ?? {}) as StoredRules));
-      this.#rules = patterns.map((pattern) => ({
-        pattern,
+      this.#rules = configured.map((rule) => ({
+        ...rule,
         matches: new Map(
-          Object.entries(rules.get(pattern.source) ?? {}).map(([oid, list]) => [Number(oid), [...list]]),
+          Object.entries(rules.get(rule.pattern.source) ?? {}).map(([oid, list]) => [Number(oid), [...list]]),
         ),
       }));
-      this.#isChanged = rules.size !== patterns.length;
+      this.#isChanged = rules.size !== configured.length;
     } catch (cause) {
       throw new ConnectorFailure(
         'The stored state of the excluded columns is malformed. Reset the offsets.',
@@ -70,18 +69,18 @@ export class ColumnFilter {
       if (tables.filter((table) => this.#match(rule, table)).length > 0) return [];
       const text = textOf(rule.pattern);
       if (rule.matches.size === 0)
-        return `No column matches ${text} of "column.exclude.list", so the source could publish a column that you want to omit. Write the column's current name as schema.table.column, or remove the pattern.`;
+        return `No column matches ${text} of "${configOf(rule)}", so the source could publish a column that you want to hide. Write the column's current name as schema.table.column, or remove the pattern.`;
       this.#warn(
-        `No column matches ${text} of "column.exclude.list" any more. A renamed column stays excluded, but a new column does not. Update the pattern.`,
+        `No column matches ${text} of "${configOf(rule)}" any more. A renamed column stays hidden, but a new column does not. Update the pattern.`,
       );
       return [];
     });
   }
 
-  /** Returns the indexes of the columns to omit. */
-  findExcluded(table: FilteredTable): ReadonlySet<number> {
-    const excluded = new Set<number>();
-    if (this.#rules.length === 0) return excluded;
+  /** Returns the rules of the columns to omit or to mask, by index. */
+  findRules(table: FilteredTable): ReadonlyMap<number, ColumnRule> {
+    const found = new Map<number, ColumnRule>();
+    if (this.#rules.length === 0) return found;
     const attributes = table.current?.attributes ?? [];
     const numbers = table.columns.map(({ name }) => attributes.find((each) => each.name === name)?.number);
     const names = table.columns.map(({ name }) => name);
@@ -91,7 +90,7 @@ export class ColumnFilter {
         rule.pattern.test(`${qualify(table)}.${names[index]}`),
       );
       for (const index of direct) {
-        excluded.add(index);
+        if (!found.has(index)) found.set(index, rule);
         const name = names[index]!;
         if (rule.matches.get(table.oid)?.some(([, matched]) => matched === name) === true) continue;
         // The column or its table was renamed before the source has seen it in the catalog.
@@ -102,20 +101,20 @@ export class ColumnFilter {
         const named = [...names.keys()].filter((at) => names[at] === matched || numbers[at] === number);
         const possible = [...names.keys()].filter((at) => canHaveNumber(numbers, at, number));
         for (const index of named.length > 0 ? named : possible) {
-          excluded.add(index);
+          if (!found.has(index)) found.set(index, rule);
           if (names[index] !== matched && !direct.includes(index))
             this.#warn(
-              `The source omits ${qualify(table)}.${names[index]}, because it can be the excluded column ${matched} under another name. Update "column.exclude.list".`,
+              `The source ${rule.mask === undefined ? 'omits' : 'masks'} ${qualify(table)}.${names[index]}, because it can be the column ${matched} under another name. Update "${configOf(rule)}".`,
             );
         }
       }
     }
-    return excluded;
+    return found;
   }
 
-  /** Returns whether a column of the current catalog is omitted. */
-  excludes(table: TableName & { readonly oid: number }, { number, name }: Attribute): boolean {
-    return this.#rules.some(
+  /** Returns the rule of a column of the current catalog, if it has one. */
+  findRule(table: TableName & { readonly oid: number }, { number, name }: Attribute): ColumnRule | undefined {
+    return this.#rules.find(
       ({ pattern, matches }) =>
         pattern.test(`${qualify(table)}.${name}`) ||
         matches.get(table.oid)?.some(([each]) => each === number) === true,
@@ -149,6 +148,10 @@ export class ColumnFilter {
   #warn(warning: string): void {
     if (this.#warnings.size < MAX_WARNINGS) this.#warnings.add(warning);
   }
+}
+
+function configOf({ mask }: ColumnRule): string {
+  return mask?.name ?? 'column.exclude.list';
 }
 
 /**

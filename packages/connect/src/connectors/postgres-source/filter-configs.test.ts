@@ -11,6 +11,8 @@ test('a misspelled column filter, and a mask that cannot reach the row, are erro
   };
   for (const [raw, count] of [
     [{ 'column.exclude.list': 'public.t.password' }, 0],
+    [{ 'column.mask.with.8.chars': 'public.t.password' }, 0],
+    [{ 'column.mask.hash.MD2.with.salt.a': 'public.t.password' }, 1],
     [{ 'column.excludes.list': 'public.t.password' }, 1],
     [{ ...transforms, transforms: 'route, mask, unwrap' }, 1],
     [{ ...transforms, transforms: 'unwrap, mask' }, 0],

@@ -1,7 +1,7 @@
 // Finds the configs that are meant to hide a column, but would have no effect on any table.
 
 import { type RawConfig, toConfigString } from '../../config/parse-config.ts';
-import { CONFIG_DEF } from './postgres-source-configs.ts';
+import { CONFIG_DEF, defineMasks } from './postgres-source-configs.ts';
 
 const ENVELOPE_FIELDS = new Set([
   'before',
@@ -19,12 +19,14 @@ const KEEPS_VALUE = /(?:\$Key|(?:Regex|Timestamp|Table|Topic)Router|Filter|Inser
 /** Returns one error for each such config. */
 export function findIneffectiveFilters(raw: RawConfig): string[] {
   const listOf = (name: string): string[] => toConfigString(raw[name])?.match(/[^,\s]+/g) ?? [];
+  const known = { ...CONFIG_DEF, ...defineMasks(raw) };
   // With Debezium's class name, any other unknown config is only a warning.
   const errors = Object.keys(raw)
     .filter((name) => /^columns?[._]|^(?:exclude|include)d?\.columns?/i.test(name))
-    .filter((name) => !Object.hasOwn(CONFIG_DEF, name) && listOf(name).length > 0)
+    .filter((name) => !Object.hasOwn(known, name) && listOf(name).length > 0)
     .map(
-      (name) => `"${name}" is not a known column filter. Use "column.exclude.list" or "column.include.list".`,
+      (name) =>
+        `"${name}" is not a known column filter. Use "column.exclude.list", "column.include.list", or a mask such as "column.mask.with.8.chars" or "column.mask.hash.v2.SHA-256.with.salt.SALT".`,
     );
   for (const alias of listOf('transforms')) {
     const type = toConfigString(raw[`transforms.${alias}.type`]) ?? '';

@@ -4,6 +4,7 @@
 import { SSL_MODES } from '@moldau/postgres';
 import {
   boolean,
+  type ConfigDef,
   type ConfigKey,
   important,
   integer,
@@ -15,9 +16,11 @@ import {
   readablePath,
   secret,
 } from '../../config/config-def.ts';
+import type { RawConfig } from '../../config/parse-config.ts';
 import { anchored, javaPattern } from '../../transforms/java-pattern.ts';
 import { tlsFiles } from '../postgres/postgres-writer.ts';
 import { DEFAULT_PLACEHOLDER } from '../unavailable-values.ts';
+import { columnMask } from './values/column-mask.ts';
 
 export const SHORT_NAME = 'postgres-source';
 
@@ -289,7 +292,6 @@ export const IGNORED_CONFIGS = {
 };
 
 export const UNSUPPORTED_CONFIGS = {
-  ...withReason('use column.exclude.list, or the transform MaskField', 'column.mask. column.truncate.'),
   ...withReason(
     'Java classes cannot be loaded',
     'converters post.processors sourceinfo.struct.maker transaction.metadata.factory database.sslfactory',
@@ -310,6 +312,12 @@ export const CONFIGS_THAT_MUST_BE_OFF = {
     'the changes until the next start would be lost. Drop the slot when you delete the connector',
   'include.schema.comments': 'schemas have no comments',
 };
+
+/** Defines the masks that a config has. */
+export function defineMasks(raw: RawConfig): ConfigDef {
+  const names = Object.keys(raw).filter((name) => columnMask(name) !== undefined);
+  return Object.fromEntries(names.map((name) => [name, patterns('the columns to mask')]));
+}
 
 function withReason(reason: string, ...names: readonly string[]): Record<string, string> {
   return Object.fromEntries(names.flatMap((line) => line.split(' ')).map((name) => [name, reason]));

@@ -17,6 +17,7 @@ import {
   CONFIG_DEF,
   CONFIGS_THAT_MUST_BE_OFF,
   DEBEZIUM_DEFAULTS,
+  defineMasks,
   FORMER_NAMES,
   IGNORED_CONFIGS,
   SHORT_NAME,
@@ -52,6 +53,7 @@ export const postgresSource = defineSource({
   unsupported: UNSUPPORTED_CONFIGS,
   mustBeOff: CONFIGS_THAT_MUST_BE_OFF,
   translate,
+  defineConfigs: defineMasks,
   defaults(raw) {
     if (raw['connector.class'] === SHORT_NAME) return SHORT_NAME_DEFAULTS;
     const filtersMessages = Object.keys(raw).some((name) => name.startsWith('message.prefix.'));
@@ -136,7 +138,7 @@ function verify(context: Context): Promise<readonly string[]> {
   return withConnection(context, async (connection, config) => {
     const { problems, publication } = await inspectDatabase(connection, config);
     const unmatched = publication.unmatched.map(({ message }) => message);
-    const filter = new ColumnFilter(config.configs['column.exclude.list']);
+    const filter = new ColumnFilter(config.columnRules);
     unmatched.push(...(await checkColumnFilter(connection, config, filter)));
     return [...new Set([...problems, ...publication.problems, ...unmatched])];
   });

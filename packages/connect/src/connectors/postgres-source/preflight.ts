@@ -40,12 +40,12 @@ export async function inspectDatabase(connection: Connection, config: CaptureCon
   };
 }
 
-/** Returns a problem for each pattern of "column.exclude.list" that has never matched a column. */
+/** Returns a problem for each pattern of "column.exclude.list" or a mask that has never matched a column. */
 export async function checkColumnFilter(
   connection: Connection,
   config: CaptureConfig,
   filter: ColumnFilter,
 ): Promise<string[]> {
-  if (config.configs['column.exclude.list'] === undefined) return [];
+  if (config.columnRules.length === 0) return [];
   return filter.check(await readAttributes(connection));
 }

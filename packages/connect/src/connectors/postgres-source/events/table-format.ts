@@ -1,7 +1,7 @@
 // The topic, the schemas and the row values of one version of a table, in Debezium's format.
 //
 // Invariants:
-// - A null is never replaced. Only a required field has a default, and a field whose value turns out to be
+// - Only a mask replaces null. Only a required field has a default, and a field whose value turns out to be
 //   null becomes optional. That happens if the change is older than the column's NOT NULL constraint.
 // - A value that cannot be converted causes a TableFailure, unless the config asks for null instead.
 
@@ -17,6 +17,7 @@ import type { ColumnFilter } from '../column-filter.ts';
 import type { Table, TableColumn } from '../server/catalog.ts';
 import type { Tuple } from '../server/pgoutput.ts';
 import { TableFailure } from '../table-failure.ts';
+import type { ColumnMask } from '../values/column-mask.ts';
 import { formatOfType } from '../values/type-formats.ts';
 import { type FormatOptions, textFormat, type ValueFormat } from '../values/value-format.ts';
 import { envelopeSchema } from './event-schemas.ts';
@@ -48,6 +49,7 @@ interface Field {
   readonly format: ValueFormat;
   readonly placeholder: unknown;
   readonly default: unknown;
+  readonly isMasked: boolean;
   isRequired: boolean;
   hasDiscarded: boolean;
 }
@@ -82,15 +84,20 @@ export class TableFormat {
     this.hasExternalSchemas = !options.hasEvents(table);
     this.topic = config.topicOf(table);
     this.#options = options;
-    const excluded = options.filter.findExcluded(table);
-    this.#fields = table.columns.flatMap(({ name }, index) =>
-      config.includesColumn(table, name) && !excluded.has(index) ? [this.#createField(index, false)] : [],
-    );
+    const rules = options.filter.findRules(table);
+    this.#fields = table.columns.flatMap(({ name }, index) => {
+      const rule = rules.get(index);
+      if (!config.includesColumn(table, name) || (rule !== undefined && rule.mask === undefined)) return [];
+      return this.#createField(index, false, rule?.mask);
+    });
     const keyColumns = config.findKeyColumns(table);
     this.#keyFields = (keyColumns ?? table.key).map((index) => this.#createField(index, true));
     this.#hasOldKeys = keyColumns?.every((index) => table.columns[index]!.isIdentity) ?? true;
     if (!this.#hasOldKeys && table.key.length > 0)
       this.warning = `The deletes of ${qualify(table)} have no key, because "message.key.columns" names a column outside its replica identity. Run: ALTER TABLE ${quoteIdentifier(table.schema)}.${quoteIdentifier(table.name)} REPLICA IDENTITY FULL;`;
+    const exposed = this.#keyFields.find(({ index }) => rules.get(index)?.mask !== undefined);
+    if (exposed !== undefined)
+      this.warning ??= `The keys of ${qualify(table)} have the column ${exposed.column.name} without its mask. Choose other columns with "message.key.columns".`;
     if (new Set(this.#fields.map(({ name }) => name)).size < this.#fields.length)
       throw new TableFailure(
         table,
@@ -159,7 +166,8 @@ export class TableFormat {
   /** Returns the old row of a delete of which only the key is known. */
   toDeletedRow(key: Row): Row {
     const row = this.toOldRow([]);
-    for (const [name, value] of Object.entries(key)) if (Object.hasOwn(row, name)) setField(row, name, value);
+    for (const { name, isMasked } of this.#fields)
+      if (!isMasked && Object.hasOwn(key, name)) setField(row, name, key[name]);
     return row;
   }
 
@@ -172,6 +180,7 @@ export class TableFormat {
         if (!(error instanceof DataError)) throw error;
         this.#reject(field, tuple, isKey, error);
       }
+    if (field.format.nullValue !== undefined) return field.format.nullValue;
     if (field.isRequired) {
       field.isRequired = false;
       this.#buildSchemas();
@@ -196,11 +205,12 @@ export class TableFormat {
     field.hasDiscarded = true;
   }
 
-  #createField(index: number, isKey: boolean): Field {
+  #createField(index: number, isKey: boolean, mask?: ColumnMask): Field {
     const { config, formats } = this.#options;
     const column = this.table.columns[index]!;
     const isText = config.sendsAsText(this.table, column.name);
-    const format = isText ? textFormat() : formatOfType(column.type, formats, isKey);
+    const plain = isText ? textFormat() : formatOfType(column.type, formats, isKey);
+    const format = mask?.apply(plain, column.type) ?? plain;
     return {
       name: config.toFieldName(column.name),
       index,
@@ -208,6 +218,7 @@ export class TableFormat {
       format,
       placeholder: toPlaceholder(format.schema, config.placeholder),
       default: findDefault(column, format),
+      isMasked: mask !== undefined,
       isRequired: column.isRequired,
       hasDiscarded: false,
     };

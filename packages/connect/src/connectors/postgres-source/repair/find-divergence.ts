@@ -87,6 +87,7 @@ function describeChange(
 ): string | undefined {
   if (old.name !== column.name) return `was renamed from ${old.name}`;
   if (!hasSameFormat(old, column)) return 'has another type';
+  if (old.mask !== column.mask) return 'has another mask';
   // TRUNCATE and VACUUM FULL also replace the file, but alter no column.
   if (isRewritten && old.xid !== column.xid) return 'was rewritten';
   if (Object.entries(old.labels ?? {}).some(([oid, label]) => column.labels?.[oid] !== label))

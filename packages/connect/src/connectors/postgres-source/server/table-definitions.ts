@@ -22,6 +22,8 @@ export interface ColumnDefinition {
   readonly isFilled: boolean;
   /** The enum labels, and the attribute numbers of the composite types, within the column's type. By OID. */
   readonly labels: Readonly<Record<string, string>> | null;
+  /** The id of the column's mask, if it has one. */
+  readonly mask?: string;
 }
 
 interface PartitionDefinition {
@@ -136,11 +138,12 @@ export async function readTableDefinitions(
       const table = tables.get(storage.oid)!;
       const customKey = columns.map(({ name }) => name).filter((name) => config.namesKeyColumn(table, name));
       const key = customKey.length > 0 ? customKey : table.key;
-      const selected = columns.filter(
-        (column) =>
-          key.includes(column.name) ||
-          (config.includesColumn(table, column.name) && !filter.excludes(table, column)),
-      );
+      const selected = columns.flatMap((column) => {
+        const rule = filter.findRule(table, column);
+        const isIncluded = config.includesColumn(table, column.name);
+        if (isIncluded && rule?.mask !== undefined) return { ...column, mask: rule.mask.id };
+        return (isIncluded && rule === undefined) || key.includes(column.name) ? column : [];
+      });
       return {
         table,
         definition: { ...storage, key, columns: selected.filter(({ isPublished }) => isPublished) },

@@ -14,6 +14,8 @@ export interface ValueFormat {
   readonly zero: unknown;
   /** Replaces `zero` in an old row, if Debezium writes that differently from a column's default. */
   readonly oldZero?: unknown;
+  /** Replaces null. Only a mask has it, which also hides whether there is a value. */
+  readonly nullValue?: string;
   /** The number of fraction digits that the text of every value has. */
   readonly scale?: number;
 }
