@@ -6,4 +6,5 @@ export { collect } from './collect.ts';
 export { compareWithKafka, RECORDED_CASES } from './compare-with-kafka.ts';
 export { generateCase, ORDERINGS, type Outputs, runCase } from './generated-cases.ts';
 export { defineWorkload, USERS, Workload } from './workload.ts';
+export { CHANGE_HISTORIES } from './change-histories.ts';
 export { ARRIVALS, SqlCase, sqlTopic } from './sql-cases.ts';

@@ -11,7 +11,8 @@ import { DatabaseSync } from 'node:sqlite';
 import { json, string, topic } from '@moldau/client';
 import { partitionForKey } from '@moldau/client/service';
 import { SeededRandom } from '@moldau/runtime/simulated';
-import { type Stream, testDriver, type TopologyBuilder } from '../src/index.ts';
+import { type ChangeHistory, toChangeEvents } from './change-histories.ts';
+import { type Stream, type Table, testDriver, type TopologyBuilder } from '../src/index.ts';
 
 /**
  * What is delayed arrives after everything else has been processed: the second stream of each join, the
@@ -19,6 +20,7 @@ import { type Stream, testDriver, type TopologyBuilder } from '../src/index.ts';
  */
 export type Arrival = (typeof ARRIVALS)[number];
 type Numbers = Stream<string, number>;
+type Rebuild = (table: Table<string, number>, name: string, app: TopologyBuilder) => Table<string, number>;
 type InputKind = 'stream' | 'table' | 'cdc';
 
 interface Row {
@@ -34,6 +36,7 @@ interface StepContext {
   readonly name: string;
   readonly app: TopologyBuilder;
   readonly order: { readonly grace?: number };
+  readonly rebuild: Rebuild;
 }
 
 interface Step {
@@ -57,7 +60,7 @@ const OPENING_END = 10;
 /** The time of the first closing round, and between two of them. */
 const ROUND = 10_000;
 /** After a processor, each operator needs another round, because its time does not pass its own records. */
-const CLOSING_ROUNDS = { withTimers: 7, without: 1 };
+const CLOSING_ROUNDS = { withProcessor: 7, without: 1 };
 
 /** A closing record keeps the value 0, and therefore its key. */
 const add = (a: number, b: number | null): number => (a === 0 || b === 0 ? 0 : a + (b ?? 0));
@@ -94,6 +97,28 @@ const MOVES: Readonly<Record<string, Step>> = {
   },
 };
 
+/** The ways in which the rows of a `cdcTable()` reach the table that a stream joins. */
+export const REBUILDS: Readonly<Record<string, Rebuild>> = {
+  directly: (table) => table,
+  'through a topic'(table, name, app) {
+    table.to(numbers(name));
+    return app.table(numbers(name));
+  },
+  'through mapAsync()': (table, name) =>
+    table
+      .toStream()
+      .mapAsync(async (value) => value, { name: `${name}-calls` })
+      .toTable({ name }),
+  'through a processor': (table, name) =>
+    table
+      .toStream()
+      .process<string, number | null>({
+        name: `${name}-processor`,
+        onRecord: ({ key, value }, context) => context.forward(key, value),
+      })
+      .toTable({ name }),
+};
+
 const STATEFUL: Readonly<Record<string, Step>> = {
   table: {
     inputs: { '': 'table' },
@@ -102,9 +127,10 @@ const STATEFUL: Readonly<Record<string, Step>> = {
   },
   cdcTable: {
     inputs: { '': 'cdc' },
-    apply(stream, { name, app, order }) {
+    apply(stream, { name, app, order, rebuild }) {
       const rows = app.cdcTable(name, { key: (row: { key: string; value: number }) => row.key });
-      return stream.leftJoin(rows, (value, row) => add(value, row?.value ?? null), order);
+      const values = rows.mapValues(({ value }) => value);
+      return stream.leftJoin(rebuild(values, `${name}-copy`, app), add, order);
     },
     sql: asOfSql,
   },
@@ -208,9 +234,15 @@ export class SqlCase {
   /** How much older than an earlier record of its input a record can be. */
   readonly #disorder: number;
   readonly #expected: string[];
+  readonly #rebuild: string;
+  /** The records as they are sent. */
+  readonly #sent: (Row & { readonly topic: string })[];
 
-  /** @param start a time at least a minute before the wall clock */
-  constructor(seed: number, start = 0) {
+  /**
+   * @param start a time at least a minute before the wall clock
+   * @param history what the CDC topics have. Unless it is complete, the results can differ from SQL.
+   */
+  constructor(seed: number, start = 0, history: ChangeHistory = 'complete') {
     this.#start = start - (start % SPAN);
     const random = new SeededRandom(seed);
     const addOneOf = (choices: readonly (readonly [string, Step])[]): void => {
@@ -226,32 +258,48 @@ export class SqlCase {
     const hasForeignKey = this.description.includes('foreignKey');
     this.#disorder = hasForeignKey || random.chance(0.6) ? 0 : GRACE;
     this.#generateRecords(random);
+    // Unlike the table of a topic, `toTable()` can sort the changes of a key by their timestamps.
+    const rebuilds = this.#disorder > 0 ? ['directly', 'through a topic'] : Object.keys(REBUILDS);
+    this.#rebuild = rebuilds[random.integer(rebuilds.length)]!;
+    const captured = [...this.#inputs.keys()].filter((name) => this.#inputs.get(name) === 'cdc');
+    for (const name of captured)
+      for (const key of KEYS.filter(() => random.chance(0.7)))
+        this.#records.unshift({ topic: name, key, value: 1 + random.integer(1000), timestamp: 0 });
     this.#expected = this.#runSql();
+    this.#sent = this.#records;
+    for (const name of captured) this.#sent = toChangeEvents(this.#sent, name, history, random);
   }
 
   get description(): string {
-    return [...this.#steps.keys()].join(' > ');
+    const steps = [...this.#steps.keys()].join(' > ');
+    return this.hasChangeEvents ? `${steps}, ${this.#rebuild}` : steps;
+  }
+
+  get hasChangeEvents(): boolean {
+    return this.#inputs.values().some((kind) => kind === 'cdc');
   }
 
   /** The topics to create, apart from the results. */
   get topics(): string[] {
-    return [...new Set([...this.#inputs.keys(), ...this.#steps.keys()])];
+    const copies = [...this.#inputs].flatMap(([name, kind]) => (kind === 'cdc' ? `${name}-copy` : []));
+    return [...new Set([...this.#inputs.keys(), ...this.#steps.keys(), ...copies])];
   }
 
   define(app: TopologyBuilder, arrival: Arrival): void {
     const needsGrace = this.#disorder > 0 || arrival === 'delayed main' || arrival === 'delayed partition';
     const order = needsGrace ? { grace: GRACE } : {};
+    const rebuild = REBUILDS[this.#rebuild]!;
     let stream = app.stream(numbers('main'));
-    for (const [name, step] of this.#steps) stream = step.apply(stream, { name, app, order });
+    for (const [name, step] of this.#steps) stream = step.apply(stream, { name, app, order, rebuild });
     stream.to(SqlCase.results);
   }
 
   /** Returns the inputs. Unless they are live, the first portion must be complete before it is processed. */
   portions(arrival: Arrival, partitions: number): Portion[] {
     const partitionOf = (key: string): number => partitionForKey(Buffer.from(key), partitions);
-    const firstClosing = this.#records.findIndex(({ timestamp }) => timestamp >= ROUND);
+    const firstClosing = this.#sent.findIndex(({ timestamp }) => timestamp >= ROUND);
     const portions: Map<string, Row[]>[] = [];
-    for (const [index, { topic: name, key, value, timestamp }] of this.#records.entries()) {
+    for (const [index, { topic: name, key, value, timestamp }] of this.#sent.entries()) {
       const kind = this.#inputs.get(name);
       const canBeDelayed = kind === 'stream' && timestamp >= OPENING_END;
       const place = {
@@ -262,9 +310,7 @@ export class SqlCase {
         'delayed partition': Number(canBeDelayed && name === 'main' && partitionOf(key) === partitionOf('0')),
       }[arrival];
       const portion = (portions[place] ??= new Map());
-      const row =
-        kind === 'cdc' ? { key: `{"id":${key}}`, value: { op: 'u', after: { key, value } } } : { key, value };
-      portion.set(name, [...(portion.get(name) ?? []), { ...row, timestamp: this.#start + timestamp }]);
+      portion.set(name, [...(portion.get(name) ?? []), { key, value, timestamp: this.#start + timestamp }]);
     }
     return portions;
   }
@@ -334,7 +380,8 @@ export class SqlCase {
       for (const name of names.filter(() => random.chance(0.7)))
         push(name, KEYS[random.integer(KEYS.length)]!, time - random.integer(this.#disorder + 1));
     }
-    const rounds = CLOSING_ROUNDS[this.description.includes('timers') ? 'withTimers' : 'without'];
+    const hasProcessor = /timers|cdcTable/.test(this.description);
+    const rounds = CLOSING_ROUNDS[hasProcessor ? 'withProcessor' : 'without'];
     for (let round = 1; round <= rounds; round++)
       for (const name of streams)
         for (const key of KEYS) this.#records.push({ topic: name, key, value: 0, timestamp: round * ROUND });

@@ -2,7 +2,7 @@
 // while they run against Moldau and Apache Kafka. See README.md.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { ARRIVALS, SqlCase } from '@moldau/streams/test-support';
+import { ARRIVALS, CHANGE_HISTORIES, SqlCase } from '@moldau/streams/test-support';
 import { startBrokerUnderTest } from '../../harness/broker-under-test.ts';
 import { flag } from '../../harness/flags.ts';
 import { KafkaProcess } from '../../harness/kafka-process.ts';
@@ -16,7 +16,7 @@ import { runWithKills } from './kills.ts';
 const CASES_PER_SQL_TOPOLOGY = 20;
 
 const suite = new Suite('streams', {
-  only: flag.choices('the parts', ['differential', 'sql', 'moldau', 'kafka', 'guide']),
+  only: flag.choices('the parts', ['differential', 'sql', 'snapshots', 'moldau', 'kafka', 'guide']),
   cases: flag.integer('generated cases', 20_000),
   kills: flag.integer('how often an instance is killed', 12, 0),
   seed: flag.seed(),
@@ -36,6 +36,18 @@ const parts = {
           assert.deepEqual(await generated.runInDriver(arrival, partitions), expected, subject);
         }
     }
+  },
+  async snapshots() {
+    for (let index = 0; index < cases / CASES_PER_SQL_TOPOLOGY; index++)
+      for (const history of CHANGE_HISTORIES) {
+        const generated = new SqlCase(seed + index, 0, history);
+        if (!generated.hasChangeEvents) break;
+        const arrival = ARRIVALS[(seed + index) % ARRIVALS.length]!;
+        const subject = `seed ${seed + index}: ${generated.description}, ${arrival}, ${history}`;
+        const { results, reported } = await generated.runInDriver(arrival, 4);
+        if (history === 'complete') assert.equal(reported, 0, subject);
+        if (reported === 0) assert.deepEqual(results, generated.expected(), subject);
+      }
   },
   guide: () => runGuide(suite.scratchDirectory()),
   async moldau() {

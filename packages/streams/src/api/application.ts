@@ -162,6 +162,7 @@ export interface StreamsCounters {
   /**
    * Records that came after their turn, so that a result can differ from a batch computation: a record that
    * met a newer row or followed a newer record, and a row whose key had already been joined at a later time.
+   * It also counts the joins for which a CDC topic lacks the row of the record's time.
    */
   readonly unsorted: number;
   /** Records that were skipped or sent to the dead-letter topic. */

@@ -157,7 +157,7 @@ export interface CdcOptions<K, V> extends Partial<Named> {
   /**
    * Returns the event time of an inserted, updated or copied row. Default: the time of its commit or its
    * snapshot (`source.ts_ms`), which is also the third argument. By default, older records also meet a row of
-   * a snapshot, back to the previous event of its partition.
+   * the first snapshot.
    */
   readonly timestamp?: (row: V, key: K, timestamp: number) => number | Date;
 }

@@ -10,16 +10,18 @@ import { storedTableNode, storeLookup, type TableNode } from '../operators/table
 import { discard } from '../operators/topics.ts';
 import type { RowMapping } from '../state/omitted-fields.ts';
 import { inputFormat } from '../state/value-format.ts';
-import { TIME_ZERO } from '../time/backdating.ts';
+import { backdateByHeader, backdateTimeZero } from '../time/backdating.ts';
 import { toMermaid } from '../topology/mermaid.ts';
 import { type Node, PROCESSOR_STORE_KIND, type Source } from '../topology/node.ts';
 import { isAmbiguousFormat } from '../topology/topology.ts';
 import {
+  backdateEvent,
+  backdateTimedEvent,
   EVENT_ROWS,
   keepUnavailableColumns,
   readChangeEvents,
   readChangeTime,
-  SNAPSHOT_ROWS,
+  withKnownRows,
 } from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { tableQueries } from './queries.ts';
@@ -57,9 +59,10 @@ export class Builder implements TopologyBuilder {
     });
     const graph = this.#graph;
     const timestamp = readEventTime('table', options.timestamp);
-    // A row expires by the time with which it is stored, so that time must be its timestamp.
-    const backdating = timestamp !== undefined && options.retention === undefined ? TIME_ZERO : undefined;
-    const source = graph.add(sourceNode(graph, 'table', topic, { timestamp, backdating }));
+    // A row expires by its timestamp, so with a retention that must be the result of the option.
+    const byOption = options.retention === undefined ? backdateTimeZero : undefined;
+    const backdate = timestamp === undefined ? backdateByHeader : byOption;
+    const source = graph.add(sourceNode(graph, 'table', topic, { timestamp, backdate }));
     const store = graph.defineStore(storeName(topic, options), 'a table', {
       reflects: topic.name,
       values: source.values,
@@ -99,8 +102,8 @@ export class Builder implements TopologyBuilder {
     const events = { ...typed, key: nullable(bytes()) } as AnyTopic;
     const keyOf = options.key as (row: object) => unknown;
     const timestamp = readChangeTime(keyOf, readEventTime('table', options.timestamp));
-    const backdating = options.timestamp === undefined ? SNAPSHOT_ROWS : TIME_ZERO;
-    const source = graph.add(sourceNode(graph, 'table', events, { timestamp, backdating }, EVENT_ROWS));
+    const backdate = options.timestamp === undefined ? backdateEvent : backdateTimedEvent;
+    const source = graph.add(sourceNode(graph, 'table', events, { timestamp, backdate }, EVENT_ROWS));
     const { values } = source;
     const store = graph.defineStore(storeName(typed, options), 'a table', { reflects: typed.name, values });
     const rows = graph.add({
@@ -108,7 +111,7 @@ export class Builder implements TopologyBuilder {
       values,
     });
     const node = storedTableNode(graph.repartition(rows, store.name), store, keepUnavailableColumns);
-    return storedTable(graph, node) as never;
+    return storedTable(graph, withKnownRows(node)) as never;
   }
 
   store<K, V>(name: string, options: Versioned<V> = {}): KeyValueStore<K, V> {
@@ -127,7 +130,7 @@ function sourceNode(
   graph: Graph,
   kind: Source['kind'],
   topic: AnyTopic,
-  times: Pick<Source, 'timestamp' | 'backdating'>,
+  times: Pick<Source, 'timestamp' | 'backdate'>,
   rows?: RowMapping,
 ): Node {
   checkTopic(kind === 'global' ? 'globalTable()' : `${kind}()`, topic);

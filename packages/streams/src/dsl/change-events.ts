@@ -1,9 +1,11 @@
 // Converts the change events of `moldau cdc` and Debezium to the changes of a table.
 
+import { isDeepStrictEqual } from 'node:util';
 import { copy } from '../operators/copies.ts';
-import type { Combine } from '../operators/tables.ts';
+import type { Combine, TableNode } from '../operators/tables.ts';
 import type { RowMapping } from '../state/omitted-fields.ts';
-import type { Backdating, Forward, Source } from '../topology/node.ts';
+import { backdateTimeZero, readBackdating, withBackdating } from '../time/backdating.ts';
+import type { Backdate, Backdating, Forward, Source } from '../topology/node.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
@@ -15,7 +17,7 @@ interface ChangeEvent {
   readonly before?: object | null;
   readonly after?: object | null;
   /** `ts_ms` is the time of the commit, or of the snapshot. */
-  readonly source?: { readonly ts_ms?: unknown } | null;
+  readonly source?: { readonly ts_ms?: unknown; readonly snapshot?: unknown } | null;
   /** Set if the JSON converter has `schemas.enable`. */
   readonly payload?: ChangeEvent | null;
 }
@@ -62,11 +64,46 @@ export function readChangeTime(
   };
 }
 
-/** A row of a snapshot has existed since an unknown earlier time. */
-export const SNAPSHOT_ROWS: Backdating = {
-  kind: 'snapshot',
-  timestampOf: (value, time) => (unwrap(value)?.op === 'r' ? time : undefined),
+/** A row of a snapshot has existed since an unknown time, so it follows the previous event at once. */
+export const backdateEvent: Backdate = (value, time, _record, highest) => {
+  const event = unwrap(value);
+  if (event?.op !== 'r') return backdateUpdate(event, time);
+  // An incremental snapshot follows other events of its rows, which compaction can have removed.
+  const kind = event.source?.snapshot === 'incremental' ? 'uncertain' : 'snapshot';
+  return { kind, since: Math.min(time, Math.max(highest, 0)), timestamp: time };
 };
+
+/** Like `backdateEvent`, for a table whose `timestamp` option says since when a row has existed. */
+export const backdateTimedEvent: Backdate = (value, time, record, highest) =>
+  backdateTimeZero(value, time, record, highest) ?? backdateUpdate(unwrap(value), time);
+
+/** Makes a table correct the backdating of each event by the row that it already has. */
+export function withKnownRows(table: TableNode): TableNode {
+  const { name, values } = table.stores![0]!;
+  return {
+    ...table,
+    create(context, forward) {
+      const rows = context.store(name);
+      const operator = table.create(context, forward);
+      const correct = (backdating: Backdating, key: unknown, row: unknown): Backdating | undefined => {
+        const known = rows.get(rows.keyOf(key));
+        if (backdating.kind === 'update')
+          return known === undefined ? { ...backdating, kind: 'uncertain' } : undefined;
+        // No event has inserted the row, so it is older than all of them.
+        if (known === undefined) return { ...backdating, since: 0 };
+        const isRepeated = isDeepStrictEqual(values.decode(known.value), row);
+        return { ...backdating, kind: isRepeated ? 'assumed' : 'uncertain' };
+      };
+      const input: Forward = (key, row, timestamp) => {
+        const backdating = readBackdating(context.headers, timestamp);
+        if (backdating !== undefined && backdating.kind !== 'assumed')
+          context.headers = withBackdating(context.headers, correct(backdating, key, row));
+        operator.inputs[0]!(key, row, timestamp);
+      };
+      return { ...operator, inputs: [input] };
+    },
+  };
+}
 
 const WRAPPED_FIELDS = ['op', 'before', 'after'];
 
@@ -89,6 +126,12 @@ export const keepUnavailableColumns: Combine = (old, row) => {
     ]),
   );
 };
+
+function backdateUpdate(event: ChangeEvent | null, time: number): Backdating | undefined {
+  return event?.op === 'u' || event?.op === 'd'
+    ? { kind: 'update', since: time, timestamp: time }
+    : undefined;
+}
 
 function unwrap(value: unknown): ChangeEvent | null {
   const envelope = value as ChangeEvent | null;

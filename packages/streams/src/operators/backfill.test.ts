@@ -13,6 +13,7 @@ it('passes each row once although the table changes on both sides of the scan', 
   // A full step ends after each row.
   const context = {
     backfills,
+    now: 1000,
     isStepFull: true,
     store: () => store,
     remember() {},

@@ -9,6 +9,7 @@
 import { AFTER_ALL, decodeKey, SEPARATOR } from '../state/encoding.ts';
 import type { Store, Undoable } from '../state/store.ts';
 import { StreamsError } from '../streams-error.ts';
+import { withBackdating } from '../time/backdating.ts';
 import type { BackfillState, Forward, Node } from '../topology/node.ts';
 import type { TableNode } from './tables.ts';
 import { RESULTS_PER_STEP } from './time-queue.ts';
@@ -35,9 +36,12 @@ export function withBackfill(node: Node, table: TableNode, id: string): Node {
       };
       const insert: Forward = (key) => {
         const row = lookup(key);
+        if (row === undefined) return;
+        if (row.timestamp > 0) return target(key, row.value, row.timestamp, null);
         // The store does not have the timestamp of a row that is backdated to 0.
-        if (row !== undefined)
-          target(key, row.value, row.timestamp === 0 ? context.now : row.timestamp, null);
+        const timestamp = Math.floor(context.now);
+        context.headers = withBackdating(undefined, { kind: 'assumed', since: 0, timestamp });
+        target(key, row.value, timestamp, null);
       };
       const resume = (): void => {
         const current = backfills.get(id)!;

@@ -8,6 +8,7 @@
 //
 //   s FOREIGN-KEY SEPARATOR KEY --> the partition of the left row
 //   p FOREIGN-KEY               --> the next subscription to notify of a change of the right row
+//   b FOREIGN-KEY               --> the backdating of that change, if it has one
 //
 // Invariants:
 // - A response counts only if the left row still has its foreign key. It is joined with the current left row,
@@ -16,7 +17,8 @@
 // - Every subscription gets a response, so a result never outlives its rows.
 
 import { decodeKey, decodeValue, encodeKey, encodeValue, SEPARATOR } from '../state/encoding.ts';
-import type { Forward, Node, StoreDefinition } from '../topology/node.ts';
+import { forwardNotBefore, readBackdating, withBackdating } from '../time/backdating.ts';
+import type { Backdating, Forward, Node, StoreDefinition } from '../topology/node.ts';
 import { withBackfill } from './backfill.ts';
 import { HistoryReader, TableRows } from './table-rows.ts';
 import { type Joiner, storeLookup, type TableNode } from './tables.ts';
@@ -105,7 +107,8 @@ function respondNode(
         if (checksOrder && isSubscribed && (row?.timestamp ?? 0) > timestamp)
           context.count('unsorted', subscriptions.name);
         const response: Response = [partition, expected, isSubscribed ? (row?.value ?? null) : null];
-        forward(key, response, Math.max(timestamp, row?.timestamp ?? 0));
+        const rowTime = row?.timestamp ?? 0;
+        forwardNotBefore(context, rowTime, forward)(key, response, Math.max(timestamp, rowTime));
       };
       /** A row can have millions of subscriptions, so they are notified in steps. */
       const notify = (id: string, from: string, value: unknown, timestamp: number): void => {
@@ -114,6 +117,8 @@ function respondNode(
           const key = subscription.slice(id.length + 2);
           if (index === RESULTS_PER_STEP.value || context.isStepFull) {
             context.put(store, `p${id}`, key, timestamp);
+            const backdating = readBackdating(context.headers, timestamp);
+            if (backdating !== undefined) context.put(store, `b${id}`, encodeValue(backdating), timestamp);
             return context.requestResume();
           }
           forward(decodeKey(key), [partition as number, id, value] satisfies Response, timestamp);
@@ -124,9 +129,13 @@ function respondNode(
           context.delete(store, key);
           context.requestResume();
           const id = key.slice(1);
-          context.isolate(store, decodeKey(id), null, timestamp, (foreignKey) =>
-            notify(id, from as string, lookup(foreignKey)?.value ?? null, timestamp),
-          );
+          const saved = store.get(`b${id}`);
+          if (saved !== undefined) context.delete(store, `b${id}`);
+          context.isolate(store, decodeKey(id), null, timestamp, (foreignKey) => {
+            if (saved?.timestamp === timestamp)
+              context.headers = withBackdating(undefined, decodeValue(saved.value) as Backdating);
+            notify(id, from as string, lookup(foreignKey)?.value ?? null, timestamp);
+          });
         }
       };
       const onChange: Forward = (key, value, timestamp) => notify(encodeKey(key), '', value, timestamp);
@@ -148,19 +157,22 @@ function resolveNode(
     lookup: (context) => storeLookup(context, result),
     create(context, forward) {
       const reader = new HistoryReader(context, node, 0);
-      const rows = new TableRows(context, result.name, responses);
+      const rows = new TableRows(context, result.name);
       const lookup = left.lookup(context);
+      const update: Forward = (key, value, timestamp) => {
+        const id = rows.store.keyOf(key);
+        const old = rows.get(id);
+        if (value === null && old === undefined) return;
+        rows.set(id, value === null ? undefined : encodeValue(value), timestamp);
+        forward?.(key, value, timestamp, old === undefined ? null : decodeValue(old.value));
+      };
       const input: Forward = (key, response, timestamp) => {
         const [, expected, right] = response as Response;
         const row = lookup(key, reader.isActive ? context.order : undefined);
         if (expected !== (row === undefined ? null : encodeKey(foreignKeyOf(row.value, key)))) return;
         const exists = row !== undefined && (right !== null || kind === 'left');
         const value = exists ? joiner(row.value, right, key) : null;
-        const id = rows.store.keyOf(key);
-        const old = rows.get(id);
-        if (value === null && old === undefined) return;
-        rows.set(id, value === null ? undefined : encodeValue(value), timestamp);
-        forward?.(key, value, timestamp, old === undefined ? null : decodeValue(old.value));
+        forwardNotBefore(context, row?.timestamp ?? 0, update)(key, value, timestamp);
       };
       return { inputs: [input], resume: () => reader.prune() };
     },

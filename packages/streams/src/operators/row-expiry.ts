@@ -49,8 +49,8 @@ export function withRowExpiry(table: TableNode, definition: StoreDefinition, ret
       const expire = (timestamp: number, id: string): void => {
         context.delete(index, `k${id}`);
         const row = rows.get(id);
-        // A deployment without `retention` can have changed the row.
-        if (row?.timestamp !== timestamp) return;
+        // A deployment without `retention` can have changed the row. A backdated row has an earlier time.
+        if (row === undefined || row.timestamp > timestamp) return;
         context.isolate(rows.store, decodeKey(id), null, timestamp + retention, (key, _value, due) => {
           rows.set(id, undefined, due);
           forward(key, null, due, table.stores![0]!.values.decode(row.value));

@@ -15,6 +15,7 @@ import { decodeValue, type Encoded, encodeTime, encodeValue } from '../state/enc
 import type { Entry } from '../state/state-database.ts';
 import type { Store } from '../state/store.ts';
 import { ValueFormat } from '../state/value-format.ts';
+import { readBackdating } from '../time/backdating.ts';
 import { holdAt } from '../topology/times.ts';
 import type { Flow, Forward, Node, OperatorClock, StoreDefinition, TaskContext } from '../topology/node.ts';
 import { EventClock } from './event-clock.ts';
@@ -85,14 +86,23 @@ export function sortNode(parent: Node, definition: StoreDefinition, config: Sort
       const resume = (): void => {
         if (queue.earliest < Infinity) queue.drain(schedule.limit(), release);
       };
+      /** A backdated row is due as early as it can be without passing an earlier change of its key. */
+      const timeOf = (timestamp: number): number => {
+        const backdating = table === undefined ? readBackdating(context.headers, timestamp) : undefined;
+        if (backdating === undefined) return timestamp;
+        return Math.min(timestamp, Math.max(backdating.since, store.progress.observed));
+      };
       const input: Forward = (key, value, timestamp) => {
-        const time = byOrder ? context.order : timestamp;
+        const time = byOrder ? context.order : timeOf(timestamp);
         const isLate = schedule.observe(time);
         if (isLate || (time < queue.earliest && time <= schedule.limit()))
           emit(key, value, timestamp, time, isLate);
         else {
           const { observed, time: passed, sequence, head } = store.progress;
-          store.setProgress({ observed, time: passed, sequence: sequence + 1, head }, context);
+          store.setProgress(
+            { observed: Math.max(observed, time), time: passed, sequence: sequence + 1, head },
+            context,
+          );
           const headers = context.headers && Array.from(context.headers, (pair) => [...pair]);
           const waiting = encodeValue([key, values.encode(value), headers ?? null]);
           queue.add(time, encodeTime(sequence), waiting, timestamp);

@@ -4,6 +4,7 @@
 //
 //   v KEY SEPARATOR REPLACED-AT --> an earlier row; the entry's timestamp is that of the row
 //   x REPLACED-AT KEY           --> the expiry of that version
+//   u                           --> the entry's timestamp is the latest of any uncertain row
 //
 //   progress.time       the history is complete from this time on
 //   progress.observed   the time of the latest change
@@ -18,13 +19,14 @@ import { invariant } from '@moldau/primitives';
 import { AFTER_ALL, decodeTime, type Encoded, encodeTime, SEPARATOR } from '../state/encoding.ts';
 import type { Entry } from '../state/state-database.ts';
 import type { Progress, Store } from '../state/store.ts';
-import { findBackdating, rowTimeOf } from '../time/backdating.ts';
+import { notBefore, readBackdating } from '../time/backdating.ts';
 import { QuietTimeout } from '../time/quiet-timeout.ts';
 import type { Backdating, Flow, Node, TaskContext } from '../topology/node.ts';
 import { TimeQueue } from './time-queue.ts';
 
 /** Keys with the same hash have one read time, which can make a row count as unsorted although it is not. */
 const READ_TIME_SLOTS = 2 ** 14;
+const UNCERTAIN_KEY = 'u';
 
 /** The histories of each task, by the name of their table's store. */
 const HISTORIES = new WeakMap<TaskContext, Map<string, History>>();
@@ -33,15 +35,9 @@ export class TableRows {
   readonly store: Store;
   readonly #context: TaskContext;
   readonly #history: History | undefined;
-  readonly #backdating: Backdating['kind'] | undefined;
 
-  /**
-   * A task creates the readers of a table's history before the table's own operator.
-   *
-   * @param parent the node whose records become the rows
-   */
-  constructor(context: TaskContext, name: string, parent?: Node) {
-    this.#backdating = parent && findBackdating(parent);
+  /** A task creates the readers of a table's history before the table's own operator. */
+  constructor(context: TaskContext, name: string) {
     this.store = context.store(name);
     this.#context = context;
     this.#history = HISTORIES.get(context)?.get(name);
@@ -57,16 +53,27 @@ export class TableRows {
 
   /** @param value undefined to delete the row */
   set(id: string, value: Encoded | undefined, timestamp: number): void {
-    const time = rowTimeOf(this.#backdating, timestamp, this.#context.order);
+    const backdating = this.#backdatingOf(id, timestamp);
+    const time = backdating?.since ?? timestamp;
     if (this.#history !== undefined) {
-      const old = this.store.get(id);
-      const isSnapshot = this.#backdating === 'snapshot' && time < timestamp;
-      // A snapshot can repeat a row. The rows of a table that has the time 0 are not meant to be in order.
-      if (isSnapshot ? value !== old?.value : time > 0) this.#history.countIfRead(id, time);
-      this.#history.replace(id, old, time, value === undefined);
+      // The rows of a table that has the time 0 are not meant to be in order.
+      const canBeMissed = backdating === undefined ? time > 0 : backdating.kind !== 'assumed';
+      if (backdating?.kind === 'uncertain') this.#history.markUncertain(id, timestamp);
+      else if (canBeMissed) this.#history.countIfRead(id, time);
+      this.#history.replace(id, this.store.get(id), time, value === undefined);
     }
     if (value === undefined) this.#context.delete(this.store, id);
     else this.#context.put(this.store, id, value, time);
+  }
+
+  /** A backdated row never replaces the earlier versions of its key. */
+  #backdatingOf(id: string, timestamp: number): Backdating | undefined {
+    const backdating = readBackdating(this.#context.headers, timestamp);
+    if (backdating === undefined) return undefined;
+    const old = this.store.get(id);
+    if (old !== undefined) return notBefore(backdating, old.timestamp);
+    const wasDeleted = this.#history?.wasReplacedAfter(id, backdating.since) === true;
+    return wasDeleted ? notBefore(backdating, timestamp) : backdating;
   }
 }
 
@@ -129,6 +136,8 @@ class History {
   readonly #expiries: TimeQueue;
   /** The latest time as of which a key has been read, by the key's hash. */
   readonly #readTimes = new Float64Array(READ_TIME_SLOTS);
+  /** The time before which the row of a key is unknown, by the key's hash. */
+  readonly #certainTimes = new Float64Array(READ_TIME_SLOTS);
 
   constructor(context: TaskContext, store: Store) {
     this.#context = context;
@@ -136,6 +145,7 @@ class History {
     this.#expiries = new TimeQueue(context, store, 'x');
     // The previous owner of the task can have read any key.
     this.#readTimes.fill(store.progress.sequence);
+    this.#certainTimes.fill(this.#latestUncertain());
   }
 
   get progress(): Progress {
@@ -155,6 +165,18 @@ class History {
   /** Counts a change as unsorted if its key has been read as of a later time. */
   countIfRead(id: string, time: number): void {
     if (time < this.#readTimes[slotOf(id)]!) this.#context.count('unsorted', this.#store.name);
+  }
+
+  /** Counts the past and the future reads of a key whose row before `timestamp` is unknown. */
+  markUncertain(id: string, timestamp: number): void {
+    this.countIfRead(id, 0);
+    const slot = slotOf(id);
+    if (timestamp > this.#certainTimes[slot]!) this.#certainTimes[slot] = timestamp;
+    if (timestamp > this.#latestUncertain()) this.#context.put(this.#store, UNCERTAIN_KEY, 0, timestamp);
+  }
+
+  wasReplacedAfter(id: string, time: number): boolean {
+    return time < this.progress.observed && this.#firstReplacedAfter(id, time) !== undefined;
   }
 
   /** Notes that the row `old` is replaced or deleted at `timestamp`. */
@@ -190,9 +212,14 @@ class History {
 
   #noteRead(id: string, asOf: number): void {
     const slot = slotOf(id);
+    if (asOf < this.#certainTimes[slot]!) this.#context.count('unsorted', this.#store.name);
     if (asOf > this.#readTimes[slot]!) this.#readTimes[slot] = asOf;
     const { observed, time, sequence, head } = this.progress;
     if (asOf > sequence) this.#store.setProgress({ observed, time, sequence: asOf, head }, this.#context);
+  }
+
+  #latestUncertain(): number {
+    return this.#store.get(UNCERTAIN_KEY)?.timestamp ?? 0;
   }
 
   #horizon(): number {

@@ -6,6 +6,7 @@
 // Invariant: a table forwards each change with the key's previous value, which downstream aggregates
 // subtract.
 
+import { forwardNotBefore } from '../time/backdating.ts';
 import type { Forward, Lookup, Node, Operator, StoreDefinition, TaskContext } from '../topology/node.ts';
 import { copy } from './copies.ts';
 import { checkStoredKeys } from './key-placement.ts';
@@ -49,7 +50,7 @@ export interface Aggregator {
 export function storedTableNode(parent: Node, definition: StoreDefinition, combine?: Combine): TableNode {
   return withStore('table', parent, definition, (context, forward) => {
     const { name, values } = definition;
-    const rows = new TableRows(context, name, parent);
+    const rows = new TableRows(context, name);
     const { store } = rows;
     const needsOld = forward !== undefined || combine !== undefined;
     const input: Forward = (key, received, timestamp) => {
@@ -75,7 +76,7 @@ export function aggregateNode(
   const node = withStore(label, parent, definition, (context, forward) => {
     const { add } = aggregator.open(context);
     const { name, values } = definition;
-    const rows = new TableRows(context, name, parent);
+    const rows = new TableRows(context, name);
     const { store } = rows;
     const input: Forward = (key, value, timestamp) => {
       if (key === null || value === null) return context.count('dropped');
@@ -84,8 +85,10 @@ export function aggregateNode(
       const result = add(entry === undefined ? null : values.decode(entry.value), value, key, 0);
       const latest = Math.max(timestamp, entry?.timestamp ?? 0);
       rows.set(id, result === null ? undefined : values.encodeAggregate(result), latest);
+      if (forward === undefined) return;
+      const next = forwardNotBefore(context, entry?.timestamp ?? 0, forward);
       // `add` may have modified the previous value, so it is decoded again.
-      forward?.(key, result, latest, entry === undefined ? null : values.decode(entry.value));
+      next(key, result, latest, entry === undefined ? null : values.decode(entry.value));
     };
     return { inputs: [input] };
   });
@@ -151,12 +154,8 @@ export function tableJoinNode(kind: JoinKind, left: TableNode, right: TableNode,
           const other = row === undefined ? null : row.value;
           const result = (own: unknown, match: unknown): unknown =>
             isLeft ? join(key, own, match) : join(key, match, own);
-          forward(
-            key,
-            result(value, copy(other)),
-            Math.max(timestamp, row?.timestamp ?? 0),
-            result(old, other),
-          );
+          const next = forwardNotBefore(context, row?.timestamp ?? 0, forward);
+          next(key, result(value, copy(other)), Math.max(timestamp, row?.timestamp ?? 0), result(old, other));
         };
       };
       return { inputs: [side(right.lookup(context), true), side(left.lookup(context), false)] };

@@ -93,7 +93,7 @@ export class HealthMonitor {
     if (unsorted > 0)
       logger.warn(
         { event: 'streams.records_unsorted', count: unsorted, stores: [...countedBy.unsorted] },
-        'records have arrived after their turn, so results depend on timing',
+        'records have arrived after their turn or lack the row of their time, so results can be wrong',
       );
     countedBy.late.clear();
     countedBy.unsorted.clear();

@@ -18,7 +18,7 @@ import { QuietTimeout } from '../time/quiet-timeout.ts';
 import { isProcessed, SortBuffer, type SortCursor } from '../time/sort-buffer.ts';
 import type { InputProgress, Outlook } from '../time/survey.ts';
 import { NO_TIME, parseTimeHeader, TIME_HEADER, type Times, UNKNOWN_TIMES } from '../topology/times.ts';
-import type { Forward, Source, TaskContext } from '../topology/node.ts';
+import type { Backdating, Forward, Source, TaskContext } from '../topology/node.ts';
 import { RECORD_BYTES } from './record-limits.ts';
 
 /** Every record before `offset` was in the partition at the monotonic time `seenAt`. */
@@ -71,8 +71,7 @@ export abstract class Input {
   key: unknown;
   value: unknown;
   timestamp = NO_TIME;
-  /** Whether the first record leaves the order time of the partition as it is. */
-  isBackdated = false;
+  backdating: Backdating | undefined;
   /** The offset after the added records, and after the transaction markers that follow them. */
   end = 0;
   /** The highest timestamp that has been processed: by this task, or for a link by its writers. */
@@ -139,7 +138,7 @@ export abstract class Input {
     this.key = undefined;
     this.value = undefined;
     this.timestamp = NO_TIME;
-    this.isBackdated = false;
+    this.backdating = undefined;
   }
 }
 
@@ -171,7 +170,7 @@ export class PlainInput extends Input {
   }
 
   get order(): number {
-    return Math.max(this.highest, this.isBackdated ? 0 : this.timestamp);
+    return Math.max(this.highest, this.backdating?.since ?? this.timestamp);
   }
 
   get watermark(): number {

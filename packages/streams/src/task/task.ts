@@ -20,6 +20,7 @@ import { type Encoded, encodeValue } from '../state/encoding.ts';
 import type { Store, Undoable } from '../state/store.ts';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
 import { hasChosenTimestamps, type Links } from '../topology/links.ts';
+import { withBackdating } from '../time/backdating.ts';
 import type { InputProgress } from '../time/survey.ts';
 import { NO_TIME } from '../topology/times.ts';
 import {
@@ -372,7 +373,7 @@ export class Task implements TaskContext {
   /** Returns false if the first record has failed, or must wait for its serde. */
   #decode(input: Input): boolean {
     const record = input.first!;
-    const { topic, kind, key, value, backdating } = input.source;
+    const { topic, kind, key, value, backdate } = input.source;
     try {
       // A table needs no serde that accepts null.
       const isTable = kind === 'table';
@@ -385,9 +386,8 @@ export class Task implements TaskContext {
       const ms = eventTimeOf(input, record);
       if (ms > this.now + this.#host.maxTimestampLead && kind !== 'repartition')
         throw new RangeError(`the timestamp ${ms} is more than \`maxTimestampLead\` in the future`);
-      const backdated = backdating?.timestampOf(input.value, ms, record.timestamp, input.highest);
-      input.isBackdated = backdated !== undefined;
-      input.timestamp = backdated ?? ms;
+      input.backdating = backdate?.(input.value, ms, record, input.highest);
+      input.timestamp = input.backdating?.timestamp ?? ms;
       return true;
     } catch (error) {
       this.#onInputFailure(input, error, 0);
@@ -404,6 +404,7 @@ export class Task implements TaskContext {
     this.isOverdue = this.order < this.timeline.time && this.ordering === 'time';
     this.timeline.noteRecord();
     try {
+      if (input.backdating !== undefined) this.headers = withBackdating(this.headers, input.backdating);
       input.forward(input.key ?? null, input.value ?? null, input.timestamp);
     } catch (error) {
       this.#undo(0, outputs);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { json, string, topic } from '@moldau/client';
+import { REBUILDS } from '../../test-support/sql-cases.ts';
 import { testDriver } from '../test-driver.ts';
 
 interface Row {
@@ -23,11 +24,11 @@ const snapshot = (name: string, time?: number) => IDS.map((id) => event('r', id,
 const ordersAt = (...times: number[]) =>
   times.flatMap((timestamp) => IDS.map((id) => ({ key: id, value: timestamp, timestamp })));
 
-function setUp(partitions = 4) {
+function setUp(partitions = 4, order: { grace?: number } = {}) {
   const driver = testDriver({ partitions });
   const users = driver.cdcTable('users', { key });
   const met = new Set<string>();
-  driver.stream(orders).leftJoin(users, (time, user) => met.add(`${time} ${user?.name}`) && 0);
+  driver.stream(orders).leftJoin(users, (time, user) => met.add(`${time} ${user?.name}`) && 0, order);
   return {
     driver,
     met,
@@ -43,13 +44,14 @@ it('joins a backlog that is older than the first snapshot with its rows', async 
   assert.equal(driver.counters.unsorted, 0);
 });
 
-it('uses a row of a later snapshot from the previous event of its partition on', async () => {
+it('uses a row of a later snapshot from the previous event of its partition on, and counts that', async () => {
   const { driver, met, send } = setUp(1);
   await Promise.all([
     driver.send(orders, ...ordersAt(10, 30)),
     send(...snapshot('Ada', 15), event('c', 7, 'Cy', 20), ...snapshot('Bo')),
   ]);
   assert.deepEqual([...met], ['10 Ada', '30 Bo']);
+  assert.equal(driver.counters.unsorted, 2 * IDS.length);
 });
 
 it('counts a row of a snapshot whose key a record has missed, but not a repeated row', async () => {
@@ -110,4 +112,76 @@ it('keeps the timestamps of backdated rows in the outputs', async () => {
       kind,
     );
   }
+});
+
+it('counts a row of a resumed snapshot that a record has missed, and joins it within the grace', async () => {
+  for (const [grace, result, unsorted] of [
+    [0, '10 undefined', IDS.length],
+    [100, '10 Ada', 0],
+  ] as const) {
+    const { driver, met, send } = setUp(1, { grace });
+    await Promise.all([
+      driver.send(orders, ...ordersAt(10, 15, 6000)),
+      send(event('c', 7, 'Cy', 20), ...snapshot('Ada')),
+    ]);
+    assert.deepEqual([[...met][0], driver.counters.unsorted], [result, unsorted]);
+  }
+});
+
+it('counts the older records of a key whose earlier events compaction has removed', async () => {
+  const row = { id: 1, name: 'Ada' };
+  for (const op of ['c', 'u', 'd', 'r'])
+    for (const time of [10, SNAPSHOT_AT])
+      for (const arrival of ['backlog', 'table first']) {
+        const { driver } = setUp();
+        const value = { op, before: row, after: row, source: { snapshot: op === 'r' && 'incremental' } };
+        const sent = driver.send(eventsOf('users'), { key: '1', value, timestamp: SNAPSHOT_AT });
+        if (arrival === 'table first') await sent;
+        await Promise.all([sent, driver.send(orders, ...ordersAt(time))]);
+        assert.equal(driver.counters.unsorted, Number(op !== 'c' && time === 10), `${op} ${time} ${arrival}`);
+      }
+});
+
+it('joins older records with a table that is rebuilt from backdated rows', async () => {
+  const rebuilds: typeof REBUILDS = {
+    ...REBUILDS,
+    'with a grace': (table, name) => table.toStream().toTable({ name, grace: 5 }),
+  };
+  for (const [way, rebuild] of Object.entries(rebuilds))
+    for (const options of [{}, { timestamp: () => 0 }]) {
+      const driver = testDriver();
+      const users = driver.cdcTable('users', { key: ({ id }: Row) => `${id}`, ...options }).mapValues(key);
+      const met = new Set<number | null>();
+      driver
+        .stream(orders)
+        .selectKey((_, id) => `${id}`)
+        .leftJoin(rebuild(users, 'copy', driver), (_, id) => met.add(id).size);
+      await Promise.all([
+        driver.send(orders, ...ordersAt(10)),
+        driver.send(eventsOf('users'), ...snapshot('Ada')),
+      ]);
+      assert.deepEqual([met, driver.counters.unsorted], [new Set(IDS), 0], way);
+    }
+});
+
+it('joins older records with the rows of a snapshot that another application has written', async () => {
+  const driver = testDriver();
+  const names = topic('names', { key: json<number>(), value: string() });
+  const met: unknown[] = [];
+  driver.stream(orders).leftJoin(driver.table(names), (_, name) => met.push(name));
+  const headers = { 'moldau.row': `snapshot 0 ${SNAPSHOT_AT}` };
+  await Promise.all([
+    driver.send(orders, { key: 1, value: 0, timestamp: 10 }),
+    driver.send(names, { key: 1, value: 'Ada', timestamp: SNAPSHOT_AT, headers }),
+  ]);
+  assert.deepEqual(met, ['Ada']);
+});
+
+it('expires a backdated row by its timestamp', async () => {
+  const driver = testDriver({ partitions: 1 });
+  const recent = driver.cdcTable('users', { key }).toStream().toTable({ name: 'recent', retention: 100 });
+  await driver.send(eventsOf('users'), event('r', 1, 'Ada'), event('c', 2, 'Bo', SNAPSHOT_AT + 99));
+  assert.equal((await recent.get(1))?.name, 'Ada');
+  await driver.send(eventsOf('users'), event('c', 3, 'Cy', SNAPSHOT_AT + 100));
+  assert.equal(await recent.get(1), undefined);
 });

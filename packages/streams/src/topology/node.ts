@@ -167,7 +167,7 @@ export interface Source {
   readonly timestamp?:
     | ((value: unknown, key: unknown, timestamp: number, highest: number) => number | Date)
     | undefined;
-  readonly backdating?: Backdating | undefined;
+  readonly backdate?: Backdate | undefined;
   /** For a repartition topic, the node that writes it and the requested number of partitions. */
   readonly writer?: Node;
   readonly partitions?: number | undefined;
@@ -175,12 +175,27 @@ export interface Source {
   readonly responseTopic?: string | undefined;
 }
 
-/** Selects the records of a table's input that count from the previous record of their partition on. */
+/** What is known about a row before the timestamp of its change. See time/backdating.ts. */
 export interface Backdating {
-  readonly kind: 'snapshot' | 'time zero';
-  /** Returns the timestamp of such a record, or undefined for any other. `time` is its event time. */
-  timestampOf(value: unknown, time: number, sentAt: number, highest: number): number | undefined;
+  /**
+   * - `assumed`: no record can have missed the row, because it is repeated or its table has the time 0.
+   * - `snapshot`: the row has existed from `since` on.
+   * - `uncertain`: the key can have had another row at any time before `timestamp`.
+   * - `update`: the key had a row before. `cdcTable()` makes this `uncertain` if it lacks that row.
+   */
+  readonly kind: 'assumed' | 'snapshot' | 'uncertain' | 'update';
+  /** The time from which the row counts. */
+  readonly since: number;
+  readonly timestamp: number;
 }
+
+/** Returns undefined for an ordinary row. `time` is its event time, and `highest` that of its partition. */
+export type Backdate = (
+  value: unknown,
+  time: number,
+  record: { readonly timestamp: number; readonly headers: Headers },
+  highest: number,
+) => Backdating | undefined;
 
 /**
  * Why an operator emits a record after others with later timestamps. A delay in `event time` ends when the
