@@ -199,22 +199,12 @@ async function checkOutputs(kafka: Kafka, { job, system, records }: Result): Pro
     digest.outputs++;
     digest.checksum = (digest.checksum + crc32(fields.join())) >>> 0;
   };
-  const output = jsonTopic<object>(job.id);
-  await using producer = kafka.producer();
-  await producer.send(output, { key: END_KEY, value: {} });
-  await using consumer = kafka.consumer({
-    assign: [{ topic: output, partition: 0 }],
-    from: 'earliest',
-    isolation: 'read_committed',
-  });
-  for await (const batch of consumer.batches()) {
-    for (const { key, value } of batch.records)
-      if (key !== END_KEY) add(actual, [key, ...Object.values(value)]);
-    if (batch.records.at(-1)!.key === END_KEY) break;
-  }
-  const committed = (await kafka.admin.groups.committed(job.id)).find(({ topic }) => topic === job.clicks)!;
-  // Some committed clicks are still in the repartition topic. Each of the others has one output.
-  const offset = job.workload === 'repartition' ? actual.outputs : committed.offset;
+  await readToEnd(kafka, job.id, 0, (key, value) => add(actual, [key, ...Object.values(value)]));
+  const committed = await kafka.admin.groups.committed(job.id);
+  let { offset } = committed.find(({ topic }) => topic === job.clicks)!;
+  // Some committed clicks are still in the repartition topic.
+  for (const pending of committed.filter(({ topic }) => topic.endsWith('-repartition')))
+    await readToEnd(kafka, pending.topic, pending.offset, () => offset--);
   for (const fields of expectedOutputs(job, offset, system)) add(expected, fields);
   const wanted = JSON.stringify(expected);
   const found = JSON.stringify(actual);
@@ -222,6 +212,27 @@ async function checkOutputs(kafka: Kafka, { job, system, records }: Result): Pro
     throw new Error(
       `${job.id} has committed ${offset} clicks, which give ${wanted}, but has written ${found}`,
     );
+}
+
+/** Reads the committed records of a topic whose writers have stopped. */
+async function readToEnd(
+  kafka: Kafka,
+  name: string,
+  offset: number,
+  onRecord: (key: string, value: object) => unknown,
+): Promise<void> {
+  const topic = jsonTopic<object>(name);
+  await using producer = kafka.producer();
+  await producer.send(topic, { key: END_KEY, value: {} });
+  await using consumer = kafka.consumer({
+    assign: [{ topic, partition: 0, offset }],
+    isolation: 'read_committed',
+  });
+  for await (const batch of consumer.batches())
+    for (const { key, value } of batch.records) {
+      if (key === END_KEY) return;
+      onRecord(key, value);
+    }
 }
 
 const cpuRate = ({ records, cpuSeconds: cpu }: Result): number => records / cpu;
