@@ -24,7 +24,7 @@ import { ChangeProcessor } from './change-processor.ts';
 import { ColumnFilter } from './column-filter.ts';
 import { BATCH_RECORDS, EventWriter } from './events/event-writer.ts';
 import { TableFormat } from './events/table-format.ts';
-import type { OutboxSchemas } from './outbox-schemas.ts';
+import type { OutboxSchemas } from './outbox/outbox-schemas.ts';
 import type { CONFIG_DEF } from './postgres-source-configs.ts';
 import { checkColumnFilter, inspectDatabase } from './preflight.ts';
 import { Migrations } from './repair/migrations.ts';

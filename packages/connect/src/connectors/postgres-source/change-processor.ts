@@ -13,7 +13,7 @@ import { MAX_MESSAGE_BYTES } from '../postgres/bounded-client.ts';
 import { matches, qualify } from './capture-config.ts';
 import { type Origin, toEventTime, wallClockEventTime } from './events/event-writer.ts';
 import type { TableFormat } from './events/table-format.ts';
-import type { OutboxSchemas } from './outbox-schemas.ts';
+import type { OutboxSchemas } from './outbox/outbox-schemas.ts';
 import { compilePatterns } from './postgres-source-configs.ts';
 import { describeRelation, type Table } from './server/catalog.ts';
 import type { Connection } from './server/connection.ts';

@@ -12,7 +12,7 @@ import { urlWarnings } from '../postgres/postgres-writer.ts';
 import { CaptureConfig, findConfigErrors } from './capture-config.ts';
 import { CaptureSession, type CaptureStatus } from './capture-session.ts';
 import { ColumnFilter } from './column-filter.ts';
-import { OutboxSchemas } from './outbox-schemas.ts';
+import { OutboxSchemas } from './outbox/outbox-schemas.ts';
 import {
   CONFIG_DEF,
   CONFIGS_THAT_MUST_BE_OFF,

@@ -13,8 +13,8 @@ import type { Clock } from '@moldau/runtime';
 import { RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
 import { writeFrame } from '@moldau/schemas/client/wire-format';
 import { hash } from 'node:crypto';
-import { RetriableError } from '../../connector.ts';
-import type { SourceRecord, SourceTransactions } from '../../source/source-api.ts';
+import { RetriableError } from '../../../connector.ts';
+import type { SourceRecord, SourceTransactions } from '../../../source/source-api.ts';
 
 const MAX_CACHED_IDS = 1000;
 /** The brokers do not tell clients where their registry is, so only its default address is known. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RegistryClient } from '@moldau/schemas/client/registry-client';
-import { RetriableError } from '../../connector.ts';
+import { RetriableError } from '../../../connector.ts';
 import { OutboxSchemas } from './outbox-schemas.ts';
 
 const CONVERTER_URL = 'http://registry:8081';
