@@ -7,6 +7,8 @@ const text = (bytes: Uint8Array | null): string | null => bytes && Buffer.from(b
 
 const ROUTED_TABLE =
   'create table events (id text primary key, aggregatetype text, aggregateid text, payload text);';
+const PARTITIONED_TABLE = `${ROUTED_TABLE.replace(';', ' partition by list (id);')}
+  create table other_events partition of events default;`;
 const ROUTER = {
   transforms: 'route',
   'transforms.route.type': 'EventRouter',
@@ -31,12 +33,52 @@ export const CASES: CaseTable = {
     assert.equal(f.status.warning, undefined);
   },
 
-  async 'the events before a new outbox table was published are reported, and not copied'(f) {
+  async 'a new outbox table has all its events in the order of the commits, without a superuser'(f) {
+    const config = await useOwner(f);
+    await f.start(config);
+    await f.sql(`set role ${f.name}; ${ROUTED_TABLE} ${insertEvents(f, 1)} delete from events;
+      select pg_logical_emit_message(true, 'binary', '\\xff00'::bytea)`);
+    await f.sql(
+      'alter table events add "It\'s" bool default true, add tags text[], add at timestamptz(3) default now()',
+    );
+    const slow = await f.connect();
+    await slow.query(`begin; ${insertEvents(f, 4)}`);
+    const many = Array.from({ length: 1000 }, (_, index) => 10 + index);
+    await f.sql(insertEvents(f, 2, ...many));
+    await f.until(() => f.status.records > 0);
+    await f.start(config);
+    await f.sql(insertEvents(f, 3));
+    await slow.query(`${insertEvents(f, 5)} commit`);
+    await assertEventsAfterSlotCopy(f, [1, 2, ...many, 3, 4, 5]);
+  },
+
+  async 'a migration that publishes its new outbox table after some events loses and repeats none'(f) {
+    await f.start(ROUTER);
+    await f.sql(`${PARTITIONED_TABLE} ${insertEvents(f, 1, 2)}
+      alter publication ${f.slot} add table events; ${insertEvents(f, 3)}`);
+    await assertEventsAfterSlotCopy(f, [1, 2, 3]);
+  },
+
+  async 'the events of a new partition are in order with those of the others'(f) {
+    const config = { ...(await useOwner(f)), 'publish.via.partition.root': false };
+    await f.sql(`set role ${f.name}; ${PARTITIONED_TABLE}`);
+    await f.start(config);
+    await f.sql(`set role ${f.name}; create table new_events partition of events for values in (md5('1'), md5('3'));
+      ${insertEvents(f, 1, 2, 3)}`);
+    await f.start(config);
+    await assertEventsAfterSlotCopy(f, [1, 2, 3]);
+  },
+
+  async 'without a free slot, the first events of a new outbox table are reported, and not copied'(f) {
+    await f.useOwnServer(18, ['max_replication_slots=1']);
     await f.start(ROUTER);
     await f.sql(ROUTED_TABLE + insertEvents(f, 1, 2));
     await f.waitForLog('postgres.events_lost');
     await assertEventsAfterCopies(f, []);
-    assert.match(f.status.warning!, /may be lost if they were written to public\.events before/);
+    assert.match(
+      f.status.warning!,
+      /may be lost if they were written to public\.events before.*slots are in use/,
+    );
   },
 
   async 'a new outbox table that the publication includes has its events once and in order'(f) {
@@ -73,6 +115,23 @@ function insertEvents(f: Fixture, ...numbers: number[]): string {
   return numbers.map((n) => `insert into events values (md5('${n}'), '${f.name}', 'a', '${n}');`).join('');
 }
 
+/** Returns the config of a source whose user owns the database, and is no superuser. */
+async function useOwner(f: Fixture): Promise<Record<string, string>> {
+  await f.sql(
+    `create role ${f.name} login replication password 'a'; alter database ${f.name} owner to ${f.name}`,
+  );
+  const url = Object.assign(new URL(f.postgres.url(f.name)), { username: f.name, password: 'a' });
+  return { ...ROUTER, 'connection.url': url.href };
+}
+
+async function assertEventsAfterSlotCopy(f: Fixture, expected: readonly number[]): Promise<void> {
+  await f.waitForLog('postgres.table_captured');
+  const copies = 'select from pg_replication_slots where temporary and database = current_database()';
+  await f.until(async () => (await f.sql(copies)).length === 0);
+  await assertEvents(f, expected.map(String));
+  assert.equal(f.status.warning, undefined);
+}
+
 /** Tables are copied in order, so any copy of the outbox precedes that of a newer table. */
 async function assertEventsAfterCopies(f: Fixture, expected: readonly string[]): Promise<void> {
   await f.sql('create table later (id int primary key); insert into later values (1)');
@@ -81,6 +140,10 @@ async function assertEventsAfterCopies(f: Fixture, expected: readonly string[]):
       ({ event, fields }) => event === 'postgres.table_copied' && fields.table === 'public.later',
     ),
   );
+  await assertEvents(f, expected);
+}
+
+async function assertEvents(f: Fixture, expected: readonly string[]): Promise<void> {
   await f.sql(insertEvents(f, 9));
   const records = f.follow(`outbox.event.${f.name}`);
   await f.until(() => records.some(({ value }) => text(value) === '9'));

@@ -84,6 +84,8 @@ export interface SourceTransactions {
   readonly topics: SourceTopics;
   /** The id of the latest transaction's producer. A failover always changes it, and a restart rarely does. */
   readonly producerId: number;
+  /** True if a transform can make any table an outbox, also one that does not exist yet. */
+  readonly hasEventRouter: boolean;
   /** The advertised hosts of the cluster's brokers. */
   readonly brokerHosts: readonly string[];
   /** The schema registries of the source's converters. */

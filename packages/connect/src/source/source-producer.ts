@@ -111,6 +111,7 @@ export class SourceProducer {
         get producerId() {
           return getProducerId();
         },
+        hasEventRouter: conversion.transform?.hasEventRouter === true,
         brokerHosts: Array.from(kafka.cluster.image.brokers.values(), ({ host }) => host),
         registries: [conversion.value, conversion.key].flatMap((converter) => converter?.registry ?? []),
         get: (partition) => committed.get(partition),

@@ -85,7 +85,10 @@ export interface TransformAliases {
   readonly predicates: readonly string[];
 }
 
-export type TransformChain = Transform & { readonly findEffect: (topic: string) => TransformEffect };
+export type TransformChain = Transform & {
+  readonly findEffect: (topic: string) => TransformEffect;
+  readonly hasEventRouter: boolean;
+};
 
 interface Step {
   readonly definition: TransformDefinition;
@@ -127,7 +130,10 @@ export function planTransforms(
       if (current !== undefined && selects(current)) current = apply(current);
     return current;
   };
-  return Object.assign(chain, { findEffect: (topic: string) => findEffect(steps, topic) });
+  return Object.assign(chain, {
+    findEffect: (topic: string) => findEffect(steps, topic),
+    hasEventRouter: steps.some(({ definition }) => definition === eventRouter),
+  });
 }
 
 /** The predicates see a record that has a value and no headers. */

@@ -24,6 +24,7 @@ import { ChangeProcessor } from './change-processor.ts';
 import { ColumnFilter } from './column-filter.ts';
 import { BATCH_RECORDS, EventWriter } from './events/event-writer.ts';
 import { TableFormat } from './events/table-format.ts';
+import { NewOutboxes } from './outbox/new-outboxes.ts';
 import type { OutboxSchemas } from './outbox/outbox-schemas.ts';
 import type { CONFIG_DEF } from './postgres-source-configs.ts';
 import { checkColumnFilter, inspectDatabase } from './preflight.ts';
@@ -94,12 +95,13 @@ export class CaptureSession {
   #written!: WrittenPartitions;
   #repeats!: RepeatCheck;
   #work!: SnapshotContext;
+  #newOutboxes!: NewOutboxes;
   #retention!: WalRetention;
   #monitor: SlotMonitor | undefined;
   #stream: ReplicationStream | undefined;
   /** The rows of each table that earlier sessions have copied. */
   #resumedRows = new Map<number, number | undefined>();
-  #committedLsn = 0;
+  #confirmableLsn = 0;
   #problems: readonly string[] = [];
   #serverWarnings: readonly string[] = [];
 
@@ -205,6 +207,11 @@ export class CaptureSession {
     });
     const plan = start.isFresh ? new SnapshotPlan(config, undefined) : storedPlan!;
     this.#work = this.#createWork(server, start, plan);
+    this.#newOutboxes = new NewOutboxes(this.#work, {
+      catalog: this.#catalog,
+      hasEventRouter: this.#transactions.hasEventRouter,
+      stored: start.isFresh ? undefined : offset,
+    });
     this.#resumedRows = new Map(plan.pending.map(({ oid, rows }) => [oid, rows]));
     await this.#applyPublication(extended, definitions);
     const { repairs, migrations, topics } = this.#work;
@@ -281,7 +288,7 @@ export class CaptureSession {
   #findConfirmable(usage: SlotUsage): number {
     const { clock, logger } = this.#context;
     const earlier = this.#retention.warning;
-    const lsn = this.#retention.advance(this.#committedLsn, clock.monotonic(), usage);
+    const lsn = this.#retention.advance(this.#confirmableLsn, clock.monotonic(), usage);
     const reason = this.#retention.warning;
     if (reason !== undefined && reason !== earlier)
       logger.warn({ event: 'postgres.wal_released', reason }, 'a standby or the backup is too far behind');
@@ -367,7 +374,7 @@ export class CaptureSession {
     const config = this.#config;
     const { plan, repairs } = this.#work;
     const earlier = new Set(plan.names);
-    repairs.onUnstreamed(plan.findUnstreamed(publication));
+    await this.#newOutboxes.update(publication);
     const replaced = plan.update(publication, (table) => repairs.hasEvents(table));
     this.#work.migrations.update(definitions, replaced);
     for (const table of earlier.difference(new Set(plan.names)))
@@ -406,7 +413,10 @@ export class CaptureSession {
     using snapshot = new IncrementalSnapshot(this.#work);
     const { outboxSchemas } = this.#status;
     outboxSchemas.startSession(this.#transactions);
-    const processor = new ChangeProcessor(this.#work, this.#catalog, snapshot, outboxSchemas);
+    const processor = new ChangeProcessor(this.#work, this.#catalog, snapshot, {
+      schemas: outboxSchemas,
+      newTables: this.#newOutboxes,
+    });
     this.#status.findProblem = () => this.#problems[0] ?? snapshot.problem;
     const heartbeatMs = this.#config.configs['heartbeat.interval.ms'];
     let [maintainAtMs, heartbeatAtMs] = [
@@ -434,7 +444,7 @@ export class CaptureSession {
         !repairs.isChanged &&
         !this.#work.migrations.isChanged &&
         !this.#written.isChanged &&
-        !(isMaintained && position.lsn > this.#committedLsn)
+        !(isMaintained && position.lsn > this.#confirmableLsn)
       )
         continue;
       await this.#commit(async (tx) => {
@@ -485,7 +495,7 @@ export class CaptureSession {
   /** Commits the collected events, those that `sendMore` sends, and the position after them. */
   async #commit(sendMore?: (tx: SourceTransaction) => Promise<void>): Promise<void> {
     const { events, position, plan, repairs } = this.#work;
-    this.#committedLsn = await this.#transactions.run(async (plain) => {
+    this.#confirmableLsn = await this.#transactions.run(async (plain) => {
       const tx: SourceTransaction = { ...plain, send: (records) => plain.send(records, rejectRecord) };
       await tx.send(events.drain());
       await sendMore?.(tx);
@@ -495,7 +505,13 @@ export class CaptureSession {
       const { recent, all } = this.#written.toOffsets();
       this.#states.store(
         tx,
-        { ...position.toOffset(), ...standby, ...repeats, moldau_partitions: recent },
+        {
+          ...position.toOffset(),
+          ...this.#newOutboxes.toOffset(),
+          ...standby,
+          ...repeats,
+          moldau_partitions: recent,
+        },
         {
           ...plan.toOffsets(),
           ...repairs.toOffsets(),
@@ -504,7 +520,7 @@ export class CaptureSession {
           excluded: this.#filter.toOffset(),
         },
       );
-      return position.lsn;
+      return this.#newOutboxes.confirmableLsn;
     });
     // The commit at the start of a session does not show that the stream works.
     if (this.#monitor !== undefined) this.#onProgress();
@@ -532,6 +548,7 @@ export class CaptureSession {
       if (stateOf(error) === undefined) throw error;
       this.#problems = [errorMessage(error)];
     }
+    await this.#newOutboxes.catchUp();
     repairs.checkTopics(await topics.describe(repairs.topicNames));
     repairs.onLosses(await this.#written.findLosses('running'), position.lsn);
     this.#status.setAside.check(this.#work.plan);

@@ -13,6 +13,7 @@ import { MAX_MESSAGE_BYTES } from '../postgres/bounded-client.ts';
 import { matches, qualify } from './capture-config.ts';
 import { type Origin, toEventTime, wallClockEventTime } from './events/event-writer.ts';
 import type { TableFormat } from './events/table-format.ts';
+import type { NewOutboxes } from './outbox/new-outboxes.ts';
 import type { OutboxSchemas } from './outbox/outbox-schemas.ts';
 import { compilePatterns } from './postgres-source-configs.ts';
 import { describeRelation, type Table } from './server/catalog.ts';
@@ -52,6 +53,9 @@ export class ChangeProcessor {
   readonly #snapshot: IncrementalSnapshot;
   readonly #toast: ToastReader;
   readonly #outboxSchemas: OutboxSchemas;
+  readonly #newOutboxes: NewOutboxes;
+  /** The OIDs of the outbox tables that have had no change since their relation message. */
+  readonly #unobserved = new Set<number>();
   readonly #tables = new Map<number, StreamedTable>();
   #transaction: Transaction | undefined;
   /** The OID of the latest relation message, until the next change. */
@@ -61,9 +65,10 @@ export class ChangeProcessor {
     context: SnapshotContext,
     catalog: Connection,
     snapshot: IncrementalSnapshot,
-    outboxSchemas: OutboxSchemas,
+    outbox: { readonly schemas: OutboxSchemas; readonly newTables: NewOutboxes },
   ) {
-    this.#outboxSchemas = outboxSchemas;
+    this.#outboxSchemas = outbox.schemas;
+    this.#newOutboxes = outbox.newTables;
     this.#context = context;
     this.#catalog = catalog;
     this.#snapshot = snapshot;
@@ -128,6 +133,7 @@ export class ChangeProcessor {
     // A publication FOR ALL TABLES also sends Moldau's own tables.
     const role = selected === 'data' && (await isMoldauTable(this.#catalog, relation)) ? undefined : selected;
     if (role !== 'data') return void this.#tables.set(relation.oid, { role, relation });
+    if (this.#context.repairs.hasEvents(relation)) this.#unobserved.add(relation.oid);
     const previous = this.#tables.get(relation.oid);
     const previousKey =
       previous?.role === 'data' ? keyNamesOf(previous.format.table) : plan.getKey(relation.oid);
@@ -174,6 +180,9 @@ export class ChangeProcessor {
     if (table.role !== 'data') return isNew ? this.#applyCommand(table, change, transaction) : undefined;
     if (plan.isCopied(change.oid, xid)) return;
     const { format } = table;
+    if (isNew && this.#unobserved.delete(change.oid))
+      return this.#newOutboxes.observe(format.table).then(() => this.#addEvents(change, transaction, isNew));
+    if (this.#newOutboxes.has(format.table)) return;
     const { old } = change;
     checkWidth(format.table, change);
     if (plan.isSuspended(change.oid)) return this.#addOnlyDelete(format, change, transaction);

@@ -221,19 +221,32 @@ export class Repairs {
   }
 
   /** Called with the tables of which the stream can have missed inserts. Reports those of an outbox. */
-  onUnstreamed(tables: readonly TableName[]): void {
+  onUnstreamed(tables: readonly TableName[], cause?: string): void {
     for (const table of tables.filter((each) => this.hasEvents(each))) {
       const name = qualify(table);
       const reason =
         `Outbox events may be lost if they were written to ${name} before ` +
         `${new Date(this.#options.clock.now()).toISOString()}, while it was not captured. ` +
-        'Check your consumers, and write the missing events again.';
+        `Check your consumers, and write the missing events again.${cause === undefined ? '' : ` ${cause}`}`;
       this.#options.logger.warn(
         { event: 'postgres.events_lost', table: name, reason },
         'outbox events may be lost',
       );
       this.#addWarning(undefined, reason);
     }
+  }
+
+  /** Called with a new partition of an outbox, whose first events did not come from the stream. */
+  onLateEvents(partition: TableName): void {
+    const table = qualify(partition);
+    const reason =
+      `The first outbox events of ${table} can follow later events of other partitions. ` +
+      'To prevent that, add their partitioned table to the publication.';
+    this.#options.logger.warn(
+      { event: 'postgres.events_late', table, reason },
+      'outbox events may be out of order',
+    );
+    this.#addWarning(undefined, reason);
   }
 
   /** Called with the stored states that are not from the same moment as the position. */

@@ -267,7 +267,7 @@ export class IncrementalSnapshot implements Disposable {
 /**
  * Returns the transactions that have written in this database. The order covers one that is being prepared.
  */
-async function readOpenTransactions(connection: Connection): Promise<number[]> {
+export async function readOpenTransactions(connection: Connection): Promise<number[]> {
   const read = (column: string, from: string) =>
     connection.query<{ xid: string }>(
       `select ${column}::text as xid from ${from} = current_database() and ${column} is not null`,

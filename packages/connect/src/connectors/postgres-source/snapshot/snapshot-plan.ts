@@ -233,6 +233,16 @@ export class SnapshotPlan {
     });
   }
 
+  /** Returns whether a table is or was captured under this qualified name. */
+  knows(name: string): boolean {
+    return this.#formerNames.includes(name) || this.#tables.values().some((known) => known[1] === name);
+  }
+
+  /** Returns whether a table is newer than the source, and neither it nor its name has been captured. */
+  isNew(table: Pick<CapturedTable, 'oid' | 'schema' | 'name'>): boolean {
+    return table.oid > this.#newestOid && !this.#tables.has(table.oid) && !this.knows(qualify(table));
+  }
+
   /** Records the name under which the stream delivers a table's changes. */
   observeName(oid: number, name: string): void {
     const known = this.#tables.get(oid);
