@@ -22,6 +22,7 @@ import {
 interface RestoreCommandOptions {
   readonly data: string;
   readonly at?: number;
+  readonly takeover?: boolean;
   readonly topic?: readonly string[];
   /** The secret that was read from --backup-key-file. */
   readonly backupKeyFile?: string;
@@ -42,6 +43,7 @@ export function addRestore(program: Command): void {
       `restore the last point at or before ${TIME_FORMATS} (default: the newest)`,
       parseAt,
     )
+    .option('--takeover', 'the result replaces the original (default: a drill, on which connectors wait)')
     .option('--topic <names>', 'restore only these topics and the internal ones (repeatable)', collectList)
     .option('--backup-key-file <file>', 'the key that decrypts the password configs', readKeyFile)
     .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store')
@@ -80,6 +82,7 @@ async function run(
       objects,
       dir: resolve(options.data),
       atMs: options.at,
+      takeover: options.takeover,
       topics: options.topic,
       secret: options.backupKeyFile,
       logger: createLogger('warn', process.stderr.isTTY, deps.clock),
@@ -90,7 +93,7 @@ async function run(
   }
 }
 
-export function toView(report: RestoreReport, { data }: RestoreCommandOptions): View {
+export function toView(report: RestoreReport, { data, takeover }: RestoreCommandOptions): View {
   const { timeMs, topics, partitions, downloadedBytes, omittedConfigs, mirrors } = report;
   const lines = [
     `Restored ${pluralize(topics, 'topic')} with ${pluralize(partitions, 'partition')} ` +
@@ -98,6 +101,11 @@ export function toView(report: RestoreReport, { data }: RestoreCommandOptions): 
     "A backup does not contain the config file or the directory security. Copy them from the old broker's.",
     'To back up the restored broker, pass a new prefix or directory to --backup.',
   ];
+  if (takeover !== true)
+    lines.push(
+      'Without --takeover, this is a drill, on which connectors wait. If it replaces the original, start it ' +
+        'and run "moldau configs unset brokers moldau.drill".',
+    );
   if (omittedConfigs.length > 0)
     lines.push(`These configs contain or need passwords. Set them again: ${omittedConfigs.join(', ')}.`);
   if (mirrors.length > 0)

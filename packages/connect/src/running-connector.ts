@@ -5,6 +5,7 @@
 // - close() flushes buffered records to the destination, within a time limit.
 
 import { type Kafka, KafkaError, type Logger, type Producer, type Status } from '@moldau/client';
+import { rejectDrill } from './cluster-recovery.ts';
 import { ConnectorFailure, RetriableError, type SourceProgress } from './connector.ts';
 import type { BufferingSinkWriter, PartitionWriter } from './sink/writer-api.ts';
 import type { PlannedSink, PlannedSource } from './connector-plan.ts';
@@ -294,6 +295,13 @@ async function openSource(
     offsets,
     onCommitted: (counts) => counts.forEach((added, topic) => count(topic, added)),
   });
+  // A source acknowledges what it has sent, so the original of a drill would never get those records.
+  let drillCheck: Promise<void> | undefined;
+  const checkDrill = (): Promise<void> =>
+    (drillCheck ??= rejectDrill(kafka, {}).catch((error: unknown) => {
+      drillCheck = undefined;
+      throw error;
+    }));
   const source = await openInScope(scope, () =>
     definition.open({
       name,
@@ -313,6 +321,7 @@ async function openSource(
       transactions: () => transactional.open(),
       send: (record) =>
         writes.run(async () => {
+          await checkDrill();
           const serialized = await serializeRecord(record, common.topic, pipeline);
           if (serialized === undefined) return undefined;
           const stored = await producer().send(serialized.topic, serialized.record);

@@ -227,7 +227,7 @@ export class RunningConnectors extends BaseService {
 
   /** @internal */
   async releaseSource(planned: PlannedSource): Promise<void> {
-    await releaseSource(planned, this.#kafka.cluster, await this.#openOffsets(), this.#logger);
+    await releaseSource(planned, this.#kafka, await this.#openOffsets(), this.#logger);
   }
 
   get #sharedProducer(): Producer {

@@ -113,6 +113,10 @@ export class MirrorService extends BaseService implements HostedMirrors {
     }
   }
 
+  async isPrimaryRunning(mirror: string): Promise<boolean> {
+    return (await this.#announcers.get(mirror)?.isPrimaryRunning()) ?? false;
+  }
+
   describe(brokerId: number | undefined): DescribedMirror[] {
     const { target } = this.#environment;
     return Array.from(target.image.mirrors.values(), (mirror) => {

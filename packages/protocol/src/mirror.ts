@@ -347,5 +347,7 @@ export interface HostedMirrors {
   alter(request: AlterMirrorRequest, signal: AbortSignal): Promise<AlterMirrorResponse>;
   /** Describes all mirrors, with the partitions that this broker leads if `brokerId` is set. */
   describe(brokerId: number | undefined): DescribedMirror[];
+  /** Resolves to true if a standby's mirror has failed over, but its primary still accepts writes. */
+  isPrimaryRunning(mirror: string): Promise<boolean>;
   close(): Promise<void>;
 }

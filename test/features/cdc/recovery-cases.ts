@@ -114,8 +114,28 @@ export const CASES: CaseTable = {
       interrupt: () => breakBackup(backup),
       async recover() {
         await broker.kill();
-        await moldau('restore', `${backup}.kept`, '--data', join(directory, 'b'));
+        await moldau('restore', `${backup}.kept`, '--takeover', '--data', join(directory, 'b'));
         await f.startBroker(join(directory, 'b'), [], broker.port);
+      },
+    });
+  },
+
+  async 'a source leaves its slot alone on a drill, and resumes exactly when that takes over'(f) {
+    const directory = f.options.scratch();
+    const backup = join(directory, 'backup');
+    const broker = await f.startBroker(join(directory, 'a'), ['--backup', backup]);
+    await f.useBroker(broker);
+    await checkExact(f, {
+      interrupt: () => breakBackup(backup),
+      async recover() {
+        await broker.kill();
+        await moldau('restore', `${backup}.kept`, '--data', join(directory, 'b'));
+        const confirmed = await f.readSlot('confirmed_flush_lsn');
+        await f.startBroker(join(directory, 'b'), [], broker.port);
+        await f.until(() => f.status.reason?.includes('is a drill') === true);
+        assert.equal(await f.readSlot('confirmed_flush_lsn'), confirmed);
+        const [, remedy] = /"moldau (.*?)"/.exec(f.status.reason!)!;
+        await moldau(...remedy!.split(' '), '-b', broker.bootstrap);
       },
     });
   },

@@ -174,7 +174,9 @@ async function restore(deployment: Deployment, duringOutage?: Operation['run']):
     const backup = `${primary.disk}/backup`;
     primary.disk = deployment.newDisk();
     standby.disk = deployment.newDisk();
-    const output = await deployment.moldau(`restore ${backup} --data ${primary.disk}/data --at ${atMs}`);
+    const output = await deployment.moldau(
+      `restore ${backup} --data ${primary.disk}/data --at ${atMs} --takeover`,
+    );
     await deployment.startBroker(primary);
     return parseTime(output, /as of (\S+Z)/);
   });

@@ -70,6 +70,15 @@ describe('contents', () => {
       assert.equal((await readCommitted(node, 't', 0)).length, 2);
     }));
 
+  test('the result is a drill, unless it takes over', () =>
+    simulateBackup({}, async (fixture, client) => {
+      await storePoints(fixture, client, ['a']);
+      for (const takeover of [undefined, true]) {
+        const { node } = await fixture.restore({ takeover });
+        assert.equal(node.running.brokers[0]!.context.config.isDrill, takeover === undefined);
+      }
+    }));
+
   test('a fetch in a compaction gap returns the next record, without which KafkaJS would stall', () =>
     simulateBackup({}, async (fixture, client) => {
       const { primary } = fixture;

@@ -91,6 +91,7 @@ export class ImageDraft {
   readonly #mirroredEntries: DraftMap<string, string>;
   readonly #standbys: DraftMap<string, StandbyImage>;
   #sharedProducerIdsBelow: number;
+  #lastFailoverMs: number;
   readonly #deletedTopicIds: { readonly before: readonly string[]; readonly added: string[] };
   readonly #deletedTopicEpochs: DraftMap<string, number>;
   /** Partition lists that this draft has copied. Only these may be modified in place. */
@@ -125,6 +126,7 @@ export class ImageDraft {
     this.#mirroredEntries = new DraftMap(image.mirroredEntries);
     this.#standbys = new DraftMap(image.standbys);
     this.#sharedProducerIdsBelow = image.sharedProducerIdsBelow;
+    this.#lastFailoverMs = image.lastFailoverMs;
     this.#deletedTopicIds = { before: image.deletedTopicIds, added: [] };
     this.#deletedTopicEpochs = new DraftMap(image.deletedTopicEpochs);
   }
@@ -221,6 +223,7 @@ export class ImageDraft {
         this.#mirroredEntries.update(change.entries ?? []);
         this.#standbys.update(change.standbys ?? []);
         this.#sharedProducerIdsBelow = change.sharedProducerIdsBelow ?? this.#sharedProducerIdsBelow;
+        this.#lastFailoverMs = change.lastFailoverMs ?? this.#lastFailoverMs;
         break;
       case 'producer-ids-allocated':
         assert(Number.isSafeInteger(change.next), `producer ids must not exceed ${Number.MAX_SAFE_INTEGER}`);
@@ -275,6 +278,7 @@ export class ImageDraft {
       mirroredEntries: this.#mirroredEntries.current,
       standbys: this.#standbys.current,
       sharedProducerIdsBelow: this.#sharedProducerIdsBelow,
+      lastFailoverMs: this.#lastFailoverMs,
       deletedTopicIds: added.length === 0 ? before : before.concat(added).slice(-MAX_DELETED_TOPIC_IDS),
       deletedTopicEpochs: this.#deletedTopicEpochs.current,
     };
@@ -457,6 +461,7 @@ export function emptyImage(): MetadataImage {
     mirroredEntries: new Map(),
     standbys: new Map(),
     sharedProducerIdsBelow: 0,
+    lastFailoverMs: 0,
     deletedTopicIds: [],
     deletedTopicEpochs: new Map(),
   };

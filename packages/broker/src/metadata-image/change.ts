@@ -90,5 +90,6 @@ export type MetadataChange =
       readonly entries?: readonly (readonly [key: string, mirror: string | null])[];
       readonly standbys?: readonly (readonly [id: string, standby: StandbyImage | null])[];
       readonly sharedProducerIdsBelow?: number;
+      readonly lastFailoverMs?: number;
     }
   | { readonly kind: 'producer-ids-allocated'; readonly next: number };

@@ -124,6 +124,8 @@ export interface MetadataImage extends MirrorImage {
   readonly nextProducerId: number;
   /** Producer ids below this one were allocated before the first mirror, and can equal a source's. */
   readonly sharedProducerIdsBelow: number;
+  /** When a mirror of this cluster last failed over, or 0. It outlives the mirror. */
+  readonly lastFailoverMs: number;
   /** The standbys of this node, by standby id. */
   readonly standbys: ReadonlyMap<string, StandbyImage>;
   /**

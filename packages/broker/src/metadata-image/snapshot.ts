@@ -85,6 +85,7 @@ interface SnapshotDocument {
   readonly mirroredEntries?: readonly (readonly [key: string, mirror: string])[];
   readonly standbys?: readonly (readonly [id: string, standby: StandbyImage])[];
   readonly sharedProducerIdsBelow?: number;
+  readonly lastFailoverMs?: number;
   readonly deletedTopicIds?: readonly string[];
   readonly deletedTopicEpochs?: readonly (readonly [name: string, leaderEpoch: number])[];
 }
@@ -138,6 +139,7 @@ function encodeDocument(image: MetadataImage): JsonFragments {
     mirroredEntries: jsonArray(image.mirroredEntries.entries()),
     standbys: jsonArray(image.standbys.entries()),
     sharedProducerIdsBelow: jsonValue(image.sharedProducerIdsBelow),
+    lastFailoverMs: jsonValue(image.lastFailoverMs),
     deletedTopicIds: jsonValue(image.deletedTopicIds),
     deletedTopicEpochs: jsonArray(image.deletedTopicEpochs.entries()),
     clientQuotas: jsonArray(
@@ -190,6 +192,7 @@ export function decodeSnapshot(payload: Uint8Array): MetadataImage {
     mirroredEntries: new Map(document.mirroredEntries),
     standbys: new Map(document.standbys),
     sharedProducerIdsBelow: document.sharedProducerIdsBelow ?? 0,
+    lastFailoverMs: document.lastFailoverMs ?? 0,
     deletedTopicIds: document.deletedTopicIds ?? [],
     deletedTopicEpochs: new Map(document.deletedTopicEpochs),
     acls: new Map((document.acls ?? []).map((acl) => [aclKey(acl), acl])),

@@ -25,7 +25,9 @@ export interface FixtureOptions extends Partial<Omit<BackupOptions, 'openStore'>
   readonly durability?: 'fsync' | 'os';
 }
 
-export type RestoreRequest = Partial<Pick<RestoreOptions, 'atMs' | 'topics' | 'secret' | 'objects'>>;
+export type RestoreRequest = Partial<
+  Pick<RestoreOptions, 'atMs' | 'topics' | 'secret' | 'objects' | 'takeover'>
+>;
 
 export interface CommittedRecord {
   readonly offset: number;

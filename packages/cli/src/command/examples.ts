@@ -162,7 +162,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'moldau migrate --from postgres://moldau@db.example/moldau --bucket s3://records --to ./data',
   ],
   restore: [
-    'moldau restore s3://backups/shop --data ./data',
+    'moldau restore s3://backups/shop --data ./data --takeover',
     'moldau restore /mnt/backups/shop --data ./data --at 2027-01-05T09:30Z',
   ],
   'bench produce': ['moldau bench produce -n 1000000 -s 1kB'],

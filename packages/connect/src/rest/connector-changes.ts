@@ -112,14 +112,12 @@ export class ConnectorChanges {
       const planned = (await this.#worker.plan(name, config)) as PlannedSource;
       await this.setTargetState(name, 'STOPPED');
       await this.#worker.fenceSource(name);
-      await releaseSource(planned, options.kafka.cluster, offsetsTopic, options.logger).catch(
-        (error: unknown) => {
-          throw new RestError(
-            500,
-            `The connector was stopped, but not deleted. ${planned.maskValues(errorMessage(error))}`,
-          );
-        },
-      );
+      await releaseSource(planned, options.kafka, offsetsTopic, options.logger).catch((error: unknown) => {
+        throw new RestError(
+          500,
+          `The connector was stopped, but not deleted. ${planned.maskValues(errorMessage(error))}`,
+        );
+      });
     }
     await this.#worker.writeConfigs(
       configRecord(name, null),

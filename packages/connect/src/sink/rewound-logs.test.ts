@@ -306,6 +306,35 @@ void test('a replica deletes no row of another producer within an aborted transa
     await running.close();
   }));
 
+for (const worker of ['running', 'new'])
+  void test(`a ${worker} worker changes no replica on a drill, until that takes over`, () =>
+    SimulatedConnect.run(async (simulation) => {
+      const { configs } = simulation.kafka.admin;
+      const endDrill = () => configs.alter({ type: 'broker', name: '', remove: ['moldau.drill'] });
+      const replica = new Replica();
+      await simulation.createTopic('clicks');
+      await simulation.produce('clicks', 1);
+      await configs.alter({ type: 'broker', name: '', set: { 'moldau.drill': 'true' } });
+      const backup = await simulation.backUp();
+      await endDrill();
+      await simulation.produce('clicks', 2);
+      let running = await run(simulation, replica.sink);
+      await simulation.sleep(20 * SECOND);
+      if (worker === 'new') await running.close();
+      await restore(simulation, backup, 3);
+      if (worker === 'new') running = await run(simulation, replica.sink);
+      await simulation.sleep(60 * SECOND);
+      assert.deepEqual([...replica.rows.keys()], ['1', '2']);
+      assert.match(running.status.connectors[0]!.reason!, /moldau configs unset brokers moldau\.drill/);
+      await endDrill();
+      await simulation.sleep(90 * SECOND);
+      assert.deepEqual(
+        [[...replica.rows.keys()], running.status.connectors[0]!.state],
+        [['1', '3'], 'running'],
+      );
+      await running.close();
+    }));
+
 void test('a replica keeps its rows if the topic is recreated, and the broker restarts', () =>
   SimulatedConnect.run(async (simulation) => {
     const replica = new Replica();

@@ -2,11 +2,14 @@
 // partitions whose logs have lost records that the sink had received. It lets the writer delete the rows
 // that those records have inserted.
 //
-// Invariant: a writer gets no record before its history has been checked against the log.
+// Invariants:
+// - A writer gets no record before its history has been checked against the log.
+// - No writer is opened on a drill, and no writer follows the rewind of a mirror's copy.
 
 import type { Kafka, Logger, TopicPartition } from '@moldau/client';
 import { checkPosition, type LogPosition, openLogReader } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
+import { rejectDrill } from '../cluster-recovery.ts';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import type { BufferingSinkWriter, UndoneInserts } from './writer-api.ts';
 import { findAbortedTail } from './aborted-tail.ts';
@@ -61,11 +64,17 @@ export class RewoundLogs {
 
   /** @throws RetriableError, ConnectorFailure, or the error of the sink */
   async open(partition: TopicPartition, signal: AbortSignal): Promise<CheckedWriter> {
+    const { kafka } = this.#options;
+    // Even opening a writer can fence the real one, or remove its unfinished files.
+    await rejectDrill(kafka, { signal }).catch((error: unknown) => {
+      throw toSinkError(error);
+    });
     const writer = await this.#options.writer.openPartition(partition, signal);
     try {
-      const log = openLogReader(this.#options.kafka.cluster, partition, { signal });
+      const log = openLogReader(kafka.cluster, partition, { signal });
       const history = await DestinationHistory.check(writer, log);
       const { rewind, generation } = history;
+      if (rewind !== undefined) await rejectDrill(kafka, { topic: partition.topic, signal });
       if (rewind !== undefined && writer.start === undefined)
         throw new ConnectorFailure(
           `The destination has ${partition.topic}-${partition.partition} up to offset ${writer.position}, ` +

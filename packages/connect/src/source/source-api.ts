@@ -86,6 +86,8 @@ export interface SourceTransactions {
   readonly producerId: number;
   /** True if a transform can make any table an outbox, also one that does not exist yet. */
   readonly hasEventRouter: boolean;
+  /** When the cluster last took over in a failover, by its clock. Undefined if never, and on Apache Kafka. */
+  readonly lastFailoverMs: number | undefined;
   /** The advertised hosts of the cluster's brokers. */
   readonly brokerHosts: readonly string[];
   /** The schema registries of the source's converters. */

@@ -2,9 +2,10 @@
 //
 // Invariant: a source's offsets are deleted only after its resources. If that fails, it can still resume.
 
-import type { Logger } from '@moldau/client';
+import type { Kafka, Logger } from '@moldau/client';
 import { withFields } from '@moldau/client/logger';
 import type { Clock, Random } from '@moldau/runtime';
+import { rejectDrill } from '../cluster-recovery.ts';
 import type { ConfigDef } from '../config/config-def.ts';
 import { type ConnectorContext, RetriableError } from '../connector.ts';
 import type { SourcePartition } from './source-api.ts';
@@ -34,16 +35,17 @@ export function verifySource(
   ).catch((error: unknown) => [errorMessage(error)]);
 }
 
-/** @throws the source's error, or KafkaError */
+/** @throws the source's error, RetriableError on a drill, or KafkaError */
 export async function releaseSource(
   planned: PlannedSource,
-  runtime: Runtime,
+  kafka: Kafka,
   { topic, store }: OffsetsTopic,
   logger: Logger,
 ): Promise<void> {
+  await rejectDrill(kafka, { topic: topic.topic });
   await topic.readToEnd();
   const hasOffsets = store.all(planned.name).length > 0;
-  await callSource(planned, runtime, logger, async (context) =>
+  await callSource(planned, kafka.cluster, logger, async (context) =>
     planned.definition.resources?.release(context, hasOffsets),
   );
   await topic.readToEnd();

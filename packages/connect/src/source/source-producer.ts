@@ -35,7 +35,7 @@ import type { Conversion } from '../conversion.ts';
 import { errorMessage, isRejection } from '../sink/retry.ts';
 import type { TaskScope } from '../task-scope.ts';
 import { CommittedOffsets } from './committed-offsets.ts';
-import { findRecoveryPoints } from './recovery-points.ts';
+import { findLastFailover, findRecoveryPoints, rejectDrill } from '../cluster-recovery.ts';
 import type { SourceConfig } from './source-config.ts';
 import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
 import { classifyRecordError, type SerializedRecord, serializeRecord } from './source-record.ts';
@@ -97,6 +97,9 @@ export class SourceProducer {
       this.#producerId = await this.#explainFailure(() =>
         producer.transaction((tx) => tx.producerId, { signal: scope.signal }),
       );
+      // The producer cannot commit to a cluster that takes over after these requests.
+      await this.#explainFailure(() => rejectDrill(kafka, { signal: scope.signal }));
+      const lastFailoverMs = await this.#explainFailure(() => findLastFailover(kafka, scope.signal));
       const offsets = await this.#explainFailure(async () => {
         const opened = await this.#options.offsets();
         await opened.topic.readToEnd().catch((cause: unknown) => {
@@ -112,6 +115,7 @@ export class SourceProducer {
           return getProducerId();
         },
         hasEventRouter: conversion.transform?.hasEventRouter === true,
+        lastFailoverMs,
         brokerHosts: Array.from(kafka.cluster.image.brokers.values(), ({ host }) => host),
         registries: [conversion.value, conversion.key].flatMap((converter) => converter?.registry ?? []),
         get: (partition) => committed.get(partition),

@@ -15,6 +15,8 @@ import { decryptSourceConfig } from '../site/source-options.ts';
 /** Their sum must be less than the time for which a restarted primary waits for its standbys. */
 const ATTEMPT_MS = 2000;
 const PAUSE_MS = 1000;
+/** One failed attempt must not let the connectors of a drill continue. */
+const STOPPED_AFTER_MS = 15_000;
 /** The former primary is expected to be unreachable. */
 const SILENT: Logger = { info() {}, warn() {}, error() {} };
 
@@ -25,13 +27,25 @@ export class FailoverAnnouncer {
   readonly #environment: MirrorEnvironment;
   readonly #closed = new AbortController();
   readonly #running: Promise<void>;
+  readonly #firstAttempt = Promise.withResolvers<void>();
   #site: Site | undefined;
+  /** The monotonic time at which the former primary last accepted writes, unless it is fenced. */
+  #lastRunningMs: number | undefined;
   #hasWarned = false;
 
   constructor(mirror: Mirror, environment: MirrorEnvironment) {
     this.#mirror = mirror;
     this.#environment = environment;
     this.#running = this.#run();
+  }
+
+  /** Resolves to true if the former primary has recently accepted writes. Waits for the first attempt. */
+  async isPrimaryRunning(): Promise<boolean> {
+    await this.#firstAttempt.promise;
+    return (
+      this.#lastRunningMs !== undefined &&
+      this.#environment.clock.monotonic() - this.#lastRunningMs < STOPPED_AFTER_MS
+    );
   }
 
   async close(): Promise<void> {
@@ -46,6 +60,7 @@ export class FailoverAnnouncer {
     while (!signal.aborted) {
       try {
         const isDone = await this.#announce();
+        this.#lastRunningMs = isDone ? undefined : clock.monotonic();
         if (!isDone) this.#reportRunning();
         else if (target.image.mirrors.get(name)?.state === 'failed-over')
           await target.apply(name, { kind: 'forget-source' });
@@ -54,6 +69,7 @@ export class FailoverAnnouncer {
         // A new client does not wait for the backoff or the pending connection of this one.
         await this.#disconnect();
       }
+      this.#firstAttempt.resolve();
       await sleep(clock, PAUSE_MS, signal);
     }
     await this.#disconnect();

@@ -7,7 +7,7 @@
 import type { Codec, Flexible } from '../codec.ts';
 import type { Reader } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, readUnknownTags, readArray, writeArray } from '../codec.ts';
+import { countUnknownTags, defineCodec, readUnknownTags, readArray, writeArray } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
 /** DescribeMirrorsRequest, version 0. */
@@ -15,6 +15,7 @@ export interface DescribeMirrorsRequest extends Flexible {
   includePartitions: boolean;
   includeUsers: boolean;
   onlyRecoveryPoints: boolean;
+  connectorTopic: string;
 }
 
 /** Omitted fields get their schema defaults. */
@@ -25,6 +26,7 @@ export function newDescribeMirrorsRequest(
     includePartitions: init.includePartitions ?? false,
     includeUsers: init.includeUsers ?? false,
     onlyRecoveryPoints: init.onlyRecoveryPoints ?? false,
+    connectorTopic: init.connectorTopic ?? '',
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -45,8 +47,20 @@ function readDescribeMirrorsRequest(r: Reader, _v: number): DescribeMirrorsReque
     includePartitions: r.bool('includePartitions'),
     includeUsers: r.bool('includeUsers'),
     onlyRecoveryPoints: r.bool('onlyRecoveryPoints'),
+    connectorTopic: '',
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 0:
+        m.connectorTopic = r.compactString('connectorTopic');
+        r.expectTagEnd(end, 'connectorTopic');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -54,7 +68,18 @@ function writeDescribeMirrorsRequest(w: Writer, m: DescribeMirrorsRequest, _v: n
   w.bool(m.includePartitions, 'includePartitions');
   w.bool(m.includeUsers, 'includeUsers');
   w.bool(m.onlyRecoveryPoints, 'onlyRecoveryPoints');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0]);
+  const has0 = m.connectorTopic !== '';
+  if (has0) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
+  if (has0) {
+    const tag = w.beginTag(0);
+    w.compactString(m.connectorTopic, 'connectorTopic');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
 }
 
 /** DescribeMirrorsResponse, version 0. */
@@ -70,6 +95,8 @@ export interface DescribeMirrorsResponse extends Flexible {
   users: ExportedCredential[];
   overriddenUsers: OverriddenUser[];
   recoveryPoints: DescribedRecoveryPoint[];
+  lastFailoverMs: number;
+  drillReason: string | null;
 }
 
 export interface ListenerEndpoint extends Flexible {
@@ -169,6 +196,8 @@ export function newDescribeMirrorsResponse(
     users: init.users ?? [],
     overriddenUsers: init.overriddenUsers ?? [],
     recoveryPoints: init.recoveryPoints ?? [],
+    lastFailoverMs: init.lastFailoverMs ?? 0,
+    drillReason: init.drillReason ?? null,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -342,8 +371,25 @@ function readDescribeMirrorsResponse(r: Reader, v: number): DescribeMirrorsRespo
       r.compactArrayLength('recoveryPoints', 10),
       'recoveryPoints',
     ),
+    lastFailoverMs: 0,
+    drillReason: null,
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 0:
+        m.lastFailoverMs = r.int64('lastFailoverMs');
+        r.expectTagEnd(end, 'lastFailoverMs');
+        break;
+      case 1:
+        m.drillReason = r.compactNullableString('drillReason');
+        r.expectTagEnd(end, 'drillReason');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -364,7 +410,26 @@ function writeDescribeMirrorsResponse(w: Writer, m: DescribeMirrorsResponse, v: 
   writeArray(w, v, writeOverriddenUser, m.overriddenUsers, 'overriddenUsers');
   w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
   writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1]);
+  const has0 = m.lastFailoverMs !== 0;
+  if (has0) count++;
+  const has1 = m.drillReason !== null;
+  if (has1) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
+  if (has0) {
+    const tag = w.beginTag(0);
+    w.int64(m.lastFailoverMs, 'lastFailoverMs');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, 1);
+  if (has1) {
+    const tag = w.beginTag(1);
+    w.compactNullableString(m.drillReason, 'drillReason');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, Infinity);
 }
 
 function readListenerEndpoint(r: Reader, _v: number): ListenerEndpoint {

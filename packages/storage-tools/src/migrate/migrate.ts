@@ -308,13 +308,14 @@ function remainingMetadataChanges(source: MetadataImage, target: MetadataImage):
     changes.push({ kind: 'static-passwords-overridden', overrides: [...source.staticOverrides] });
   if (source.logouts.size > 0)
     changes.push({ kind: 'logouts-changed', added: [...source.logouts.values()], removed: [] });
-  if (source.mirrors.size + source.sharedProducerIdsBelow > 0)
+  if (source.mirrors.size + source.sharedProducerIdsBelow + source.lastFailoverMs > 0)
     changes.push({
       kind: 'mirrors-changed',
       mirrors: [...source.mirrors],
       topics: [...source.mirroredTopics],
       entries: [...source.mirroredEntries],
       sharedProducerIdsBelow: source.sharedProducerIdsBelow,
+      lastFailoverMs: source.lastFailoverMs,
     });
   if (source.nextProducerId > target.nextProducerId)
     changes.push({ kind: 'producer-ids-allocated', next: source.nextProducerId });

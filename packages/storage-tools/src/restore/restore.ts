@@ -22,7 +22,7 @@ import {
   type RecordsObject,
   RESTORE_DIRECTORY,
 } from '@moldau/broker/backup';
-import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
+import { type BrokerConfig, parseBrokerConfig, planDrill } from '@moldau/broker/config';
 import { localStorageEngine } from '@moldau/broker/local-storage';
 import type { Logger } from '@moldau/broker/logger';
 import { applyChanges, createTopics, type MetadataImage } from '@moldau/broker/metadata';
@@ -47,6 +47,8 @@ export interface RestoreOptions {
   readonly topics?: readonly string[] | undefined;
   /** The secret that has encrypted the password configs. Without it, they are left out. */
   readonly secret?: string | undefined;
+  /** Whether the result replaces the original. Default: false, which makes it a drill. */
+  readonly takeover?: boolean | undefined;
   readonly disk: Disk;
   readonly clock: Clock;
   readonly random: Random;
@@ -129,14 +131,17 @@ class Restore {
   }
 
   async run(): Promise<RestoreReport> {
-    const { disk, random, secret } = this.#options;
+    const { disk, random, secret, takeover = false } = this.#options;
     const { generation, metadata, timeMs } = this.#point;
     const { image: stored, omittedConfigs } = await this.#explainingDamage(metadata.sequence, async () => {
       const content = await this.#store.readData(generation, metadata);
       return decodeMetadata(content, dataKey(generation, metadata), { secret, random });
     });
     const selected = this.#addSchemasTopic(this.#selectTopics(stored));
-    const image = applyChanges(selected, this.#history.planMetadataChanges(selected));
+    const image = applyChanges(selected, [
+      ...this.#history.planMetadataChanges(selected),
+      ...planDrill(selected, !takeover),
+    ]);
     await disk.makeDirectory(`${this.#staging}/metadata`);
     await (await createMetadataFile(disk, `${this.#staging}/metadata`, image)).file.close();
     await this.#restoreLogs();

@@ -6,7 +6,8 @@
 //   ... `announce-failover`       CLUSTER_ACTION on the cluster, and the principal of a stored standby
 //   DescribeMirrors               DESCRIBE on the cluster, and on each topic and group that it reports
 //   ... with `includeUsers`       CLUSTER_ACTION on the cluster, and an authorizer that enforces it
-//   ... with `onlyRecoveryPoints` nothing, because every source connector needs them. They are only ages.
+//   ... with `onlyRecoveryPoints` nothing, because every connector needs it. It reports only times, and
+//                                 whether this is a drill. `connectorTopic` counts only with DESCRIBE on it.
 //
 // Invariants:
 // - No response contains the credentials for a source.
@@ -27,11 +28,12 @@ import {
   describeMirrorsResponse,
   newDescribeMirrorsResponse,
 } from '@moldau/protocol/messages/describe-mirrors';
+import { planDrill } from '../../config/drill.ts';
 import { enumName } from '../../instrumentation/audit-log.ts';
 import { listCoordinatorEndpoints } from '../../metadata-image/mirrored-topic.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import type { Fence } from '../../security/fence.ts';
-import type { ProcessContext } from '../context.ts';
+import type { BrokerContext, ProcessContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
 
 const UNAVAILABLE = {
@@ -100,6 +102,9 @@ export const alterMirror = defineApi<AlterMirrorRequest, AlterMirrorResponse>({
     const unsubscribe = context.onClosed(() => disconnected.abort());
     try {
       const hosted = await mirrors.host?.load();
+      // Without the mirror, nothing else would show that the failover was a drill.
+      if (request.operation === 'delete' && !request.dryRun && (await hosted?.isPrimaryRunning(request.name)))
+        await metadata.propose((image) => ({ changes: planDrill(image, true), response: undefined }));
       return (await hosted?.alter(permitted, disconnected.signal)) ?? newAlterMirrorResponse(UNAVAILABLE);
     } finally {
       unsubscribe();
@@ -121,9 +126,19 @@ function applyPermit(fence: Fence, request: AlterMirrorRequest): AlterMirrorRequ
 export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrorsResponse>({
   request: describeMirrorsRequest,
   response: describeMirrorsResponse,
-  async handle({ access, audit, brokerId, config, metadata, mirrors }, context, request) {
-    if (request.onlyRecoveryPoints)
-      return newDescribeMirrorsResponse({ recoveryPoints: listRecoveryPoints(mirrors) });
+  async handle(broker, context, request) {
+    const { access, audit, brokerId, config, metadata, mirrors } = broker;
+    if (request.onlyRecoveryPoints) {
+      const topic = request.connectorTopic;
+      const isCopy =
+        metadata.image.mirroredTopics.has(topic) &&
+        access.isAllowed(context, AclOperation.DESCRIBE, ResourceType.TOPIC, topic);
+      return newDescribeMirrorsResponse({
+        drillReason: isCopy ? explainCopy(topic) : await explainDrill(broker),
+        lastFailoverMs: metadata.image.lastFailoverMs,
+        recoveryPoints: listRecoveryPoints(mirrors),
+      });
+    }
     const { host } = mirrors;
     // Even a denied client gets these. A mirror needs them to detect itself and to avoid producer ids.
     const response = newDescribeMirrorsResponse({
@@ -167,6 +182,33 @@ export const describeMirrors = defineApi<DescribeMirrorsRequest, DescribeMirrors
     return response;
   },
 });
+
+const explainCopy = (topic: string): string =>
+  `The topic ${topic} is a mirror's copy, which can be behind. Connect to the mirror's source, or complete ` +
+  'the cut-over.';
+
+/** Returns why the original of this cluster can still be in use, with the remedy. */
+async function explainDrill({ config, logs, metadata, mirrors }: BrokerContext): Promise<string | null> {
+  if (logs.readOnly === true)
+    return (
+      'The broker runs with --read-only. Connect to the original. If this copy replaces it, run ' +
+      '"moldau cluster takeover".'
+    );
+  if (config.isDrill)
+    return (
+      'The broker is a drill (moldau.drill=true). Connect to the original. If this broker replaces it, run ' +
+      '"moldau configs unset brokers moldau.drill", or remove that config from its startup.'
+    );
+  for (const name of metadata.image.mirrors.keys()) {
+    const hosted = await mirrors.host?.load();
+    if (await hosted?.isPrimaryRunning(name))
+      return (
+        'The broker has failed over, but its former primary is still running. In a drill, connect to the ' +
+        'primary. Otherwise stop or restart the former primary.'
+      );
+  }
+  return null;
+}
 
 /** What was acknowledged more than `ageMs` ago survives a failover or a restore. An unknown age is -1. */
 function listRecoveryPoints({

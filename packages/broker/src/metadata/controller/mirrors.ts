@@ -14,6 +14,7 @@ import {
   MirrorError,
   type TopicNotice,
 } from '@moldau/protocol/mirror';
+import { planDrill } from '../../config/drill.ts';
 import { applyChanges } from '../../metadata-image/apply-change.ts';
 import type { MetadataChange } from '../../metadata-image/change.ts';
 import type { MetadataImage } from '../../metadata-image/image.ts';
@@ -82,7 +83,7 @@ function planChanges(
       return [
         setMirror(command.mirror, command.claims),
         ...separateProducerIds(image, 0, random),
-        ...(command.mirror.definition.standby ? forgetStandbys(image) : []),
+        ...(command.mirror.definition.standby ? [...forgetStandbys(image), ...planDrill(image, false)] : []),
       ];
     case 'update': {
       const { completeAsOfMs, releasedTopics } = requireFollowing(image, name);
@@ -117,7 +118,7 @@ function planChanges(
         switchId: undefined,
         coordinators: undefined,
       };
-      return [setMirror({ ...mirror, state: 'following' }, command.claims)];
+      return [setMirror({ ...mirror, state: 'following' }, command.claims), ...planDrill(image, false)];
     }
     case 'decide-switch': {
       const { switchId, coordinators } = command;
@@ -346,6 +347,7 @@ function closeTopics(
         name,
         { ...topic, isClosing: true, ...(failover && { failover }) },
       ]),
+      ...(failover && { lastFailoverMs: Math.floor(nowMs) }),
     },
   ];
 }

@@ -249,12 +249,13 @@ export class CaptureSession {
     const states = this.#states;
     const stored = { recent: states.position?.['moldau_partitions'], all: states.getPages('partitions') };
     this.#written = new WrittenPartitions(topics, stored);
-    const { producerId } = this.#transactions;
+    const { producerId, lastFailoverMs } = this.#transactions;
     const startLsn = position.lsn;
     this.#repeats = new RepeatCheck({
       topics,
       stored: states.position,
       producerId,
+      lastFailoverMs,
       isSameCluster,
       nowMs: clock.now(),
       startLsn,

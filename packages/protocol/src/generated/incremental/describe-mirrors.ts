@@ -18,6 +18,7 @@ import {
   writeDescribedRecoveryPoint,
 } from '../describe-mirrors.ts';
 import type { Writer } from '../../writer.ts';
+import { countUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
 import { writeElements, writeArray } from '../../incremental.ts';
@@ -48,7 +49,26 @@ function* writeDescribeMirrorsResponse(
   yield* writeArray(w, v, writeOverriddenUser, m.overriddenUsers, 'overriddenUsers');
   w.compactArrayLength(m.recoveryPoints, 'recoveryPoints');
   yield* writeArray(w, v, writeDescribedRecoveryPoint, m.recoveryPoints, 'recoveryPoints');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1]);
+  const has0 = m.lastFailoverMs !== 0;
+  if (has0) count++;
+  const has1 = m.drillReason !== null;
+  if (has1) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
+  if (has0) {
+    const tag = w.beginTag(0);
+    w.int64(m.lastFailoverMs, 'lastFailoverMs');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, 1);
+  if (has1) {
+    const tag = w.beginTag(1);
+    w.compactNullableString(m.drillReason, 'drillReason');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, Infinity);
 }
 
 function* writeDescribedDefinition(

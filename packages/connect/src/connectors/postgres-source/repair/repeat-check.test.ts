@@ -34,13 +34,26 @@ test('a restart continues the check until the stream has passed the end of the W
   }
 });
 
-test('a new producer id after an idle week is a failover only in another cluster or range of ids', async () => {
+test('a new producer id after an idle week is a failover in another cluster or range of ids', async () => {
   const stored = start({}, []).toOffset(1, 0);
   const nowMs = 7 * 86_400_000;
   const expired = start(stored, undefined, { nowMs });
   assert.deepEqual([expired.canHaveFailedOver, await expired.check('t', findEnds)], [false, undefined]);
   for (const options of [{ nowMs: 86_400_000 }, { isSameCluster: false }, { producerId: 2 ** 32 }])
     assert.equal(start(stored, undefined, { nowMs, ...options }).canHaveFailedOver, true);
+});
+
+test('a failover to the former primary is reported after an idle week and a switch', async () => {
+  const nowMs = 7 * 86_400_000;
+  // The other node has given the source an id, which the position lacks, as it lacks partition 1.
+  const ranges = [range(0, 2 ** 32), range(1, 2 ** 32)];
+  for (const lastFailoverMs of [undefined, 1]) {
+    const stored = start({}, [], { lastFailoverMs }).toOffset(1, 2);
+    assert.equal(start(stored, ranges, { nowMs, lastFailoverMs }).canHaveFailedOver, false);
+    const first = start(stored, ranges, { nowMs, lastFailoverMs: nowMs });
+    const second = start(first.toOffset(2, nowMs), ranges, { nowMs, producerId: 3 });
+    for (const check of [first, second]) assert.deepEqual((await check.check('t', findEnds))?.ranges, ranges);
+  }
 });
 
 function start(
@@ -53,6 +66,7 @@ function start(
     topics,
     stored,
     producerId: 2,
+    lastFailoverMs: undefined,
     isSameCluster: true,
     nowMs: 0,
     startLsn: 10,

@@ -25,6 +25,7 @@ export interface RepeatCheckOptions {
   /** The stored position. */
   readonly stored: SourceOffset | undefined;
   readonly producerId: number;
+  readonly lastFailoverMs: number | undefined;
   /** True if the cluster has the same id as at the source's last commit. */
   readonly isSameCluster: boolean;
   readonly nowMs: number;
@@ -33,7 +34,10 @@ export interface RepeatCheckOptions {
   readonly endLsn: number;
 }
 
-/** The changes that can be published already, and the ids that the source had before the failover. */
+/**
+ * The changes that can be published already, and the ids that the source had before the failover. There are
+ * no ids if one of them is unknown.
+ */
 type Replay = readonly [fromLsn: number, toLsn: number, ...producerIds: number[]];
 
 const MAX_PRODUCER_IDS = 10;
@@ -44,6 +48,7 @@ export class RepeatCheck {
   /** True if the source has another producer id than at its last commit, unless that id has expired. */
   readonly canHaveFailedOver: boolean;
   readonly #topics: RepeatCheckOptions['topics'];
+  readonly #lastFailoverMs: number | undefined;
   readonly #checked = new Set<string>();
   #replay: Replay | undefined;
 
@@ -51,12 +56,15 @@ export class RepeatCheck {
   constructor(options: RepeatCheckOptions) {
     const { topics, stored, producerId, startLsn, endLsn } = options;
     this.#topics = topics;
+    this.#lastFailoverMs = options.lastFailoverMs;
     this.#replay = parseReplay(stored?.['moldau_replay']);
     const storedId = stored?.['moldau_producer'];
-    this.canHaveFailedOver = storedId !== producerId && !hasProducerExpired(options);
+    this.canHaveFailedOver = storedId !== producerId && !(canHaveExpired(options) && isSameHistory(options));
     if (typeof storedId !== 'number' || !this.canHaveFailedOver) return;
     const [fromLsn = startLsn, , ...earlierIds] = this.#replay ?? [];
-    this.#replay = [fromLsn, endLsn, ...[...earlierIds, storedId].slice(-MAX_PRODUCER_IDS)];
+    const hasUnknownId = canHaveExpired(options) || (this.#replay !== undefined && earlierIds.length === 0);
+    const ids = hasUnknownId ? [] : [...earlierIds, storedId].slice(-MAX_PRODUCER_IDS);
+    this.#replay = [fromLsn, endLsn, ...ids];
   }
 
   /**
@@ -75,7 +83,8 @@ export class RepeatCheck {
     const ends = findEnds();
     // A producer gets another id after 32,767 transactions, so any later one can have been the source.
     const ranges = (await this.#topics.findCommitted(topic, ends))?.filter(
-      ({ partition, producerId }) => ends.has(partition) || producerIds.includes(producerId),
+      ({ partition, producerId }) =>
+        ends.has(partition) || producerIds.length === 0 || producerIds.includes(producerId),
     );
     return ranges?.length === 0 ? undefined : { topic, ranges, fromLsn, toLsn };
   }
@@ -87,21 +96,32 @@ export class RepeatCheck {
 
   /** Returns fields of the position. */
   toOffset(producerId: number, nowMs: number): SourceOffset {
-    return { moldau_producer: producerId, moldau_time: nowMs, moldau_replay: this.#replay?.join() };
+    return {
+      moldau_producer: producerId,
+      moldau_time: nowMs,
+      moldau_failover: this.#lastFailoverMs,
+      moldau_replay: this.#replay?.join(),
+    };
   }
 }
 
-/** A source that was idle or stopped for a week gets a new id. A standby takes its ids from another range. */
-function hasProducerExpired({ stored, producerId, isSameCluster, nowMs }: RepeatCheckOptions): boolean {
-  const { moldau_producer: storedId, moldau_time: timeMs } = stored ?? {};
-  if (typeof storedId !== 'number' || typeof timeMs !== 'number') return false;
+/** A source that was idle or stopped for a week gets a new id. */
+function canHaveExpired({ stored, nowMs }: RepeatCheckOptions): boolean {
+  const timeMs = stored?.['moldau_time'];
+  return typeof timeMs === 'number' && nowMs - timeMs >= EXPIRY_MS;
+}
+
+/** Each node has its own range of ids. After a switch, a failover returns to the same range. */
+function isSameHistory({ stored, producerId, lastFailoverMs, isSameCluster }: RepeatCheckOptions): boolean {
+  const { moldau_producer: storedId, moldau_failover: storedFailoverMs } = stored ?? {};
+  if (typeof storedId !== 'number') return false;
   const isSameRange = Math.floor(storedId / PRODUCER_ID_RANGE) === Math.floor(producerId / PRODUCER_ID_RANGE);
-  return isSameCluster && isSameRange && nowMs - timeMs >= EXPIRY_MS;
+  return isSameCluster && isSameRange && storedFailoverMs === lastFailoverMs;
 }
 
 function parseReplay(text: unknown): Replay | undefined {
   if (text === undefined) return undefined;
-  if (typeof text === 'string' && /^\d+(?:,\d+){2,}$/.test(text))
+  if (typeof text === 'string' && /^\d+(?:,\d+)+$/.test(text))
     return text.split(',').map(Number) as unknown as Replay;
   throw new ConnectorFailure('The field moldau_replay of the stored offset is malformed. Remove it.');
 }

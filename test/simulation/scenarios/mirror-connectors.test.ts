@@ -1,0 +1,127 @@
+// Tier: ci, because each test starts two simulated nodes.
+// Tests connectors on a standby, in a failover drill, and after a real failover.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  defineSink,
+  defineSource,
+  releaseSources,
+  type SourceContext,
+  startConnectors,
+} from '@moldau/connect';
+import { send, simulatePair } from '../mirror/pair.ts';
+import type { Side } from '../mirror/side.ts';
+import { SECOND } from '../world.ts';
+
+const logger = { info() {}, warn() {}, error() {} };
+
+test('a sink follows the rewind of a standby only after a failover whose primary has stopped', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    let history: string | undefined;
+    const undoneOffsets = new Set<number>();
+    const sink = defineSink({
+      name: 'own',
+      doc: '',
+      configDef: {},
+      open: () => ({
+        write: async () => {},
+        histories: { read: async () => history, write: async (_, { text }) => void (history = text) },
+        trackInserts: () => ({
+          add: async () => {},
+          async undo({ offset }) {
+            undoneOffsets.add(offset);
+            return { deletedRows: 1, keepsRows: false, hasEverDeleted: true };
+          },
+        }),
+      }),
+    });
+    const connectors = { shop: { 'connector.class': 'own', topics: 'orders' } };
+    const run = async ({ kafka }: Side): Promise<string | undefined> => {
+      await using running = await startConnectors({ kafka, plugins: [sink], connectors, logger });
+      await world.sleep(20 * SECOND);
+      return running.status.connectors[0]!.reason;
+    };
+    await send(source, ['1']);
+    // Becoming a standby ends an earlier drill.
+    await target.kafka.admin.configs.alter({ type: 'broker', name: '', set: { 'moldau.drill': 'true' } });
+    await target.follow(source, { standby: true });
+    await world.sleep(5 * SECOND);
+    await target.brokers.stop(0);
+    await send(source, ['2']);
+    await run(source);
+    await source.brokers.stop(0);
+    await target.brokers.start(0);
+    assert.match((await run(target))!, /orders is a mirror's copy/);
+    assert.deepEqual([...undoneOffsets], []);
+    await target.alter('failover');
+    assert.equal(await run(target), undefined);
+    assert.deepEqual([...undoneOffsets], [1]);
+  }));
+
+for (const ending of ['the primary stops', 'an operator ends it'])
+  test(`a source neither writes nor releases its slot in a failover drill, until ${ending}`, () =>
+    simulatePair({}, async ({ source, target, world }) => {
+      await target.follow(source, { standby: true });
+      await world.sleep(5 * SECOND);
+      await target.alter('failover');
+      await using opened = await openSource(target);
+      const { context, release } = opened;
+      const calls = [() => context.transactions(), () => context.send({ value: 1 }), release];
+      for (const call of calls) await assert.rejects(call, /former primary is still running/);
+      if (ending === 'the primary stops') {
+        await source.brokers.stop(0);
+        await world.sleep(5 * SECOND);
+        await assert.rejects(release, /still running/);
+        await world.sleep(15 * SECOND);
+      } else {
+        await target.alter('delete');
+        for (const call of calls) await assert.rejects(call, /is a drill/);
+        await target.kafka.admin.configs.alter({ type: 'broker', name: '', remove: ['moldau.drill'] });
+      }
+      for (const call of calls) await call();
+    }));
+
+test('a source sees a failover that returns to its range of producer ids after a switch', () =>
+  simulatePair({}, async ({ source, target, world }) => {
+    const startSession = async () => {
+      await using opened = await openSource(target);
+      const { producerId, lastFailoverMs } = await opened.context.transactions();
+      return { range: Math.floor(producerId / 2 ** 32), hasFailedOver: lastFailoverMs !== undefined };
+    };
+    await target.follow(source, { standby: true });
+    await target.switch();
+    await world.sleep(15 * SECOND);
+    const { range, hasFailedOver } = await startSession();
+    assert.equal(hasFailedOver, false);
+    await source.switch();
+    await world.sleep(15 * SECOND);
+    await source.brokers.stop(0);
+    await target.alter('failover', { keepNewer: true });
+    await target.alter('delete');
+    await target.brokers.stop(0);
+    await target.brokers.start(0);
+    assert.deepEqual(await startSession(), { range, hasFailedOver: true });
+  }));
+
+/** Starts a source that leaves its context to the test. */
+async function openSource({ kafka }: Side) {
+  const { promise, resolve } = Promise.withResolvers<Pick<SourceContext<never>, 'send' | 'transactions'>>();
+  const plugin = defineSource({
+    name: 'own',
+    doc: '',
+    configDef: {},
+    async open(context) {
+      resolve(context);
+      return { close: async () => {} };
+    },
+  });
+  const connectors = { shop: { 'connector.class': 'own', topic: 'orders' } };
+  const options = { kafka, plugins: [plugin], connectors, logger };
+  const running = await startConnectors(options);
+  return {
+    context: await promise,
+    release: () => releaseSources(options),
+    [Symbol.asyncDispose]: () => running.close(),
+  };
+}
