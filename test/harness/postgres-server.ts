@@ -1,6 +1,6 @@
 // Runs a private PostgreSQL server of a chosen version with `wal_level = logical`, which a test can kill,
 // reconfigure and fail over. The programs come from conda-forge. Version 18 includes pgvector.
-import { execFileSync, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
   appendFileSync,
@@ -9,12 +9,14 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  renameSync,
   rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { eventually, freePort, signalGroup } from '@moldau/runtime/test-support';
 import pg from 'pg';
 import { installOnce } from './install-cache.ts';
@@ -39,7 +41,7 @@ process.once('exit', () => running.forEach((server) => server.destroy()));
 
 export class PostgresServer implements AsyncDisposable {
   readonly port: number;
-  readonly #bin: string;
+  #bin: string;
   readonly #directory = mkdtempSync(join(tmpdir(), 'moldau-postgres-'));
   #process: { readonly pid: number; readonly exited: Promise<unknown> } | undefined;
 
@@ -56,19 +58,7 @@ export class PostgresServer implements AsyncDisposable {
    */
   static async start(version = 18, config: readonly string[] = []): Promise<PostgresServer> {
     const server = new PostgresServer(await install(version), await freePort());
-    server.#runAsOwner('initdb', [
-      '-D',
-      server.#data,
-      '-U',
-      'postgres',
-      '-A',
-      'trust',
-      '-E',
-      'UTF8',
-      '--locale=C.UTF-8',
-      '-N',
-    ]);
-    appendFileSync(join(server.#data, 'postgresql.conf'), `${[...CONFIG, ...config].join('\n')}\n`);
+    server.#initialize(config);
     await server.restart();
     return server;
   }
@@ -139,6 +129,20 @@ export class PostgresServer implements AsyncDisposable {
     return standby;
   }
 
+  /** Runs pg_upgrade, and starts the new version on the same port, with the default config. */
+  async upgrade(version: number): Promise<void> {
+    const oldBin = this.#bin;
+    const oldData = `${this.#data}-old`;
+    this.#bin = await install(version);
+    await this.stop();
+    renameSync(this.#data, oldData);
+    // Both clusters must agree, and version 18 has changed the default.
+    this.#initialize([], version >= 18 ? ['--no-data-checksums'] : []);
+    const args = ['-b', oldBin, '-d', oldData, '-D', this.#data, '-U', 'postgres', '--link', '--no-sync'];
+    await promisify(execFile)(this.program('pg_upgrade'), args, { ...OWNER, cwd: this.#directory });
+    await this.restart();
+  }
+
   /** Shuts the server down in fast mode if it is running, and starts it. */
   async restart(): Promise<void> {
     await this.stop();
@@ -189,6 +193,12 @@ export class PostgresServer implements AsyncDisposable {
     // Each backend has its own process group.
     execFileSync('sh', ['-c', `pkill -KILL -P ${pid}; true`]);
     signalGroup(pid, 'SIGKILL');
+  }
+
+  #initialize(config: readonly string[], flags: readonly string[] = []): void {
+    const defaults = ['-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C.UTF-8', '-N'];
+    this.#runAsOwner('initdb', ['-D', this.#data, ...defaults, ...flags]);
+    appendFileSync(join(this.#data, 'postgresql.conf'), `${[...CONFIG, ...config].join('\n')}\n`);
   }
 
   #runAsOwner(program: string, args: readonly string[]): void {

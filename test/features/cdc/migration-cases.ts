@@ -47,7 +47,81 @@ const MIGRATIONS: Readonly<Record<string, readonly [(table: string) => string, s
   ],
 };
 
+/** By the table's name, for which `@` stands: a migration, and what undoes it after an insert. */
+const UNDONE: Readonly<Record<string, readonly [migration: string, undo: string]>> = {
+  renamed: ['alter table @ rename a to c', 'alter table @ rename c to a'],
+  omitted: ['alter table @ rename b to unlisted', 'alter table @ rename unlisted to b'],
+  retyped: ['alter table @ alter a type regclass', 'alter table @ alter a type int'],
+  rekeyed: [
+    'alter table @ drop constraint @_pkey, add primary key (a)',
+    'alter table @ drop constraint @_pkey, add primary key (id)',
+  ],
+  labeled: ["alter type @_e rename value 'x' to 'y'", "alter type @_e rename value 'y' to 'x'"],
+  extended: [
+    "alter type @_e add value 'y'",
+    "update @ set e = '{y}'; alter type @_e rename value 'y' to 'z'",
+  ],
+  swapped: [
+    'alter table @ rename to old; create table @ (like old including all)',
+    'drop table @; alter table old rename to @',
+  ],
+  unlogged: ['alter table @ set unlogged', 'alter table @ set logged'],
+  moved: [
+    'alter table @ set schema other; set search_path = other',
+    'alter table @ set schema public; reset search_path',
+  ],
+};
+
 export const CASES: CaseTable = {
+  async 'repairs the migrations that were undone between two checks'(f) {
+    const create = `create type @_e as enum ('x'); create table @ (id int primary key, e @_e[] default '{x}', a int, b int);
+      insert into @ (id, a, b) values (1, 2, 3);`;
+    const names = Object.keys(UNDONE);
+    const db = await MigratedDatabase.create(f, names.map((name) => create.replaceAll('@', name)).join(''));
+    await f.sql(`create schema other; create publication ${f.slot} for tables in schema public`);
+    const config = { 'column.include.list': '.*\\.(id|[abce])' };
+    await db.start(config);
+    await f.stop();
+    const client = await f.connect();
+    for (const [name, [migration, undo]] of Object.entries(UNDONE))
+      for (const text of [migration, 'insert into @ values (4, default, 5, 6)', undo])
+        await client.query(text.replaceAll('@', name));
+    await db.start(config);
+    await f.until(() => db.listOperations('renamed').startsWith('rcr'));
+    assert.deepEqual(new Set(findMigrated(f)), new Set(names.map((name) => `public.${name}`)));
+    for (const name of names) await db.waitUntilEqual(name);
+    await f.until(() => f.status.warning === undefined);
+    await db.start(config);
+    assert.deepEqual(findMigrated(f), []);
+  },
+
+  async 'repairs the deletes that the publication has omitted for a while'(f) {
+    const db = await MigratedDatabase.create(f, PLAN + plain('t'));
+    await db.start();
+    await f.stop();
+    await db.sql(`alter publication ${f.slot} set (publish = 'insert')`);
+    await db.sql('delete from t where id = 1');
+    await db.sql(`alter publication ${f.slot} set (publish = 'insert, update, delete, truncate')`);
+    await db.start();
+    await db.waitUntilEqual('t');
+  },
+
+  async 'copies a table once if the stream has changes from before its migration'(f) {
+    const db = await MigratedDatabase.create(f, PLAN + plain('a') + plain('b'));
+    await db.start();
+    await f.stop();
+    await db.sql(
+      'update a set price = 1; alter table a rename price to amount; update b set price = 1; alter table b add c int',
+    );
+    await db.start();
+    await db.sql("alter type plan add value 'pro'; alter table b add d int");
+    await db.sql("update b set plan = 'pro', plans = '{pro,NULL}', d = 1");
+    for (const name of ['a', 'b']) await db.waitUntilEqual(name);
+    assert.deepEqual(findMigrated(f), ['public.a']);
+    await db.start();
+    assert.deepEqual(findMigrated(f), []);
+  },
+
   async 'the topics equal the tables after generated migrations, writes and restarts'(f) {
     const random = new SeededRandom(f.options.seed);
     const rounds = f.options.short ? 6 : 50;

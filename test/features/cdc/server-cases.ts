@@ -2,9 +2,12 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { sendToOutbox } from '@moldau/client';
+import type { RawConfig } from '@moldau/connect';
 import { createTestCa } from '@moldau/runtime/test-support';
 import { POSTGRES_VERSIONS } from '../../harness/postgres-server.ts';
-import { brief, type CaseTable, type Fixture } from './fixture.ts';
+import { brief, type CaseTable, type Fixture, toEvent } from './fixture.ts';
+import { MigratedDatabase } from './migrated-database.ts';
 
 const UNUSUAL_SETTINGS = [
   "datestyle = 'German'",
@@ -23,11 +26,61 @@ export const CASES: CaseTable = {
     ]),
   ),
 
+  async 'continues without a copy after a pg_upgrade that keeps the slot'(f) {
+    const db = await upgrade(f, 17, { 'offset.mismatch.strategy': 'trust_slot' });
+    assert.deepEqual([db.listOperations('t'), db.listOperations('migrated')], ['rcdc', 'rr']);
+  },
+
+  async 'repairs its tables after a pg_upgrade that drops the slot'(f) {
+    await upgrade(f, 16, { 'snapshot.mode': 'when_needed' });
+  },
+
   async 'a server without logical decoding is reported with the remedy'(f) {
     await f.useOwnServer(18, ['wal_level = replica']);
     assert.match((await f.verify()).join(), /wal_level = replica.*ALTER SYSTEM SET wal_level = logical/);
   },
 };
+
+/** Follows "Upgrading PostgreSQL" in the guide. */
+async function upgrade(f: Fixture, version: number, once: RawConfig): Promise<MigratedDatabase> {
+  const server = await f.useOwnServer(version);
+  const db = await MigratedDatabase.create(
+    f,
+    `create type plan as enum ('free');
+    create table t (id int primary key, plan plan default 'free') partition by range (id);
+    create table t1 partition of t default; insert into t values (1);
+    create table migrated (id int primary key); insert into migrated values (1)`,
+  );
+  const topic = `${f.name}-events`;
+  const config = { 'outbox.topics': topic };
+  const write = async (id: number): Promise<void> => {
+    await using client = await server.connect(f.name);
+    await client.query(`begin; insert into t values (${id})`);
+    await sendToOutbox(client, topic, { value: String(id) });
+    await client.query('commit');
+  };
+  await db.start(config);
+  await write(2);
+  const [end] = await f.sql('select pg_current_wal_lsn() as lsn');
+  await f.until(async () => (await f.readSlot(`confirmed_flush_lsn >= '${end!.lsn}'`)) === true);
+  await f.stop();
+  await server.upgrade(18);
+  await db.sql('delete from t where id = 1; alter table migrated add a int default 1');
+  await f.launch(config);
+  await f.waitForFailure(/pg_upgrade/);
+  await db.start({ ...config, ...once });
+  await db.start(config);
+  await write(3);
+  await db.waitUntilEqual('t');
+  await db.waitUntilEqual('migrated');
+  const events = f.follow(topic);
+  await f.until(() => events.length >= 2 && !/in progress/.test(f.status.warning ?? ''));
+  assert.deepEqual(
+    events.map((record) => toEvent(record).value),
+    [2, 3],
+  );
+  return db;
+}
 
 async function checkVersion(f: Fixture, version: number): Promise<void> {
   const server = await f.useOwnServer(version, UNUSUAL_SETTINGS);

@@ -212,6 +212,10 @@ export class CaptureSession {
       hasEventRouter: this.#transactions.hasEventRouter,
       stored: start.isFresh ? undefined : offset,
     });
+    if (start.isNewCluster === true) {
+      plan.onNewCluster(publication);
+      this.#work.migrations.onNewCluster();
+    }
     this.#resumedRows = new Map(plan.pending.map(({ oid, rows }) => [oid, rows]));
     await this.#applyPublication(extended, definitions);
     const { repairs, migrations, topics } = this.#work;

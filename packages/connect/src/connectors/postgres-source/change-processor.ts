@@ -40,7 +40,7 @@ const MAX_REJECTED_BYTES = 256 * 1024;
 const SIGNAL_PATTERN = /^[^*+?{|]*(?:(?<=\.)\*[^*+?{|]*){0,2}$/;
 
 type StreamedTable =
-  | { readonly role: 'data'; readonly format: TableFormat }
+  | { readonly role: 'data'; readonly format: TableFormat; readonly observe: (change: RowChange) => void }
   | { readonly role: 'outbox' | 'signal' | undefined; readonly relation: Relation };
 
 type Transaction = Origin & { readonly xid: number };
@@ -138,7 +138,8 @@ export class ChangeProcessor {
     const previousKey =
       previous?.role === 'data' ? keyNamesOf(previous.format.table) : plan.getKey(relation.oid);
     const table = await describeRelation(this.#catalog, relation, previousKey);
-    this.#tables.set(relation.oid, { role, format: createFormat(table) });
+    const format = createFormat(table);
+    this.#tables.set(relation.oid, { role, format, observe: this.#context.migrations.watchChanges(format) });
   }
 
   #applyChange(change: Change): Promise<void> | void {
@@ -186,6 +187,7 @@ export class ChangeProcessor {
     const { old } = change;
     checkWidth(format.table, change);
     if (plan.isSuspended(change.oid)) return this.#addOnlyDelete(format, change, transaction);
+    table.observe(change);
     if (isNew) this.#snapshot.beforeChange(format, xid, change);
     const isCopying = plan.pending.some(({ oid }) => oid === change.oid);
     if (change.row?.includes(undefined) !== true)

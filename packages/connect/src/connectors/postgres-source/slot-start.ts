@@ -33,6 +33,8 @@ export interface SlotStart {
   /** True if the topics do not continue from an earlier position, so that every table must be copied. */
   readonly isFresh: boolean;
   readonly gap?: AcceptedGap;
+  /** True if the topics continue from the slot of another cluster, as after pg_upgrade. */
+  readonly isNewCluster?: boolean;
   /** The end of the WAL. No earlier session has published a change of a later transaction. */
   readonly endLsn: number;
 }
@@ -85,6 +87,7 @@ export async function slotStart(options: SlotStartOptions): Promise<SlotStart> {
     endLsn,
     // The stored plan identifies tables by their OIDs, which mean nothing in another history.
     isFresh: stored.isInSnapshot || (gap.kind === 'other-history' && response === 'repair'),
+    isNewCluster: response === 'skip' && (stored.history ?? history).system !== history.system,
     gap: { response, reason: gap.reason, fromLsn: stored.lsn ?? 0, toLsn: position.lsn, fromTimeMs },
   };
 }
@@ -118,7 +121,7 @@ async function findDivergence(
   endLsn: number,
 ): Promise<string | undefined> {
   if (history !== undefined && history.system !== current.system)
-    return 'The stored offset belongs to another PostgreSQL cluster.';
+    return 'The stored offset belongs to another PostgreSQL cluster, or to this one before pg_upgrade.';
   let sharedLsn = endLsn;
   if (history !== undefined && history.timeline !== current.timeline) {
     const [file] =

@@ -106,6 +106,16 @@ export class TableFormat {
     this.#buildSchemas();
   }
 
+  /** The columns in the key or the value of an event, in the order of the table. */
+  get publishedColumns(): TableColumn[] {
+    const indexes = new Set([...this.#fields, ...this.#keyFields].map(({ index }) => index));
+    return this.table.columns.filter((_, index) => indexes.has(index));
+  }
+
+  get keyNames(): string[] {
+    return this.#keyFields.map(({ column }) => column.name);
+  }
+
   /**
    * Returns the indexes of the columns that the tuple lacks. If not `all`, only those without a placeholder.
    */

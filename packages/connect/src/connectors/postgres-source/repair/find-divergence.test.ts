@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ColumnDefinition, TableDefinition } from '../server/table-definitions.ts';
 import { findDivergence } from './find-divergence.ts';
+import { compareShape } from './published-shape.ts';
 
 const BIGINT = 20;
 const TEXT = 25;
@@ -86,4 +87,20 @@ test('a partition that only the stream has shown counts as dropped', () => {
   const before = { ...TABLE, streamedPartitions: [8] };
   assert.equal(findDivergence(before, TABLE)?.extent, 'rows');
   assert.equal(findDivergence(before, { ...TABLE, ...addPartition({}) }), undefined);
+});
+
+test('events differ from a table unless they lack only its new columns', () => {
+  const table = { ...TABLE, columns: TABLE.columns.map((column, position) => ({ ...column, position })) };
+  const shape = { oid: 1, key: ['id'], identity: ['id'], columns: [ID, NAME, PLAN], width: 3 };
+  for (const [change, extent] of [
+    [{}, undefined],
+    [{ columns: [ID, NAME], width: 2 }, undefined],
+    [{ columns: [ID, NAME] }, 'values'],
+    [{ columns: [ID, PLAN, NAME] }, 'values'],
+    [{ columns: [ID, { ...NAME, name: 'title' }, PLAN] }, 'values'],
+    [{ columns: [ID, { ...NAME, typeOid: BIGINT }, PLAN] }, 'values'],
+    [{ oid: 2 }, 'rows'],
+    [{ key: ['name'], identity: ['name'] }, 'keys'],
+  ] as const)
+    assert.equal(compareShape({ ...shape, ...change }, table)?.extent, extent, JSON.stringify(change));
 });

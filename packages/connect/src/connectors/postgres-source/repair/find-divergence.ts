@@ -31,7 +31,11 @@ const INTEGER_TYPES = [21, 23, 20];
 export function findDivergence(before: TableDefinition, after: TableDefinition): Divergence | undefined {
   if (!hasSameKey(before, after)) return { extent: 'keys', reason: 'Its key has changed.' };
   if (before.oid !== after.oid) return { extent: 'rows', reason: 'Another table has taken its name.' };
-  return widest([...compareColumns(before, after), ...comparePartitions(before, after)]);
+  return widest([
+    ...compareColumns(before, after),
+    ...comparePartitions(before, after),
+    ...compareStreaming(before, after),
+  ]);
 }
 
 /** Returns the first of the divergences that have the widest extent. */
@@ -92,6 +96,8 @@ function describeChange(
   if (isRewritten && old.xid !== column.xid) return 'was rewritten';
   if (Object.entries(old.labels ?? {}).some(([oid, label]) => column.labels?.[oid] !== label))
     return 'has a type whose labels or attributes have changed';
+  if (Object.entries(old.labelXids ?? {}).some(([oid, xid]) => column.labelXids?.[oid] !== xid))
+    return 'has a type that was different for a while';
   return undefined;
 }
 
@@ -101,7 +107,7 @@ function* comparePartitions(before: TableDefinition, after: TableDefinition): Ge
   for (const { oid, file, xid, isAttached } of after.partitions) {
     const old = earlier.get(oid);
     remaining.delete(oid);
-    if (old !== undefined && old.xid !== xid)
+    if (old !== undefined && old.xid !== null && old.xid !== xid)
       yield { extent: 'rows', reason: 'A partition was detached for a while.' };
     if (old === undefined && isAttached) yield { extent: 'values', reason: 'A partition was attached.' };
     // PostgreSQL does not stream the TRUNCATE of a single partition.
@@ -109,6 +115,13 @@ function* comparePartitions(before: TableDefinition, after: TableDefinition): Ge
       yield { extent: 'rows', reason: 'A partition was truncated or rewritten.' };
   }
   if (remaining.size > 0) yield { extent: 'rows', reason: 'A partition was dropped or detached.' };
+}
+
+function* compareStreaming(before: TableDefinition, after: TableDefinition): Generator<Divergence> {
+  if (before.membership?.some((version) => after.membership?.includes(version) !== true) === true)
+    yield { extent: 'rows', reason: 'The publication can have omitted its changes for a while.' };
+  if (typeof before.storage === 'number' && before.storage !== after.storage && before.file !== after.file)
+    yield { extent: 'rows', reason: 'It was rewritten, and can have been unlogged for a while.' };
 }
 
 /** A modifier can change the format, as with the precision of a timestamp. */

@@ -107,7 +107,7 @@ async function start(raw: RawConfig, definition: TableDefinition, stored: Stored
     stored.definitions ?? [],
   );
   migrations.update(
-    [{ table, definition, estimatedRows: 100, omittedColumns: [], omittedChildren: [] }],
+    [{ table, definition, estimatedRows: 100, lsn: 1, omittedColumns: [], omittedChildren: [] }],
     plan.update(publication),
   );
   const viaJson = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T;

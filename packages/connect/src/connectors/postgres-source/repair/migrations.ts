@@ -6,19 +6,39 @@
 // - Events are never copied, and neither is a table that the config does not copy.
 
 import type { Logger } from '@moldau/client';
+import { isDeepStrictEqual } from 'node:util';
 import { ConnectorFailure } from '../../../connector.ts';
 import type { SourceOffset, SourceTopics } from '../../../source/source-api.ts';
 import { type CaptureConfig, qualify, type TableName } from '../capture-config.ts';
+import type { TableFormat } from '../events/table-format.ts';
+import type { RowChange } from '../server/pgoutput.ts';
 import type { CapturedTable } from '../server/publication.ts';
 import type { DefinedTable, TableDefinition } from '../server/table-definitions.ts';
 import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
 import { toPages } from '../stored-states.ts';
+import { listElements } from '../values/array-literal.ts';
 import { type Divergence, findDivergence, widest } from './find-divergence.ts';
+import { compareLabel, compareShape, type PublishedShape } from './published-shape.ts';
 
 /** A migration can drop a table, and create it again later. */
 const MAX_FORMER_TABLES = 100;
 const MAX_WARNINGS = 10;
+/** A table that has this many other shapes between two updates counts as changed. */
+const MAX_SHAPES = 20;
+const MANY_SHAPES: Divergence = {
+  extent: 'keys',
+  reason: 'It was altered too often to compare each version.',
+};
+/** The values of an enum column that need no second check. Only arrays can reach this. */
+const MAX_CHECKED_VALUES = 1000;
+const MAX_CHECKED_CHARS = 100;
 const UNCAPTURED = 'It was recreated, was renamed, or was not captured for a while.';
+
+/** A definition, and what events have had since that does not fit it. The next definition decides. */
+interface ObservedDefinition extends TableDefinition {
+  readonly shapes?: readonly PublishedShape[];
+  readonly labels?: readonly (readonly [column: string, label: string])[];
+}
 
 export interface MigrationsOptions {
   readonly config: CaptureConfig;
@@ -34,7 +54,9 @@ export class Migrations {
   omissions: readonly string[] = [];
   readonly #options: MigrationsOptions;
   /** By the table's name, which identifies its topic. */
-  #definitions: Map<string, TableDefinition>;
+  #definitions: Map<string, ObservedDefinition>;
+  /** This session's last response for each table. It covers the changes before its LSN. */
+  readonly #responses = new Map<string, Divergence & { readonly lsn: number }>();
 
   /** @throws ConnectorFailure if the stored pages are malformed */
   constructor(options: MigrationsOptions, pages: readonly SourceOffset[]) {
@@ -69,6 +91,7 @@ export class Migrations {
       const before = this.#definitions.get(qualify(current.table));
       const divergence = widest([
         before && findDivergence(before, current.definition),
+        before && compareObserved(before, current.definition),
         replacedOids.has(current.table.oid)
           ? { extent: before === undefined ? 'keys' : 'rows', reason: UNCAPTURED }
           : undefined,
@@ -78,6 +101,7 @@ export class Migrations {
     this.omissions = states.flatMap((current) => describeOmissions(current, config));
     const definitions = new Map(states.map(({ table, definition }) => [qualify(table), definition]));
     const former = [...this.#definitions].filter(([name]) => !definitions.has(name));
+    for (const [name] of former) this.#responses.delete(name);
     const entries = [...former.slice(-MAX_FORMER_TABLES), ...definitions];
     this.isChanged ||= JSON.stringify(entries) !== JSON.stringify([...this.#definitions]);
     this.#definitions = new Map(entries);
@@ -96,6 +120,45 @@ export class Migrations {
     this.isChanged = true;
   }
 
+  /** Notes that a snapshot publishes rows in this format. */
+  observeCopy(format: TableFormat): void {
+    this.#observeShape(qualify(format.table), toShape(format), Infinity);
+  }
+
+  /** Returns the function that notes each change that the stream publishes in this format. */
+  watchChanges(format: TableFormat): (change: RowChange) => void {
+    const { columns, hasFullIdentity } = format.table;
+    const name = qualify(format.table);
+    const identity = columns.filter(({ isIdentity }) => isIdentity).map((column) => column.name);
+    const shape = { ...toShape(format), width: columns.length, ...(!hasFullIdentity && { identity }) };
+    const enums = format.publishedColumns
+      .filter(({ type }) => (type.element ?? type).labels !== undefined)
+      .map((column) => ({ column, index: columns.indexOf(column), checked: new Set<string>() }));
+    let isFirst = true;
+    return ({ row, lsn }) => {
+      if (isFirst) this.#observeShape(name, shape, lsn);
+      isFirst = false;
+      for (const { column, index, checked } of enums) {
+        const text = row?.[index];
+        if (typeof text !== 'string' || checked.has(text)) continue;
+        if (checked.size < MAX_CHECKED_VALUES && text.length <= MAX_CHECKED_CHARS) checked.add(text);
+        for (const label of column.type.element === undefined ? [text] : listElements(text))
+          this.#observeLabel(name, [column.name, label], lsn);
+      }
+    };
+  }
+
+  /** Called before the first update after pg_upgrade, which writes all catalog rows again. */
+  onNewCluster(): void {
+    for (const [name, definition] of this.#definitions)
+      this.#definitions.set(name, {
+        ...definition,
+        membership: [],
+        columns: definition.columns.map((column) => ({ ...column, labelXids: null })),
+        partitions: definition.partitions.map((partition) => ({ ...partition, xid: null })),
+      });
+  }
+
   /** Returns the pages by the name of their state, if they have changed. */
   toOffsets(): { readonly definitions?: readonly SourceOffset[] } {
     if (!this.isChanged) return {};
@@ -103,10 +166,36 @@ export class Migrations {
     return { definitions: toPages(this.#definitions).map((tables) => ({ tables })) };
   }
 
-  #respond({ table, estimatedRows }: DefinedTable, found: Divergence): void {
+  #observeShape(name: string, shape: PublishedShape, lsn: number): void {
+    const definition = this.#definitions.get(name);
+    if (definition === undefined || !this.#needsResponse(name, compareShape(shape, definition), lsn)) return;
+    const { shapes = [] } = definition;
+    if (shapes.length >= MAX_SHAPES || shapes.some((each) => isDeepStrictEqual(each, shape))) return;
+    this.#definitions.set(name, { ...definition, shapes: [...shapes, shape] });
+    this.isChanged = true;
+  }
+
+  #observeLabel(name: string, label: readonly [column: string, label: string], lsn: number): void {
+    const definition = this.#definitions.get(name);
+    if (definition === undefined || !this.#needsResponse(name, compareLabel(label, definition), lsn)) return;
+    const { labels = [] } = definition;
+    if (labels.some((each) => isDeepStrictEqual(each, label))) return;
+    this.#definitions.set(name, { ...definition, labels: [...labels, label] });
+    this.isChanged = true;
+  }
+
+  /** The stream is behind the catalog, so it still delivers changes from before a known migration. */
+  #needsResponse(name: string, found: Divergence | undefined, lsn: number): boolean {
+    if (found === undefined) return false;
+    const response = this.#responses.get(name);
+    return response === undefined || lsn >= response.lsn || widest([response, found]) !== response;
+  }
+
+  #respond({ table, estimatedRows, lsn }: DefinedTable, found: Divergence): void {
     const { config, plan, logger } = this.#options;
     const name = qualify(table);
     const divergence = widest([plan.divergences.get(name), found])!;
+    this.#responses.set(name, { ...divergence, lsn });
     const maxRows = config.configs['migration.copy.max.rows'];
     const isAllowed = config.includesInSnapshot(table) && maxRows > 0 && estimatedRows <= maxRows;
     if (isAllowed || plan.isRepairDue(table.oid)) {
@@ -123,6 +212,22 @@ export class Migrations {
       );
     }
   }
+}
+
+function compareObserved(
+  { shapes = [], labels = [] }: ObservedDefinition,
+  current: TableDefinition,
+): Divergence | undefined {
+  return widest([
+    ...shapes.map((shape) => compareShape(shape, current)),
+    ...labels.map((label) => compareLabel(label, current)),
+    shapes.length >= MAX_SHAPES ? MANY_SHAPES : undefined,
+  ]);
+}
+
+function toShape({ table, keyNames, publishedColumns }: TableFormat): PublishedShape {
+  const columns = publishedColumns.map(({ name, typeOid, modifier }) => ({ name, typeOid, modifier }));
+  return { oid: table.oid, key: keyNames, columns };
 }
 
 function isStoredEntry(entry: unknown): entry is [string, TableDefinition] {

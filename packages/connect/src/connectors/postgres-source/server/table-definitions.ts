@@ -22,6 +22,10 @@ export interface ColumnDefinition {
   readonly isFilled: boolean;
   /** The enum labels, and the attribute numbers of the composite types, within the column's type. By OID. */
   readonly labels: Readonly<Record<string, string>> | null;
+  /** The transaction that has last changed each of `labels`. */
+  readonly labelXids?: Readonly<Record<string, string>> | null;
+  /** The column's index in the stream. */
+  readonly position?: number;
   /** The id of the column's mask, if it has one. */
   readonly mask?: string;
 }
@@ -30,8 +34,8 @@ interface PartitionDefinition {
   readonly oid: number;
   /** PostgreSQL's `relfilenode`. It starts as the OID, and is 0 if the partition has partitions itself. */
   readonly file: number;
-  /** The transaction that has made it a partition. */
-  readonly xid: string;
+  /** The transaction that has made it a partition. Null if that was in an earlier cluster. */
+  readonly xid: string | null;
   /** False if it is known to have been created as a partition, and so without rows. */
   readonly isAttached: boolean;
 }
@@ -50,6 +54,13 @@ export interface TableDefinition {
   /** The highest number of a dropped column, or 0. */
   readonly lastDroppedColumn: number;
   readonly partitions: readonly PartitionDefinition[];
+  /** The versions of the catalog rows through which the publication includes the table. */
+  readonly membership?: readonly string[];
+  /**
+   * Changes with `file` if the table was unlogged for a while. It is the OID of the TOAST table, which
+   * TRUNCATE and VACUUM FULL keep, or else `file`. Null if PostgreSQL rejects SET UNLOGGED for the table.
+   */
+  readonly storage?: number | null;
   /** The OIDs of the other partitions whose changes the stream has delivered since the catalog was read. */
   readonly streamedPartitions?: readonly number[];
 }
@@ -58,6 +69,8 @@ export interface DefinedTable {
   readonly table: CapturedTable;
   readonly definition: TableDefinition;
   readonly estimatedRows: number;
+  /** The end of the WAL when the definition was read. */
+  readonly lsn: number;
   /** The generated columns that the config selects, and the publication omits. */
   readonly omittedColumns: readonly string[];
   /** The names of the tables that inherit from it and are not captured. */
@@ -68,6 +81,7 @@ interface DefinitionRow extends Omit<TableDefinition, 'key' | 'columns'> {
   readonly columns: readonly (ColumnDefinition & { readonly isPublished: boolean })[];
   readonly children: readonly { readonly oid: number; readonly schema: string; readonly name: string }[];
   readonly estimatedRows: number;
+  readonly lsn: number;
 }
 
 const FIRST_USER_OID = 16_384;
@@ -76,6 +90,20 @@ const FIRST_USER_OID = 16_384;
 const IS_ATTACHED = `not exists (select from pg_attribute a, pg_attribute s
   where a.attrelid = m.oid and a.attnum > 0 and not a.attisdropped and s.attrelid = m.oid and s.attnum = -1
     and a.xmin = s.xmin and a.cmin = s.cmin)`;
+
+/**
+ * The publication's options, and for a table that it does not list, each entry that can include the table.
+ * pg_depend has the entries of schemas, without a catalog that PostgreSQL 14 lacks.
+ */
+const MEMBERSHIP = `p.xmin::text || array(
+  select concat_ws(' ', e.objid, case when e.refobjid <> t.oid then s.xmin end,
+    (select xmin from pg_inherits where inhrelid = c.oid and t.oid <> c.oid))
+  from pg_class t, pg_depend s, pg_depend e, pg_depend d
+  where not p.listed and not p.puballtables
+    and t.oid = any(c.oid || array(select relid::oid from pg_partition_ancestors(c.oid)))
+    and (s.classid, s.objid, s.refclassid) = (t.tableoid, t.oid, 'pg_namespace'::regclass)
+    and (d.refclassid, d.refobjid) = ('pg_publication'::regclass, p.oid)
+    and (e.classid, e.objid) = (d.classid, d.objid) and e.refobjid in (t.oid, t.relnamespace) order by 1)`;
 
 const DEFINITIONS_QUERY = `
 with recursive tree(root, oid, xid) as (
@@ -98,23 +126,27 @@ types(root, oid) as (
     union all select rngsubtype from pg_range where t.oid in (rngtypid, rngmultitypid)) p(part)
   where part >= ${FIRST_USER_OID}),
 labels as (
-  select root, jsonb_object_agg(id, label) as labels from types join pg_type t using (oid), lateral (
-    select oid::text, enumlabel::text from pg_enum where enumtypid = t.oid
-    union all select t.oid::text, array_agg(attnum order by attnum)::text from pg_attribute
-      where attrelid = typrelid and attnum > 0 and not attisdropped having count(*) > 0) l(id, label)
+  select root, jsonb_object_agg(id, label) as labels, jsonb_object_agg(id, xid) as xids
+  from types join pg_type t using (oid), lateral (
+    select oid::text, enumlabel::text, xmin::text from pg_enum where enumtypid = t.oid
+    union all select t.oid::text, array_agg(attnum order by attnum)::text,
+      (select xmin::text from pg_class where oid = typrelid) from pg_attribute
+      where attrelid = typrelid and attnum > 0 and not attisdropped having count(*) > 0) l(id, label, xid)
   group by root)
 select c.oid, c.relfilenode as file, c.relnatts as "lastColumn", coalesce(rows, 0)::float8 as "estimatedRows",
   coalesce(partitions, '[]') as partitions, coalesce(children, '[]') as children,
+  (pg_current_wal_insert_lsn() - '0/0')::float8 as lsn, ${MEMBERSHIP} as membership,
+  case when not p.listed then coalesce(nullif(c.reltoastrelid, 0), c.relfilenode) end as storage,
   (select coalesce(max(attnum), 0) from pg_attribute where attrelid = c.oid and attisdropped) as "lastDroppedColumn",
   (select coalesce(json_agg(json_build_object('number', attnum, 'name', attname, 'typeOid', atttypid::int8,
-      'modifier', atttypmod, 'xid', a.xmin::text, 'labels', labels,
+      'modifier', atttypmod, 'xid', a.xmin::text, 'labels', labels, 'labelXids', xids,
       'isFilled', exists (select from pg_attribute where attrelid = any(oids) and attname = a.attname and atthasmissing),
       'isPublished', attgenerated = '' or p.list is not null or (attgenerated = 's' and p.generated))
       order by attnum), '[]')
     from pg_attribute a left join labels on labels.root = atttypid
     where attrelid = c.oid and attnum > 0 and not attisdropped and coalesce(p.list @> to_jsonb(attnum), true)) as columns
 from members join pg_class c on c.oid = members.root, lateral (
-  select nullif(to_jsonb(r) -> 'prattrs', 'null') as list,
+  select nullif(to_jsonb(r) -> 'prattrs', 'null') as list, r.oid is not null as listed, p.oid, p.xmin, puballtables,
     coalesce(to_jsonb(p) ->> 'pubgencols' = 's', false) as generated
   from pg_publication p left join pg_publication_rel r on prpubid = p.oid and prrelid = c.oid where pubname = $2) p`;
 
@@ -134,7 +166,9 @@ export async function readTableDefinitions(
   ]);
   return rows
     .toSorted((a, b) => a.oid - b.oid)
-    .map(({ columns, children, estimatedRows, ...storage }) => {
+    .map(({ columns: all, children, estimatedRows, lsn, ...storage }) => {
+      const streamed = all.filter(({ isPublished }) => isPublished);
+      const columns = all.map((column) => ({ ...column, position: streamed.indexOf(column) }));
       const table = tables.get(storage.oid)!;
       const customKey = columns.map(({ name }) => name).filter((name) => config.namesKeyColumn(table, name));
       const key = customKey.length > 0 ? customKey : table.key;
@@ -148,6 +182,7 @@ export async function readTableDefinitions(
         table,
         definition: { ...storage, key, columns: selected.filter(({ isPublished }) => isPublished) },
         estimatedRows,
+        lsn,
         omittedColumns: selected.filter(({ isPublished }) => !isPublished).map(({ name }) => name),
         omittedChildren: children.filter(({ oid }) => !tables.has(oid)).map(qualify),
       };

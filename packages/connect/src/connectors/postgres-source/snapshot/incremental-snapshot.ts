@@ -194,6 +194,7 @@ export class IncrementalSnapshot implements Disposable {
       previousLsn: position.lsn,
     };
     const target = { pending, table, format: this.#context.createFormat(table), visibility, origin };
+    this.#context.migrations.observeCopy(target.format);
     const chunk = await this.#readChunk(target);
     await connection.query('commit');
     const watermarkLsn = parseLsn(await select(`pg_logical_emit_message(true, '${WATERMARK_PREFIX}', '')`));

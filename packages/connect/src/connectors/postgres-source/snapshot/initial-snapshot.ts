@@ -76,6 +76,7 @@ async function* readChunks(context: SnapshotContext, connection: Connection): As
     const table = await describeForReading(connection, pending.oid, config.publication);
     if (table === undefined) continue;
     const format = context.createFormat(table);
+    context.migrations.observeCopy(format);
     let isEmpty = true;
     for await (const chunk of new TableReader(connection).readAll(table))
       if (chunk.rows.length > 0) {

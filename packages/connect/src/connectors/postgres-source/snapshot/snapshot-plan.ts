@@ -132,6 +132,16 @@ export class SnapshotPlan {
     for (const table of captured) this.#tables.set(table.oid, describe(table));
   }
 
+  /** pg_upgrade keeps the OIDs of the tables, but not those of their entries in the publication. */
+  onNewCluster({ captured }: PublicationState): void {
+    for (const { oid, entry } of captured) {
+      const known = this.#tables.get(oid);
+      if (known === undefined || known[0] === RENAMED) continue;
+      const [, ...rest] = known;
+      this.#tables.set(oid, [entry, ...rest]);
+    }
+  }
+
   /** Returns whether the publication has a table of the stored plan, with the same OID and entry. */
   recognizes({ captured }: PublicationState): boolean {
     return captured.some((table) => this.#storedTables.get(table.oid)?.join() === describe(table).join());

@@ -28,6 +28,14 @@ export function parseArrayLiteral(text: string, delimiter: string): (string | nu
   return elements;
 }
 
+/** Returns the elements that are not null, for any dimensions. The delimiter must be a comma. */
+export function listElements(text: string): string[] {
+  const elements = text.slice(text.indexOf('{')).match(/"(?:[^"\\]|\\[^])*"|[^{},"]+/g) ?? [];
+  return elements
+    .filter((each) => each !== 'NULL')
+    .map((each) => (each.startsWith('"') ? unquote(each) : each));
+}
+
 export function parseHstore(text: string): [string, string | null][] {
   const entries: [string, string | null][] = [];
   for (let at = 0; at < text.length; at += ', '.length) {
