@@ -11,6 +11,7 @@ import { InternalLimit, MoldauError } from '@moldau/primitives';
 import type { ProcessorContext, Processor, StateStore, Timer } from '../api/processor.ts';
 import { decodeKey, encodeKey, toKeyRange } from '../state/encoding.ts';
 import type { Store } from '../state/store.ts';
+import { readBackdating } from '../time/backdating.ts';
 import { holdAt } from '../topology/times.ts';
 import type { Forward, Node, StoreDefinition, TaskContext } from '../topology/node.ts';
 import { rejectPromise, toTimestamp } from './callbacks.ts';
@@ -131,7 +132,9 @@ export function processorNode(
         onEventTime(time, id);
       };
       const input: Forward = (key, value, timestamp) => {
-        if (context.isOverdue && timestamp < Math.max(clock.time, store.progress.observed))
+        const isUnsorted = context.isOverdue && timestamp < Math.max(clock.time, store.progress.observed);
+        // A row that a snapshot only repeats has no turn to miss.
+        if (isUnsorted && readBackdating(context.headers, timestamp)?.kind !== 'assumed')
           context.count('unsorted', processor.name);
         clock.observe(timestamp);
         clock.passQuietInputs();

@@ -8,10 +8,12 @@ const orders = topic('orders', { key: string(), value: json<number>() });
 const payments = topic('payments', { key: string(), value: json<number>() });
 /** In this case, changes of a table bypass a `mapAsync()`, and then join a row with their timestamp. */
 const BYPASSES_MAP_ASYNC = 10_791;
+/** In this case, a snapshot repeats a row in a quiet partition, before a processor. */
+const REPEATS_ROW = 400;
 const at = (...times: number[]) => times.map((timestamp) => ({ key: 'a', value: timestamp, timestamp }));
 
 it('gives the results of SQL for generated topologies', async () => {
-  for (const seed of [...Array.from({ length: 11 }).keys(), BYPASSES_MAP_ASYNC]) {
+  for (const seed of [...Array.from({ length: 11 }).keys(), BYPASSES_MAP_ASYNC, REPEATS_ROW]) {
     const generated = new SqlCase(seed);
     const results = await generated.runInDriver(ARRIVALS[seed % ARRIVALS.length]!, 4);
     assert.deepEqual(
