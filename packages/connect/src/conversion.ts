@@ -38,6 +38,14 @@ export interface ConversionConfig extends TransformAliases {
 
 export type PlannedConversion = (clock: Clock, credentials?: KafkaCredentials) => Conversion;
 
+type PlannedConverter = (clock: Clock, credentials: KafkaCredentials | undefined) => Converter | undefined;
+
+/** Debezium's converter for an outbox whose payload is serialized already, and its former name. */
+const BINARY_DATA_CONVERTERS = [
+  'io.debezium.converters.BinaryDataConverter',
+  'io.debezium.converters.ByteBufferConverter',
+];
+
 const CONVERSION_CONFIG_NAME =
   /^(?:(?:transforms|predicates|(?:key|value|header)\.converter)\.|header\.converter$)/;
 
@@ -84,11 +92,22 @@ function planConverter(
   raw: RawConfig,
   options: ValidationOptions,
   errors: string[],
-): (clock: Clock, credentials: KafkaCredentials | undefined) => Converter | undefined {
-  const prefix = `${part}.converter.`;
+  configName = `${part}.converter`,
+): PlannedConverter {
+  const prefix = `${configName}.`;
   if (name === undefined) {
-    reportIgnoredPrefix(prefix, `"${part}.converter" is not set`, raw, options, errors);
+    reportIgnoredPrefix(prefix, `"${configName}" is not set`, raw, options, errors);
     return () => undefined;
+  }
+  if (BINARY_DATA_CONVERTERS.some((className) => matchesClassName(name, className))) {
+    const delegate = `${prefix}delegate.converter.type`;
+    const own = Object.fromEntries(
+      Object.entries(raw).filter(([key]) => !`${key}.`.startsWith(`${delegate}.`)),
+    );
+    return withDelegate(
+      planConverter(part, 'bytes', own, options, errors, configName),
+      planConverter(part, toConfigString(raw[delegate]), raw, options, errors, delegate),
+    );
   }
   const found = CONVERTERS.find(
     (item) => item.name === name || item.classes.some((className) => matchesClassName(name, className)),
@@ -98,7 +117,7 @@ function planConverter(
     const closest = closestName(name, [...names, ...CONVERTERS.flatMap((item) => item.classes)]);
     const advice = closest === undefined ? `Use one of ${names.join(', ')}.` : `Did you mean "${closest}"?`;
     errors.push(
-      `${options.connector}: "${part}.converter" is "${name}", which is not a known converter. ${advice}`,
+      `${options.connector}: "${configName}" is "${name}", which is not a known converter. ${advice}`,
     );
     return () => undefined;
   }
@@ -110,6 +129,19 @@ function planConverter(
         "any user of the REST API could obtain the worker's password. Use USER_INFO.",
     );
   return (clock, kafkaCredentials) => found.open(config, { ...context, clock, kafkaCredentials });
+}
+
+/** The delegate writes the values that are not bytes, such as heartbeats. */
+function withDelegate(openBytes: PlannedConverter, openDelegate: PlannedConverter): PlannedConverter {
+  return (clock, credentials) => {
+    const bytes = openBytes(clock, credentials)!;
+    const delegate = openDelegate(clock, credentials) ?? bytes;
+    return {
+      ...bytes,
+      write: (data, ...rest) =>
+        (data.value === null || data.value instanceof Uint8Array ? bytes : delegate).write(data, ...rest),
+    };
+  };
 }
 
 /** Whether `name` is the qualified or the simple name of a Java class. Kafka Connect accepts both. */

@@ -110,3 +110,12 @@ void test('decimal.format=NUMERIC applies to defaults, and keeps a negative scal
   assert.match(text, /"default":3E\+2\},"payload":12E\+2\}$/);
   assert.equal(String(read(text, numeric)), '1200');
 });
+
+void test("as the delegate of Debezium's BinaryDataConverter, it writes everything but bytes", async () => {
+  const binary = openConverter('io.debezium.converters.BinaryDataConverter', {
+    'delegate.converter.type': 'JsonConverter',
+    'delegate.converter.type.schemas.enable': false,
+  });
+  for (const value of [Buffer.from('{"a":1}'), { a: 1 }])
+    assert.equal(Buffer.from((await binary.write({ schema: undefined, value }, 't'))!).toString(), '{"a":1}');
+});
