@@ -5,6 +5,7 @@
 // - close() flushes buffered records to the destination, within a time limit.
 
 import { type Kafka, KafkaError, type Logger, type Producer, type Status } from '@moldau/client';
+import { MoldauError } from '@moldau/primitives';
 import { rejectDrill } from './cluster-recovery.ts';
 import { ConnectorFailure, RetriableError, type SourceProgress } from './connector.ts';
 import type { BufferingSinkWriter, PartitionWriter } from './sink/writer-api.ts';
@@ -322,6 +323,11 @@ async function openSource(
       send: (record) =>
         writes.run(async () => {
           await checkDrill();
+          if (record.fallback !== undefined)
+            throw new MoldauError(
+              'INVALID_ARGUMENT',
+              'A record with a fallback needs a transaction. Use transactions().',
+            );
           const serialized = await serializeRecord(record, common.topic, pipeline);
           if (serialized === undefined) return undefined;
           const stored = await producer().send(serialized.topic, serialized.record);

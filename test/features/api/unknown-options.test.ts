@@ -166,6 +166,10 @@ void describe('@moldau/client', () => {
         ['events', [], BAD],
         ['events', [BAD]],
       ],
+      trySend: [
+        ['events', record, BAD],
+        ['events', BAD],
+      ],
       sendOffsets: [[{}, [BAD]]],
       cancelSchedule: NO_OPTIONS,
     };

@@ -213,6 +213,18 @@ export class Fixture implements AsyncDisposable {
     return records.map(toEvent);
   }
 
+  /** Returns the events that were set aside, after there are at least `count`. */
+  async rejectedEvents(count: number): Promise<{ readonly reason: string; readonly content: string }[]> {
+    const records = this.follow(`${this.name}.rejected`);
+    const findEnds = (): number[] =>
+      records.flatMap(({ headers }, index) => (/^(\d+)\/\1$/.test(headers.text('part')!) ? index + 1 : []));
+    await this.until(() => findEnds().length >= count);
+    return findEnds().map((end, index, ends) => ({
+      reason: records[end - 1]!.headers.text('reason')!,
+      content: Buffer.concat(records.slice(ends[index - 1], end).map(({ value }) => value!)).toString(),
+    }));
+  }
+
   /** Starts our sink, which copies the topics of these tables into a new database. Returns its name. */
   async replicate(schema: string, tables: readonly string[], overrides: RawConfig = {}): Promise<Replica> {
     const database = `${this.name}_copy`;

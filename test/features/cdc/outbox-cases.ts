@@ -1,7 +1,7 @@
 // Events that an application publishes within its own transactions.
 import assert from 'node:assert/strict';
 import { json, sendToOutbox, string, topic } from '@moldau/client';
-import type { CaseTable, Fixture } from './fixture.ts';
+import { brief, type CaseTable, type Fixture } from './fixture.ts';
 
 const text = (bytes: Uint8Array | null): string | null => bytes && Buffer.from(bytes).toString();
 
@@ -90,6 +90,45 @@ export const CASES: CaseTable = {
     assert.equal(f.status.warning, undefined);
   },
 
+  async 'events that their topic rejects are set aside, and the rest of the transaction arrives'(f) {
+    const name = `${f.name}-orders`;
+    const configs = { 'cleanup.policy': 'compact', 'max.message.bytes': '10000' };
+    await f.kafka.admin.topics.create({ topic: name, partitions: 3, configs });
+    await f.sql('create table t (id int primary key)');
+    await f.start({ 'outbox.topics': name, 'event.processing.failure.handling.mode': 'fail' });
+    const client = await f.connect();
+    const values = Array.from({ length: 100 }, (_, index) => String(100 + index));
+    const large = 'x'.repeat(700_000);
+    await client.query('begin; insert into t values (1)');
+    for (const value of values) {
+      await sendToOutbox(client, name, { value });
+      await sendToOutbox(client, name, { key: value, value });
+    }
+    await sendToOutbox(client, name, { key: 'a', value: large });
+    await client.query('insert into t values (2); commit');
+    await f.waitForFailure(/cannot be published/);
+    await f.start({ 'outbox.topics': name });
+    const rejected = await f.rejectedEvents(values.length + 1);
+    assert.deepEqual(
+      rejected.map(({ content }) => atob(JSON.parse(content).value)),
+      [...values, large],
+    );
+    const partitions = [0, 1, 2].map((partition) => f.follow(name, partition));
+    await f.until(() => partitions.flat().length >= values.length);
+    const published = partitions.map((records) => records.map(({ value }) => text(value)!));
+    for (const texts of published) assert.deepEqual(texts, texts.toSorted());
+    assert.deepEqual(published.flat().toSorted(), values);
+    assert.deepEqual((await f.events('t', 2)).map(brief), ['c1', 'c2']);
+    assert.match(f.status.warning!, /set aside in the topic db\d+\.rejected/);
+  },
+
+  'rows and messages that cannot be published are set aside': (f) => checkRejected(f, {}),
+  "rows and messages that cannot be published are set aside under Debezium's name": (f) =>
+    checkRejected(f, {
+      'connector.class': 'io.debezium.connector.postgresql.PostgresConnector',
+      'slot.name': f.slot,
+    }),
+
   async "Debezium's transforms route a logical message"(f) {
     await f.start({
       'message.prefix.include.list': 'outbox',
@@ -153,6 +192,27 @@ async function assertEvents(f: Fixture, expected: readonly string[]): Promise<vo
   );
 }
 
+async function checkRejected(f: Fixture, config: Record<string, string>): Promise<void> {
+  await f.sql(ROUTED_TABLE);
+  await f.start({ ...ROUTER, ...config, 'message.prefix.include.list': 'audit' });
+  const cases = [
+    ["insert into events values ('a', null, 'a', 'unrouted')", /aggregatetype.*"payload":"unrouted"/],
+    ["insert into events values ('b', 'not valid', 'a', 'misrouted')", /INVALID_.*"payload":"misrouted"/s],
+    ["insert into events values ('c', 'a', 'a', repeat('x', 70000000))", /row exceeds the limit of 64 MiB/],
+    [
+      "select pg_logical_emit_message(true, 'audit', repeat('x', 70000000))",
+      /message exceeds the limit.*xxx/,
+    ],
+    ["select pg_logical_emit_message(true, 'audit', repeat('x', 17000000))", /TOO_LARGE.*xxx/s],
+  ] as const;
+  for (const [index, [statement, expected]] of cases.entries()) {
+    await f.sql(insertEvents(f, index) + statement);
+    const { reason, content } = (await f.rejectedEvents(index + 1))[index]!;
+    assert.match(reason + content.slice(0, 1000), expected);
+  }
+  await assertEvents(f, Object.keys(cases));
+}
+
 async function checkOutbox(f: Fixture, table: string | undefined): Promise<void> {
   const orders = topic(`${f.name}-orders`, { key: string(), value: json<{ total: number }>() });
   const options = table === undefined ? {} : { table };
@@ -185,11 +245,8 @@ async function checkOutbox(f: Fixture, table: string | undefined): Promise<void>
     records.map(({ key, value, headers }) => [text(key), text(value), headers.text('a')]),
     ['1', '3'].map((key) => [key, '{"total":1}', 'b']),
   );
-  const [rejected] = await f.events('message', 1);
-  assert.match(
-    Buffer.from(rejected!.value.message.content, 'base64').toString(),
-    /"topic":"connect-offsets"/,
-  );
+  const [rejected] = await f.rejectedEvents(1);
+  assert.match(rejected!.content, /"topic":"connect-offsets"/);
   assert.deepEqual(await f.sql('select from outbox'), []);
   await f.launch();
   await f.waitForFailure(/has published an outbox/);

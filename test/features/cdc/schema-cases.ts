@@ -56,7 +56,7 @@ export const CASES: CaseTable = {
     await send('a');
     await send('incompatible', { schema: '{"type": "enum", "name": "E", "symbols": ["incompatible"]}' });
     await send('b');
-    const rejected = f.follow(`${f.name}.message`);
+    const rejected = f.follow(`${f.name}.rejected`);
     const records = f.follow(name);
     await send('unknown', { url: 'http://127.0.0.1:1/schema-registry' });
     await send('c');

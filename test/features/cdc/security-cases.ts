@@ -53,10 +53,7 @@ export const CASES: CaseTable = {
     await f.sql(`${hostile.join('')} ${emit(to(`${f.name}-orders`, '"MQ=="'))}`);
     const records = f.follow(`${f.name}-orders`);
     await f.until(() => records.length > 0);
-    assert.deepEqual(
-      [records.length, (await f.events('message', hostile.length)).length],
-      [1, hostile.length],
-    );
+    assert.deepEqual([records.length, (await f.rejectedEvents(hostile.length)).length], [1, hostile.length]);
   },
 
   async 'a change above 64 MiB is skipped unless it is captured, and then sets its table aside'(f) {

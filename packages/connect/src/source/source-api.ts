@@ -30,6 +30,11 @@ export interface SourceRecord {
    * subject rejects such a schema, the converter sets its compatibility to NONE, unless a user has set one.
    */
   readonly hasExternalSchemas?: boolean;
+  /**
+   * Returns the records to write instead, if a transform, a converter or the topic rejects this one. It needs
+   * a transaction. A topic's first rejection causes a RetriableError, and the next attempt uses the fallback.
+   */
+  readonly fallback?: ((error: Error) => readonly SourceRecord[]) | undefined;
 }
 
 /** A position within a source partition, for example `{ position: 1024 }`. */

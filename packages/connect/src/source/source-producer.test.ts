@@ -48,6 +48,31 @@ const numbers = defineSource({
   },
 });
 
+test('a rejected trySend() aborts only if another send is pending, or if nothing is stored', async () => {
+  await SimulatedConnect.run(async ({ kafka }) => {
+    await kafka.admin.topics.create({ topic: 't', partitions: 1, configs: { 'cleanup.policy': 'compact' } });
+    await using producer = kafka.producer({ transactionalId: 'x' });
+    const valid = { key: 'a', value: 'a' };
+    const invalid = { value: 'no key' };
+    const rejection = { code: 'INVALID_RECORD' };
+    await assert.rejects(
+      producer.transaction((tx) => tx.trySend('t', invalid)),
+      rejection,
+    );
+    await assert.rejects(
+      producer.transaction(async (tx) => {
+        await tx.send('t', valid);
+        await Promise.allSettled([tx.trySend('t', invalid), tx.trySend('t', valid)]);
+      }),
+      rejection,
+    );
+    await producer.transaction(async (tx) => {
+      for (const record of [invalid, valid, invalid, invalid, valid])
+        assert.equal((await tx.trySend('t', record)).ok, record === valid);
+    });
+  });
+});
+
 test('each record appears once despite power cuts, lost responses and a worker that is cut off', async () => {
   await SimulatedConnect.run(async (simulation) => {
     const { cluster } = simulation;

@@ -26,6 +26,7 @@ import { RetriableError } from '../connector.ts';
 import type {
   SourceOffset,
   SourcePartition,
+  SourceRecord,
   SourceTopics,
   SourceTransaction,
   SourceTransactions,
@@ -36,6 +37,7 @@ import { errorMessage, isRejection } from '../sink/retry.ts';
 import type { TaskScope } from '../task-scope.ts';
 import { CommittedOffsets } from './committed-offsets.ts';
 import { findLastFailover, findRecoveryPoints, rejectDrill } from '../cluster-recovery.ts';
+import { allowsFallback, RejectingTopics } from './rejecting-topics.ts';
 import type { SourceConfig } from './source-config.ts';
 import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
 import { classifyRecordError, type SerializedRecord, serializeRecord } from './source-record.ts';
@@ -68,9 +70,16 @@ export interface SourceProducerOptions {
 
 type Offsets = Map<string, readonly [SourcePartition, SourceOffset | null]>;
 
+/** The records of one call for one topic. */
+interface Batch {
+  readonly records: SerializedRecord['record'][];
+  readonly fallbacks: Map<SerializedRecord['record'], NonNullable<SourceRecord['fallback']>>;
+}
+
 export class SourceProducer {
   readonly #options: SourceProducerOptions;
   readonly #knownTopics = new Set<string>();
+  readonly #rejecting = new RejectingTopics();
   #producer: TransactionalProducer | undefined;
   #producerId = -1;
   /** The monotonic time at which the previous transaction was ready to commit. */
@@ -185,13 +194,36 @@ export class SourceProducer {
       this.#producerId = tx.producerId;
       let sent: Promise<unknown> = Promise.resolve();
       const written = new Map<string, WrittenRecord>();
-      const sendBatch = async (name: string, batch: readonly SerializedRecord['record'][]): Promise<void> => {
-        const { partitions } = await tx.sendMany(name, batch);
-        for (const { partition, lastOffset: offset } of partitions) {
-          const leaderEpoch = kafka.cluster.image.topics.get(name)?.partitions[partition]?.leaderEpoch ?? -1;
-          const record = { topic: name, partition, offset, producerId: tx.producerId, leaderEpoch };
-          written.set(partitionKey(record), record);
+      const onWritten = (name: string, partition: number, offset: number): void => {
+        const leaderEpoch = kafka.cluster.image.topics.get(name)?.partitions[partition]?.leaderEpoch ?? -1;
+        const record = { topic: name, partition, offset, producerId: tx.producerId, leaderEpoch };
+        written.set(partitionKey(record), record);
+      };
+      const sendBatch = async (name: string, { records, fallbacks }: Batch): Promise<void> => {
+        counts.set(name, (counts.get(name) ?? 0) + records.length);
+        const { partitions } = await tx.sendMany(name, records).catch((error: unknown) => {
+          if (fallbacks.size > 0 && allowsFallback(error)) this.#rejecting.onRejected(name);
+          throw error;
+        });
+        for (const { partition, lastOffset } of partitions) onWritten(name, partition, lastOffset);
+      };
+      /** Returns the fallbacks of the rejected records. */
+      const sendSingly = async (name: string, { records, fallbacks }: Batch): Promise<SourceRecord[]> => {
+        const replacements: SourceRecord[] = [];
+        for (const record of records) {
+          const result = await tx.trySend(name, record);
+          if (result.ok) {
+            this.#rejecting.onAccepted(name);
+            counts.set(name, (counts.get(name) ?? 0) + 1);
+            onWritten(name, result.record.partition, result.record.offset);
+            continue;
+          }
+          const fallback = fallbacks.get(record);
+          if (fallback === undefined) throw result.error;
+          this.#rejecting.onRejected(name);
+          replacements.push(...fallback(result.error));
         }
+        return replacements;
       };
       const flush = async (): Promise<WrittenRecord[]> => {
         await sent;
@@ -202,10 +234,16 @@ export class SourceProducer {
       const send: SourceTransaction['send'] = async (records, reject) => {
         const byTopic = await this.#serialize(records, reject);
         await sent;
+        const replacements: SourceRecord[] = [];
+        for (const [name, batch] of byTopic) {
+          if (!this.#rejecting.has(name)) continue;
+          byTopic.delete(name);
+          replacements.push(...(await sendSingly(name, batch)));
+        }
         sent = Promise.all(Array.from(byTopic, ([name, batch]) => sendBatch(name, batch)));
         // The next call or the commit reports the failure.
         sent.catch(() => {});
-        for (const [name, batch] of byTopic) counts.set(name, (counts.get(name) ?? 0) + batch.length);
+        if (replacements.length > 0) await send(replacements, reject);
       };
       const value = await scope.call('A transaction', () =>
         body({
@@ -223,7 +261,15 @@ export class SourceProducer {
       this.#commitStartedAtMs = nowMs;
       return value;
     };
-    const result = await this.#explainFailure(() => producer.transaction(write, { retries: 0 }));
+    const rejectingBefore = this.#rejecting.size;
+    const result = await this.#explainFailure(() => producer.transaction(write, { retries: 0 })).catch(
+      (cause: unknown) => {
+        throw this.#rejecting.size > rejectingBefore
+          ? new RetriableError(errorMessage(cause), { cause })
+          : cause;
+      },
+    );
+    this.#rejecting.onCommitted();
     committed.add([...changed.values()], stored);
     onCommitted(counts);
     return result;
@@ -245,10 +291,11 @@ export class SourceProducer {
   }
 
   async #serialize(
-    ...[records, reject]: Parameters<SourceTransaction['send']>
-  ): Promise<Map<string, SerializedRecord['record'][]>> {
+    records: readonly SourceRecord[],
+    reject: Parameters<SourceTransaction['send']>[1],
+    byTopic = new Map<string, Batch>(),
+  ): Promise<Map<string, Batch>> {
     const { config, conversion, internalTopics } = this.#options;
-    const byTopic = new Map<string, SerializedRecord['record'][]>();
     for (const record of records) {
       let serialized;
       try {
@@ -257,17 +304,21 @@ export class SourceProducer {
         // A router can take the topic from the record's data.
         if (serialized !== undefined && internalTopics.includes(serialized.topic))
           throw new DataError(`A source cannot write to the internal topic ${serialized.topic}.`);
+        if (serialized !== undefined && !this.#knownTopics.has(serialized.topic))
+          await this.#createTopic(serialized.topic);
       } catch (error) {
-        if (reject === undefined || !(error instanceof DataError)) throw error;
-        reject(record, error);
+        if (record.fallback !== undefined && allowsFallback(error))
+          await this.#serialize(record.fallback(error), reject, byTopic);
+        else if (reject !== undefined && error instanceof DataError) reject(record, error);
+        else throw error;
         continue;
       }
       if (serialized === undefined) continue;
-      const batch = byTopic.get(serialized.topic);
-      if (batch === undefined) byTopic.set(serialized.topic, [serialized.record]);
-      else batch.push(serialized.record);
+      let batch = byTopic.get(serialized.topic);
+      if (batch === undefined) byTopic.set(serialized.topic, (batch = { records: [], fallbacks: new Map() }));
+      batch.records.push(serialized.record);
+      if (record.fallback !== undefined) batch.fallbacks.set(serialized.record, record.fallback);
     }
-    for (const topic of byTopic.keys()) if (!this.#knownTopics.has(topic)) await this.#createTopic(topic);
     return byTopic;
   }
 
@@ -275,8 +326,7 @@ export class SourceProducer {
   async #createTopic(topic: string): Promise<void> {
     const { kafka, config } = this.#options;
     const spec = specifyTopic(config, topic);
-    if (spec === undefined) return;
-    await createTopicIfMissing(kafka, spec);
+    if (spec !== undefined) await createTopicIfMissing(kafka, spec);
     if (this.#knownTopics.size === MAX_KNOWN_TOPICS) this.#knownTopics.clear();
     this.#knownTopics.add(topic);
   }

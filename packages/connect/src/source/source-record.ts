@@ -48,6 +48,7 @@ const RECORD_RULES: OptionRules<SourceRecord> = {
   partition: true,
   isSerialized: 'boolean',
   hasExternalSchemas: 'boolean',
+  fallback: true,
 };
 
 /**

@@ -105,6 +105,22 @@ export function classifyBatchFailure(error: KafkaError, transactionalId: string)
   return isFatal ? { kind: 'fatal', error } : { kind: 'abortable', error, renew: true };
 }
 
+const REJECTIONS: ReadonlySet<string> = new Set([
+  'INVALID_ARGUMENT',
+  'INVALID_RECORD',
+  'INVALID_TIMESTAMP',
+  'INVALID_TOPIC_EXCEPTION',
+  'MESSAGE_TOO_LARGE',
+  'RECORD_LIST_TOO_LARGE',
+  'RECORD_TOO_LARGE',
+  'TOPIC_AUTHORIZATION_FAILED',
+]);
+
+/** Returns whether a send has failed because of its record or its topic. */
+export function isRecordRejection({ code }: KafkaError): boolean {
+  return REJECTIONS.has(code);
+}
+
 /** Creates the error for a repeated commit that the coordinator can no longer match to its transaction. */
 export function unknownCommitError(transactionalId: string, cause: KafkaError): KafkaError {
   return brokerError(E.INVALID_PRODUCER_ID_MAPPING, {

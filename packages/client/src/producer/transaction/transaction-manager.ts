@@ -25,6 +25,7 @@ import { sendTransactionRequest, type TransactionConfig } from './transaction-re
 import {
   classifyBatchFailure,
   explainTimeout,
+  isRecordRejection,
   type TransactionOutcome,
   unknownCommitError,
 } from './transaction-errors.ts';
@@ -53,6 +54,10 @@ export class TransactionManager implements ProducerIdentity {
   readonly sequenced = true;
   onReady: () => void = () => {};
   retriedError: KafkaError | undefined;
+  /** True while the only pending record is that of `trySend()`. The next batch can reuse its sequence. */
+  toleratesRejection = false;
+  /** True once a broker has acknowledged a batch of the current transaction. */
+  hasStoredRecords = false;
   readonly #cluster: Cluster;
   readonly #config: TransactionConfig;
   readonly #state = new TransactionState();
@@ -124,11 +129,12 @@ export class TransactionManager implements ProducerIdentity {
   }
 
   acknowledged(): void {
+    this.hasStoredRecords = true;
     this.#state.produced();
   }
 
-  failed(_topic: string, _partition: number, error: KafkaError): void {
-    this.fail(error);
+  failed(_topic: string, _partition: number, error: KafkaError, mayBeStored: boolean): void {
+    if (mayBeStored || !this.toleratesRejection || !isRecordRejection(error)) this.fail(error);
   }
 
   renew(): boolean {
@@ -157,6 +163,7 @@ export class TransactionManager implements ProducerIdentity {
    */
   async begin(signal?: AbortSignal): Promise<void> {
     this.#state.begin(this.#protocol());
+    this.hasStoredRecords = false;
     this.#beganAt = this.#cluster.clock.monotonic();
     this.#sendNext();
     await this.#waitUntil(() => this.#state.phase !== 'starting', signal);

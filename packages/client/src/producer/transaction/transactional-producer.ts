@@ -33,7 +33,7 @@ import type { SendManyResult } from '../batch/record-group.ts';
 import type { ProducerStatus } from '../producer-api.ts';
 import type { ProducerOptions } from '../producer-options.ts';
 import { createProducer } from '../producer.ts';
-import { isTransactionRetriable } from './transaction-errors.ts';
+import { isRecordRejection, isTransactionRetriable } from './transaction-errors.ts';
 import { TransactionManager } from './transaction-manager.ts';
 
 /** The key and value types of a topic that is given by name. */
@@ -58,6 +58,17 @@ export interface Transaction {
     topic: T,
     records: Iterable<RecordInTransaction<T>> | AsyncIterable<RecordInTransaction<T>>,
   ): Promise<SendManyResult>;
+  /**
+   * Like `send()`, but the transaction continues if the record is invalid or too large, or if its topic is
+   * denied. Each call costs a round trip. A rejection still aborts the transaction if another call is
+   * pending, or if the transaction stores no other record.
+   */
+  trySend<T extends AnyTopic | string>(
+    topic: T,
+    record: RecordInTransaction<T>,
+  ): Promise<
+    { readonly ok: true; readonly record: StoredRecord } | { readonly ok: false; readonly error: KafkaError }
+  >;
   /** Cancels the pending schedule with this id if the transaction commits. */
   cancelSchedule(topic: AnyTopic | string, scheduleId: string): Promise<void>;
   /**
@@ -363,6 +374,8 @@ class OpenTransaction implements Transaction {
   #pending = 0;
   #onIdle: (() => void) | undefined;
   #failure: { readonly error: unknown } | undefined;
+  /** The last error that `trySend()` has returned. */
+  #rejection: KafkaError | undefined;
 
   constructor(manager: TransactionManager, producer: TransactionSender) {
     this.producerId = manager.current?.producerId ?? -1;
@@ -385,6 +398,24 @@ class OpenTransaction implements Transaction {
     return this.#tracked(() => {
       checkOptions('sendMany() of a transaction', options, {});
       return this.#producer.sendMany(topic as never, records as never);
+    });
+  }
+
+  trySend(topic: AnyTopic | string, record: unknown, options?: object): ReturnType<Transaction['trySend']> {
+    const manager = this.#manager;
+    return this.#tracked(async () => {
+      checkOptions('trySend() of a transaction', options, {});
+      manager.toleratesRejection = this.#pending === 1;
+      try {
+        return { ok: true, record: await this.#producer.send(topic as never, record as never) };
+      } catch (error) {
+        if (!(error instanceof KafkaError && isRecordRejection(error))) throw error;
+        if (!manager.toleratesRejection || manager.phase !== 'open') throw error;
+        this.#rejection = error;
+        return { ok: false, error };
+      } finally {
+        manager.toleratesRejection = false;
+      }
     });
   }
 
@@ -430,6 +461,8 @@ class OpenTransaction implements Transaction {
       await this.#producer.flush().catch(ignore);
       if (this.#pending > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     }
+    // A rejected batch may or may not have begun the transaction at the coordinator. Only an abort fits both.
+    if (this.#rejection !== undefined && !this.#manager.hasStoredRecords) this.fail(this.#rejection);
     if (this.#failure !== undefined) throw this.#failure.error;
     if (this.#manager.phase !== 'open') throw this.#manager.error;
   }
@@ -461,6 +494,7 @@ class OpenTransaction implements Transaction {
 
   async #call<T>(call: () => Promise<T>): Promise<T> {
     this.#pending++;
+    this.#manager.toleratesRejection = false;
     try {
       return await call();
     } catch (error) {

@@ -52,6 +52,8 @@ export class CaptureConfig {
   readonly password: string | undefined;
   readonly topicPrefix: string;
   readonly heartbeatTopic: string;
+  /** The topic of the events that were set aside. */
+  readonly rejectedTopic: string;
   readonly slot: string;
   readonly failover: boolean | undefined;
   readonly publication: string;
@@ -81,6 +83,7 @@ export class CaptureConfig {
     this.password = configs['connection.password'] ?? configs['database.password'];
     this.topicPrefix = configs['topic.prefix'];
     this.heartbeatTopic = `${configs['topic.heartbeat.prefix']}.${this.topicPrefix}`;
+    this.rejectedTopic = `${this.topicPrefix}.rejected`;
     this.slot =
       configs['slot.name'] ??
       `moldau_${this.topicPrefix.toLowerCase().replaceAll(/\W/g, '_')}`.slice(0, MAX_IDENTIFIER_LENGTH);

@@ -26,6 +26,7 @@ import { BATCH_RECORDS, EventWriter } from './events/event-writer.ts';
 import { TableFormat } from './events/table-format.ts';
 import { NewOutboxes } from './outbox/new-outboxes.ts';
 import type { OutboxSchemas } from './outbox/outbox-schemas.ts';
+import { RejectedEvents } from './outbox/rejected-events.ts';
 import type { CONFIG_DEF } from './postgres-source-configs.ts';
 import { checkColumnFilter, inspectDatabase } from './preflight.ts';
 import { Migrations } from './repair/migrations.ts';
@@ -328,6 +329,7 @@ export class CaptureSession {
         ),
     };
     const { topics } = this.#transactions;
+    const repairs = new Repairs({ config, plan, topics, clock, logger }, this.#states.get('repairs'));
     return {
       config,
       clock,
@@ -335,14 +337,19 @@ export class CaptureSession {
       signal,
       server: this.#server,
       plan,
-      repairs: new Repairs({ config, plan, topics, clock, logger }, this.#states.get('repairs')),
+      repairs,
       migrations: new Migrations(
         { config, plan, topics, logger },
         isFresh ? [] : this.#states.getPages('definitions'),
       ),
       topics,
       position,
-      events: new EventWriter(config, database, toUuid(random.bytes(16))),
+      events: new EventWriter(
+        config,
+        database,
+        toUuid(random.bytes(16)),
+        new RejectedEvents(config, repairs, logger),
+      ),
       createFormat: (table) => {
         const format = new TableFormat(table, options);
         if (format.warning === undefined) this.#formatWarnings.delete(table.oid);

@@ -15,6 +15,7 @@ import { type Origin, toEventTime, wallClockEventTime } from './events/event-wri
 import type { TableFormat } from './events/table-format.ts';
 import type { NewOutboxes } from './outbox/new-outboxes.ts';
 import type { OutboxSchemas } from './outbox/outbox-schemas.ts';
+import type { RawEvent } from './outbox/rejected-events.ts';
 import { compilePatterns } from './postgres-source-configs.ts';
 import { describeRelation, type Table } from './server/catalog.ts';
 import type { Connection } from './server/connection.ts';
@@ -34,8 +35,7 @@ import { ToastReader } from './toast-reader.ts';
 
 const MAX_TABLES = 50_000;
 const MAX_SIGNAL_CHARS = 10_000;
-/** This much of a rejected outbox message fits into a record in every binary format. */
-const MAX_REJECTED_BYTES = 256 * 1024;
+const TOO_LARGE = `exceeds the limit of ${MAX_MESSAGE_BYTES / 2 ** 20} MiB`;
 /** A signal's pattern has at most two wildcards. Any other repetition could take exponential time. */
 const SIGNAL_PATTERN = /^[^*+?{|]*(?:(?<=\.)\*[^*+?{|]*){0,2}$/;
 
@@ -178,7 +178,7 @@ export class ChangeProcessor {
       return;
     }
     const table = this.#getTable(change.oid);
-    if (table.role !== 'data') return isNew ? this.#applyCommand(table, change, transaction) : undefined;
+    if (table.role !== 'data') return isNew ? this.#applyCommand(table, change) : undefined;
     if (plan.isCopied(change.oid, xid)) return;
     const { format } = table;
     if (isNew && this.#unobserved.delete(change.oid))
@@ -212,15 +212,20 @@ export class ChangeProcessor {
 
   /** Only the change of a captured table is a failure, because its event would be missing. */
   #rejectOversized({ oid, lsn }: OversizedChange, transaction: Transaction): void {
-    const { plan } = this.#context;
     const table = this.#getTable(oid);
-    if (table.role === 'outbox') {
-      const message = { kind: 'message', lsn, isTransactional: true, prefix: OUTBOX_PREFIX } as const;
-      void this.#addOutboxRecord({ ...message, content: new Uint8Array(), isCut: true }, transaction);
-    } else if (table.role === 'data' && !plan.isSuspended(oid) && !plan.isCopied(oid, transaction.xid))
+    if (table.role !== 'outbox' && table.role !== 'data') return;
+    const { events, plan, repairs } = this.#context;
+    const relation = table.role === 'data' ? table.format.table : table.relation;
+    const name = qualify(relation);
+    if (repairs.hasEvents(relation))
+      events.addRejected(
+        { lsn, origin: name, content: new Uint8Array() },
+        `The row ${TOO_LARGE}, so its values are not kept.`,
+      );
+    else if (!plan.isSuspended(oid) && !plan.isCopied(oid, transaction.xid))
       throw new TableFailure(
-        table.format.table,
-        describeTooLarge(`A change of ${qualify(table.format.table)}`, 'table.exclude.list'),
+        relation,
+        `A change of ${name} ${TOO_LARGE}. Skip it with "table.exclude.list".`,
       );
   }
 
@@ -234,17 +239,13 @@ export class ChangeProcessor {
   #applyCommand(
     { role, relation }: Exclude<StreamedTable, { role: 'data' }>,
     change: RowChange,
-    origin: Origin,
   ): Promise<void> | void {
     if (role === undefined || change.kind !== 'insert') return;
     const column = (name: string): string =>
       change.row![relation.columns.findIndex((each) => each.name === name)] ?? '';
     if (role === 'signal') return this.#applySignal(column('type'), column('data'));
     const content = Buffer.from(column('message'));
-    return this.#addOutboxRecord(
-      { kind: 'message', lsn: change.lsn, isTransactional: true, prefix: OUTBOX_PREFIX, content },
-      origin,
-    );
+    return this.#addOutboxRecord({ lsn: change.lsn, origin: qualify(relation), content });
   }
 
   #applySignal(type: string, data: string): void {
@@ -257,55 +258,37 @@ export class ChangeProcessor {
 
   #addMessage(message: LogicalMessage, origin: Origin, isNew = true): Promise<void> | void {
     const { config, events } = this.#context;
-    if (message.prefix === OUTBOX_PREFIX && config.hasOutboxMessages)
-      return this.#addOutboxRecord(message, origin, isNew);
-    if (message.prefix !== WATERMARK_PREFIX && config.capturesMessage(message.prefix)) {
-      if (message.isCut)
-        throw new ConnectorFailure(
-          describeTooLarge(
-            `A message with the prefix ${JSON.stringify(message.prefix)}`,
-            'message.prefix.exclude.list',
-          ),
-        );
-      events.addMessage(message, origin);
-    }
+    const { lsn, prefix, content } = message;
+    const isOutbox = prefix === OUTBOX_PREFIX && config.hasOutboxMessages;
+    if (!isOutbox && (prefix === WATERMARK_PREFIX || !config.capturesMessage(prefix))) return;
+    if (!isOutbox && !message.isCut) return events.addMessage(message, origin);
+    if (!isNew) return;
+    const event = { lsn, origin: prefix, content };
+    if (message.isCut)
+      return events.addRejected(event, `The message ${TOO_LARGE}, so only its start is kept.`);
+    if (!message.isTransactional) return events.addRejected(event, 'The message is not transactional.');
+    return this.#addOutboxRecord(event);
   }
 
-  /** An invalid message is kept as a logical message, so that it is neither lost nor stops the others. */
-  #addOutboxRecord(message: LogicalMessage, origin: Origin, isNew = true): Promise<void> | void {
+  #addOutboxRecord(event: RawEvent): Promise<void> | void {
     const { config, events } = this.#context;
-    const record = message.isCut ? undefined : parseOutboxMessage(message.content);
-    if (record !== undefined && message.isTransactional && config.allowsOutboxTopic(record.topic)) {
-      if (!isNew) return;
-      if (!lacksId(record.key) && !lacksId(record.value))
-        return void events.records.push({ ...record, isSerialized: true });
-      return this.#outboxSchemas
-        .complete(record)
-        .then((completed) =>
-          completed.ok
-            ? void events.records.push(completed.record)
-            : this.#divert(message, origin, completed.reason),
-        );
-    }
-    const reason =
-      record === undefined || !message.isTransactional
-        ? `The message of ${message.isCut ? `over ${MAX_MESSAGE_BYTES}` : message.content.length} bytes is malformed, too large or not transactional.`
-        : `"outbox.topics" does not allow the topic ${record.topic}.`;
-    this.#divert(message, origin, reason);
+    const record = parseOutboxMessage(event.content);
+    if (record === undefined)
+      return events.addRejected(
+        event,
+        `The message of ${event.content.length} bytes is malformed or too large.`,
+      );
+    if (!config.allowsOutboxTopic(record.topic))
+      return events.addRejected(event, `"outbox.topics" does not allow the topic ${record.topic}.`);
+    if (!lacksId(record.key) && !lacksId(record.value)) return events.addOutboxRecord(record, event);
+    return this.#outboxSchemas
+      .complete(record)
+      .then((completed) =>
+        completed.ok
+          ? events.addOutboxRecord(completed.record, event)
+          : events.addRejected(event, completed.reason),
+      );
   }
-
-  #divert(message: LogicalMessage, origin: Origin, reason: string): void {
-    const { config, events, logger } = this.#context;
-    logger.warn(
-      { event: 'postgres.outbox_rejected', topic: `${config.topicPrefix}.message`, reason },
-      'outbox message was sent to the message topic instead',
-    );
-    events.addMessage({ ...message, content: message.content.subarray(0, MAX_REJECTED_BYTES) }, origin);
-  }
-}
-
-function describeTooLarge(what: string, config: string): string {
-  return `${what} exceeds the limit of ${MAX_MESSAGE_BYTES / 2 ** 20} MiB. Skip it with "${config}".`;
 }
 
 function keyNamesOf({ key, columns }: Table): string[] {

@@ -211,7 +211,7 @@ export const CONFIG_DEF = {
     { default: 'fail', aliases: { skip: 'warn' } },
   ),
   'event.processing.failure.handling.mode': oneOf(
-    'whether a table that cannot continue is set aside until its repair (`warn`), or fails the task, so that the slot keeps each of its changes',
+    'whether a table that cannot continue, or an outbox event that cannot be published, is set aside (`warn`), or fails the task, so that the slot keeps each of its changes',
     ['warn', 'fail'],
     { default: 'warn', aliases: { skip: 'warn', ignore: 'warn' } },
   ),

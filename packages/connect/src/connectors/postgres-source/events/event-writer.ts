@@ -14,7 +14,8 @@ import { stringifyJson } from '@moldau/schemas/data/payload';
 import type { SourceRecord } from '../../../source/source-api.ts';
 import { COPY_HEADER, INSERT_HEADER } from '../../../sink/insert-journal.ts';
 import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
-import type { CaptureConfig } from '../capture-config.ts';
+import { type CaptureConfig, qualify } from '../capture-config.ts';
+import type { RawEvent, RejectedEvents } from '../outbox/rejected-events.ts';
 import type { LogicalMessage, RowChange, Tuple } from '../server/pgoutput.ts';
 import { encodeBinary } from '../values/value-format.ts';
 import {
@@ -81,12 +82,14 @@ export class EventWriter {
   records: SourceRecord[] = [];
   readonly #config: CaptureConfig;
   readonly #database: string;
+  readonly #rejected: RejectedEvents;
   readonly #headers: readonly Header[];
   readonly #insertHeaders: readonly Header[];
   #now = toEventTime(0);
 
   /** @param runId identifies this run of the connector in the headers */
-  constructor(config: CaptureConfig, database: string, runId: string) {
+  constructor(config: CaptureConfig, database: string, runId: string, rejected: RejectedEvents) {
+    this.#rejected = rejected;
     this.#config = config;
     this.#database = database;
     const context = {
@@ -178,7 +181,18 @@ export class EventWriter {
       keySchema: MESSAGE_KEY,
       value: { op: 'm', ts_ms: this.#now.ms, source, transaction, message },
       valueSchema: mode === 'bytes' ? MESSAGE_VALUES.bytes : MESSAGE_VALUES.text,
+      fallback: (error) => this.#rejected.setAside({ lsn, origin: prefix, content }, error.message),
     });
+  }
+
+  /** Adds a record that an application has serialized. */
+  addOutboxRecord(record: SourceRecord, event: RawEvent): void {
+    const fallback = (error: Error): SourceRecord[] => this.#rejected.setAside(event, error.message);
+    this.records.push({ ...record, isSerialized: true, fallback });
+  }
+
+  addRejected(event: RawEvent, reason: string): void {
+    this.records.push(...this.#rejected.setAside(event, reason));
   }
 
   /** Adds the END event of a transaction that had events, if the config asks for transaction metadata. */
@@ -221,11 +235,20 @@ export class EventWriter {
     const { topic, keySchema, valueSchema, typesHeader, hasExternalSchemas } = format;
     if (typesHeader !== undefined) headers = [...headers, typesHeader];
     const value = { before, after, source, transaction, op, ts_ms: ms, ts_us: us, ts_ns: ns };
+    const isEvent = format.hasEvents && (op === 'c' || op === 'r');
+    const fallback = isEvent ? this.#createFallback(format, value, source['lsn'] as number) : undefined;
     this.records.push(
       key === null
-        ? { topic, partition: 0, value, valueSchema, headers, hasExternalSchemas }
-        : { topic, key, keySchema: keySchema!, value, valueSchema, headers, hasExternalSchemas },
+        ? { topic, partition: 0, value, valueSchema, headers, hasExternalSchemas, fallback }
+        : { topic, key, keySchema: keySchema!, value, valueSchema, headers, hasExternalSchemas, fallback },
     );
+  }
+
+  #createFallback({ table, valueSchema }: TableFormat, value: Row, lsn: number): SourceRecord['fallback'] {
+    return (error) => {
+      const content = Buffer.from(stringifyJson(value, valueSchema));
+      return this.#rejected.setAside({ lsn, origin: qualify(table), content }, error.message);
+    };
   }
 
   #toSource(

@@ -66,6 +66,8 @@ export class TableFormat {
   readonly warning: string | undefined;
   /** False for an outbox, whose schemas are a contract between applications. */
   readonly hasExternalSchemas: boolean;
+  /** True for an outbox table. */
+  readonly hasEvents: boolean;
   keySchema: DataSchema | undefined;
   valueSchema!: DataSchema;
   /** Undefined if the config has a converter, which decides whether the events have a schema. */
@@ -81,7 +83,8 @@ export class TableFormat {
     const { config } = options;
     this.table = table;
     this.marksInserts = table.key.length > 0 && options.canResend(table);
-    this.hasExternalSchemas = !options.hasEvents(table);
+    this.hasEvents = options.hasEvents(table);
+    this.hasExternalSchemas = !this.hasEvents;
     this.topic = config.topicOf(table);
     this.#options = options;
     const rules = options.filter.findRules(table);

@@ -68,7 +68,7 @@ export class OutboxSchemas {
     try {
       const key = await this.#addId(message.topic, message.key);
       const value = await this.#addId(message.topic, message.value);
-      return { ok: true, record: { ...message, key, value, isSerialized: true } };
+      return { ok: true, record: { ...message, key, value } };
     } catch (cause) {
       if (!(cause instanceof RegistryError)) throw cause;
       const reason = describeFailure(message.topic, cause);

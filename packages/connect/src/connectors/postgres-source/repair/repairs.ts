@@ -197,6 +197,7 @@ export class Repairs {
   canHaveEvents(topic: string): boolean {
     const { config } = this.#options;
     if (config.allowsOutboxTopic(topic) || topic === `${config.topicPrefix}.message`) return true;
+    if (topic === config.rejectedTopic) return true;
     return !topic.startsWith(`${config.topicPrefix}.`) && topic !== config.heartbeatTopic;
   }
 
@@ -234,6 +235,15 @@ export class Repairs {
       );
       this.#addWarning(undefined, reason);
     }
+  }
+
+  onRejectedEvent(): void {
+    const topic = this.#options.config.rejectedTopic;
+    this.#addWarning(
+      undefined,
+      `Some events could not be published, and are set aside in the topic ${topic}. ` +
+        'Correct what their header "reason" names, and publish them again.',
+    );
   }
 
   /** Called with a new partition of an outbox, whose first events did not come from the stream. */
