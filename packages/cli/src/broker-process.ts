@@ -41,10 +41,10 @@ async function start({ index, spec, source, logLevel }: ProcessPlan, version: st
   // The supervisor has validated the configs, but a file that a placeholder names can have changed since.
   const { config, errors } = parseBrokerConfig(source.file, source.assignments, process.env);
   if (errors.length > 0) throw new Error(errors.join(' '));
-  const startBrokers = await prepareLocalBrokers(spec, config, { clock, logger });
+  const startBrokers = await prepareLocalBrokers(spec, { clock, logger });
   // Node.js would otherwise write the cache only at exit, too late for the processes that start next.
   flushCompileCache();
-  brokers = await startBrokers();
+  brokers = await startBrokers(config);
   const brokerIds = brokers.running.brokers.map(({ id }) => id);
   send({ type: 'ready', addresses: brokers.addresses, brokerIds, status: describeStatus(brokers) });
 }

@@ -181,7 +181,7 @@ async function serve(commandLine: ServeOptions): Promise<void> {
     process.exitCode = 2;
     return;
   }
-  let start: () => Promise<BrokerHost>;
+  let start: (defaults: readonly string[]) => Promise<BrokerHost>;
   try {
     const securityDirectory = secureMode ? secureMode.directory : undefined;
     start = await prepareBrokers(options, { ...location, securityDirectory }, loaded, { clock, logger });
@@ -194,7 +194,7 @@ async function serve(commandLine: ServeOptions): Promise<void> {
   let http: HttpService | undefined;
   try {
     http = await startHttpService(options, loaded.config, { clock, logger });
-    running = await start();
+    running = await start(http?.brokerDefaults ?? []);
     if (secureMode) await secureMode.onStarted(running, options.resetAdmin);
     else await running.recordIdentity();
     if (options.adminPasswordFile !== undefined)
@@ -221,7 +221,8 @@ async function serve(commandLine: ServeOptions): Promise<void> {
 }
 
 /**
- * Returns a function that starts the brokers, in this process or in child processes.
+ * Returns a function that starts the brokers, in this process or in child processes. It takes further
+ * `key=value` defaults of their configs.
  *
  * @throws Error if the options conflict with each other or with the configs
  */
@@ -230,21 +231,30 @@ async function prepareBrokers(
   location: BrokerLocation & Pick<BrokerSpec, 'securityDirectory'>,
   { config, source }: LoadedConfig,
   deps: HostDeps,
-): Promise<() => Promise<BrokerHost>> {
+): Promise<(defaults: readonly string[]) => Promise<BrokerHost>> {
   const { brokers, durability, processes, logLevel } = options;
   const backup = toBackupSpec(options, location.data);
   const spec = { ...location, brokers, durability, backup, cluster: toClusterOptions(options) };
+  const withDefaults = (defaults: readonly string[]): LoadedConfig['source'] => ({
+    ...source,
+    file: [...defaults, source.file].join('\n'),
+  });
   if (processes !== 1) {
     const { describeMachine, planProcesses } = await import('./serve/processes/process-plan.ts');
     const addresses = { http: httpAddress(options), registry: registryAddress(options) };
     const request = { processes, spec, config, source, logLevel, ...addresses };
-    const plans = planProcesses(request, describeMachine());
-    if (plans.length > 1)
-      return async () =>
-        (await import('./serve/processes/supervised-brokers.ts')).startSupervisedBrokers(plans, config, deps);
+    const machine = describeMachine();
+    if (planProcesses(request, machine).length > 1)
+      return async (defaults) => {
+        const { startSupervisedBrokers } = await import('./serve/processes/supervised-brokers.ts');
+        const plans = planProcesses({ ...request, source: withDefaults(defaults) }, machine);
+        return await startSupervisedBrokers(plans, config, deps);
+      };
   }
   const { prepareLocalBrokers } = await import('./serve/local-brokers.ts');
-  return await prepareLocalBrokers(spec, config, deps);
+  const start = await prepareLocalBrokers(spec, deps);
+  return (defaults) =>
+    start(parseBrokerConfig(withDefaults(defaults).file, source.assignments, process.env).config);
 }
 
 /**

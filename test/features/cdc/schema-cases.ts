@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { nullable, sendToOutbox, topic } from '@moldau/client';
 import { SchemaRegistry } from '@moldau/registry';
+import { freePort } from '@moldau/runtime/test-support';
 import type { CaseTable, Fixture } from './fixture.ts';
 
 export const CASES: CaseTable = {
@@ -39,6 +40,22 @@ export const CASES: CaseTable = {
     assert.deepEqual(after, { id: 2, email: 'y' });
   },
 
+  async 'an event that is written while the broker is down reaches its topic with default configs'(f) {
+    const address = `127.0.0.1:${await freePort()}`;
+    const broker = await f.startBroker(f.options.scratch(), ['--http', address], await freePort());
+    await f.useBroker(broker);
+    await f.start({ 'outbox.topics': 'events' });
+    await broker.kill();
+    const serde = new SchemaRegistry({ url: `http://${address}/schema-registry` }).avro<string>({
+      schema: '"string"',
+    });
+    await sendToOutbox(await f.connect(), topic('events', { value: serde }), { value: 'a' });
+    await broker.start();
+    const partitions = [0, 1, 2].map((partition) => f.follow('events', partition));
+    await f.until(() => partitions.flat().length > 0);
+    assert.equal(await serde.decode(partitions.flat()[0]!.value!), 'a');
+  },
+
   async 'the source adds the schema ids that an application could not get'(f) {
     const name = `${f.name}-events`;
     const config = { 'outbox.topics': name };
@@ -58,7 +75,7 @@ export const CASES: CaseTable = {
     await send('b');
     const rejected = f.follow(`${f.name}.rejected`);
     const records = f.follow(name);
-    await send('unknown', { url: 'http://127.0.0.1:1/schema-registry' });
+    await send('unknown', { url: 'http://127.0.0.1:1' });
     await send('c');
     await f.until(() => records.length === 3 && rejected.length === 2);
     const registry = openRegistry(f);

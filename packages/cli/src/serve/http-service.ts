@@ -35,6 +35,7 @@ import {
   registryAddress,
   type RegistryFlags,
   type RegistryService,
+  toAdvertisedConfig,
 } from './registry-service.ts';
 
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9080 };
@@ -45,6 +46,8 @@ export interface HttpOptions extends HttpTlsOptions, ConsoleFlags, RegistryFlags
 }
 
 export interface HttpService {
+  /** The `key=value` defaults of the broker configs that depend on the bound addresses. */
+  readonly brokerDefaults: readonly string[];
   /** Undefined until `onStarted()`, and if the console is not served. */
   readonly consoleUrl: string | undefined;
   /** Undefined until `onStarted()`, and if the schema registry is not served. */
@@ -125,6 +128,7 @@ export async function startHttpService(
     return (await loopback).url;
   };
   return {
+    brokerDefaults: config.schemaRegistry.enabled ? [toAdvertisedConfig({ shared: listener, own })] : [],
     get consoleUrl() {
       return webConsole?.url;
     },

@@ -20,9 +20,8 @@ export interface LocalBrokers extends BrokerHost {
 /** Loads the storage engine, and returns a function that starts the brokers. */
 export async function prepareLocalBrokers(
   spec: BrokerSpec,
-  config: BrokerConfig,
   { clock, logger }: HostDeps,
-): Promise<() => Promise<LocalBrokers>> {
+): Promise<(config: BrokerConfig) => Promise<LocalBrokers>> {
   const { cluster, backup, data, ...options } = spec;
   const storage =
     cluster &&
@@ -31,7 +30,7 @@ export async function prepareLocalBrokers(
       program: describeVersion(),
     });
   const startBackup = backup && (await prepareBackup(backup));
-  return async () => {
+  return async (config) => {
     const engine = cluster === undefined ? 'local' : 'cluster';
     tuneGarbageCollection(engine);
     let started: RunningBrokers | undefined = undefined;

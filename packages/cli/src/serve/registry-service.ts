@@ -22,6 +22,11 @@ const MAX_DESCRIPTOR_FRACTION = 1 / 8;
 
 export const REGISTRY_MOUNT: MountOptions = { service: true, credentialCacheMs: 1000 };
 
+interface RegistryListeners {
+  readonly shared: HttpListener | undefined;
+  readonly own: HttpListener | undefined;
+}
+
 export interface RegistryFlags {
   readonly schemaRegistry?: Address | 'on' | 'off';
 }
@@ -55,6 +60,12 @@ export function toRegistryConfigs({ schemaRegistry = 'on' }: RegistryFlags): str
   return schemaRegistry === 'on' ? [] : [`moldau.schema.registry.enable=${schemaRegistry !== 'off'}`];
 }
 
+/** Returns the `key=value` default of the config from which connectors learn the registry's addresses. */
+export function toAdvertisedConfig({ shared, own }: RegistryListeners): string {
+  const urls = [own?.url, shared && `${shared.url}${PREFIX}`].filter((url) => url !== undefined);
+  return `moldau.schema.registry.advertised.urls=${urls.join()}`;
+}
+
 /** Returns the connection limit of a listener that serves only the registry. */
 export function maxRegistryConnections(): number {
   return Math.min(MAX_CONNECTIONS, Math.ceil((openFileLimit() ?? Infinity) * MAX_DESCRIPTOR_FRACTION));
@@ -71,7 +82,7 @@ export interface RegistryService {
 }
 
 export function mountRegistry(
-  listeners: { readonly shared: HttpListener | undefined; readonly own: HttpListener | undefined },
+  listeners: RegistryListeners,
   running: BrokerHost,
   { clock, logger }: HostDeps,
 ): RegistryService {

@@ -93,8 +93,15 @@ export interface SourceTransactions {
   readonly hasEventRouter: boolean;
   /** When the cluster last took over in a failover, by its clock. Undefined if never, and on Apache Kafka. */
   readonly lastFailoverMs: number | undefined;
-  /** The advertised hosts of the cluster's brokers. */
-  readonly brokerHosts: readonly string[];
+  /**
+   * Returns the schema registry that the brokers advertise.
+   *
+   * @throws RetriableError
+   */
+  findClusterRegistry(): Promise<{
+    readonly urls: readonly string[];
+    connect(): Promise<ConverterRegistry['client']>;
+  }>;
   /** The schema registries of the source's converters. */
   readonly registries: readonly ConverterRegistry[];
 }

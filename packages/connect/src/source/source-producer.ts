@@ -35,6 +35,7 @@ import type {
 import type { Conversion } from '../conversion.ts';
 import { errorMessage, isRejection } from '../sink/retry.ts';
 import type { TaskScope } from '../task-scope.ts';
+import { ClusterRegistry } from './cluster-registry.ts';
 import { CommittedOffsets } from './committed-offsets.ts';
 import { findLastFailover, findRecoveryPoints, rejectDrill } from '../cluster-recovery.ts';
 import { allowsFallback, RejectingTopics } from './rejecting-topics.ts';
@@ -125,7 +126,7 @@ export class SourceProducer {
         },
         hasEventRouter: conversion.transform?.hasEventRouter === true,
         lastFailoverMs,
-        brokerHosts: Array.from(kafka.cluster.image.brokers.values(), ({ host }) => host),
+        findClusterRegistry: () => this.#read(() => ClusterRegistry.find(kafka, scope.signal)),
         registries: [conversion.value, conversion.key].flatMap((converter) => converter?.registry ?? []),
         get: (partition) => committed.get(partition),
         findRecoveryPoints: () =>

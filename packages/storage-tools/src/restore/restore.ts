@@ -183,7 +183,10 @@ class Restore {
     const { schemasTopic: name } = this.#point;
     if (name === null || image.topics.has(name)) return image;
     const topic = { name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
-    const config = { ...this.#config, schemaRegistry: { enabled: true, topic: name } };
+    const config = {
+      ...this.#config,
+      schemaRegistry: { enabled: true, advertisedUrls: undefined, topic: name },
+    };
     const context = { config, random: this.#options.random, validateOnly: false };
     return applyChanges(image, createTopics(image, [topic], context).changes);
   }

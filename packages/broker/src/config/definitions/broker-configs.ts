@@ -249,6 +249,11 @@ export const GENERAL_CONFIGS = {
     enabled: boolean('moldau.schema.registry.enable', true, {
       doc: 'Whether the built-in schema registry is served. Schema validation requires it.',
     }),
+    advertisedUrls: list('moldau.schema.registry.advertised.urls', null, {
+      doc:
+        'The URLs at which applications and connectors reach the built-in schema registry. By default, ' +
+        '`moldau serve` sets those of its listeners.',
+    }),
     topic: string('moldau.schema.registry.topic', '_schemas', {
       doc: 'The compacted topic in which the built-in schema registry stores its state.',
     }),

@@ -154,7 +154,7 @@ export const CONFIG_DEF = {
     secret(
       nonEmptyString(
         'the schema registry, with any user and password, for outbox events that were written while it was ' +
-          "unavailable. Default: the application's URL, if it is that of a converter or a broker's default",
+          "unavailable. Default: the application's URL, if it is that of a converter or of the brokers",
       ),
     ),
   ),

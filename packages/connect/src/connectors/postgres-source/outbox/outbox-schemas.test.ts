@@ -5,26 +5,38 @@ import { RetriableError } from '../../../connector.ts';
 import { OutboxSchemas } from './outbox-schemas.ts';
 
 const CONVERTER_URL = 'http://registry:8081';
+const CLUSTER_URL = 'http://localhost:9080/schema-registry';
 const MINUTE_MS = 60_000;
 
-test("an event cannot choose an address other than a converter's or a broker's default", async (t) => {
-  const fetched = t.mock.method(globalThis, 'fetch', () => Promise.resolve(found()));
-  const { send } = setUp(found);
+test("an event cannot choose an address other than a converter's or the cluster's", async () => {
+  const origins: string[] = [];
+  const { send } = setUp((url) => {
+    origins.push(new URL(url).origin);
+    return found();
+  });
   for (const registry of [
-    'http://other:9080/schema-registry',
-    'http://localhost:22/schema-registry',
+    'http://other:8081',
     'http://localhost:9080/',
-    'http://localhost:9080/schema-registry/contexts/a',
+    `${CLUSTER_URL}/contexts/a`,
     'file://localhost/schema-registry',
     'not a URL',
   ])
     assert.match(await send({ registry }), /does not know the registry.*outbox\.schema\.registry\.url/);
-  assert.equal(await send({ registry: `${CONVERTER_URL}/` }), 'id 7');
-  assert.equal(await send({ registry: 'http://user:x@127.0.0.1:9080/schema-registry?a' }), 'id 7');
-  assert.deepEqual(
-    fetched.mock.calls.map((call) => call.arguments[0]),
-    ['http://localhost:9080/schema-registry/subjects/events-value'],
+  for (const registry of [
+    `${CONVERTER_URL}/`,
+    'http://user:x@127.0.0.1:9080/schema-registry?a',
+    'http://other:22/schema-registry',
+  ])
+    assert.equal(await send({ registry }), 'id 7');
+  assert.deepEqual(origins, [CONVERTER_URL, 'http://localhost:9080', 'http://localhost:9080']);
+});
+
+test('a new schema is registered only if the brokers advertise the address of the event', async () => {
+  const { send } = setUp((url) =>
+    url.endsWith('/versions') ? found() : Response.json({ error_code: 40_403 }, { status: 404 }),
   );
+  assert.match(await send({ registry: 'http://other:9080/schema-registry' }), /does not know the registry/);
+  assert.equal(await send({ registry: CLUSTER_URL }), 'id 7');
 });
 
 test('a response that denies access or is unexpected rejects only the event', async () => {
@@ -85,12 +97,14 @@ function unavailable(): Response {
 function setUp(respond: (url: string) => Response) {
   const clock = { nowMs: 0, monotonic: (): number => clock.nowMs };
   const schemas = new OutboxSchemas(undefined, clock);
-  const client = new RegistryClient({
-    url: CONVERTER_URL,
-    transport: (url) => Promise.resolve(respond(url)),
-  });
+  const open = (url: string) =>
+    new RegistryClient({ url, transport: (target) => Promise.resolve(respond(target)) });
+  const cluster = { urls: [CLUSTER_URL], connect: () => Promise.resolve(open(CLUSTER_URL)) };
   const send = async (fields: { registry?: string; subject?: string; schema?: string } = {}) => {
-    schemas.startSession({ brokerHosts: ['localhost'], registries: [{ urls: [CONVERTER_URL], client }] });
+    schemas.startSession({
+      findClusterRegistry: () => Promise.resolve(cluster),
+      registries: [{ urls: [CONVERTER_URL], client: open(CONVERTER_URL) }],
+    });
     const value = {
       registry: CONVERTER_URL,
       subject: 'events-value',

@@ -3,7 +3,7 @@
 // Any user of the database can write such an event, so its URL, its subject and its schema are not trusted.
 //
 // Invariants:
-// - Requests go only to the configured registry, a converter's registry, or a broker's default registry URL.
+// - Requests go only to the configured registry, a converter's registry, or the one that brokers advertise.
 // - An event never fails the source, and delays it for a limited time.
 // - A schema is registered only under a subject that is named after the event's topic, and at a limited rate.
 
@@ -14,12 +14,12 @@ import { RegistryClient, RegistryError } from '@moldau/schemas/client/registry-c
 import { writeFrame } from '@moldau/schemas/client/wire-format';
 import { hash } from 'node:crypto';
 import { RetriableError } from '../../../connector.ts';
+import { LOOPBACK_HOST } from '../../../source/cluster-registry.ts';
 import type { SourceRecord, SourceTransactions } from '../../../source/source-api.ts';
 
 const MAX_CACHED_IDS = 1000;
-/** The brokers do not tell clients where their registry is, so only its default address is known. */
-const BROKER_PORT_AND_PATH = ':9080/schema-registry';
-const LOOPBACK = /^(?:localhost|127\.0\.0\.1|::1)$/;
+/** Only Moldau's built-in registry has this path by default. */
+const BUILT_IN_PATH = '/schema-registry';
 /** The total time for which the source waits for a registry while the brokers are available. */
 const MAX_WAIT_MS = 5 * 60_000;
 /** Each attempt needs a new session, and thus the brokers. A longer interval is usually their outage. */
@@ -36,7 +36,7 @@ export type CompletedEvent =
   | { readonly ok: true; readonly record: SourceRecord }
   | { readonly ok: false; readonly reason: string };
 
-type KnownAddresses = Pick<SourceTransactions, 'brokerHosts' | 'registries'>;
+type KnownAddresses = Pick<SourceTransactions, 'findClusterRegistry' | 'registries'>;
 
 /** It outlives the source's sessions, so that a retry does not reset its limits. */
 export class OutboxSchemas {
@@ -44,7 +44,8 @@ export class OutboxSchemas {
   readonly #clock: Pick<Clock, 'monotonic'>;
   /** By the hash of the request. */
   readonly #ids = new Map<string, number>();
-  #known: KnownAddresses = { brokerHosts: [], registries: [] };
+  #known!: KnownAddresses;
+  #cluster: ReturnType<KnownAddresses['findClusterRegistry']> | undefined;
   #wait: { readonly request: string; readonly failedAtMs: number; readonly totalMs: number } | undefined;
   #day = { startMs: -Infinity, registeredChars: 0 };
 
@@ -56,6 +57,7 @@ export class OutboxSchemas {
   /** Forgets the ids, because a failover that loses an id also ends the session. */
   startSession(known: KnownAddresses): void {
     this.#known = known;
+    this.#cluster = undefined;
     this.#ids.clear();
   }
 
@@ -88,6 +90,7 @@ export class OutboxSchemas {
       this.#ids.set(request, id);
       return writeFrame(id, body);
     } catch (cause) {
+      if (cause instanceof RegistryError && cause.retriable) this.#cluster = undefined;
       if (cause instanceof RegistryError && cause.retriable && this.#countWait(request) < MAX_WAIT_MS)
         throw new RetriableError(describeFailure(topic, cause), { cause });
       throw cause;
@@ -108,7 +111,7 @@ export class OutboxSchemas {
 
   async #findId(topic: string, part: BytesWithoutId): Promise<number> {
     const { subject, schema, schemaType, normalize } = part;
-    const client = this.#configured ?? this.#requireKnownRegistry(part.registry);
+    const { client, isAssumed } = await this.#chooseRegistry(part.registry);
     const request = [subject, { schema, schemaType }, { normalize }] as const;
     const registers = part.autoRegister && [`${topic}-key`, `${topic}-value`].includes(subject);
     try {
@@ -116,6 +119,7 @@ export class OutboxSchemas {
     } catch (error) {
       if (!(registers && error instanceof RegistryError && error.code === 'NOT_FOUND')) throw error;
     }
+    if (isAssumed) throw toUnknownRegistryError(part.registry);
     const nowMs = this.#clock.monotonic();
     if (nowMs - this.#day.startMs >= DAY_MS) this.#day = { startMs: nowMs, registeredChars: 0 };
     const chars = Math.max(schema.length, MIN_SCHEMA_CHARS);
@@ -129,22 +133,31 @@ export class OutboxSchemas {
     return id;
   }
 
-  /** The application's URL must match, because an id from another registry would name another schema. */
-  #requireKnownRegistry(text: string): RegistryClient {
+  /**
+   * An id from another registry than the application's would name another schema. A proxy or a container can
+   * give the cluster's registry another address. That is assumed only if the subject already has the schema.
+   */
+  async #chooseRegistry(
+    text: string,
+  ): Promise<{ readonly client: RegistryClient; readonly isAssumed: boolean }> {
+    if (this.#configured !== undefined) return { client: this.#configured, isAssumed: false };
     const address = normalizeUrl(text);
-    const { registries, brokerHosts } = this.#known;
-    const found = registries.find(({ urls }) => urls.some((url) => normalizeUrl(url) === address));
-    if (address !== undefined && found !== undefined) return found.client;
-    const url = brokerHosts
-      .map((host) => (host.includes(':') ? `[${host}]` : host) + BROKER_PORT_AND_PATH)
-      .flatMap((rest) => [`http://${rest}`, `https://${rest}`])
-      .find((candidate) => normalizeUrl(candidate) === address);
-    if (address !== undefined && url !== undefined) return new RegistryClient({ url });
-    throw new RegistryError(
-      'REJECTED',
-      `The source does not know the registry ${JSON.stringify(text.slice(0, 200))}. ${ADVICE.slice(0, -1)}`,
-    );
+    if (address === undefined) throw toUnknownRegistryError(text);
+    const isSame = (url: string): boolean => normalizeUrl(url) === address;
+    const ofConverter = this.#known.registries.find(({ urls }) => urls.some(isSame));
+    if (ofConverter !== undefined) return { client: ofConverter.client, isAssumed: false };
+    const cluster = await (this.#cluster ??= this.#known.findClusterRegistry());
+    const isAssumed = !cluster.urls.some(isSame);
+    if (isAssumed && !address.endsWith(BUILT_IN_PATH)) throw toUnknownRegistryError(text);
+    return { client: await cluster.connect(), isAssumed };
   }
+}
+
+function toUnknownRegistryError(url: string): RegistryError {
+  return new RegistryError(
+    'REJECTED',
+    `The source does not know the registry ${JSON.stringify(url.slice(0, 200))}. ${ADVICE.slice(0, -1)}`,
+  );
 }
 
 function describeFailure(topic: string, { message }: RegistryError): string {
@@ -153,7 +166,7 @@ function describeFailure(topic: string, { message }: RegistryError): string {
 
 function normalizeUrl(text: string): string | undefined {
   const url = URL.parse(text);
-  if (url === null) return undefined;
-  const host = url.hostname.replaceAll(/[[\]]/g, '').replace(LOOPBACK, 'localhost');
+  if (url === null || !/^https?:$/.test(url.protocol)) return undefined;
+  const host = url.hostname.replace(LOOPBACK_HOST, 'localhost');
   return `${url.protocol}//${host}:${url.port}${url.pathname.replace(/\/$/, '')}`;
 }

@@ -1,0 +1,106 @@
+// Finds the built-in schema registry of a source's cluster, from the config in which a broker advertises it.
+//
+// Invariants:
+// - Every address comes from a broker, and is used only after it has responded with the cluster's id.
+// - The Kafka client's credentials go only over HTTPS, to a server that the client's CAs vouch for.
+
+import type { Kafka } from '@moldau/client';
+import { MoldauError } from '@moldau/primitives';
+import { type KafkaCredentials, withKafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
+import {
+  RegistryClient,
+  type RegistryClientOptions,
+  RegistryError,
+} from '@moldau/schemas/client/registry-client';
+import { RegistryConnection } from '@moldau/schemas/client/registry-connection';
+import { isPlainObject } from '@moldau/schemas/data/schema';
+import { isRejection } from '../sink/retry.ts';
+
+const CONFIG = 'moldau.schema.registry.advertised.urls';
+/** For a source that may not read the broker's configs. */
+const DEFAULT_URLS = 'https://127.0.0.1:9080/schema-registry,http://127.0.0.1:9080/schema-registry';
+export const LOOPBACK_HOST = /^(?:localhost|127\.0\.0\.1|\[::1\])$/;
+
+export interface ClusterFacts {
+  readonly clusterId: string | null;
+  readonly brokerHosts: readonly string[];
+  /** The value of the broker's config. Undefined if it is unknown. */
+  readonly advertised: string | undefined;
+  readonly credentials: KafkaCredentials;
+}
+
+interface Identity {
+  readonly scope?: { readonly clusters?: Readonly<Record<string, unknown>> };
+}
+
+export class ClusterRegistry {
+  readonly urls: readonly string[];
+  readonly #facts: ClusterFacts;
+  #client: Promise<RegistryClient> | undefined;
+
+  constructor(facts: ClusterFacts) {
+    this.#facts = facts;
+    const hosts = facts.brokerHosts.map((host) => (host.includes(':') ? `[${host}]` : host));
+    const urls = (facts.advertised ?? DEFAULT_URLS).split(',').flatMap((text) => {
+      const url = URL.parse(text.trim());
+      if (url === null || !/^https?:$/.test(url.protocol)) return [];
+      // A listener on all interfaces advertises a loopback address too.
+      const names = [...(LOOPBACK_HOST.test(url.hostname) ? hosts : []), url.hostname];
+      return names.map((hostname) => Object.assign(new URL(url), { hostname }).href);
+    });
+    this.urls = [...new Set(urls)];
+  }
+
+  /** @throws KafkaError */
+  static async find({ admin, cluster }: Kafka, signal: AbortSignal): Promise<ClusterRegistry> {
+    const { brokers, clusterId } = await admin.cluster.describe({ signal });
+    const configs = await admin.configs
+      .describe({ type: 'broker', name: String(brokers[0]!.id) }, { signal, names: [CONFIG] })
+      .catch((error: unknown) => {
+        if (!isRejection(error)) throw error;
+        return undefined;
+      });
+    return new ClusterRegistry({
+      clusterId,
+      brokerHosts: brokers.map(({ host }) => host),
+      advertised: configs?.get(CONFIG)?.value ?? undefined,
+      credentials: cluster.credentials(),
+    });
+  }
+
+  /**
+   * Returns a client for the first address that serves the cluster. It also remembers a failure.
+   *
+   * @throws RegistryError, which is retriable if an address is unavailable
+   */
+  connect(): Promise<RegistryClient> {
+    return (this.#client ??= this.#probe());
+  }
+
+  async #probe(): Promise<RegistryClient> {
+    let failure = new RegistryError('ACCESS_DENIED', `No address in ${CONFIG} serves the source's cluster`);
+    for (const url of this.urls)
+      try {
+        const options = this.#toOptions(url);
+        const request = { method: 'GET', path: '/v1/metadata/id', isValid: isPlainObject } as const;
+        const { scope } = (await new RegistryConnection(options).send(request)) as Identity;
+        if (scope?.clusters?.['kafka-cluster'] === this.#facts.clusterId) return new RegistryClient(options);
+      } catch (error) {
+        if (!(error instanceof RegistryError)) throw error;
+        if (!failure.retriable) failure = error;
+      }
+    throw failure;
+  }
+
+  #toOptions(url: string): RegistryClientOptions {
+    const { credentials } = this.#facts;
+    if (!url.startsWith('https:') || (credentials.tls ?? false) === false) return { url };
+    try {
+      return withKafkaCredentials({ url }, credentials);
+    } catch (cause) {
+      throw cause instanceof MoldauError
+        ? new RegistryError('ACCESS_DENIED', cause.message, { cause })
+        : cause;
+    }
+  }
+}
