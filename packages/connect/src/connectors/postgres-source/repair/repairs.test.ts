@@ -172,6 +172,7 @@ test('a changed or new outbox table is never copied, and is reported if it can l
   for (const [change, hasAllTables, isReported] of [
     [{ key: ['id', 'n'] }, false, false],
     [{ entry: 2 }, false, true],
+    [{ name: 'renamed' }, false, true],
     [{ oid: 2, entry: 2 }, false, true],
     [{ oid: 2, entry: 2, name: 'new' }, false, true],
     [{ oid: 2, entry: 0, name: 'new' }, false, true],

@@ -201,9 +201,10 @@ export class SnapshotPlan {
       (!known.has(table.oid) &&
         ((table.oid > this.#newestOid && !hasAllTables) || this.#config.includesInSnapshot(table)));
     // A copy would repeat the events that the stream has, and send the others out of order.
-    const isNewOutbox = (table: CapturedTable): boolean => table.oid > this.#newestOid && hasEvents(table);
+    const isStreamedOutbox = (table: CapturedTable): boolean =>
+      (table.oid > this.#newestOid || known.has(table.oid)) && hasEvents(table);
     this.request(
-      (table) => isWanted(table) && !isNewOutbox(table) && !formerNames.has(qualify(table)),
+      (table) => isWanted(table) && !isStreamedOutbox(table) && !formerNames.has(qualify(table)),
       'first',
     );
     // A new table can be captured late, for example once it has a primary key.
