@@ -193,9 +193,13 @@ async function assertEvents(f: Fixture, expected: readonly string[]): Promise<vo
 }
 
 async function checkRejected(f: Fixture, config: Record<string, string>): Promise<void> {
-  await f.sql(ROUTED_TABLE);
+  await f.sql(`${ROUTED_TABLE} alter table events add grid int[]`);
   await f.start({ ...ROUTER, ...config, 'message.prefix.include.list': 'audit' });
   const cases = [
+    [
+      "insert into events values ('d', 'a', 'a', 'odd', '[2:2][1:1]={{1}}')",
+      /Cannot convert.*"payload":"odd"/,
+    ],
     ["insert into events values ('a', null, 'a', 'unrouted')", /aggregatetype.*"payload":"unrouted"/],
     ["insert into events values ('b', 'not valid', 'a', 'misrouted')", /INVALID_.*"payload":"misrouted"/s],
     ["insert into events values ('c', 'a', 'a', repeat('x', 70000000))", /row exceeds the limit of 64 MiB/],

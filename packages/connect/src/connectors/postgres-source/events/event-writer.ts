@@ -17,6 +17,7 @@ import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import { type CaptureConfig, qualify } from '../capture-config.ts';
 import type { RawEvent, RejectedEvents } from '../outbox/rejected-events.ts';
 import type { LogicalMessage, RowChange, Tuple } from '../server/pgoutput.ts';
+import { TableFailure } from '../table-failure.ts';
 import { encodeBinary } from '../values/value-format.ts';
 import {
   FORMAT_VERSION,
@@ -125,11 +126,35 @@ export class EventWriter {
     const source = this.#toSource(format.table, origin, lsn, marker);
     const mark = isFirstCopy ? INSERT_MARK : COPY_MARK;
     const header = format.marksInserts ? mark : null;
-    this.#add(format, 'r', format.toKey(tuple), null, format.toRow(tuple), source, null, header);
+    try {
+      this.#add(format, 'r', format.toKey(tuple), null, format.toRow(tuple), source, null, header);
+    } catch (error) {
+      this.#setRowAside(format, tuple, lsn, error);
+    }
   }
 
   /** @param isCopying true while the table waits for a copy, so that an update can be a row's first event */
-  addChange(
+  addChange(format: TableFormat, change: RowChange, origin: Origin, isCopying: boolean): void {
+    try {
+      this.#addChange(format, change, origin, isCopying);
+    } catch (error) {
+      this.#setRowAside(format, change.kind === 'insert' ? change.row : undefined, change.lsn, error);
+    }
+  }
+
+  /**
+   * Sets an outbox row aside if one of its values cannot be converted. Rethrows any other error.
+   *
+   * @param row undefined for an update or a delete, which is no event
+   */
+  #setRowAside(format: TableFormat, row: Tuple | undefined, lsn: number, error: unknown): void {
+    if (!(format.hasEvents && error instanceof TableFailure)) throw error;
+    if (row === undefined) return;
+    const content = Buffer.from(JSON.stringify({ after: format.toTextRow(row) }));
+    this.addRejected({ lsn, origin: qualify(format.table), content }, error.message);
+  }
+
+  #addChange(
     format: TableFormat,
     { kind, lsn, old, row }: RowChange,
     origin: Origin,

@@ -164,6 +164,12 @@ export class TableFormat {
     return { row, unavailable };
   }
 
+  /** Returns PostgreSQL's text of each column that is neither excluded nor masked. It cannot fail. */
+  toTextRow(tuple: Tuple): Row {
+    const fields = this.#fields.filter(({ isMasked }) => !isMasked);
+    return Object.fromEntries(fields.map(({ name, index }) => [name, tuple[index]]));
+  }
+
   /** Converts an old tuple. As in Debezium, a required field outside the replica identity has a stand-in. */
   toOldRow(tuple: Tuple): Row {
     const row: Row = {};
