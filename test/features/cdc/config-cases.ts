@@ -147,6 +147,45 @@ export const CASES: CaseTable = {
     assert.deepEqual((await f.events('t_routed', 6)).map(brief), ['r1', 'r2', 'd1', 'd2', 'r3', 'r4']);
   },
 
+  async 'a table is set aside if its routed topic rejects it, or if its topic is denied'(f) {
+    const authorizer = [
+      'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'allow.everyone.if.no.acl.found=true',
+    ];
+    await f.useBroker(
+      await f.startBroker(
+        f.options.scratch(),
+        authorizer.flatMap((line) => ['--set', line]),
+      ),
+    );
+    const topic = { resourceType: 'topic', resourceName: `${f.name}.public.denied` } as const;
+    await f.kafka.admin.acls.create({
+      ...topic,
+      principal: 'User:*',
+      host: '*',
+      operation: 'all',
+      permission: 'deny',
+    });
+    for (const name of ['denied', 'large', 'other'])
+      await f.sql(`create table ${name} (id int primary key, v text)`);
+    const config = { ...debezium(f), 'topic.creation.default.partitions': 1 };
+    await f.start(config);
+    await f.sql('insert into denied values (1); insert into other values (1)');
+    await f.events('other', 1);
+    await f.waitUntilSetAside(/public\.denied is set aside/);
+    await f.start({
+      ...config,
+      'table.exclude.list': 'public.denied',
+      transforms: 'a',
+      'transforms.a.type': 'org.apache.kafka.connect.transforms.RegexRouter',
+      'transforms.a.regex': '.*',
+      'transforms.a.replacement': `${f.name}.public.all`,
+    });
+    await f.sql("insert into large values (1, repeat('x', 2000000)); insert into other values (2)");
+    assert.deepEqual((await f.events('all', 1)).map(brief), ['c2']);
+    await f.waitUntilSetAside(/public\.large is set aside/);
+  },
+
   async 'skip.messages.without.change omits an update of an excluded column'(f) {
     await f.sql('create table t (id int primary key, n int, seen int); alter table t replica identity full');
     await f.start({ 'skip.messages.without.change': true, 'column.exclude.list': 'public.t.seen' });

@@ -106,6 +106,18 @@ export const CASES: CaseTable = {
     await db.waitUntilEqual('t');
   },
 
+  async 'reports the outbox events that the publication has omitted for a while'(f) {
+    await f.sql('create table outbox (id int primary key, message text)');
+    const config = { 'outbox.topics': 'events', 'outbox.table': 'public.outbox' };
+    await f.start(config);
+    await f.start(config);
+    assert.doesNotMatch(f.status.warning ?? '', /lost/);
+    await f.sql(`alter publication ${f.slot} set (publish = 'delete');
+      alter publication ${f.slot} set (publish = 'insert, update, delete, truncate')`);
+    await f.start(config);
+    assert.match(f.status.warning!, /events may be lost.*public\.outbox/);
+  },
+
   async 'copies a table once if the stream has changes from before its migration'(f) {
     const db = await MigratedDatabase.create(f, PLAN + plain('a') + plain('b'));
     await db.start();

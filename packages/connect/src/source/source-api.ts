@@ -115,6 +115,8 @@ export interface RecoveryPoint {
 /** Lets a source repair its topics. The asynchronous methods throw RetriableError or KafkaError. */
 export interface SourceTopics {
   findTransformEffect(topic: string): TransformEffect;
+  /** Returns the original topic of the largest record that the last transaction has routed to this one. */
+  findOrigin(topic: string): string | undefined;
   /** Omits the topics that do not exist, or that the source may not describe. */
   describe(topics: readonly string[]): Promise<TopicExtents>;
   /** Yields the keys of the committed records, one partition after the other. A batch can be empty. */

@@ -80,6 +80,8 @@ interface Batch {
 export class SourceProducer {
   readonly #options: SourceProducerOptions;
   readonly #knownTopics = new Set<string>();
+  /** See `findOrigin`. */
+  readonly #origins = new Map<string, { readonly topic: string | undefined; readonly bytes: number }>();
   readonly #rejecting = new RejectingTopics();
   #producer: TransactionalProducer | undefined;
   #producerId = -1;
@@ -158,6 +160,7 @@ export class SourceProducer {
     const { kafka, conversion, scope } = this.#options;
     return {
       findTransformEffect: (topic) => conversion.transform?.findEffect(topic) ?? 'keeps-keys',
+      findOrigin: (topic) => this.#origins.get(topic)?.topic,
       describe: (topics) => this.#read(() => describeExtents(kafka, topics, scope.signal)),
       checkRecords: (records) => this.#read(() => checkRecords(kafka, records, scope.signal)),
       findCommitted: (topic, starts) =>
@@ -188,6 +191,7 @@ export class SourceProducer {
     const { kafka, connector, scope, onCommitted } = this.#options;
     if (producer !== this.#producer)
       throw new RetriableError('An earlier transaction has failed. Call transactions() again.');
+    this.#origins.clear();
     const counts = new Map<string, number>();
     const changed: Offsets = new Map();
     let stored: StoredRecord[] = [];
@@ -302,6 +306,8 @@ export class SourceProducer {
       try {
         serialized = serializeRecord(record, config.topic, conversion);
         if (serialized instanceof Promise) serialized = await serialized;
+        if (serialized !== undefined && serialized.topic !== record.topic)
+          this.#noteOrigin(record, serialized);
         // A router can take the topic from the record's data.
         if (serialized !== undefined && internalTopics.includes(serialized.topic))
           throw new DataError(`A source cannot write to the internal topic ${serialized.topic}.`);
@@ -321,6 +327,12 @@ export class SourceProducer {
       if (record.fallback !== undefined) batch.fallbacks.set(serialized.record, record.fallback);
     }
     return byTopic;
+  }
+
+  #noteOrigin({ topic }: SourceRecord, routed: SerializedRecord): void {
+    const bytes = routed.record.value?.length ?? 0;
+    if (bytes >= (this.#origins.get(routed.topic)?.bytes ?? 0))
+      this.#origins.set(routed.topic, { topic, bytes });
   }
 
   /** Creates a missing topic, if the source is configured to (KIP-158). */

@@ -16,6 +16,7 @@ import {
   type SourceContext,
   type SourceProgress,
 } from '../../connector.ts';
+import { allowsFallback } from '../../source/rejecting-topics.ts';
 import type { SourceTransaction, SourceTransactions, WrittenRecord } from '../../source/source-api.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import { toUuid } from '../unavailable-values.ts';
@@ -388,7 +389,7 @@ export class CaptureSession {
     const earlier = new Set(plan.names);
     await this.#newOutboxes.update(publication);
     const replaced = plan.update(publication, (table) => repairs.hasEvents(table));
-    this.#work.migrations.update(definitions, replaced);
+    repairs.onUnstreamed(this.#work.migrations.update(definitions, replaced));
     for (const table of earlier.difference(new Set(plan.names)))
       logger.warn({ event: 'postgres.table_released', table }, 'the table is no longer captured');
     const tables = new Map(
@@ -398,7 +399,10 @@ export class CaptureSession {
     );
     for (const [name, table] of tables) {
       if (status.tables.has(name)) continue;
-      await this.#transactions.createTopic(config.topicOf(table));
+      await this.#transactions.createTopic(config.topicOf(table)).catch((error: unknown) => {
+        // The table's first record is denied too, which sets only that table aside.
+        if (!allowsFallback(error)) throw error;
+      });
       logger.info(
         { event: 'postgres.table_captured', table: name, topic: config.topicOf(table) },
         'capturing a table',

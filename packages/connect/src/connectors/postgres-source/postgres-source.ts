@@ -114,6 +114,8 @@ export const postgresSource = defineSource({
 
 /** The remedies of the client and of the driver are not the source's. */
 function addRemedy(error: unknown): never {
+  if (error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED')
+    throw new ConnectorFailure(error.message, { cause: error });
   const kind = error instanceof KafkaError ? classifyRecordError(error) : undefined;
   const remedy = kind ?? (ENCODING_STATES.includes(stateOf(error) ?? '') ? 'encoding' : undefined);
   if (remedy === undefined) throw error;

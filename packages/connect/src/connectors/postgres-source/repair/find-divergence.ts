@@ -117,7 +117,8 @@ function* comparePartitions(before: TableDefinition, after: TableDefinition): Ge
   if (remaining.size > 0) yield { extent: 'rows', reason: 'A partition was dropped or detached.' };
 }
 
-function* compareStreaming(before: TableDefinition, after: TableDefinition): Generator<Divergence> {
+/** Yields the reasons for which the stream can have lacked a table between two of its definitions. */
+export function* compareStreaming(before: TableDefinition, after: TableDefinition): Generator<Divergence> {
   if (before.membership?.some((version) => after.membership?.includes(version) !== true) === true)
     yield { extent: 'rows', reason: 'The publication can have omitted its changes for a while.' };
   if (typeof before.storage === 'number' && before.storage !== after.storage && before.file !== after.file)

@@ -17,7 +17,7 @@ import type { DefinedTable, TableDefinition } from '../server/table-definitions.
 import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
 import { toPages } from '../stored-states.ts';
 import { listElements } from '../values/array-literal.ts';
-import { type Divergence, findDivergence, widest } from './find-divergence.ts';
+import { compareStreaming, type Divergence, findDivergence, widest } from './find-divergence.ts';
 import { compareLabel, compareShape, type PublishedShape } from './published-shape.ts';
 
 /** A migration can drop a table, and create it again later. */
@@ -80,13 +80,21 @@ export class Migrations {
    *
    * @param tables must have been read before the snapshot of a table's first copy
    * @param replaced the result of that update
+   * @returns the outbox tables whose events the stream can have lacked for a while
    */
-  update(tables: readonly DefinedTable[], replaced: readonly CapturedTable[]): void {
+  update(tables: readonly DefinedTable[], replaced: readonly CapturedTable[]): CapturedTable[] {
     const { config, topics } = this.#options;
     const replacedOids = new Set(replaced.map(({ oid }) => oid));
-    const states = tables.filter(
-      ({ table }) => topics.findTransformEffect(config.topicOf(table)) !== 'makes-events',
+    const { states = [], outboxes = [] } = Object.groupBy(tables, ({ table }) =>
+      config.roleOf(table) === 'outbox' ||
+      topics.findTransformEffect(config.topicOf(table)) === 'makes-events'
+        ? 'outboxes'
+        : 'states',
     );
+    const interrupted = outboxes.filter(({ table, definition }) => {
+      const before = this.#definitions.get(qualify(table));
+      return before?.oid === table.oid && [...compareStreaming(before, definition)].length > 0;
+    });
     for (const current of states) {
       const before = this.#definitions.get(qualify(current.table));
       const divergence = widest([
@@ -99,12 +107,13 @@ export class Migrations {
       if (divergence !== undefined) this.#respond(current, divergence);
     }
     this.omissions = states.flatMap((current) => describeOmissions(current, config));
-    const definitions = new Map(states.map(({ table, definition }) => [qualify(table), definition]));
+    const definitions = new Map(tables.map(({ table, definition }) => [qualify(table), definition]));
     const former = [...this.#definitions].filter(([name]) => !definitions.has(name));
     for (const [name] of former) this.#responses.delete(name);
     const entries = [...former.slice(-MAX_FORMER_TABLES), ...definitions];
     this.isChanged ||= JSON.stringify(entries) !== JSON.stringify([...this.#definitions]);
     this.#definitions = new Map(entries);
+    return interrupted.map(({ table }) => table);
   }
 
   /** Notes a partition that the stream has changes of. It can be dropped before the next update. */

@@ -253,7 +253,10 @@ async function open(raw: RawConfig, stored: Readonly<Record<string, SourceOffset
   plan.update(PUBLICATION);
   const clock = { now: () => nowMs };
   const { transform } = planned!.conversion(clock as never);
-  const topics = { findTransformEffect: (topic: string) => transform?.findEffect(topic) ?? 'keeps-keys' };
+  const topics = {
+    findOrigin: () => undefined,
+    findTransformEffect: (topic: string) => transform?.findEffect(topic) ?? 'keeps-keys',
+  };
   const repairs = new Repairs({ config, plan, topics, clock, logger: recordInto([]) }, stored.repairs);
   const store = () =>
     JSON.parse(JSON.stringify({ ...stored, ...plan.toOffsets(), ...repairs.toOffsets() })) as typeof stored;

@@ -15,7 +15,7 @@ import type { Clock } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError } from '../../../connector.ts';
 import { asSentence } from '../../../sink/retry.ts';
 import type { SourceRecord } from '../../../source/source-api.ts';
-import { classifyRecordError } from '../../../source/source-record.ts';
+import { allowsFallback } from '../../../source/rejecting-topics.ts';
 import { qualify } from '../capture-config.ts';
 import type { SnapshotContext } from '../snapshot/snapshot-context.ts';
 import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
@@ -40,7 +40,9 @@ interface SetAsideOptions {
   readonly logger: Logger;
 }
 
-type Session = Pick<SnapshotContext, 'config' | 'plan' | 'repairs'>;
+type Session = Pick<SnapshotContext, 'config' | 'plan' | 'repairs'> & {
+  readonly topics: Pick<SnapshotContext['topics'], 'findOrigin'>;
+};
 
 export class SetAsideTables {
   readonly #options: SetAsideOptions;
@@ -62,9 +64,10 @@ export class SetAsideTables {
   }
 
   /** Returns the error with which the session ends. It is retriable if a table has been set aside. */
-  onFailure(error: unknown, { config, plan, repairs }: Session): unknown {
+  onFailure(error: unknown, { config, plan, repairs, topics }: Session): unknown {
     if (!(error instanceof ConnectorFailure)) return error;
-    const topic = error instanceof TableFailure ? config.topicOf(error.table) : findRejectingTopic(error);
+    const topic =
+      error instanceof TableFailure ? config.topicOf(error.table) : findRejectingTopic(error, topics);
     const table = plan.tables.find((each) => config.topicOf(each) === topic);
     if (table === undefined || plan.isSuspended(table.oid)) return error;
     if (config.configs['event.processing.failure.handling.mode'] === 'fail') return error;
@@ -127,8 +130,9 @@ class RejectedRecord extends ConnectorFailure {
   }
 }
 
-function findRejectingTopic(error: ConnectorFailure): string | undefined {
+function findRejectingTopic(error: ConnectorFailure, topics: Session['topics']): string | undefined {
   if (error instanceof RejectedRecord) return error.topic;
   const { cause } = error;
-  return cause instanceof KafkaError && classifyRecordError(cause) !== undefined ? cause.topic : undefined;
+  if (!(cause instanceof KafkaError && allowsFallback(cause)) || cause.topic === undefined) return undefined;
+  return topics.findOrigin(cause.topic) ?? cause.topic;
 }

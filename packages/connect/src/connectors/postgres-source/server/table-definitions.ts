@@ -158,7 +158,7 @@ export async function readTableDefinitions(
   captured: readonly CapturedTable[],
 ): Promise<DefinedTable[]> {
   const tables = new Map(
-    captured.filter((table) => config.roleOf(table) === 'data').map((table) => [table.oid, table]),
+    captured.filter((table) => config.roleOf(table) !== 'signal').map((table) => [table.oid, table]),
   );
   const rows = await connection.query<DefinitionRow>(DEFINITIONS_QUERY, [
     [...tables.keys()],
