@@ -87,7 +87,7 @@ export const CASES: CaseTable = {
       'transforms.route.regex': '.*',
       'transforms.route.replacement': 'connect-configs',
     });
-    await f.waitForFailure(/internal topic connect-configs/);
+    await f.waitUntilSetAside(/internal topic connect-configs/);
   },
 
   async 'a signal with a costly pattern is ignored'(f) {
