@@ -39,7 +39,7 @@ export const CASES: CaseTable = {
       'update a set n = 7; alter table a drop constraint a_pkey, add primary key (n); delete from b; drop table b',
     );
     await f.start();
-    assert.deepEqual((await f.events('a', 4)).map(brief), ['r1', 'u1', 't', 'r7']);
+    assert.deepEqual((await f.events('a', 5)).map(brief), ['r1', 'u1', 'd1', '-1', 'r7']);
     assert.deepEqual((await f.events('b', 3)).map(brief), ['r2', 'd2', '-2']);
   },
 
@@ -85,7 +85,11 @@ export const CASES: CaseTable = {
 
   async 'the sink refuses a truncate that is not ordered with the rows'(f) {
     await f.sql(table('a', 1));
-    await f.start({ ...WITH_SCHEMAS, 'topic.creation.default.partitions': 2 });
+    await f.start({
+      ...WITH_SCHEMAS,
+      'offset.mismatch.strategy': 'trust_offset',
+      'topic.creation.default.partitions': 2,
+    });
     await f.sql('truncate a; insert into a select generate_series(2, 50)');
     const replica = await f.replicate('create table a (id int primary key, n int)', ['a']);
     await assert.rejects(replica.waitUntilEqual(), /several partitions/);

@@ -42,7 +42,7 @@ export const CASES: CaseTable = {
     ])
       await f.sql(statement);
     await f.start();
-    const events = await f.events('t', 7);
+    const events = await f.events('t', 10);
     assert.deepEqual(
       events.map(({ key, value }) => [key, value?.after]),
       [
@@ -51,9 +51,12 @@ export const CASES: CaseTable = {
         [{ id: 2 }, { id: 2, a: 'default', n: 5 }],
         [{ number: 1 }, null],
         [{ number: 1 }, undefined],
-        // The key has another name now, so the table is replaced.
-        [null, null],
+        // The key has another name now, so the former keys are deleted.
+        [{ id: 2 }, null],
+        [{ id: 2 }, undefined],
         [{ number: 2 }, { number: 2, a: 'default', n: '5' }],
+        [{ id: 1 }, null],
+        [{ id: 1 }, undefined],
       ],
     );
   },

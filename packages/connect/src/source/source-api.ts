@@ -25,6 +25,8 @@ export interface SourceRecord {
   readonly partition?: number;
   /** True if the key and the value are bytes or null, which bypass the transforms and the converters. */
   readonly isSerialized?: boolean;
+  /** Replaces the converted key, for example to delete a key that has an earlier schema. */
+  readonly keyBytes?: Uint8Array;
   /**
    * True if the external system changes the schemas on its own, as a database does in a migration. If a
    * subject rejects such a schema, the converter sets its compatibility to NONE, unless a user has set one.
@@ -114,6 +116,8 @@ export interface RecoveryPoint {
 
 /** Lets a source repair its topics. The asynchronous methods throw RetriableError or KafkaError. */
 export interface SourceTopics {
+  /** Returns the bytes that the key converter writes for the key of a table. */
+  encodeKey(topic: string, schema: DataSchema, key: unknown): Promise<Uint8Array | null>;
   findTransformEffect(topic: string): TransformEffect;
   /** Returns the original topic of the largest record that the last transaction has routed to this one. */
   findOrigin(topic: string): string | undefined;
@@ -169,6 +173,7 @@ export interface TopicExtents {
 
 /** The offsets are sums over all partitions. */
 export interface TopicExtent {
+  readonly partitions: number;
   readonly id: string | undefined;
   readonly startOffset: number;
   readonly endOffset: number;
@@ -178,6 +183,9 @@ export interface StoredKey {
   readonly partition: number;
   /** Null if the record has no key, and undefined if the key converter cannot read it. */
   readonly key: unknown;
+  readonly bytes: Uint8Array | null;
+  /** The record's header `__moldau.types`, if it has one. */
+  readonly types: Uint8Array | null;
   readonly isTombstone: boolean;
 }
 

@@ -41,7 +41,12 @@ import { findLastFailover, findRecoveryPoints, rejectDrill } from '../cluster-re
 import { allowsFallback, RejectingTopics } from './rejecting-topics.ts';
 import type { SourceConfig } from './source-config.ts';
 import { canonicalJson, type OffsetsTopic } from './source-offsets.ts';
-import { classifyRecordError, type SerializedRecord, serializeRecord } from './source-record.ts';
+import {
+  classifyRecordError,
+  type SerializedRecord,
+  serializeKey,
+  serializeRecord,
+} from './source-record.ts';
 import { checkRecords, describeExtents, findCommitted, readKeys } from './source-topics.ts';
 import type { SourceWrites } from './source-writes.ts';
 import { specifyTopic } from './topic-creation.ts';
@@ -165,6 +170,7 @@ export class SourceProducer {
       checkRecords: (records) => this.#read(() => checkRecords(kafka, records, scope.signal)),
       findCommitted: (topic, starts) =>
         this.#read(() => findCommitted(kafka, { topic, starts, producerId: this.#producerId }, scope.signal)),
+      encodeKey: async (topic, schema, value) => await serializeKey(topic, { schema, value }, conversion),
       readKeys: (topic) => {
         const keys = readKeys(kafka, topic, conversion.key, scope.signal);
         return { next: () => this.#read(() => keys.next()) };

@@ -47,6 +47,7 @@ const RECORD_RULES: OptionRules<SourceRecord> = {
   timestamp: true,
   partition: true,
   isSerialized: 'boolean',
+  keyBytes: true,
   hasExternalSchemas: 'boolean',
   fallback: true,
 };
@@ -95,7 +96,7 @@ export function serializeRecord(
         });
   if (output === undefined) return undefined;
   const isExternal = record.hasExternalSchemas === true;
-  const key = serialize(conversion.key, output.key, output.topic, isExternal);
+  const key = record.keyBytes ?? serialize(conversion.key, output.key, output.topic, isExternal);
   const writeValue = (): Bytes | Promise<Bytes> =>
     serialize(conversion.value, output.value, output.topic, isExternal);
   if (key instanceof Promise)
@@ -104,6 +105,15 @@ export function serializeRecord(
   return value instanceof Promise
     ? value.then((bytes) => toSerialized(output, key, bytes))
     : toSerialized(output, key, value);
+}
+
+/** Converts a key whose schema is external, without the transforms. */
+export function serializeKey(
+  topic: string,
+  { schema, value }: Data,
+  conversion: Conversion,
+): Bytes | Promise<Bytes> {
+  return serialize(conversion.key, toData(schema, value, false), topic, true);
 }
 
 function toSerialized(

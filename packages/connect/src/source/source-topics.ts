@@ -30,6 +30,7 @@ import type {
   WrittenRecord,
 } from './source-api.ts';
 import type { Converter } from '../converters/converter.ts';
+import { TYPES_HEADER } from '../converters/field-types.ts';
 
 const ABSENT_TOPIC_ERRORS = ['UNKNOWN_TOPIC_OR_PARTITION', 'TOPIC_AUTHORIZATION_FAILED'];
 /** `findCommitted` runs within a transaction, which must not time out. */
@@ -54,8 +55,13 @@ export async function describeExtents(
   const ends = await listOffsets(kafka, described, 'latest', signal);
   const sum = (offsets: readonly number[] = []): number => offsets.reduce((total, each) => total + each, 0);
   const topics = new Map<string, TopicExtent>();
-  for (const { name, id } of described)
-    topics.set(name, { id, startOffset: sum(starts.get(name)), endOffset: sum(ends.get(name)) });
+  for (const { name, id, partitions } of described)
+    topics.set(name, {
+      id,
+      partitions: partitions.length,
+      startOffset: sum(starts.get(name)),
+      endOffset: sum(ends.get(name)),
+    });
   return { clusterId: kafka.cluster.image.clusterId, topics };
 }
 
@@ -68,21 +74,24 @@ export async function* readKeys(
 ): AsyncGenerator<readonly StoredKey[], void> {
   const ends = await listOffsets(kafka, await describeExisting(kafka, [topic], signal), 'latest', signal);
   for (const [partition, endOffset] of (ends.get(topic) ?? []).entries()) {
-    const fetched: { readonly bytes: Uint8Array | null; readonly isTombstone: boolean }[] = [];
+    const fetched: Omit<StoredKey, 'key'>[] = [];
     const reader = new StateReader(kafka.cluster, {
       topic,
       partitions: [partition],
       signal,
       apply(batch) {
-        for (const { key, value } of recordsOf(batch))
-          fetched.push({ bytes: key && Buffer.from(key), isTombstone: value === null });
+        for (const { key, value, headers } of recordsOf(batch)) {
+          const types = headers.find((header) => header.key === TYPES_HEADER)?.value ?? null;
+          const bytes = key && Buffer.from(key);
+          fetched.push({ partition, bytes, types: types && Buffer.from(types), isTombstone: value === null });
+        }
       },
     });
     while (reader.position(partition) < endOffset) {
       await reader.poll();
       const keys: StoredKey[] = [];
-      for (const { bytes, isTombstone } of fetched.splice(0))
-        keys.push({ partition, key: bytes && (await decodeKey(bytes, topic, converter)), isTombstone });
+      for (const stored of fetched.splice(0))
+        keys.push({ ...stored, key: stored.bytes && (await decodeKey(stored.bytes, topic, converter)) });
       yield keys;
     }
   }

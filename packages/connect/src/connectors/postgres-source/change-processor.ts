@@ -172,8 +172,10 @@ export class ChangeProcessor {
       for (const table of change.oids.map((oid) => this.#getTable(oid))) {
         if (table.role !== 'data' || plan.isCopied(table.format.table.oid, xid)) continue;
         this.#snapshot.beforeChange(table.format, xid);
-        if (!config.skippedOperations.includes('t'))
-          events.addTruncate(table.format, transaction, change.lsn);
+        if (config.skippedOperations.includes('t')) continue;
+        if (this.#context.repairs.replacesTruncate(table.format.table, 'truncate'))
+          plan.request(({ oid }) => oid === table.format.table.oid, 'repair');
+        else events.addTruncate(table.format, transaction, change.lsn);
       }
       return;
     }

@@ -119,6 +119,11 @@ export const CONFIG_DEF = {
     nonEmptyString('any text. When it changes, snapshot.request.tables are repaired'),
   ),
   'snapshot.request.tables': patterns('the tables of that request. Default: all'),
+  'stable.key.schemas': boolean(
+    'whether the integers of a key are always int64, and its fields have no defaults, so that a migration ' +
+      "from integer to bigint keeps each key's bytes and partition. Default with the short name: true",
+    { default: false },
+  ),
   'migration.copy.max.rows': integer(
     'the estimated rows up to which a table is copied again after a migration. A larger table is reported, and with 0 every table. Default with the short name: 10000000',
     { default: 0 },
@@ -235,6 +240,7 @@ export const CONFIG_DEF = {
 export type SourceConfigs = ParsedConfig<typeof CONFIG_DEF>;
 
 export const SHORT_NAME_DEFAULTS = {
+  'stable.key.schemas': 'true',
   'publish.via.partition.root': 'true',
   'skipped.operations': 'none',
   'offset.mismatch.strategy': 'repair',

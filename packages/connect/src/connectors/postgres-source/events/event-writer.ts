@@ -13,6 +13,8 @@ import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import type { SourceRecord } from '../../../source/source-api.ts';
 import { COPY_HEADER, INSERT_HEADER } from '../../../sink/insert-journal.ts';
+import { TYPES_HEADER } from '../../../converters/field-types.ts';
+import { FORMER_KEY_HEADER, type FormerKeyKind } from '../../former-key-header.ts';
 import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import { type CaptureConfig, qualify } from '../capture-config.ts';
 import type { RawEvent, RejectedEvents } from '../outbox/rejected-events.ts';
@@ -64,6 +66,15 @@ export interface EventTime {
   readonly ms: number;
   readonly us: number;
   readonly ns: ExactNumber;
+}
+
+/** A key of the topic that the source no longer writes. */
+export interface FormerKey {
+  readonly kind: FormerKeyKind;
+  readonly bytes: Uint8Array;
+  readonly partition: number;
+  /** The TYPES_HEADER of its last record. */
+  readonly types: Uint8Array | null;
 }
 
 type Header = readonly [string, string | Uint8Array];
@@ -188,6 +199,25 @@ export class EventWriter {
     const source = this.#toSource(format.table, origin, lsn, 'incremental');
     this.#add(format, 'd', key, format.toDeletedRow(key), NO_ROW, source, null);
     if (this.#config.emitsTombstones) this.records.push({ ...this.records.at(-1)!, value: null });
+  }
+
+  /** The delete has no old row, because the key does not fit the table's columns. */
+  addFormerKey(format: TableFormat, former: FormerKey, origin: Origin, lsn: number): void {
+    const { kind, bytes: keyBytes, partition, types } = former;
+    const headers: Header[] = [...this.#headers, [FORMER_KEY_HEADER, kind]];
+    if (types !== null) headers.push([TYPES_HEADER, types]);
+    this.#add(
+      format,
+      'd',
+      null,
+      null,
+      NO_ROW,
+      this.#toSource(format.table, origin, lsn, 'incremental'),
+      null,
+    );
+    const record = { ...this.records.pop()!, keyBytes, partition, headers };
+    if (kind !== 'reencoded') this.records.push(record);
+    if (this.#config.emitsTombstones) this.records.push({ ...record, value: null });
   }
 
   addTruncate(format: TableFormat, origin: Origin, lsn: number): void {

@@ -69,6 +69,7 @@ export class TableFormat {
   /** True for an outbox table. */
   readonly hasEvents: boolean;
   keySchema: DataSchema | undefined;
+  rowSchema!: DataSchema;
   valueSchema!: DataSchema;
   /** Undefined if the config has a converter, which decides whether the events have a schema. */
   typesHeader: readonly [name: string, value: Uint8Array] | undefined;
@@ -230,14 +231,15 @@ export class TableFormat {
     const isText = config.sendsAsText(this.table, column.name);
     const plain = isText ? textFormat() : formatOfType(column.type, formats, isKey);
     const format = mask?.apply(plain, column.type) ?? plain;
+    const isStable = isKey && config.configs['stable.key.schemas'];
     return {
       name: config.toFieldName(column.name),
       index,
       column,
-      format,
+      format: isStable ? withWidestInteger(format) : format,
       placeholder: toPlaceholder(format.schema, config.placeholder),
-      default: findDefault(column, format),
       isMasked: mask !== undefined,
+      default: isStable ? undefined : findDefault(column, format),
       isRequired: column.isRequired,
       hasDiscarded: false,
     };
@@ -252,10 +254,17 @@ export class TableFormat {
     });
     this.keySchema = this.#keyFields.length === 0 ? undefined : struct('Key', this.#keyFields);
     const row = struct('Value', this.#fields);
+    this.rowSchema = row;
     this.valueSchema = envelopeSchema(prefix, row);
     if (this.#options.config.hasDefaultFormat)
       this.typesHeader = [TYPES_HEADER, Buffer.from(formatFieldTypes(row))];
   }
+}
+
+function withWidestInteger(format: ValueFormat): ValueFormat {
+  const { type, name } = format.schema;
+  const isInteger = name === undefined && (type === 'int16' || type === 'int32');
+  return isInteger ? { ...format, schema: { type: 'int64' } } : format;
 }
 
 function toFieldSchema({ name, format: { schema }, isRequired, default: fallback }: Field): FieldSchema {

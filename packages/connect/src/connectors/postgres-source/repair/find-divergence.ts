@@ -13,8 +13,9 @@ import type { ColumnDefinition, TableDefinition } from '../server/table-definiti
  * - `values`: the topic can lack rows, or have outdated ones.
  * - `rows`: it can also have rows that the table lacks.
  * - `keys`: its keys have other columns or types, so that none of them identifies a row.
+ * - `all`: it can have rows without a key, which only a truncate event removes.
  */
-const EXTENTS = ['values', 'rows', 'keys'] as const;
+const EXTENTS = ['values', 'rows', 'keys', 'all'] as const;
 
 export interface Divergence {
   readonly extent: (typeof EXTENTS)[number];
@@ -29,7 +30,8 @@ const INTEGER_TYPES = [21, 23, 20];
 
 /** Returns the widest divergence, or undefined if the stream has all changes between the definitions. */
 export function findDivergence(before: TableDefinition, after: TableDefinition): Divergence | undefined {
-  if (!hasSameKey(before, after)) return { extent: 'keys', reason: 'Its key has changed.' };
+  if (!hasSameKey(before, after))
+    return { extent: before.key.length === 0 ? 'all' : 'keys', reason: 'Its key has changed.' };
   if (before.oid !== after.oid) return { extent: 'rows', reason: 'Another table has taken its name.' };
   return widest([
     ...compareColumns(before, after),

@@ -10,6 +10,8 @@ const SCHEMA: DataSchema = { type: 'struct', fields: [{ field: 'id', type: 'int3
 const stored = (id: number, isTombstone = false, partition = 0): StoredKey => ({
   partition,
   key: { id },
+  bytes: null,
+  types: null,
   isTombstone,
 });
 

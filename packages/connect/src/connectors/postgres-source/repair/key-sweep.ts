@@ -7,7 +7,6 @@
 //
 // Invariants:
 // - A key is taken only if the table lacked it, and the stream has published no change of it since.
-// - Keys are compared by value, because their bytes change with the schema's id.
 // - Memory is bounded. SQLite moves the keys to a temporary file that has no name.
 
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
@@ -54,7 +53,7 @@ export class KeySweep implements Disposable {
     return this.#state;
   }
 
-  addTopicKeys(keys: readonly StoredKey[]): void {
+  addTopicKeys(keys: readonly Omit<StoredKey, 'bytes' | 'types'>[]): void {
     invariant(this.#state === 'reading-topic', 'a key was added after the table had been read');
     for (const { partition, key, isTombstone } of keys) {
       // A truncate event has removed the rows that had an earlier key. It is in partition 0, which is first.
@@ -102,13 +101,18 @@ export class KeySweep implements Disposable {
   }
 
   #toText(key: unknown): string | undefined {
-    try {
-      const fields = mapFields(this.#schema, key, restoreInfinity);
-      return stringifyJson(fromPayload(this.#schema, fields, false), this.#schema, PHYSICAL);
-    } catch (error) {
-      if (error instanceof DataError) return undefined;
-      throw error;
-    }
+    const row = conformKey(this.#schema, key);
+    return row && stringifyJson(row, this.#schema, PHYSICAL);
+  }
+}
+
+/** Returns a key of the topic as a key of the table, or undefined if it does not match the schema. */
+export function conformKey(schema: DataSchema, key: unknown): Row | undefined {
+  try {
+    return fromPayload(schema, mapFields(schema, key, restoreInfinity), false) as Row;
+  } catch (error) {
+    if (error instanceof DataError) return undefined;
+    throw error;
   }
 }
 

@@ -37,7 +37,7 @@ test('only a new key empties the destination, and only lost rows need deletes', 
     [ORIGINAL, []],
     [RENAMED, [{ repair: 'copying', isThrottled: true }]],
     [SWAPPED, [{ repair: 'deleting', isThrottled: true }]],
-    [REKEYED, [{ repair: 'copying', isThrottled: true, replaces: true }]],
+    [REKEYED, [{ repair: 'deleting', isThrottled: true, hasNewKey: true }]],
   ] as const) {
     const migrated = await start({}, definition, (await start({}, ORIGINAL)).stored);
     const restarted = await start({}, definition, migrated.stored);
@@ -60,7 +60,7 @@ test('a table that may not be copied is reported until its repair is requested',
       assert.match(session.warnings.join(), /public\.t can differ.*key has changed.*--copy public\.t/);
     }
     session = await start({ ...raw, 'snapshot.request.id': '1' }, SWAPPED, session.stored);
-    assert.deepEqual([session.pending[0]!.replaces, session.pending[0]!.repair], [true, 'deleting']);
+    assert.deepEqual([session.pending[0]!.hasNewKey, session.pending[0]!.repair], [true, 'deleting']);
     assert.deepEqual(session.warnings, []);
   }
 });

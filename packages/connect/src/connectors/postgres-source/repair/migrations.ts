@@ -101,7 +101,7 @@ export class Migrations {
         before && findDivergence(before, current.definition),
         before && compareObserved(before, current.definition),
         replacedOids.has(current.table.oid)
-          ? { extent: before === undefined ? 'keys' : 'rows', reason: UNCAPTURED }
+          ? { extent: before === undefined ? 'all' : 'rows', reason: UNCAPTURED }
           : undefined,
       ]);
       if (divergence !== undefined) this.#respond(current, divergence);

@@ -165,7 +165,10 @@ test('a reset of the offsets reports the outbox events that the slot sends again
 });
 
 function extents(clusterId: string, id: string, endOffset: number): TopicExtents {
-  return { clusterId, topics: new Map([['shop.public.t', { id, startOffset: 0, endOffset }]]) };
+  return {
+    clusterId,
+    topics: new Map([['shop.public.t', { id, partitions: 1, startOffset: 0, endOffset }]]),
+  };
 }
 
 test('a changed or new outbox table is never copied, and is reported if it can lack events', async () => {

@@ -84,6 +84,7 @@ export class Repairs {
   /** True until the next call of `toOffsets`. */
   isChanged = false;
   readonly #options: RepairsOptions;
+  #extents: TopicExtents['topics'] = new Map();
   #clusterId: string | null = null;
   #topics = new Map<string, KnownTopic>();
   #warnings: readonly Warning[] = [];
@@ -303,6 +304,23 @@ export class Repairs {
       this.isChanged = true;
     this.#clusterId = clusterId;
     this.#topics = current;
+    this.#extents = topics;
+  }
+
+  /**
+   * Returns whether a repair removes the rows of a table from its topic, in place of a truncate event. That
+   * event is ordered only with partition 0, whereas a repair misses the keys that retention has removed.
+   */
+  replacesTruncate(
+    table: TableName & { readonly key: readonly unknown[] },
+    cause: 'truncate' | 'new-key',
+  ): boolean {
+    const { config } = this.#options;
+    if (table.key.length === 0 || this.#effectOn(table) !== 'keeps-keys') return false;
+    if (config.skippedOperations.includes('d')) return false;
+    const extent = this.#extents.get(config.topicOf(table));
+    if (cause === 'truncate') return extent?.partitions !== 1 && this.canResend(table);
+    return extent?.partitions !== 1 || extent.startOffset === 0 || config.skippedOperations.includes('t');
   }
 
   /** Starts the repair of one table. Returns whether the keys of its topic decide which rows to delete. */

@@ -1,18 +1,21 @@
 // The first half of a table's repair: it deletes the rows that only the topic has. The incremental snapshot
 // reads the table for it, and then copies the table.
 //
-// The deletes come first, because a new row can have taken a unique value from a deleted one.
+// The deletes come first, because a new row can have taken a unique value from a deleted one. Only the
+// keys that a migration has replaced are deleted during and after the copy.
 
 import { KafkaError } from '@moldau/client';
+import { isPlainObject } from '@moldau/schemas/data/schema';
 import type { StoredKey } from '../../../source/source-api.ts';
 import { qualify } from '../capture-config.ts';
-import { wallClockEventTime } from '../events/event-writer.ts';
+import { type FormerKey, type Origin, wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
 import type { RowChange, Tuple } from '../server/pgoutput.ts';
 import type { SnapshotContext } from '../snapshot/snapshot-context.ts';
 import type { PendingTable } from '../snapshot/snapshot-plan.ts';
 import type { Chunk } from '../snapshot/table-reader.ts';
-import { KeySweep } from './key-sweep.ts';
+import { FormerKeys } from './former-keys.ts';
+import { conformKey, KeySweep } from './key-sweep.ts';
 
 export class TableSweep implements Disposable {
   readonly pending: PendingTable;
@@ -20,9 +23,11 @@ export class TableSweep implements Disposable {
   cursor: PendingTable['cursor'];
   readonly #context: SnapshotContext;
   readonly #keys: KeySweep;
+  readonly #formerKeys: FormerKeys;
   readonly #format: TableFormat;
   readonly #topicKeys: AsyncIterator<readonly StoredKey[], void>;
   #deletedRows = 0;
+  #isCopied = false;
 
   /** Requires that the table has a key. */
   constructor(context: SnapshotContext, pending: PendingTable, format: TableFormat) {
@@ -30,17 +35,19 @@ export class TableSweep implements Disposable {
     this.pending = pending;
     this.#format = format;
     this.#keys = new KeySweep(format.keySchema!);
+    this.#formerKeys = new FormerKeys(format.keySchema!, format.rowSchema);
     this.#topicKeys = context.topics.readKeys(format.topic);
   }
 
   /** True if `step` has work. Otherwise the sweep waits for the table's chunks. */
   get canStep(): boolean {
-    return this.#keys.state !== 'reading-table';
+    return this.pending.repair === 'rekeying' ? this.#isCopied : this.#keys.state !== 'reading-table';
   }
 
   async step(): Promise<void> {
     if (this.#keys.state === 'reading-topic') await this.#readTopic();
     else if (this.#keys.state === 'deleting') this.#addDeletes();
+    else if (this.#isCopied) this.#deleteUnmatchedKeys();
     else this.#finish();
   }
 
@@ -60,11 +67,25 @@ export class TableSweep implements Disposable {
     if (old !== undefined) this.#keys.keep(format.toOldKey(old));
     if (row === undefined) return;
     // Only the old row has an unchanged TOAST value of the key.
-    this.#keys.keep(format.toKey(row.map((text, index) => (text === undefined ? old?.[index] : text))));
+    const completed = row.map((text, index) => (text === undefined ? old?.[index] : text));
+    this.#keys.keep(format.toKey(completed));
+    this.beforeRow(format, completed);
+  }
+
+  /** Called before an event that has a row of the table. */
+  beforeRow(format: TableFormat, row: Tuple): void {
+    if (this.pending.repair !== 'rekeying') return;
+    this.#addFormerKeys(this.#formerKeys.takeMatching(format.toKey(row) ?? {}, format.toRow(row).row));
+  }
+
+  /** Called after the last row of a copy that deletes former keys. The sweep then ends the repair. */
+  endCopy(): void {
+    this.#isCopied = true;
   }
 
   [Symbol.dispose](): void {
     this.#keys[Symbol.dispose]();
+    this.#formerKeys[Symbol.dispose]();
   }
 
   async #readTopic(): Promise<void> {
@@ -72,7 +93,7 @@ export class TableSweep implements Disposable {
     const { topic, table } = this.#format;
     try {
       const next = await this.#topicKeys.next();
-      if (next.done !== true) return this.#keys.addTopicKeys(next.value);
+      if (next.done !== true) return await this.#addTopicKeys(next.value);
     } catch (error) {
       if (!(error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED')) throw error;
       repairs.reportMissingDeletes(table, 'denied');
@@ -83,9 +104,40 @@ export class TableSweep implements Disposable {
     if (extent !== undefined && extent.startOffset > 0) repairs.reportMissingDeletes(table, 'expired');
   }
 
+  async #addTopicKeys(keys: readonly StoredKey[]): Promise<void> {
+    for (const stored of keys)
+      if (await this.#isFormerKey(stored)) this.#formerKeys.add(stored);
+      else this.#keys.addTopicKeys([stored]);
+  }
+
+  /** The bytes decide, because they choose the partition, and compaction compares them. */
+  async #isFormerKey({ key, bytes }: StoredKey): Promise<boolean> {
+    // A key in the envelope of an earlier converter would match no row, although a consumer can read it.
+    if (!isPlainObject(key) || (isPlainObject(key.schema) && 'payload' in key)) return false;
+    const { topic, keySchema } = this.#format;
+    const row = conformKey(keySchema!, key);
+    if (row === undefined) return true;
+    return Buffer.compare(bytes!, (await this.#context.topics.encodeKey(topic, keySchema!, row))!) !== 0;
+  }
+
+  #deleteUnmatchedKeys(): void {
+    this.#addFormerKeys(this.#formerKeys.takeUnmatched());
+    if (this.#formerKeys.isEmpty) this.#context.plan.advance(this.pending, undefined);
+  }
+
+  #addFormerKeys(keys: readonly FormerKey[]): void {
+    const { events, position } = this.#context;
+    for (const key of keys) events.addFormerKey(this.#format, key, this.#createOrigin(), position.lsn);
+  }
+
+  #createOrigin(): Origin {
+    const { clock, position } = this.#context;
+    return { xid: null, time: wallClockEventTime(clock.now()), previousLsn: position.lsn };
+  }
+
   #addDeletes(): void {
-    const { events, clock, position } = this.#context;
-    const origin = { xid: null, time: wallClockEventTime(clock.now()), previousLsn: position.lsn };
+    const { events, position } = this.#context;
+    const origin = this.#createOrigin();
     for (const key of this.#keys.take()) {
       events.addDelete(this.#format, key, origin, position.lsn);
       this.#deletedRows++;
@@ -93,7 +145,7 @@ export class TableSweep implements Disposable {
   }
 
   #finish(): void {
-    this.#context.plan.endRemoval(this.pending);
+    this.#context.plan.endRemoval(this.pending, this.#formerKeys.isEmpty ? 'copying' : 'rekeying');
     this.#context.logger.info(
       { event: 'postgres.rows_deleted', table: qualify(this.#format.table), rows: this.#deletedRows },
       'deleted the rows that only the topic had',

@@ -83,7 +83,8 @@ export class IncrementalSnapshot implements Disposable {
     const { plan, server, clock } = this.#context;
     const pending = plan.next;
     if (this.#held?.pending !== pending) this.#held = undefined;
-    if (this.#sweep?.pending !== pending || pending?.repair !== 'deleting') this.#closeSweep();
+    if (this.#sweep?.pending !== pending || pending?.repair === 'copying') this.#closeSweep();
+    if (pending?.repair === 'rekeying' && this.#sweep === undefined) plan.beginRemoval(pending, false);
     if (this.canStep) return await this.#sweep!.step();
     if (pending === undefined) {
       this.#open?.connection.close();
@@ -140,7 +141,8 @@ export class IncrementalSnapshot implements Disposable {
     if (held.pending.replaces === true) return this.#removeEarlierRows(held);
     if (held.pending.repair === 'deleting') return this.#sweep!.onChunk(held);
     this.#addRows(held, held.remaining?.values() ?? held.rows);
-    plan.advance(held.pending, held.cursor, held.rows.length);
+    if (held.isLast && held.pending.repair === 'rekeying') this.#sweep!.endCopy();
+    else plan.advance(held.pending, held.cursor, held.rows.length);
     onCopied(held.table, held.rows.length, held.isLast);
   }
 
@@ -167,7 +169,10 @@ export class IncrementalSnapshot implements Disposable {
     const { events, position, plan } = this.#context;
     const isFirstCopy = plan.pending.find(({ oid }) => oid === format.table.oid)?.isFirstCopy === true;
     const read = { marker: 'incremental', isFirstCopy } as const;
-    for (const row of rows) events.addRead(format, row, origin, position.lsn, read);
+    for (const row of rows) {
+      this.#sweep?.beforeRow(format, row);
+      events.addRead(format, row, origin, position.lsn, read);
+    }
   }
 
   /** Returns why the table cannot be read yet, if it cannot. */
@@ -213,11 +218,13 @@ export class IncrementalSnapshot implements Disposable {
   ): Promise<Chunk | undefined> {
     const { plan, repairs } = this.#context;
     const { pending, table, format } = target;
+    if (pending.hasNewKey === true) plan.beginRemoval(pending, !repairs.replacesTruncate(table, 'new-key'));
     // The truncate event waits for the watermark, so that it follows the changes of the topic's earlier
     // table.
     if (pending.replaces === true) return NO_ROWS;
     if (this.#sweep !== undefined) {
       if (table.key.length === 0) throw new TableChangedError('A table has lost its key.');
+      if (pending.repair === 'rekeying') return await this.#readRows(target, pending.cursor);
       const chunk = await this.#readRows(target, this.#sweep.cursor);
       this.#sweep.onRows(format, chunk.rows);
       return { ...chunk, rows: [] };

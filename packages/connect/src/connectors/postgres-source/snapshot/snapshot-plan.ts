@@ -18,8 +18,13 @@ export interface PendingTable {
   readonly oid: number;
   /** True until the event that removes the topic's earlier rows has been added. */
   replaces?: boolean | undefined;
-  /** Present in a repair, which first deletes the rows that only the topic has. */
-  repair?: 'deleting' | 'copying' | undefined;
+  /** True until the copy decides between a truncate event and deletes for the former keys. */
+  hasNewKey?: boolean | undefined;
+  /**
+   * Present in a repair, which first deletes the rows that only the topic has. With `rekeying`, the copy also
+   * deletes former keys. Those are not stored, so the repair starts again if it is interrupted.
+   */
+  repair?: 'deleting' | 'copying' | 'rekeying' | undefined;
   /** True if the source copies the table because it is new. It would do so again if the log lost the copy. */
   isFirstCopy?: boolean | undefined;
   /** True if the copy follows a migration, so that its rate is limited. */
@@ -106,15 +111,7 @@ export class SnapshotPlan {
       );
       this.#formerNames = [...formerNames];
       this.#divergences = new Map(Object.entries(divergences ?? {}));
-      this.pending = pending.map(({ oid, cursor, rows, replaces, repair, isFirstCopy, isThrottled }) => ({
-        oid,
-        isThrottled,
-        isFirstCopy,
-        cursor,
-        rows,
-        replaces,
-        repair,
-      }));
+      this.pending = pending.map((table) => ({ ...table }));
       this.#overlaps = overlaps.map(({ snapshot, ...rest }) => ({
         ...rest,
         visibility: new Visibility(snapshot),
@@ -283,7 +280,8 @@ export class SnapshotPlan {
       pending.set(oid, {
         oid,
         isFirstCopy: kind === 'first' || undefined,
-        replaces: divergence?.extent === 'keys' || earlier?.replaces,
+        replaces: divergence?.extent === 'all' || earlier?.replaces,
+        hasNewKey: divergence?.extent === 'keys' || earlier?.hasNewKey,
         repair: kind === 'repair' ? 'deleting' : earlier?.repair,
       });
     }
@@ -299,10 +297,9 @@ export class SnapshotPlan {
     const pending = this.pending.at(-1)!;
     invariant(pending.oid === table.oid, 'a migrated table is not captured');
     pending.isThrottled = true;
-    if (extent === 'keys') pending.replaces = true;
-    // Without a truncate event, the search for deleted rows reports the earlier keys.
-    const deletes = extent === 'rows' || (extent === 'keys' && this.#config.skippedOperations.includes('t'));
-    pending.repair = deletes ? 'deleting' : (pending.repair ?? 'copying');
+    if (extent === 'all') pending.replaces = true;
+    if (extent === 'keys') pending.hasNewKey = true;
+    pending.repair = extent === 'values' ? (pending.repair ?? 'copying') : 'deleting';
   }
 
   /** Returns whether a repair of the table has been requested, and has not copied a row yet. */
@@ -342,10 +339,20 @@ export class SnapshotPlan {
     this.isChanged = true;
   }
 
+  /** Starts a table's repair from its beginning, with or without a truncate event. */
+  beginRemoval(table: PendingTable, truncates: boolean): void {
+    if (truncates) table.replaces = true;
+    table.repair = 'deleting';
+    table.hasNewKey = table.cursor = table.rows = undefined;
+    this.isChanged = true;
+  }
+
   /** Records that the truncate, or else the deletes, that precede a table's copy are among the events. */
-  endRemoval(table: PendingTable): void {
-    if (table.replaces === true) table.replaces = undefined;
-    else table.repair = 'copying';
+  endRemoval(table: PendingTable, next: 'copying' | 'rekeying' = 'copying'): void {
+    // After a migration's truncate event, no row is left to delete.
+    const isEmptied = table.isThrottled === true && !this.#config.skippedOperations.includes('t');
+    if (table.replaces !== true || isEmptied) table.repair = next;
+    table.replaces = undefined;
     this.isChanged = true;
   }
 
