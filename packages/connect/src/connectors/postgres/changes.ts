@@ -17,6 +17,7 @@ import {
 import { RecordError } from '../../connector.ts';
 import { readFieldTypes, restoreType } from '../../converters/field-types.ts';
 import { type SinkRecord, uniqueOffset } from '../../sink/writer-api.ts';
+import { type FormerKeyKind, readFormerKeyKind } from '../former-key-header.ts';
 import { findUnavailableFields } from '../unavailable-values.ts';
 import { checkIdentifier } from './table-definition.ts';
 
@@ -30,6 +31,29 @@ export interface Change {
   readonly fields: ReadonlyMap<string, Data>;
   /** Whether the record comes from change data capture, which writes bytes in JSON as encoded text. */
   readonly isCaptured?: boolean;
+  /** Present for the delete of a key that a migration has replaced. */
+  readonly formerKey?: FormerKeyKind | undefined;
+  /** Present for a change event of PostgreSQL that has the types of its fields. */
+  readonly event?: ChangeEvent | undefined;
+  /** The columns that become null, if they exist and allow it. */
+  readonly cleared?: readonly string[];
+}
+
+export interface ChangeEvent {
+  /** Identifies the source's table. */
+  readonly source: string;
+  readonly position: EventPosition;
+  /** The row's columns in the source's order, including those whose values are unavailable. */
+  readonly columns: readonly string[];
+  /** Whether a snapshot has read the row. */
+  readonly isCopy: boolean;
+}
+
+export interface EventPosition {
+  /** The end of the previous transaction. Unlike the LSN of a change, it has the order of the commits. */
+  readonly previousLsn: number;
+  readonly lsn: number;
+  readonly sentAtMs: number;
 }
 
 export interface ChangeRules {
@@ -80,7 +104,14 @@ export function toChange(original: SinkRecord, rules: ChangeRules, operation?: u
     if (!rules.deletes)
       throw new RecordError('The value is null. Set "delete.enabled" to true to delete the row instead.');
     const key = toColumns(keyFields(record, rules), rules, types);
-    return { table, action: 'delete', key, fields: NO_COLUMNS, isCaptured };
+    return {
+      table,
+      action: 'delete',
+      key,
+      fields: NO_COLUMNS,
+      isCaptured,
+      formerKey: readFormerKeyKind(record),
+    };
   }
   const keys = keyFields(record, rules);
   const key = toColumns(keys, rules, types);

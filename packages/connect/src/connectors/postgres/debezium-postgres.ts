@@ -17,7 +17,8 @@ import {
 } from '../../config/config-def.ts';
 import { ConnectorFailure, defineSink, RecordError } from '../../connector.ts';
 import type { SinkRecord } from '../../sink/writer-api.ts';
-import { type Change, type ChangeRules, tableFor, toChange } from './changes.ts';
+import { TYPES_HEADER } from '../../converters/field-types.ts';
+import { type Change, type ChangeEvent, type ChangeRules, foldCase, tableFor, toChange } from './changes.ts';
 import { UTC } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
 import { resetStoredOffsets } from './offset-row.ts';
@@ -257,12 +258,42 @@ function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumC
     return config['truncate.enabled']
       ? { table, action: 'truncate', key: new Map(), fields: new Map() }
       : undefined;
+  const withEvent = (change: Change): Change =>
+    config['replica.mode'] && rules.keyMode === 'record_key'
+      ? { ...change, event: describeEvent(record, change, rules) }
+      : change;
   if (operation === 'd')
-    return rules.deletes ? toChange({ ...record, value: null }, tableRules, operation) : undefined;
+    return rules.deletes ? withEvent(toChange({ ...record, value: null }, tableRules, operation)) : undefined;
   const after = getField(value as object, 'after');
   if (!isPlainObject(after)) throw new RecordError('The change event has no row in its field "after".');
   const schema = valueSchema?.fields?.find(({ field }) => field === 'after');
-  return toChange({ ...record, value: after, valueSchema: schema }, tableRules, operation);
+  return withEvent(toChange({ ...record, value: after, valueSchema: schema }, tableRules, operation));
+}
+
+/** Returns undefined unless the event is from PostgreSQL, and has the types of its fields. */
+function describeEvent(
+  { value, valueSchema, headers, topic }: SinkRecord,
+  { key }: Change,
+  rules: ChangeRules,
+): ChangeEvent | undefined {
+  const { source, after, op, ts_ms: sentAtMs } = value as Readonly<Record<string, unknown>>;
+  if (valueSchema === undefined && !headers.has(TYPES_HEADER)) return undefined;
+  if (!isPlainObject(source) || source.connector !== 'postgresql') return undefined;
+  const lsn = Number(source.lsn);
+  // A snapshot's events are between two transactions.
+  const order =
+    op === 'r' || source.snapshot === 'incremental'
+      ? { previousLsn: lsn, lsn: 0 }
+      : { previousLsn: Number(/^\["(\d+)"/.exec(String(source.sequence))?.[1] ?? 0), lsn };
+  const declared = valueSchema?.fields?.find(({ field }) => field === 'after')?.fields;
+  return {
+    source: [source.name, source.schema, source.table].map(String).join('.'),
+    position: { ...order, sentAtMs: Number(sentAtMs) },
+    columns: (declared?.map(({ field }) => field) ?? Object.keys(after ?? {}))
+      .filter((name) => rules.includes(name, topic) || key.has(foldCase(name, rules)))
+      .map((name) => foldCase(name, rules)),
+    isCopy: op === 'r',
+  };
 }
 
 function isEnvelope({ value, valueSchema }: SinkRecord): boolean {

@@ -40,6 +40,10 @@ const RETRIABLE_STATES = /^(?:08|25|26|40|53|55P03|55006|57|58)/;
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^3D000/, 'Check the name of the database in "connection.url".'],
   [/^42501/, 'Grant the privilege to the configured user.'],
+  [
+    /^2BP01/,
+    'The source has dropped or changed the column. Change the views that use it, and restart the task.',
+  ],
   [/^42P10/, 'An upsert needs a primary key or unique index on exactly the key columns.'],
   [
     /^3F000|^0A000/,
@@ -250,6 +254,18 @@ export function classifyError(error: unknown, address: string, phase: 'connect' 
 function requirePassword(password: string | undefined): string {
   if (password === undefined || password === '') throw new Error('the password must be a non-empty string');
   return password;
+}
+
+/** Runs a statement within a transaction, which stays usable after a RecordError. */
+export async function withSavepoint(query: Query, text: string, values?: readonly unknown[]): Promise<void> {
+  await query('savepoint attempt');
+  try {
+    await query(text, values);
+  } catch (error) {
+    if (error instanceof RecordError) await query('rollback to attempt; release attempt');
+    throw error;
+  }
+  await query('release attempt');
 }
 
 /**

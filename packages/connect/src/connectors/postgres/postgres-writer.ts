@@ -16,7 +16,7 @@
 
 import { sqlState } from '@moldau/postgres';
 import { isDeepStrictEqual } from 'node:util';
-import type { TopicPartition } from '@moldau/client';
+import type { Logger, TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
 import {
   type ConfigKey,
@@ -58,8 +58,11 @@ import {
 import { checkHistoryColumn, OffsetRow, type StoredOffset } from './offset-row.ts';
 import { rethrowAsConnectorFailure, type PostgresDatabase, type Query } from './postgres-database.ts';
 import { enterReplicaMode, type TableWrite } from './replica-mode.ts';
+import { FollowedTables } from './replica/followed-tables.ts';
+import { findViolatedConstraint } from './replica/violated-constraint.ts';
 import {
   ddlStatement,
+  followsSource,
   groupRows,
   type InsertMode,
   type Row,
@@ -93,7 +96,7 @@ export interface WriterOptions extends RowOptions {
   readonly creationHint: string | undefined;
 }
 
-type WriterContext = Pick<SinkContext<never>, 'clock' | 'countPartitions'>;
+type WriterContext = Pick<SinkContext<never>, 'clock' | 'countPartitions' | 'logger'>;
 
 interface Pending {
   readonly record: SinkRecord;
@@ -114,7 +117,7 @@ interface Batch {
 const DEFINITION_CHANGED = new Set(['42P01', '42703', '42804']);
 /**
  * Maximum number of DDL rounds per batch. One round creates the table. If another session created the table
- * first, the next round adds the missing columns. Another round renames a key column.
+ * first, the next round adds the missing columns. Further rounds cover other writers.
  */
 const MAX_DDL_ROUNDS = 4;
 /** The header of a delete event whose row continues to exist under another key. */
@@ -124,6 +127,8 @@ class PostgresWriter implements PartitionWriter {
   readonly #options: WriterOptions;
   readonly #offset: OffsetRow;
   readonly #inserts: InsertsTable;
+  readonly #followed: FollowedTables;
+  readonly #logger: Logger;
   readonly #journal: InsertJournal;
   readonly #countPartitions: () => Promise<number>;
   #start: WriterStart | undefined;
@@ -134,10 +139,16 @@ class PostgresWriter implements PartitionWriter {
   #reject: RejectRecord = () => {};
   #flushDeadLetters: () => Promise<void> = () => Promise.resolve();
 
-  constructor(options: WriterOptions, partition: TopicPartition, { clock, countPartitions }: WriterContext) {
+  constructor(
+    options: WriterOptions,
+    partition: TopicPartition,
+    { clock, countPartitions, logger }: WriterContext,
+  ) {
     this.#options = options;
     this.#offset = new OffsetRow(options.offsetsTable, options.connector, partition);
     this.#inserts = new InsertsTable(options.offsetsTable, options.connector, partition);
+    this.#followed = new FollowedTables({ ...options, logger });
+    this.#logger = logger;
     this.#countPartitions = () => countPartitions(partition.topic);
     this.#journal = new InsertJournal({ clock, countPartitions: this.#countPartitions });
   }
@@ -268,6 +279,11 @@ class PostgresWriter implements PartitionWriter {
    * them. Returns the encoded batch.
    */
   async #prepare(query: Query): Promise<Batch> {
+    if (followsSource(this.#options))
+      await this.#followed.follow(
+        query,
+        this.#pending.map(({ change }) => change),
+      );
     const ddlErrors = new Map<Pending, unknown>();
     for (let round = 0; ; round++) {
       const batch = await this.#encode(
@@ -275,7 +291,6 @@ class PostgresWriter implements PartitionWriter {
         this.#pending.filter((item) => !ddlErrors.has(item)),
       );
       for (const [pending, error] of ddlErrors) batch.rejected.set(pending, error);
-      await this.#checkRenamedKeys(batch);
       const incomplete = [...batch.plans].find(([table, plan]) => ddlStatement(table, plan) !== undefined);
       if (incomplete === undefined) return batch;
       if (round === MAX_DDL_ROUNDS)
@@ -290,7 +305,7 @@ class PostgresWriter implements PartitionWriter {
           const { plans } = part.length === batch.rows.length ? batch : await this.#encode(query, part);
           for (const [table, plan] of plans) {
             const ddl = ddlStatement(table, plan);
-            if (ddl !== undefined) await runDdl(query, ddl);
+            if (ddl !== undefined) await this.#alter(query, ddl);
           }
         },
         (pending, error) => ddlErrors.set(pending, error),
@@ -298,13 +313,33 @@ class PostgresWriter implements PartitionWriter {
     }
   }
 
-  /** A new name changes the partition of a key, so the delete of its former name could follow its write. */
-  async #checkRenamedKeys({ plans }: Batch): Promise<void> {
-    for (const [table, { hasRenamedKeys }] of plans)
-      if (hasRenamedKeys && (await this.#countPartitions()) > 1)
-        throw new ConnectorFailure(
-          `The source has renamed a key column of the table ${table}. The sink cannot follow that, because the topic has several partitions. Copy the table into a new topic and a new replica.`,
+  async #alter(query: Query, ddl: string): Promise<void> {
+    await query('begin');
+    await this.#followed.lock(query);
+    // After an error, the commit is a rollback.
+    await runDdl(query, ddl).finally(() => query('commit'));
+  }
+
+  /** @throws RetriableError if a constraint has rejected a row that the replica's source has */
+  async #checkConstraints(query: Query, { rejected }: Batch): Promise<void> {
+    const mayAlter = followsSource(this.#options);
+    for (const [{ change }, error] of rejected) {
+      const violated = change.event && (await findViolatedConstraint(query, error));
+      if (violated === undefined || !(mayAlter || violated.dependsOnOrder)) continue;
+      const { name: constraint, removal } = violated;
+      if (!mayAlter)
+        throw new RetriableError(
+          `The sink waits for the changes of another row: ${errorMessage(error)}. If this continues, set "schema.evolution" to basic, or run: ${removal}`,
         );
+      // Another writer can have removed it before this one has the lock.
+      await query(`rollback; begin; lock table ${quoteTable(change.table)}`);
+      await query(`${(await findViolatedConstraint(query, error))?.removal ?? ''} commit`);
+      this.#logger.warn(
+        { event: 'sink.constraint_dropped', table: change.table, constraint },
+        'dropped a constraint that rejected a row of the source',
+      );
+      throw definitionChangedError(change.table);
+    }
   }
 
   async #describeWrites({ rows, plans }: Batch): Promise<TableWrite[]> {
@@ -330,7 +365,9 @@ class PostgresWriter implements PartitionWriter {
     const rows: Batch['rows'][number][] = [];
     const rejected = new Map<Pending, unknown>();
     for (const pending of changes) {
-      const { table, action } = pending.change;
+      const change = this.#followed.fit(pending.change);
+      if (change === undefined) continue;
+      const { table, action } = change;
       let plan = plans.get(table);
       if (plan === undefined) {
         plan = new TablePlan(await readTable(query, table), this.#options);
@@ -342,7 +379,7 @@ class PostgresWriter implements PartitionWriter {
       // lacks the columns needed to create the table.
       if (action !== 'write' && plan.existing === undefined) continue;
       try {
-        rows.push({ pending, row: plan.encode(pending.change) });
+        rows.push({ pending, row: plan.encode(change) });
       } catch (error) {
         rejected.set(pending, requireRecordError(error));
       }
@@ -357,6 +394,11 @@ class PostgresWriter implements PartitionWriter {
     // A deferred constraint would fail at commit, where the record that violates it cannot be identified.
     await query('begin; set constraints all immediate');
     if (!(await this.#offset.advance(query, stored))) return;
+    await this.#followed.lock(query);
+    await this.#followed.deleteStaleRows(
+      query,
+      this.#pending.map(({ change }) => change),
+    );
     const findBlocker = await enterReplicaMode(query, writes);
     await bisectBatch(
       batch.rows,
@@ -372,6 +414,7 @@ class PostgresWriter implements PartitionWriter {
         batch.rejected.set(pending, error);
       },
     );
+    await this.#checkConstraints(query, batch);
     // An operator has deleted the offset, so the journal can be from another log.
     if (undoesInserts(this.#options) && this.history === undefined) await this.#inserts.clear(query);
     await this.#journal.add(
@@ -385,6 +428,7 @@ class PostgresWriter implements PartitionWriter {
     // commit.
     for (const [table, { existing }] of batch.plans)
       if (!isDeepStrictEqual(await readTable(query, table), existing)) throw definitionChangedError(table);
+    await this.#followed.finishKeyChanges(query);
     for (const pending of this.#pending)
       if (batch.rejected.has(pending)) this.#reject(pending.record, batch.rejected.get(pending));
     this.#pending = this.#pending.filter((pending) => !batch.rejected.has(pending));
@@ -535,7 +579,7 @@ export function urlWarnings(url: string): readonly string[] {
 /** Opens the sink. The sink takes ownership of `options.database` and closes it. */
 export async function openPostgresSink(
   options: WriterOptions & { readonly database: PostgresDatabase },
-  context: WriterContext & Pick<SinkContext<never>, 'logger' | 'dryRun'>,
+  context: WriterContext & Pick<SinkContext<never>, 'dryRun'>,
 ): Promise<BufferingSinkWriter> {
   const { database } = options;
   try {

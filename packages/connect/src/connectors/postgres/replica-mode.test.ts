@@ -6,10 +6,16 @@ import { testDatabase } from '@moldau/broker/test-support/database';
 import { Client } from 'pg';
 import type { RawConfig } from '../../config/parse-config.ts';
 import { TYPES_HEADER } from '../../converters/field-types.ts';
+import { FORMER_KEY_HEADER } from '../former-key-header.ts';
 import { openSink, sinkRecord, writeAndFlush } from '../../../test-support/open-sink.ts';
 
 type Row = Readonly<Record<string, unknown>>;
-type Event = readonly [op: 'c' | 'u' | 'd', row: Row, headers?: Readonly<Record<string, string>>];
+type Event = readonly [
+  op: 'c' | 'r' | 'u' | 'd',
+  row: Row,
+  headers?: Readonly<Record<string, string>>,
+  source?: Row,
+];
 
 const testDb = await testDatabase('replica');
 const USER = `replica_${process.pid}`;
@@ -49,9 +55,9 @@ async function apply(
   });
   try {
     const writer = await sink.openPartition({ topic: table, partition: 0 }, new AbortController().signal);
-    const records = events.map(([op, row, headers = {}], index) => {
+    const records = events.map(([op, row, headers = {}, source = {}], index) => {
       const key = Object.fromEntries(Object.entries(row).slice(0, 1));
-      const value = { op, source: {}, after: op === 'd' ? null : row };
+      const value = { op, source, ts_ms: 0, after: op === 'd' ? null : row };
       return {
         ...sinkRecord(writer.position + index, TYPES_HEADER in headers ? JSON.stringify(key) : key, value),
         headers: { has: (name: string) => name in headers, text: (name: string) => headers[name] } as never,
@@ -61,6 +67,22 @@ async function apply(
   } finally {
     await sink.close?.();
   }
+}
+
+/** An event of our source, at a position of its WAL. */
+function at(lsn: number, op: Event[0], row: Row, headers: Event[2] = {}): Event {
+  return [
+    op,
+    row,
+    { [TYPES_HEADER]: '{}', ...headers },
+    { connector: 'postgresql', lsn, sequence: `["${lsn}"]` },
+  ];
+}
+
+/** Applies each event as a batch, as if from its own partition. Returns the rows afterwards. */
+async function follow(table: string, ...events: readonly Event[]): Promise<unknown[]> {
+  for (const event of events) assert.deepEqual(await apply(table, [event], EVOLVING), []);
+  return (await sql(`select to_jsonb(t) from ${table} t order by t`)).flat();
 }
 
 const needsGrant = (name: string, reason: string) => ({ name, message: new RegExp(`${reason}.*${GRANT}$`) });
@@ -185,14 +207,95 @@ describe('a replica', { skip: testDb.missing }, () => {
     assert.deepEqual(await sql('select full_name, age from people'), [['Ann', null]]);
   });
 
-  void test('renames a key column within a batch that has both names', async () => {
-    await sql('create table keyed (id int primary key); insert into keyed values (1)');
-    const events: Event[] = [
-      ['c', { id: 2 }],
-      ['c', { new_id: 3, n: 1 }],
-      ['d', { id: 1 }],
-    ];
-    assert.deepEqual(await apply('keyed', events, EVOLVING), []);
-    assert.deepEqual(await sql('select new_id from keyed order by 1'), [[2], [3]]);
+  void test('renames a column with its values, also for an earlier event that arrives later', async () => {
+    const rows = await follow(
+      'renamed',
+      at(1, 'c', { id: 1, a: 1, z: 0 }),
+      at(3, 'c', { id: 3, b: 3, z: 0 }),
+      at(2, 'c', { id: 2, a: 2, z: 0 }),
+    );
+    assert.deepEqual(
+      rows,
+      [1, 2, 3].map((id) => ({ id, b: id, z: 0 })),
+    );
+  });
+
+  void test("drops a column when the source copies the table, and keeps the replica's own", async () => {
+    await sql('create table dropped (id int primary key, secret int, own int default 7)');
+    const [first] = await follow('dropped', at(1, 'c', { id: 1, secret: 1 }), at(3, 'c', { id: 2, b: 2 }));
+    assert.deepEqual(first, { id: 1, secret: 1, b: null, own: 7 });
+    assert.deepEqual(await follow('dropped', at(4, 'r', { id: 2, b: 2 }), at(2, 'u', { id: 1, secret: 5 })), [
+      { id: 1, b: null, own: 7 },
+      { id: 2, b: 2, own: 7 },
+    ]);
+  });
+
+  void test('drops nothing from a table that has several sources', async () => {
+    const [op, row, headers, source] = at(2, 'r', { id: 2 });
+    const [first] = await follow('merged', at(1, 'r', { id: 1, a: 1 }), [
+      op,
+      row,
+      headers!,
+      { ...source, table: 'other' },
+    ]);
+    assert.deepEqual(first, { id: 1, a: 1 });
+  });
+
+  void test('changes a type although a later null has arrived first', async () => {
+    const rows = await follow(
+      'retyped',
+      at(1, 'c', { id: 1, a: 1 }),
+      at(5, 'r', { id: 2, a: null }),
+      at(4, 'r', { id: 1, a: 'x' }),
+    );
+    assert.deepEqual(rows, [
+      { id: 1, a: 'x' },
+      { id: 2, a: null },
+    ]);
+  });
+
+  void test('keeps its rows while the key changes, and ignores the late changes of a former key', async () => {
+    const former = (id: number, kind: string): Event => at(6, 'd', { id }, { [FORMER_KEY_HEADER]: kind });
+    const copying = await follow(
+      'keyed',
+      at(1, 'c', { id: 1, n: 0 }),
+      at(2, 'c', { id: 2, n: 0 }),
+      at(5, 'r', { id: '1', n: 2 }),
+    );
+    assert.equal(copying.length, 2);
+    const rows = await follow(
+      'keyed',
+      at(3, 'u', { id: 1, n: 1 }),
+      former(1, 'replaced'),
+      former(2, 'unmatched'),
+    );
+    assert.deepEqual(rows, [{ id: '1', n: 2 }]);
+    await assert.rejects(sql("insert into keyed values ('1')"), /keyed_pkey/);
+  });
+
+  void test('never rejects a row for a unique value that another row has given up', async () => {
+    await sql(
+      "create table mails (id int primary key, email text unique); insert into mails values (1, 'a')",
+    );
+    const taken = at(2, 'c', { id: 2, email: 'a' });
+    await assert.rejects(apply('mails', [taken]), {
+      name: 'RetriableError',
+      message: /DROP CONSTRAINT mails_email_key/,
+    });
+    await assert.rejects(follow('mails', taken), { name: 'RetriableError', message: /was altered/ });
+    assert.deepEqual(await follow('mails', taken, at(1, 'd', { id: 1 })), [{ id: 2, email: 'a' }]);
+    assert.deepEqual(
+      await sql("select indisunique from pg_index where indexrelid = 'mails_email_key'::regclass"),
+      [[false]],
+    );
+  });
+
+  void test('adds an enum label, and drops a check that the source no longer has', async () => {
+    await sql(
+      "create type mood as enum ('a'); create table moods (id int primary key check (id > 0), m mood[])",
+    );
+    const row = { id: 0, m: ["it's \\"] };
+    await assert.rejects(follow('moods', at(1, 'c', row)), { name: 'RetriableError' });
+    assert.deepEqual(await follow('moods', at(1, 'c', row)), [row]);
   });
 });

@@ -13,7 +13,7 @@
 //   existing column, and a column that a replica generates.
 // - Changes to the same row take effect in the order of their records. So do all changes of tables whose rows
 //   can affect each other, except within one statement.
-// - Record data reaches SQL only as a parameter or as a quoted identifier.
+// - Record data reaches SQL only as a parameter, a quoted identifier or a quoted enum label.
 
 import { DataError } from '@moldau/schemas/data/data-error';
 import type { Data } from '@moldau/schemas/data/schema';
@@ -65,6 +65,7 @@ export interface Row {
 
 /** PostgreSQL's column limit per table (https://www.postgresql.org/docs/current/limits.html). */
 const MAX_COLUMNS = 1600;
+const NULL: Data = { schema: undefined, value: null };
 const SYSTEM_COLUMNS = new Set(['tableoid', 'xmin', 'cmin', 'xmax', 'cmax', 'ctid']);
 const GENERATED_ADVICE = {
   expression: 'The column is generated. Exclude the field.',
@@ -82,8 +83,8 @@ export class TablePlan {
   readonly widened = new Map<string, Column>();
   /** The NOT NULL columns for which the source no longer has a value. */
   readonly nullable = new Set<string>();
-  /** A key column that the source has renamed, and its name in the latest write. */
-  renamedKey: { readonly column: string; readonly name: string } | undefined;
+  /** The statements that add the source's new labels to the table's enum types. */
+  readonly addedLabels = new Set<string>();
   /**
    * The primary key of the table to create. Undefined if the table exists, or if no row has been encoded for
    * it yet.
@@ -91,8 +92,6 @@ export class TablePlan {
   primaryKey: readonly string[] | undefined;
   /** The table's definition in the catalog. Undefined if the table does not exist. */
   readonly existing: TableDefinition | undefined;
-  /** Whether a change has had another name for a key column than the table. */
-  hasRenamedKeys = false;
   readonly #options: RowOptions;
 
   constructor(existing: TableDefinition | undefined, options: RowOptions) {
@@ -106,15 +105,10 @@ export class TablePlan {
    * @throws RecordError if the table cannot store the change exactly
    */
   encode(original: Change): Row {
-    const change = this.#options.isReplica ? this.#withoutGeneratedFields(original) : original;
-    const renamed = this.#findRenamedKey(change);
-    const { table, action, fields } = change;
-    const key =
-      renamed === undefined
-        ? change.key
-        : new Map(
-            change.key.entries().map(([name, data]) => [name === renamed.name ? renamed.column : name, data]),
-          );
+    const change = this.#options.isReplica
+      ? this.#withoutGeneratedFields(this.#withClearedFields(original))
+      : original;
+    const { table, action, key, fields } = change;
     const widened = new Map<string, Column>();
     const added = new Map<string, Column>();
     // A new table gets the columns of the whole batch, even if adding columns to existing tables is disabled.
@@ -150,16 +144,14 @@ export class TablePlan {
     for (const [name, column] of widened)
       (this.added.has(name) ? this.added : this.widened).set(name, column);
     if (this.#followsSource && action !== 'delete' && action !== 'truncate') this.#planNullable(change);
-    // The deletes of a repair have the former name, so only a write decides on the name.
-    if (action === 'write') this.renamedKey = renamed;
-    this.hasRenamedKeys ||= renamed !== undefined;
+    if (this.#followsSource) this.#planLabels(change);
     const isOrdered =
       this.existing?.hasSideEffects === true || keys.some((name) => !isComparable(findColumn(name)!));
     return { table, action, columns, keyCount: keys.length, values, identity, isOrdered };
   }
 
   get #followsSource(): boolean {
-    return this.#options.isReplica && this.#options.evolutionHint === undefined;
+    return followsSource(this.#options);
   }
 
   /** A replica computes its generated columns itself. */
@@ -169,14 +161,24 @@ export class TablePlan {
     return { ...change, fields: new Map(change.fields.entries().filter(([name]) => isStored(name))) };
   }
 
-  /** Finds a key that differs from the primary key in one name, which neither side has elsewhere. */
-  #findRenamedKey({ key, fields }: Change): TablePlan['renamedKey'] {
-    if (!this.#followsSource || this.existing === undefined) return undefined;
-    const { columns, primaryKey } = this.existing;
-    const name = key.keys().find((each) => !columns.has(each));
-    if (name === undefined || key.size !== primaryKey.length) return undefined;
-    const [column, ...others] = primaryKey.filter((each) => !key.has(each));
-    return others.length > 0 || fields.has(column!) ? undefined : { column: column!, name };
+  #withClearedFields(change: Change): Change {
+    const cleared = change.cleared?.filter((name) => this.#column(name)?.isNotNull === false) ?? [];
+    if (cleared.length === 0) return change;
+    return {
+      ...change,
+      fields: new Map([...change.fields, ...cleared.map((name) => [name, NULL] as const)]),
+    };
+  }
+
+  #planLabels({ key, fields }: Change): void {
+    for (const [name, { enum: known, array }] of this.existing?.columns ?? []) {
+      if (!known) continue;
+      const value = (key.get(name) ?? fields.get(name))?.value;
+      if (array !== Array.isArray(value)) continue;
+      for (const label of [value].flat())
+        if (typeof label === 'string' && !known.labels.includes(label))
+          this.addedLabels.add(`alter type ${known.type} add value if not exists ${quoteLiteral(label)}`);
+    }
   }
 
   /** After a rename or a drop in the source, the former column would reject every new row. */
@@ -242,6 +244,11 @@ export class TablePlan {
       );
     }
   }
+}
+
+/** Returns whether the sink alters its tables as their sources were altered. */
+export function followsSource({ isReplica, evolutionHint }: RowOptions): boolean {
+  return isReplica && evolutionHint === undefined;
 }
 
 export type InsertMode = 'insert' | 'upsert' | 'update';
@@ -338,13 +345,14 @@ export function missingKeysStatement(rows: readonly Row[], definition: TableDefi
   };
 }
 
-function fromArrays(columns: readonly string[]): string {
+/** Returns the FROM clause for one array parameter per column. Its columns are `c0`, `c1` and so on. */
+export function fromArrays(columns: readonly string[]): string {
   return `from unnest(${columns.map((_, index) => `$${index + 1}::text[]`).join(', ')}) with ordinality as u(${columns.map((_, index) => `c${index}`).join(', ')}, position)`;
 }
 
 /** Returns the CREATE TABLE or ALTER TABLE statement of a plan, or undefined if the table needs no change. */
 export function ddlStatement(table: string, plan: TablePlan): string | undefined {
-  const { added, widened, nullable, renamedKey, primaryKey } = plan;
+  const { added, widened, nullable, addedLabels, primaryKey } = plan;
   const columns = [...added].map(([name, { cast }]) => `${quoteIdentifier(name)} ${cast}`);
   if (primaryKey !== undefined) {
     const key =
@@ -356,11 +364,10 @@ export function ddlStatement(table: string, plan: TablePlan): string | undefined
     ...Array.from(widened, ([name, { cast }]) => `alter column ${quoteIdentifier(name)} type ${cast}`),
     ...Array.from(nullable, (name) => `alter column ${quoteIdentifier(name)} drop not null`),
   ];
-  const alter = `alter table ${quoteTable(table)}`;
-  if (actions.length > 0) return `${alter} ${actions.join(', ')}`;
-  // PostgreSQL cannot combine a rename with other actions, so the rename has its own round of DDL.
-  return (
-    renamedKey &&
-    `${alter} rename ${quoteIdentifier(renamedKey.column)} to ${quoteIdentifier(renamedKey.name)}`
-  );
+  const alter = actions.length === 0 ? [] : [`alter table ${quoteTable(table)} ${actions.join(', ')}`];
+  return [...addedLabels, ...alter].join('; ') || undefined;
+}
+
+function quoteLiteral(text: string): string {
+  return `E'${text.replaceAll(/['\\]/g, '$&$&')}'`;
 }

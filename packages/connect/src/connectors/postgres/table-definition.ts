@@ -34,6 +34,8 @@ export interface Column extends ColumnType {
   readonly isNotNull: boolean;
   /** Whether PostgreSQL provides a value if an INSERT omits the column. */
   readonly hasDefault: boolean;
+  /** The SQL name and the labels of the type, if it is an enum or an array of one. */
+  readonly enum?: { readonly type: string; readonly labels: readonly string[] } | null;
 }
 
 export interface TableDefinition {
@@ -71,6 +73,8 @@ select c.relnatts as slots, a.attname as column, b.modifier, b.is_array as array
   format_type(a.atttypid, a.atttypmod) as declared,
   case when a.attgenerated <> '' then 'expression' when a.attidentity = 'a' then 'identity' end as generated,
   not exists (select from pg_collation where oid = a.attcollation and not collisdeterministic) as "isDeterministic",
+  case when t.typtype = 'e' then json_build_object('type', format_type(t.oid, -1),
+    'labels', array(select enumlabel from pg_enum where enumtypid = t.oid order by oid)) end as enum,
   a.attnotnull as "isNotNull", a.atthasdef or a.attidentity <> '' as "hasDefault",
   exists (select from pg_index where indrelid = c.oid and indisprimary and a.attnum = any(indkey)) as "isKey",
   c.relhastriggers or c.relhasrules or (

@@ -1,0 +1,189 @@
+// Derives the migrations of a source table from its change events, and fits earlier events to the result. It
+// does no I/O. The partitions of a topic arrive in any order, so the position decides which is later.
+//
+// Invariants:
+// - An earlier event never undoes a migration.
+// - A column is dropped only if the source has sent it, and has since copied a row without it.
+// - A value or a row is omitted only if a later migration has replaced it, after which the source copies the
+//   table or reports it.
+
+import { getLogicalType } from '@moldau/schemas/data/logical-type';
+import type { Data } from '@moldau/schemas/data/schema';
+import type { Change, ChangeEvent, EventPosition } from '../changes.ts';
+import { newColumn } from '../column-values.ts';
+import type { ColumnType } from '../table-definition.ts';
+
+interface ShapeColumn {
+  name: string;
+  /** Absent while all values were null. Its position can be before that of the table for the same reason. */
+  type?: { readonly family: string; readonly position: EventPosition };
+}
+
+/** The sink stores this, so a new field must be optional. */
+export interface SourceShape {
+  /** The position of the latest event. */
+  position: EventPosition;
+  key: readonly string[];
+  /** The names and the types of the key. */
+  keySignature: string;
+  columns: ShapeColumn[];
+  /** The columns that the source no longer sends, and that the replica still has. */
+  retired: ShapeColumn[];
+}
+
+/** What a replica must do before it can apply an event, in this order. */
+export interface Migration {
+  /** The new names, by the former ones. */
+  readonly renamed: ReadonlyMap<string, string>;
+  /** The names of the previous key, if the key has changed. */
+  readonly formerKey: readonly string[] | undefined;
+  readonly retyped: readonly Retype[];
+  readonly dropped: readonly string[];
+}
+
+export interface Retype {
+  readonly name: string;
+  readonly formerFamily: string;
+  readonly data: Data;
+}
+
+const NO_RENAMES: ReadonlyMap<string, string> = new Map();
+/** Within a family, a column is widened when a value needs it. */
+const FAMILIES: Readonly<Partial<Record<string, string>>> = {
+  int2: 'numeric',
+  int4: 'numeric',
+  int8: 'numeric',
+  float4: 'float8',
+  varchar: 'text',
+  json: 'jsonb',
+};
+
+/** Returns the shape before a table's first event. */
+export function createSourceShape({ key }: Change, { position }: ChangeEvent): SourceShape {
+  return { position, key: [...key.keys()], keySignature: toSignature(key), columns: [], retired: [] };
+}
+
+/** Updates the shape for an event. Returns undefined if the replica needs no change. */
+export function advanceShape(shape: SourceShape, change: Change, event: ChangeEvent): Migration | undefined {
+  const isLatest = !isBefore(event.position, shape.position);
+  const key = [...change.key.keys()];
+  const keySignature = toSignature(change.key);
+  const hasOtherKey = keySignature !== shape.keySignature;
+  if (hasOtherKey && !isLatest) return undefined;
+  // A new type can leave the bytes of a key unchanged. No delete of a former key then repeats this delete.
+  if (change.action === 'delete' && !(hasOtherKey && areEqual(key, shape.key))) return undefined;
+  const formerKey = hasOtherKey ? shape.key : undefined;
+  const renamed = isLatest && change.action !== 'delete' ? setColumns(shape, event.columns, key) : NO_RENAMES;
+  if (isLatest) Object.assign(shape, { position: event.position, key, keySignature });
+  const retyped = setTypes(shape, change, event.position);
+  const dropped = event.isCopy ? namesOf(shape.retired).filter((name) => !event.columns.includes(name)) : [];
+  if (dropped.length > 0) shape.retired = shape.retired.filter(({ name }) => !dropped.includes(name));
+  if (!hasOtherKey && renamed.size + retyped.length + dropped.length === 0) return undefined;
+  return { renamed, formerKey, retyped, dropped };
+}
+
+/** Returns the change with the shape's columns, or undefined if it has another key. */
+export function fitToShape(shape: SourceShape, change: Change): Change | undefined {
+  const { action, event } = change;
+  if (action === 'truncate' || (action !== 'delete' && event === undefined)) return change;
+  if (change.formerKey === 'reencoded' || toSignature(change.key) !== shape.keySignature) return undefined;
+  if (action === 'delete') return change;
+  const renamed = findRenames(event!.columns, namesOf(shape.columns), () => false);
+  const sentNames = new Map(event!.columns.map((name) => [renamed.get(name) ?? name, name]));
+  const fields = new Map<string, Data>();
+  const cleared: string[] = [];
+  for (const { name, type } of [...shape.columns, ...shape.retired]) {
+    const sentName = sentNames.get(name);
+    const data = sentName === undefined ? undefined : change.fields.get(sentName);
+    const family = data && familyOfData(data);
+    if (sentName === undefined || (family !== undefined && family !== type?.family)) cleared.push(name);
+    else if (data !== undefined) fields.set(name, data);
+  }
+  return { ...change, fields, cleared };
+}
+
+/** Returns a text that changes whenever the result of `fitToShape` can. */
+export function describeShape({ keySignature, columns, retired }: SourceShape): string {
+  return JSON.stringify([
+    keySignature,
+    [...columns, ...retired].map(({ name, type }) => [name, type?.family]),
+  ]);
+}
+
+export function familyOf({ name, array }: ColumnType): string {
+  return `${FAMILIES[name] ?? name}${array ? '[]' : ''}`;
+}
+
+function setColumns(
+  shape: SourceShape,
+  names: readonly string[],
+  key: readonly string[],
+): Migration['renamed'] {
+  const before = namesOf(shape.columns);
+  if (areEqual(before, names)) return NO_RENAMES;
+  const renamed = findRenames(before, names, (from, to) => shape.key.includes(from) && key.includes(to));
+  for (const column of shape.columns) column.name = renamed.get(column.name) ?? column.name;
+  const known = new Map([...shape.retired, ...shape.columns].map((column) => [column.name, column]));
+  shape.columns = names.map((name) => known.get(name) ?? { name });
+  shape.retired = [...known.values()].filter(({ name }) => !names.includes(name));
+  return renamed;
+}
+
+function setTypes(shape: SourceShape, { key, fields }: Change, position: EventPosition): Retype[] {
+  const retyped: Retype[] = [];
+  for (const column of shape.columns) {
+    const { name, type } = column;
+    const data = key.get(name) ?? fields.get(name);
+    const family = data && familyOfData(data);
+    if (family === undefined || (type !== undefined && isBefore(position, type.position))) continue;
+    if (type !== undefined && type.family !== family)
+      retyped.push({ name, formerFamily: type.family, data: data! });
+    column.type = { family, position };
+  }
+  return retyped;
+}
+
+/**
+ * PostgreSQL appends a new column, so a new name before a remaining column is a rename. At the end, it can
+ * also be a new column after a dropped one, whose values must not appear under that name.
+ */
+function findRenames(
+  before: readonly string[],
+  after: readonly string[],
+  areKeys: (from: string, to: string) => boolean,
+): Migration['renamed'] {
+  if (areEqual(before, after)) return NO_RENAMES;
+  const lastUnmoved = before.findLastIndex((name, index) => after[index] === name);
+  const renamed = new Map<string, string>();
+  for (const [index, from] of before.entries()) {
+    const to = after[index];
+    if (to === from) continue;
+    if (to === undefined || after.includes(from) || before.includes(to)) break;
+    if (index < lastUnmoved || areKeys(from, to)) renamed.set(from, to);
+  }
+  return renamed;
+}
+
+/** The time covers a database whose LSNs have started again, for example after a restore. */
+function isBefore(a: EventPosition, b: EventPosition): boolean {
+  return a.sentAtMs <= b.sentAtMs && (a.previousLsn - b.previousLsn || a.lsn - b.lsn) < 0;
+}
+
+function toSignature(key: Change['key']): string {
+  return JSON.stringify(
+    Array.from(key, ([name, data]) => [name, familyOfData(data), data.schema && getLogicalType(data.schema)]),
+  );
+}
+
+function familyOfData(data: Data): string | undefined {
+  const column = newColumn(data, false, 'timestamp');
+  return column && familyOf(column);
+}
+
+function namesOf(columns: readonly ShapeColumn[]): string[] {
+  return columns.map(({ name }) => name);
+}
+
+function areEqual(a: readonly string[], b: readonly string[]): boolean {
+  return a.length === b.length && a.every((name, index) => name === b[index]);
+}
