@@ -13,6 +13,7 @@ import {
 } from './bulk-request.ts';
 
 const OPTIONS: BulkOptions = {
+  connector: 'sink',
   index: '{topic}',
   indexes: new Map(),
   usesDataStreams: false,

@@ -12,14 +12,17 @@
 //   the log was rewound.
 // - If any item fails with a temporary error, the whole request is retried.
 
+import { crc32 } from 'node:zlib';
 import { isNumeric } from '@moldau/schemas/data/exact-number';
 import { READABLE, toPayload } from '@moldau/schemas/data/payload';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
 import { type SinkRecord, uniqueOffset } from '../../sink/writer-api.ts';
+import { readFormerKeyKind } from '../former-key-header.ts';
 import { findUnavailableFields } from '../unavailable-values.ts';
 
 export interface BulkOptions {
+  readonly connector: string;
   /** The index name. It can contain the placeholders `{topic}`, `{day}` and `{month}`. */
   readonly index: string;
   /** The index names for individual topics, keyed by topic. They override `index`. */
@@ -65,6 +68,8 @@ export interface BulkItem extends BulkAction {
   readonly source: string | undefined;
 }
 
+/** The last digits of a replica's version identify the connector and the partition. */
+const ORIGINS = 1000n;
 const MAX_ID_BYTES = 512;
 const MAX_INDEX_BYTES = 255;
 const INVALID_INDEX = /^$|^[-_+]|^\.\.?$|[\\/*?"<>|,#: \p{Cc}\p{Cs}]/u;
@@ -82,6 +87,8 @@ export function toAction(record: SinkRecord, options: BulkOptions): BulkAction |
     if (options.nulls === 'fail')
       throw new RecordError('The value is null. Set "behavior.on.null.values" to ignore or delete.');
     if (options.nulls === 'ignore' || idSource !== 'key' || record.key === null) return undefined;
+    // The row has the same id, unless the key was read as text or bytes.
+    if (readFormerKeyKind(record) === 'reencoded' && isPlainObject(record.key)) return undefined;
   }
   if (idSource === 'key' && record.key === null) {
     if (options.nullKeys === 'fail')
@@ -95,9 +102,9 @@ export function toAction(record: SinkRecord, options: BulkOptions): BulkAction |
   let type: BulkAction['type'] = options.method === 'upsert' || isPartial ? 'update' : 'index';
   if (record.value === null) type = 'delete';
   else if (options.usesDataStreams) type = 'create';
-  // Only `insert` has versions, also for a delete. The search engine increments the stored version on each
-  // update, so that version cannot be compared with an offset.
-  const versioned = id !== undefined && !options.usesDataStreams && options.method === 'insert';
+  // The search engine increments the stored version on each update, so an upsert has no versions. A replica
+  // completes its updates, and then replaces the document.
+  const versioned = id !== undefined && !options.usesDataStreams && options.method !== 'upsert';
   return {
     record,
     type,
@@ -156,8 +163,25 @@ function sortFields(value: unknown, schemaless: boolean): unknown {
   );
 }
 
-function getVersion(record: SinkRecord, { versionHeader }: BulkOptions): bigint {
-  if (versionHeader === undefined) return uniqueOffset(record);
+/** Returns the version of a document that is written at this place of a log. */
+export function toVersion(
+  place: Pick<SinkRecord, 'topic' | 'originalTopic' | 'partition' | 'generation' | 'offset'>,
+  { method, connector }: BulkOptions,
+): bigint {
+  if (method !== 'replica') return uniqueOffset(place);
+  const { topic, originalTopic = topic, partition, generation, offset } = place;
+  const origin = BigInt(crc32(`${connector}+${originalTopic}`) + partition) % ORIGINS;
+  return uniqueOffset({ generation, offset: 0 }) + BigInt(offset) * ORIGINS + origin;
+}
+
+/** Returns whether two versions of a replica's document are from one partition, and so comparable. */
+export function haveSameOrigin(a: bigint, b: bigint): boolean {
+  return a % ORIGINS === b % ORIGINS;
+}
+
+function getVersion(record: SinkRecord, options: BulkOptions): bigint {
+  const { versionHeader } = options;
+  if (versionHeader === undefined) return toVersion(record, options);
   const text = record.headers.text(versionHeader) ?? '';
   if (/^\d{1,19}$/.test(text) && BigInt(text) <= 9_200_000_000_000_000_000n) return BigInt(text);
   throw new RecordError(

@@ -36,6 +36,8 @@ export interface MappingNode {
   readonly dynamic?: string | boolean;
   readonly enabled?: boolean;
   readonly dynamic_templates?: readonly unknown[];
+  readonly fields?: Readonly<Record<string, object>>;
+  readonly _meta?: { readonly moldau_widened?: readonly (readonly [field: string, type: string])[] };
   readonly properties?: Readonly<Record<string, MappingNode>>;
 }
 
@@ -122,13 +124,14 @@ export function mappingUpdate(documents: readonly EncodedDocument[]): MappingNod
   const fields = new Map<string, NewField>();
   for (const { newFields } of documents) for (const [path, field] of newFields) addField(fields, path, field);
   const properties: Record<string, MappingNode> = {};
-  for (const [path, { type }] of fields) {
-    // Adds the `keyword` subfield that dynamic mapping would add, so that strings can be sorted and
-    // aggregated.
-    const keyword = type === 'text' ? { fields: { keyword: { type: 'keyword', ignore_above: 256 } } } : {};
-    if (type !== undefined) setField(properties, path, { type, ...keyword });
-  }
+  for (const [path, { type }] of fields)
+    if (type !== undefined) setField(properties, path, toFieldMapping(type));
   return Object.keys(properties).length === 0 ? undefined : { properties };
+}
+
+/** Adds the `keyword` subfield of dynamic mapping, so that strings can be sorted and aggregated. */
+export function toFieldMapping(type: string): MappingNode {
+  return type === 'text' ? { type, fields: { keyword: { type: 'keyword', ignore_above: 256 } } } : { type };
 }
 
 /**

@@ -1,7 +1,7 @@
 // The InsertJournal of one partition of the search sink. Its pages are documents of the history index.
 //
 // Invariant: every request has a version, so a former owner of the partition replaces no later page, and
-// deletes no later document. Only with `write.method: insert` do documents have such a version.
+// deletes no later document. With `write.method: upsert`, documents have no such version.
 
 import type { TopicPartition } from '@moldau/client';
 import { DataError } from '@moldau/schemas/data/data-error';
@@ -20,7 +20,7 @@ import {
   type InsertJournal,
   type JournalStore,
 } from '../../sink/insert-journal.ts';
-import { type BulkOptions, formatItem, readResponse, toAction } from './bulk-request.ts';
+import { type BulkOptions, formatItem, readResponse, toAction, toVersion } from './bulk-request.ts';
 import type { HistoryIndex } from './history-index.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
 
@@ -54,7 +54,9 @@ export class InsertedDocuments implements InsertTracker {
 
   undo(lost: LostRecords, generation: number): ReturnType<InsertTracker['undo']> {
     const version = uniqueOffset({ generation, offset: lost.resumeOffset });
-    const deleteRows = (rows: readonly InsertedRow[]): Promise<number> => this.#delete(rows, version);
+    const { partition, bulk } = this.#options;
+    const undoVersion = toVersion({ ...partition, generation, offset: lost.resumeOffset }, bulk);
+    const deleteRows = (rows: readonly InsertedRow[]): Promise<number> => this.#delete(rows, undoVersion);
     return this.#options.journal.undo(this.#store(version), { ...lost, generation, deleteRows });
   }
 
@@ -74,7 +76,7 @@ export class InsertedDocuments implements InsertTracker {
 
   async #delete(rows: readonly InsertedRow[], undoVersion: bigint): Promise<number> {
     const { engine, bulk, signal } = this.#options;
-    const version = bulk.method === 'insert' ? undoVersion : undefined;
+    const version = bulk.method === 'upsert' ? undefined : undoVersion;
     const items = rows.map(
       ([, index, id]) => ({ type: 'delete', index: index!, id, version, source: undefined }) as const,
     );

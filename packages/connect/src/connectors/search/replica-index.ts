@@ -1,11 +1,16 @@
 // Keeps an index equal to a table, with `write.method: replica`. Each document is the row of a change event.
 //
-//     c, u, r     replace the document, or update it if the event lacks an unchanged value
+//     c, u, r     replace the document, and take an unchanged value that the event lacks from it
 //     d           delete the document
 //     t           delete all documents
 //
-// Invariant: a truncate deletes only the documents of its own topic, and only those of earlier records.
+// Invariants:
+// - A record never replaces the document of a later record of its partition.
+// - A truncate deletes only the documents of its own topic, and only those of earlier records.
 
+import type { Logger } from '@moldau/client';
+import { Mutex } from '@moldau/primitives';
+import { parseJson } from '@moldau/schemas/data/json';
 import {
   type DataSchema,
   type FieldSchema,
@@ -13,32 +18,40 @@ import {
   isPlainObject,
   setField,
 } from '@moldau/schemas/data/schema';
-import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
+import { ConnectorFailure, RecordError } from '../../connector.ts';
 import { readFieldTypes, restoreType } from '../../converters/field-types.ts';
 import type { SinkRecord } from '../../sink/writer-api.ts';
-import { type BulkOptions, formatItem, indexName, readResponse } from './bulk-request.ts';
-import { requireJson, type SearchEngine } from './search-engine.ts';
+import { findUnavailableFields } from '../unavailable-values.ts';
+import {
+  type BulkAction,
+  type BulkItem,
+  type BulkOptions,
+  haveSameOrigin,
+  indexName,
+  toVersion,
+} from './bulk-request.ts';
+import type { MappingNode } from './index-mapping.ts';
+import type { IndexCatalog, SearchEngine } from './search-engine.ts';
+import { StoredDocuments } from './stored-documents.ts';
+import { findWiderTypes, widenIndex } from './widen-index.ts';
 
 export interface ReplicaIndexOptions {
   readonly engine: SearchEngine;
+  readonly catalog: IndexCatalog;
+  readonly logger: Logger;
+  /** False if the config leaves the mappings to the user. */
+  readonly ownsMappings: boolean;
   readonly bulk: BulkOptions;
   /** Whether the connector reads exactly one topic. */
   readonly hasOneTopic: boolean;
   readonly countPartitions: (topic: string) => Promise<number>;
 }
 
-interface SearchResponse {
-  readonly timed_out: boolean;
-  readonly _shards: { readonly failed: number };
-  readonly hits: { readonly hits: readonly { readonly _index: string; readonly _id: string }[] };
-}
-
-/** The default of `index.max_result_window`. */
-const DELETES_PER_REQUEST = 10_000;
 const STRING: DataSchema = { type: 'string', optional: true };
 
 export class ReplicaIndex {
   readonly #options: ReplicaIndexOptions;
+  readonly #widening = new Mutex();
 
   constructor(options: ReplicaIndexOptions) {
     this.#options = options;
@@ -52,31 +65,65 @@ export class ReplicaIndex {
   async truncate(record: SinkRecord, signal: AbortSignal): Promise<void> {
     const { engine, bulk } = this.#options;
     await this.#checkTruncate(record);
-    const path = `/${encodeURIComponent(indexName(record, bulk))}`;
-    const read = async (endpoint: string, action: string): Promise<SearchResponse> => {
-      const response = await engine.send({ method: 'POST', path: `${path}/${endpoint}`, signal });
-      const result = requireJson(response, action) as SearchResponse;
-      if (result.timed_out || result._shards.failed > 0)
-        throw new RetriableError(`Cannot ${action}: some shards have not responded.`);
-      return result;
+    const documents = new StoredDocuments(engine, signal);
+    const index = indexName(record, bulk);
+    await this.readMapping(index, [], signal);
+    const version = toVersion(record, bulk);
+    for await (const page of documents.list(index, 'ids'))
+      await documents.write(
+        page.map(({ id, version: stored }) => ({
+          type: 'delete',
+          index,
+          id,
+          version: haveSameOrigin(stored, version) || stored < version ? version : stored,
+          source: undefined,
+        })),
+      );
+  }
+
+  /** Returns the mapping of an index, after it has widened the fields that cannot hold these rows. */
+  async readMapping(
+    index: string,
+    actions: readonly BulkAction[],
+    signal: AbortSignal,
+  ): Promise<MappingNode> {
+    const { engine, catalog, logger, ownsMappings } = this.#options;
+    const records = ownsMappings ? actions.map(({ record }) => record) : [];
+    const read = async () => {
+      const mapping = await catalog.mapping(index, signal);
+      return { mapping, types: findWiderTypes(mapping, records) };
     };
-    for (;;) {
-      await read('_refresh?ignore_unavailable=true', 'refresh the index for a truncate');
-      const { hits } = await read(
-        `_search?ignore_unavailable=true&_source=false&size=${DELETES_PER_REQUEST}`,
-        'list the documents for a truncate',
-      );
-      if (hits.hits.length === 0) return;
-      const items = hits.hits.map(
-        ({ _index: index, _id: id }) =>
-          ({ type: 'delete', index, id, version: undefined, source: undefined }) as const,
-      );
-      const body = items.map(formatItem).join('');
-      const response = await engine.send({ method: 'POST', path: '/_bulk', body, signal });
-      for (const result of readResponse(requireJson(response, 'delete documents'), items))
-        if (result.outcome !== 'stored')
-          throw new ConnectorFailure(result.error.message, { cause: result.error });
-    }
+    const first = await read();
+    if (first.types.size === 0) return first.mapping;
+    return await this.#widening.run(async () => {
+      for (;;) {
+        const found = await read();
+        if (found.types.size === 0) return found.mapping;
+        logger.warn(
+          { event: 'sink.index_widened', index, types: Object.fromEntries(found.types) },
+          'copying an index, because a field needs a wider type',
+        );
+        await widenIndex(engine, index, found, signal);
+      }
+    });
+  }
+
+  /** Turns the updates of one index into whole documents, because an update has no version. */
+  async complete(items: readonly BulkItem[], signal: AbortSignal): Promise<readonly BulkItem[]> {
+    const ids = new Set(items.filter(({ type }) => type === 'update').map(({ id }) => id!));
+    if (ids.size === 0) return items;
+    const stored = await new StoredDocuments(this.#options.engine, signal).get(items[0]!.index, [...ids]);
+    const latest = new Map(stored.map(({ id, source }) => [id, source]));
+    return items.map((item) => {
+      if (!ids.has(item.id!)) return item;
+      const document = parseJson(item.source ?? '{}') as Record<string, unknown>;
+      const previous = latest.get(item.id!) ?? {};
+      latest.set(item.id!, document);
+      if (item.type !== 'update') return item;
+      for (const name of findUnavailableFields(item.record, item.record.value))
+        setField(document, name, getField(previous, name));
+      return { ...item, type: 'index', source: JSON.stringify(document) };
+    });
   }
 
   async #checkTruncate({ topic, originalTopic }: SinkRecord): Promise<void> {

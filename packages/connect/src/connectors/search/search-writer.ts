@@ -21,6 +21,7 @@ import {
   type BulkItem,
   type BulkOptions,
   formatItem,
+  haveSameOrigin,
   type ItemResult,
   readResponse,
   toAction,
@@ -126,7 +127,11 @@ export class SearchWriter implements SinkWriter {
         const encoded = await this.#prepare(index, remaining, reject, signal);
         const count = safePrefixLength(encoded);
         const items = encoded.map(({ item }) => item);
-        for (const part of splitBySize(items.slice(0, count), this.#options.maxRequestBytes))
+        const ready = items.slice(0, count);
+        for (const part of splitBySize(
+          (await replica?.complete(ready, signal)) ?? ready,
+          this.#options.maxRequestBytes,
+        ))
           await bisectBatch(
             part,
             (batch) => this.#store(batch, reject, signal),
@@ -144,10 +149,11 @@ export class SearchWriter implements SinkWriter {
     reject: RejectHandler,
     signal: AbortSignal,
   ): Promise<readonly Encoded[]> {
-    const { catalog } = this.#options;
+    const { catalog, replica } = this.#options;
+    const readMapping = () => replica?.readMapping(index, actions, signal) ?? catalog.mapping(index, signal);
     let mapping: MappingNode;
     try {
-      mapping = await catalog.mapping(index, signal);
+      mapping = await readMapping();
     } catch (error) {
       for (const { record } of actions) reject('invalid', record, error);
       return [];
@@ -167,7 +173,7 @@ export class SearchWriter implements SinkWriter {
     );
     return this.#encode(
       encoded.map(({ item }) => item),
-      await catalog.mapping(index, signal),
+      await readMapping(),
       reject,
     );
   }
@@ -180,7 +186,7 @@ export class SearchWriter implements SinkWriter {
       try {
         const document = encodeDocument(withoutUnavailableFields(action), record.valueSchema, mapping, {
           ...documentOptions(record.topic),
-          merged: action.type === 'update',
+          merged: bulk.method === 'upsert',
         });
         const source = bulk.usesDataStreams
           ? withTimestamp(document.source, record, bulk.timeFields)
@@ -206,6 +212,8 @@ export class SearchWriter implements SinkWriter {
       const item = items[position]!;
       if (result.outcome === 'stored') overwrites.delete(item.id);
       else if (result.outcome === 'rejected') failures.push(['malformed', item.record, result.error]);
+      else if (this.#options.replica !== undefined && haveSameOrigin(item.version!, result.storedVersion))
+        continue;
       else if (this.#options.overwritesOnConflict)
         overwrites.set(item.id, { ...item, version: result.storedVersion });
       else failures.push(['conflict', item.record, result.error]);

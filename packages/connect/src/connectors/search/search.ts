@@ -239,7 +239,7 @@ export const search = defineSink({
     };
     const engine = new SearchEngine(endpoint, config['connection.url'], config['connection.compression']);
     await probeDestination(() => engine.ping(), { logger, dryRun });
-    const bulk = bulkOptions(config);
+    const bulk = { ...bulkOptions(config), connector: name };
     const mustExist = !['disabled', 'index'].includes(config['external.resource.usage']);
     const creates = mustExist ? 'nothing' : bulk.usesDataStreams ? 'stream' : 'index';
     const schemaless = new Set(config['topic.schema.ignore']);
@@ -250,9 +250,10 @@ export const search = defineSink({
     // With versions from a header, a delete would be newer than the record that the source sends again.
     const undoesInserts =
       histories !== undefined && bulk.nulls === 'delete' && bulk.versionHeader === undefined;
+    const catalog = new IndexCatalog({ connector: name, engine, template, creates });
     return new SearchWriter({
       engine,
-      catalog: new IndexCatalog({ connector: name, engine, template, creates }),
+      catalog,
       histories,
       trackInserts: undoesInserts
         ? (partition, signal) => {
@@ -270,6 +271,9 @@ export const search = defineSink({
               engine,
               bulk,
               countPartitions,
+              catalog,
+              logger,
+              ownsMappings: creates === 'index' && template === undefined,
               hasOneTopic: (config as Partial<SinkConfig>).topics?.length === 1,
             })
           : undefined,
@@ -306,7 +310,7 @@ function conflictBehavior(config: SearchConfig): string {
   return config['behavior.on.version.conflict'] ?? byDefault;
 }
 
-function bulkOptions(config: SearchConfig): BulkOptions {
+function bulkOptions(config: SearchConfig): Omit<BulkOptions, 'connector'> {
   const { 'data.stream.prefix': prefix, 'data.stream.enabled': streamPerTopic } = config;
   let { index } = config;
   if (usesStreamType(config))
