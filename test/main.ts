@@ -291,8 +291,8 @@ const SUITES: Readonly<Record<string, SuiteEntry>> = {
     runs: [
       ['ci', 60, '--short --only stream,safety,repair'],
       ['nightly', 60, '--short --only ddl,security,outbox,commands'],
-      ['nightly', 300, '--only migrations'],
-      ['nightly', 150, '--only recovery,replicas,search'],
+      ['nightly', 600, '--only migrations'],
+      ['nightly', 400, '--only recovery,replicas,search'],
       ['nightly', 90, '--only snapshots,configs,schemas,docs,fidelity'],
       ['nightly', 400, '--only servers,debezium'],
       ['nightly', 700, '--only faults'],

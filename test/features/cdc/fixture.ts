@@ -114,6 +114,16 @@ export class Fixture implements AsyncDisposable {
     };
   }
 
+  /** The converters for Avro, with the broker's registry. */
+  get avro(): RawConfig {
+    return {
+      'key.converter': 'avro',
+      'key.converter.schema.registry.url': this.broker.schemaRegistryUrl,
+      'value.converter': 'avro',
+      'value.converter.schema.registry.url': this.broker.schemaRegistryUrl,
+    };
+  }
+
   verify(overrides?: RawConfig): Promise<readonly string[]> {
     return verifySources({ connectors: { [this.name]: this.config(overrides) } });
   }

@@ -20,46 +20,61 @@ const TYPES: readonly ColumnType[] = [
   TEXT,
   { name: 'int', constant: '7', volatile: NUMBER },
   { name: 'bigint', constant: '7', volatile: NUMBER },
+  { name: 'float8', constant: '0.5', volatile: `${NUMBER} / 4.0` },
+  { name: 'text[]', constant: "'{}'", volatile: `array[${TEXT.volatile}]` },
   { name: 'boolean', constant: 'true', volatile: 'random() < 0.5' },
   { name: 'uuid', constant: `'${'0'.repeat(32)}'`, volatile: 'gen_random_uuid()' },
 ];
 const PARTITION_IDS = 1000;
 
-/** A table with the key `id`, the enum column `state`, and columns that come and go. */
+/** Only a `rekeyed` table gets another key than an integer `id`. */
+type TableKind = 'plain' | 'partitioned' | 'rekeyed';
+
+/** A table with an id, the enum column `state`, the unique column `rank`, and columns that come and go. */
 export class GeneratedTable {
   readonly name: string;
   readonly #random: SeededRandom;
-  readonly #isPartitioned: boolean;
+  readonly kind: TableKind;
+  #id = 'id';
+  #hasTextId = false;
   #columns: Column[] = [];
   /** The numbers of the partitions. Each has a range of PARTITION_IDS ids. */
   #partitions = [0];
   #label = 'b';
   #counter = 0;
 
-  constructor(name: string, random: SeededRandom, isPartitioned: boolean) {
+  constructor(name: string, random: SeededRandom, kind: TableKind) {
     this.name = name;
     this.#random = random;
-    this.#isPartitioned = isPartitioned;
+    this.kind = kind;
   }
 
   create(): string {
     const t = this.name;
-    const table = `create type ${t}_state as enum ('a', 'b'); create table ${t} (id int primary key, state ${t}_state)`;
-    if (!this.#isPartitioned) return table;
+    if (this.kind !== 'partitioned') return this.createPlain();
+    const table = this.createPlain().replace(' unique', '');
     return `${table} partition by range (id); create table ${t}_0 partition of ${t} ${toBounds(0)}`;
   }
 
-  /** Returns two inserts, an update and sometimes a delete. */
+  /** Returns the first schema, without partitions. */
+  createPlain(): string {
+    const t = this.name;
+    return `create type ${t}_state as enum ('a', 'b');
+      create table ${t} (id int primary key, state ${t}_state, rank int unique)`;
+  }
+
+  /** Returns two inserts, updates that move a unique value, and sometimes a delete. */
   write(): string {
     const t = this.name;
-    const names = ['id', 'state', ...this.#columns.map(({ name }) => name)];
+    const names = [this.#id, 'state', ...this.#columns.map(({ name }) => name)];
     const values = [`'${this.#label}'`, ...this.#columns.map(({ type }) => type.volatile)];
     const insert = (): string => {
       const id = this.#pick(this.#partitions) * PARTITION_IDS + ++this.#counter;
       return `insert into ${t} (${names.join()}) values (${id}, ${values.join()});`;
     };
-    return `${insert()} ${insert()} update ${t} set state = 'a' where id % 7 = ${this.#random.integer(7)};
-      delete from ${t} where id % 11 = ${this.#random.integer(11)}`;
+    return `${insert()} ${insert()} update ${t} set state = 'a' where ${this.#id}::int % 7 = ${this.#random.integer(7)};
+      update ${t} set rank = null where rank = 1; update ${t} set rank = 1 where ${this.#id}::int = ${this.#counter};
+      delete from ${t} where ${this.#id}::int % 11 = ${this.#random.integer(11)}`;
   }
 
   migrate(): string {
@@ -67,7 +82,8 @@ export class GeneratedTable {
     return this.#pick([
       ...this.#listTableMigrations(),
       ...(column === undefined ? [] : this.#listColumnMigrations(column)),
-      ...(this.#isPartitioned ? this.#listPartitionMigrations() : this.#listPlainMigrations()),
+      ...(this.kind === 'rekeyed' ? this.#listKeyMigrations() : []),
+      ...(this.kind === 'partitioned' ? this.#listPartitionMigrations() : this.#listPlainMigrations()),
     ])();
   }
 
@@ -80,6 +96,7 @@ export class GeneratedTable {
       return `alter table ${t} add ${name} ${type.name}${rest}`;
     };
     return [
+      () => `truncate ${t}`,
       add(''),
       add(` not null default ${type.constant}`),
       add(` default (${type.volatile})`),
@@ -109,6 +126,10 @@ export class GeneratedTable {
       () => {
         column.name = `c${++this.#counter}`;
         return `${alter} rename ${name} to ${column.name}`;
+      },
+      () => {
+        column.type = this.#pick(TYPES);
+        return `${alter} alter ${name} drop default, alter ${name} type ${column.type.name} using ${column.type.volatile}`;
       },
       () => {
         column.type = TEXT;
@@ -147,9 +168,32 @@ export class GeneratedTable {
   #listPlainMigrations(): (() => string)[] {
     const t = this.name;
     return [
-      () => `alter table ${t} alter id type bigint`,
-      () => `create table ${t}_copy (like ${t} including all); insert into ${t}_copy select * from ${t} where id % 3 > 0;
+      () => `alter table ${t} alter ${this.#id} type ${this.#hasTextId ? 'varchar(20)' : 'bigint'}`,
+      () => `create table ${t}_copy (like ${t} including all); insert into ${t}_copy select * from ${t} where rank is null;
+        alter table ${t} rename to ${t}_old; alter table ${t}_copy rename to ${t}; drop table ${t}_old`,
+      () => `create table ${t}_copy (like ${t} including all); insert into ${t}_copy select * from ${t} where ${this.#id}::int % 3 > 0;
         drop table ${t}; alter table ${t}_copy rename to ${t}`,
+    ];
+  }
+
+  #listKeyMigrations(): (() => string)[] {
+    const t = this.name;
+    const id = this.#id;
+    const name = `k${++this.#counter}`;
+    const dropKey = `do $$ begin execute (select 'alter table ${t} drop constraint ' || conname from pg_constraint
+      where conrelid = '${t}'::regclass and contype = 'p'); end $$; alter table ${t}`;
+    return [
+      () => {
+        this.#id = name;
+        return `alter table ${t} rename ${id} to ${name}`;
+      },
+      () => {
+        this.#hasTextId = !this.#hasTextId;
+        return `alter table ${t} alter ${id} type ${this.#hasTextId ? 'text' : `int using ${id}::int`}`;
+      },
+      () => `${dropKey} add ${name} uuid primary key default gen_random_uuid()`,
+      () => `${dropKey} add ${name} int default 1, add primary key (${name}, ${id})`,
+      () => `${dropKey} add primary key (${id})`,
     ];
   }
 

@@ -66,7 +66,11 @@ export class MigratedDatabase {
   }
 }
 
-function toText(row: object): string {
+/** Describes a row, so that a missing field equals null. */
+export function toText(row: object): string {
   const fields = Object.entries(row).filter(([, value]) => value !== null);
-  return JSON.stringify(fields.sort(([a], [b]) => a.localeCompare(b)));
+  return JSON.stringify(
+    fields.sort(([a], [b]) => a.localeCompare(b)),
+    (_, value) => (typeof value === 'bigint' ? Number(value) : value),
+  );
 }

@@ -1,10 +1,11 @@
 // Migrations that change rows without streaming them. The topic must equal the table, or the status says why.
 import assert from 'node:assert/strict';
-import { SeededRandom } from '@moldau/runtime/simulated';
 import type { CaseTable, Fixture } from './fixture.ts';
-import { GeneratedTable } from './generated-table.ts';
+import { generatedMigrations } from './generated-migrations.ts';
 import { MigratedDatabase } from './migrated-database.ts';
+import { openCdcTables, openReplica, openTopics } from './table-copies.ts';
 
+const COPIES = [openTopics, openReplica, openCdcTables];
 const ROWS = "values (1, 5, 'free', '{paid}'), (2, 7, 'paid', '{}')";
 const COLUMNS = '(id int primary key, price int, plan plan, plans plan[])';
 const PLAN = "create type plan as enum ('free', 'paid');";
@@ -29,8 +30,8 @@ const MIGRATIONS: Readonly<Record<string, readonly [(table: string) => string, s
   rewritten: [plain, 'alter table rewritten alter price type int using price * 100', 'rr'],
   readded: [plain, 'alter table readded drop price; alter table readded add price int', 'rr'],
   shifted: [plain, 'alter table shifted alter id type bigint using id + 1', 'drr'],
-  textual: [plain, 'alter table textual alter id type text', 'trr'],
-  rekeyed: [plain, 'alter table rekeyed drop id, add id uuid primary key default gen_random_uuid()', 'trr'],
+  textual: [plain, 'alter table textual alter id type text', 'drdr'],
+  rekeyed: [plain, 'alter table rekeyed drop id, add id uuid primary key default gen_random_uuid()', 'rrdd'],
   swapped: [
     plain,
     `drop table swapped; ${plain('new')} delete from new where id = 1; alter table new rename to swapped`,
@@ -134,27 +135,11 @@ export const CASES: CaseTable = {
     assert.deepEqual(findMigrated(f), []);
   },
 
-  async 'the topics equal the tables after generated migrations, writes and restarts'(f) {
-    const random = new SeededRandom(f.options.seed);
-    const rounds = f.options.short ? 6 : 50;
-    const tables = Array.from({ length: 10 }, (_, n) => new GeneratedTable(`t${n}`, random, n % 3 === 0));
-    const write = (): Promise<unknown> => db.sql(tables.map((table) => table.write()).join(';'));
-    const db = await MigratedDatabase.create(f, tables.map((table) => table.create()).join(';'));
-    await db.start();
-    for (let round = 1; round <= rounds; round++) {
-      await write();
-      const isStopped = random.integer(4) > 0;
-      if (isStopped) await f.stop();
-      for (const table of tables) await db.sql(table.migrate());
-      await write();
-      if (isStopped) await db.start();
-      // Otherwise the next round interrupts the repairs.
-      if (round < rounds && random.integer(3) === 0) continue;
-      for (const { name } of tables) await db.waitUntilEqual(name);
-    }
-    await f.until(() => f.status.warning === undefined);
-    return `${rounds * tables.length} migrations`;
-  },
+  'all copies equal the tables after generated migrations, with JSON': (f) =>
+    generatedMigrations(f, 'json', COPIES),
+
+  'all copies equal the tables after generated migrations, with Avro': (f) =>
+    generatedMigrations(f, 'avro', COPIES),
 
   async 'repairs the migrations that ran while it was stopped'(f) {
     const entries = Object.entries(MIGRATIONS);

@@ -3,11 +3,13 @@ import assert from 'node:assert/strict';
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { startConnectors } from '@moldau/connect';
-import { recordInto } from '@moldau/connect/test-support';
+import { openSink, recordInto, sinkRecord, writeAndFlush } from '@moldau/connect/test-support';
 import { eventually } from '@moldau/runtime/test-support';
 import { KillableService } from '../../harness/killable-service.ts';
 import { type CaseTable, type Fixture, type Json, WITH_SCHEMAS } from './fixture.ts';
+import { generatedMigrations } from './generated-migrations.ts';
 import { moldau, startPair } from './recovery-cases.ts';
+import { openIndexes } from './table-copies.ts';
 
 const TABLE = 'create table t (id int primary key, v int not null)';
 
@@ -74,10 +76,51 @@ export const CASES: CaseTable = {
 };
 
 export const SEARCH_CASES: CaseTable = {
+  async 'the indexes equal the tables after generated migrations, with JSON'(f) {
+    const url = await startSearch();
+    return await generatedMigrations(f, 'json', [(context) => openIndexes(context, url)]);
+  },
+
+  async 'the indexes equal the tables after generated migrations, with Avro'(f) {
+    const url = await startSearch();
+    return await generatedMigrations(f, 'avro', [(context) => openIndexes(context, url)]);
+  },
+
+  async 'a zombie task changes no later document, but another partition does'() {
+    const url = await startSearch();
+    const config = { 'connection.url': url, index: 'zombie', topics: 't', 'write.method': 'replica' };
+    const sink = await openSink({ 'connector.class': 'search', ...config });
+    const event = (offset: number, op: string, id: number, body?: string) =>
+      sinkRecord(offset, { id }, { op, source: {}, after: { id, offset, body } });
+    const write = async (partition: number, records: readonly ReturnType<typeof event>[]) => {
+      const writer = await sink.openPartition({ topic: 't', partition }, new AbortController().signal);
+      assert.deepEqual(
+        await writeAndFlush(
+          writer,
+          records.map((record) => ({ ...record, partition })),
+        ),
+        [],
+      );
+      await fetch(`${url}/zombie/_refresh`);
+      const { hits }: Json = await (await fetch(`${url}/zombie/_search?sort=id`)).json();
+      return hits.hits.map(({ _source }: Json) => _source);
+    };
+    const unchanged = '__debezium_unavailable_value';
+    const log = [
+      event(0, 'c', 2, 'a'),
+      event(1, 't', 0),
+      event(2, 'd', 1),
+      event(3, 'c', 1, 'b'),
+      event(4, 'u', 1, unchanged),
+      event(5, 'u', 1, unchanged),
+    ];
+    for (const records of [log, ...log.map((record) => [record])])
+      assert.deepEqual(await write(0, records), [{ id: 1, offset: 5, body: 'b' }]);
+    assert.deepEqual(await write(1, [event(0, 'u', 1, unchanged)]), [{ id: 1, offset: 0, body: 'b' }]);
+  },
+
   async 'an index stays equal to its table without a converter'(f) {
-    const service = await KillableService.start('opensearch');
-    f.cleanup.defer(() => service.stop());
-    const url = `http://127.0.0.1:${service.port}`;
+    const url = await startSearch();
     await f.sql(`create table t (id int primary key, price float8, note text, day date, body text);
       alter table t alter body set storage external;
       insert into t values (1, 10, '2026-01-02', '2026-01-02', repeat('a', 9000)), (2, 1, null, null, null)`);
@@ -112,9 +155,7 @@ export const SEARCH_CASES: CaseTable = {
   },
 
   async 'an index deletes a document whose insert a restore has lost'(f) {
-    const service = await KillableService.start('opensearch');
-    f.cleanup.defer(() => service.stop());
-    const url = `http://127.0.0.1:${service.port}`;
+    const url = await startSearch();
     await checkReplica(f, await prepareRestore(f), async () => {
       const connectors = Object.fromEntries(
         ['insert', 'upsert'].map((method) => [
@@ -148,6 +189,13 @@ export const SEARCH_CASES: CaseTable = {
     });
   },
 };
+
+let search: Promise<KillableService> | undefined;
+
+/** Returns the URL of one OpenSearch for all cases. It stops when the process exits. */
+async function startSearch(): Promise<string> {
+  return `http://127.0.0.1:${(await (search ??= KillableService.start('opensearch'))).port}`;
+}
 
 async function checkReplica(
   f: Fixture,

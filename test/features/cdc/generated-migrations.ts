@@ -1,0 +1,103 @@
+// Runs generated migrations between writes and restarts, without a superuser and on three partitions. Each
+// copy of a table must become equal to it. A copy that differs without a report fails the case.
+import assert from 'node:assert/strict';
+import { SeededRandom } from '@moldau/runtime/simulated';
+import { waitUntil } from '@moldau/runtime/test-support';
+import type { Fixture } from './fixture.ts';
+import { GeneratedTable } from './generated-table.ts';
+import { MigratedDatabase, toText } from './migrated-database.ts';
+import { type CopyContext, type OpenCopy, PARTITIONS, type TableCopy } from './table-copies.ts';
+
+const MIN_UNATTENDED = 0.98;
+
+export async function generatedMigrations(
+  f: Fixture,
+  format: CopyContext['format'],
+  openers: readonly OpenCopy[],
+): Promise<string> {
+  const random = new SeededRandom(f.options.seed + (format === 'avro' ? 1 : 0));
+  const rounds = f.options.short ? 6 : 25;
+  const tables = Array.from(
+    { length: f.options.short ? 10 : 20 },
+    (_, n) => new GeneratedTable(`t${n}`, random, (['partitioned', 'plain', 'rekeyed'] as const)[n % 3]!),
+  );
+  const db = await MigratedDatabase.create(f, tables.map((table) => table.create()).join(';'));
+  const write = (): Promise<unknown> => db.sql(tables.map((table) => table.write()).join(';'));
+  const converters = format === 'avro' ? f.avro : {};
+  const config = { ...converters, 'topic.creation.default.partitions': PARTITIONS };
+  await db.start(config);
+  const copies: TableCopy[] = [];
+  for (const open of openers) copies.push(await open({ f, format, converters, tables }));
+  const histories = new Map(tables.map(({ name }) => [name, [] as string[]]));
+  /** A reported table is not repaired, so all of its later migrations count too. */
+  const reports = new Map<string, string>();
+  let attended = 0;
+  for (let round = 1; round <= rounds; round++) {
+    await write();
+    const isStopped = random.integer(4) > 0;
+    if (isStopped) await f.stop();
+    for (const table of tables) {
+      const migration = table.migrate();
+      histories.get(table.name)!.push(migration);
+      await db.sql(migration);
+    }
+    await write();
+    if (isStopped) await db.start(config);
+    if (random.integer(4) === 0) for (const copy of copies) await copy.restart?.();
+    // Otherwise the next round interrupts the repairs.
+    if (round === rounds || random.integer(3) > 0)
+      for (const [name, history] of histories) {
+        const report = reports.get(name) ?? (await compare(f, name, copies, history));
+        if (report !== undefined) reports.set(name, report);
+        assert.ok(
+          attended + reports.size <= (1 - MIN_UNATTENDED) * rounds * tables.length,
+          [...reports.values()].join('\n'),
+        );
+      }
+    attended += reports.size;
+  }
+  if (attended === 0) await f.until(() => f.status.warning === undefined);
+  return [`${attended} of ${rounds * tables.length} migrations needed an operator`, ...reports.values()].join(
+    '\n',
+  );
+}
+
+/** Returns the report that asks for an operator, or undefined once all copies equal the table. */
+async function compare(
+  f: Fixture,
+  table: string,
+  copies: readonly TableCopy[],
+  history: readonly string[],
+): Promise<string | undefined> {
+  const expected = (await f.sql(`select to_jsonb(t) as row from ${table} t`))
+    .map(({ row }) => toText(row))
+    .sort();
+  const subject = `${table} after:\n${history.slice(-4).join(';\n')}\n`;
+  for (const copy of copies.filter((each) => each.has?.(table) ?? true)) {
+    let actual: string[] = [];
+    const findReport = (): string | undefined =>
+      [f.status.reason, f.status.warning].find((text) => text?.includes(`--copy public.${table}`)) ??
+      copy.findFailure?.();
+    const isEqual = (): boolean => actual.join() === expected.join();
+    const only = (a: string[], b: string[]): string =>
+      a
+        .filter((row) => !b.includes(row))
+        .slice(0, 3)
+        .join();
+    await waitUntil(
+      async () => {
+        actual = (await copy.read(table)).map(toText).sort();
+        return isEqual() || findReport() !== undefined;
+      },
+      {
+        timeoutMs: 90_000,
+        intervalMs: 300,
+        message: () =>
+          `${copy.name} differs silently from ${subject}It has ${actual.length} of ${expected.length} rows, lacks ` +
+          `${only(expected, actual)} and has ${only(actual, expected)}. ${JSON.stringify([f.status, copy.status?.()])}`,
+      },
+    );
+    if (!isEqual()) return `${copy.name} of ${subject}${findReport()}`;
+  }
+  return undefined;
+}

@@ -1,0 +1,158 @@
+// The copies that the generated migrations compare with their tables.
+import { json } from '@moldau/client';
+import { type RawConfig, startConnectors } from '@moldau/connect';
+import { recordInto } from '@moldau/connect/test-support';
+import { SchemaRegistry } from '@moldau/registry';
+import { streams } from '@moldau/streams';
+import { type Fixture, type Json, sinkConfig, toEvent } from './fixture.ts';
+import type { GeneratedTable } from './generated-table.ts';
+
+export const PARTITIONS = 3;
+
+export interface CopyContext {
+  readonly f: Fixture;
+  readonly format: 'json' | 'avro';
+  readonly converters: RawConfig;
+  readonly tables: readonly GeneratedTable[];
+}
+
+export interface TableCopy {
+  readonly name: string;
+  /** Default: true. */
+  has?(table: string): boolean;
+  read(table: string): Promise<readonly object[]>;
+  restart?(): Promise<void>;
+  /** Returns why the copy has stopped, if it has. */
+  findFailure?(): string | undefined;
+  status?(): unknown;
+}
+
+export type OpenCopy = (context: CopyContext) => TableCopy | Promise<TableCopy>;
+
+/** What compaction would keep: the last record for the bytes of each key, in each partition. */
+export function openTopics({ f, format, tables }: CopyContext): TableCopy {
+  const avro = openRegistry(f).avro<Json>();
+  const follow = (table: string) =>
+    Array.from({ length: PARTITIONS }, (_, partition) => f.follow(topicOf(f, table), partition));
+  const topics = new Map(
+    tables.map(({ name }) => [name, { logs: follow(name), rows: new Map<string, object>() }]),
+  );
+  return {
+    name: 'The topic',
+    async read(table) {
+      const { logs, rows } = topics.get(table)!;
+      for (const record of logs.flatMap((records) => records.splice(0))) {
+        const key = `${record.partition} ${Buffer.from(record.key!).toString('hex')}`;
+        const event =
+          record.value && (format === 'avro' ? await avro.decode(record.value) : toEvent(record).value);
+        if (event?.after) rows.set(key, event.after);
+        else rows.delete(key);
+      }
+      return [...rows.values()];
+    },
+  };
+}
+
+/** The application's `key` function names the key, so another key needs another deployment. */
+export async function openCdcTables({ f, format, tables }: CopyContext): Promise<TableCopy> {
+  const value = format === 'avro' ? openRegistry(f).avro<Json>() : json<Json>();
+  const app = f.cleanup.use(streams(f.kafka, { id: `${f.name}-app`, stateDirectory: f.options.scratch() }));
+  const open = (name: string) => {
+    const topic = { name: topicOf(f, name), value };
+    return app.cdcTable(topic, { key: (row: { id: unknown }) => Number(row.id) });
+  };
+  const stores = new Map(
+    tables.filter(({ kind }) => kind !== 'rekeyed').map(({ name }) => [name, open(name)]),
+  );
+  await app.start();
+  return {
+    name: 'cdcTable()',
+    has: (table) => stores.has(table),
+    async read(table) {
+      const rows: object[] = [];
+      for await (const row of stores.get(table)!.range()) rows.push(row.value);
+      return rows;
+    },
+    status: () => app.status,
+  };
+}
+
+/** Half of the tables start with the source's schema, and the sink creates the others. */
+export async function openReplica(context: CopyContext): Promise<TableCopy> {
+  const { f, tables } = context;
+  const name = `${f.name}_copy`;
+  await f.postgres.sql(`create role ${name} login`);
+  await f.postgres.sql(`create database ${name} owner ${name}`);
+  const client = f.cleanup.use(await f.postgres.connect(name));
+  await client.query(`set role ${name}`);
+  for (const table of tables.filter((_, index) => index % 2 === 0)) await client.query(table.createPlain());
+  const config = sinkConfig(f.postgres.url(name, name), [], {
+    'schema.evolution': 'basic',
+    'key.converter': undefined,
+    'value.converter': undefined,
+  });
+  return {
+    name: 'The replica',
+    ...(await startSink(context, name, config)),
+    async read(table) {
+      if ((await client.query('select where to_regclass($1) is null', [table])).rowCount === 1) return [];
+      const { rows } = await client.query(`select to_jsonb(t) as row from ${table} t`);
+      const [source] = await f.sql(`select to_jsonb(t) as row from ${table} t limit 1`);
+      // A column that the source lacks is a difference, even without values.
+      return rows.map(({ row }) => ({
+        ...row,
+        extraColumn: Object.keys(row).find((column) => !(column in (source?.row ?? {}))) ?? null,
+      }));
+    },
+  };
+}
+
+export async function openIndexes(context: CopyContext, url: string): Promise<TableCopy> {
+  const { f } = context;
+  const config = { 'connector.class': 'search', 'connection.url': url, 'write.method': 'replica' };
+  return {
+    name: 'The index',
+    ...(await startSink(context, `${f.name}_index`, config)),
+    async read(table) {
+      const index = `${url}/${topicOf(f, table)}`;
+      await (await fetch(`${index}/_refresh`)).text();
+      const { hits }: Json = await (await fetch(`${index}/_search?size=10000`)).json();
+      return hits?.hits.map(({ _source }: Json) => _source) ?? [];
+    },
+  };
+}
+
+async function startSink(
+  { f, tables, converters }: CopyContext,
+  name: string,
+  config: RawConfig,
+): Promise<Pick<TableCopy, 'restart' | 'findFailure' | 'status'>> {
+  const topics = tables.map((table) => topicOf(f, table.name));
+  const start = async () => {
+    const connectors = { [name]: { ...config, ...converters, topics } };
+    const started = await startConnectors({ kafka: f.kafka, connectors, logger: recordInto([]) });
+    started.stopped.catch(() => {});
+    return started;
+  };
+  let running = await start();
+  f.cleanup.defer(() => running.close());
+  const findFailure = () => running.status.connectors.find(({ state }) => state === 'failed')?.reason;
+  return {
+    findFailure,
+    status: () => running.status.connectors[0],
+    async restart() {
+      // That would be the work of an operator.
+      if (findFailure() !== undefined) return;
+      await running.close();
+      running = await start();
+    },
+  };
+}
+
+function openRegistry(f: Fixture): SchemaRegistry {
+  return new SchemaRegistry({ url: f.broker.schemaRegistryUrl, requestTimeout: 120_000 });
+}
+
+function topicOf(f: Fixture, table: string): string {
+  return `${f.name}.public.${table}`;
+}
