@@ -91,24 +91,26 @@ const IS_ATTACHED = `not exists (select from pg_attribute a, pg_attribute s
   where a.attrelid = m.oid and a.attnum > 0 and not a.attisdropped and s.attrelid = m.oid and s.attnum = -1
     and a.xmin = s.xmin and a.cmin = s.cmin)`;
 
-/**
- * The publication's options, and for a table that it does not list, each entry that can include the table.
- * pg_depend has the entries of schemas, without a catalog that PostgreSQL 14 lacks.
- */
+/** The publication's entries, by the OID of their table or schema. pg_depend has both in every version. */
+const ENTRIES = `(select jsonb_object_agg(e.refobjid::text, objid)
+  from pg_publication p join pg_depend d on (refclassid, refobjid) = (p.tableoid, p.oid)
+    join pg_depend e using (classid, objid) where pubname = $2)`;
+
+/** The publication's options, and for a table that it does not list, each entry that includes the table. */
 const MEMBERSHIP = `p.xmin::text || array(
-  select concat_ws(' ', e.objid, case when e.refobjid <> t.oid then s.xmin end,
+  select concat_ws(' ', entry, case when included <> t.oid then s.xmin end,
     (select xmin from pg_inherits where inhrelid = c.oid and t.oid <> c.oid))
-  from pg_class t, pg_depend s, pg_depend e, pg_depend d
-  where not p.listed and not p.puballtables
+  from pg_class t, pg_depend s, unnest(array[t.oid, t.relnamespace]) included,
+    jsonb_extract_path_text((select by_oid from entries), included::text) entry
+  where not p.listed and not p.puballtables and entry is not null
     and t.oid = any(c.oid || array(select relid::oid from pg_partition_ancestors(c.oid)))
-    and (s.classid, s.objid, s.refclassid) = (t.tableoid, t.oid, 'pg_namespace'::regclass)
-    and (d.refclassid, d.refobjid) = ('pg_publication'::regclass, p.oid)
-    and (e.classid, e.objid) = (d.classid, d.objid) and e.refobjid in (t.oid, t.relnamespace) order by 1)`;
+    and (s.classid, s.objid, s.refclassid) = (t.tableoid, t.oid, 'pg_namespace'::regclass) order by 1)`;
 
 const DEFINITIONS_QUERY = `
 with recursive tree(root, oid, xid) as (
   select oid, oid, '' from unnest($1::oid[]) oid
   union select root, inhrelid, i.xmin::text from tree join pg_inherits i on inhparent = tree.oid),
+entries(by_oid) as materialized ${ENTRIES},
 members as (
   select root, array_agg(m.oid) as oids,
     sum(greatest(reltuples, pg_stat_get_live_tuples(m.oid)))
@@ -146,7 +148,7 @@ select c.oid, c.relfilenode as file, c.relnatts as "lastColumn", coalesce(rows, 
     from pg_attribute a left join labels on labels.root = atttypid
     where attrelid = c.oid and attnum > 0 and not attisdropped and coalesce(p.list @> to_jsonb(attnum), true)) as columns
 from members join pg_class c on c.oid = members.root, lateral (
-  select nullif(to_jsonb(r) -> 'prattrs', 'null') as list, r.oid is not null as listed, p.oid, p.xmin, puballtables,
+  select nullif(to_jsonb(r) -> 'prattrs', 'null') as list, r.oid is not null as listed, p.xmin, puballtables,
     coalesce(to_jsonb(p) ->> 'pubgencols' = 's', false) as generated
   from pg_publication p left join pg_publication_rel r on prpubid = p.oid and prrelid = c.oid where pubname = $2) p`;
 
