@@ -92,6 +92,7 @@ const modules: Record<string, readonly string[]> = {
   client: [
     'index.ts',
     'entry-points',
+    'queue',
     'service',
     'record-lines',
     'kafka.ts',

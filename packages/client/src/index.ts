@@ -104,5 +104,8 @@ export type { ShareConsumerOptions } from './share/share-options.ts';
 export type { Job, JobContext, ShareRunOptions } from './share/run/share-run-options.ts';
 export type { ShareRecord } from './share/share-record.ts';
 
+export { queue, type Queue, type QueueOptions } from './queue/queue.ts';
+export type { JobOptions, Priority } from './queue/job-record.ts';
+
 export type { Admin } from './admin/admin.ts';
 export { ItemErrors, Results, type ItemResult } from './admin/core/results.ts';
