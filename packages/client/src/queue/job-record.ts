@@ -102,7 +102,7 @@ export function checkJobId(id: string): string {
 
 function encodeRetry(retry: NonNullable<JobOptions['retry']>): string {
   // The constructor validates the options.
-  void new RetryPolicy(retry as RetryOptions, { float: () => 0 });
+  void new RetryPolicy(retry as RetryOptions, { integer: () => 0 });
   return JSON.stringify(retry, (_, value: unknown) => (value === Infinity ? Number.MAX_SAFE_INTEGER : value));
 }
 
