@@ -61,7 +61,7 @@ export const JOB_RULES: OptionRules<JobOptions> = {
   retry: { attempts: true, backoff: RETRY_RULES.backoff },
   headers: 'opaque',
   delay: 'duration',
-  deliverAt: 'opaque',
+  deliverAt: true,
 };
 
 /**
