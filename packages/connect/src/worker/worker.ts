@@ -200,8 +200,12 @@ export class ConnectWorker {
    */
   taskState(connector: string, task: number): StoredState | undefined {
     const local = this.#tasks.get({ connector, task });
-    if (local?.condition === 'stalled' || local?.state === 'FAILED') return this.#liveState(local);
-    return this.#lostState(connector, task) ?? this.states.task(connector, task);
+    const stored = this.states.task(connector, task);
+    // The stored status follows a recovery only at the next reconciliation.
+    const hasRecovered = local?.state === 'RUNNING' && stored?.condition === 'stalled';
+    if (hasRecovered || local?.condition === 'stalled' || local?.state === 'FAILED')
+      return this.#liveState(local);
+    return this.#lostState(connector, task) ?? stored;
   }
 
   /** Returns the status of a task that this worker had to stop because it lost contact with its group. */
