@@ -20,6 +20,45 @@ interface Recovery {
 }
 
 export const CASES: CaseTable = {
+  async 'a partition that waits for a referenced row lets the other partitions deliver it'(f) {
+    const parent = 'create table p (id int primary key);';
+    await f.sql(
+      `create role ${f.name} login; ${parent} create table c (id int primary key); insert into c values (1)`,
+    );
+    await f.start(WITH_SCHEMAS);
+    const replica = await f.replicate(
+      `grant all on schema public to ${f.name}; set role ${f.name}; ${parent} create table c (id int primary key references p)`,
+      ['p', 'c'],
+      { 'connection.url': f.postgres.url(`${f.name}_copy`, f.name), 'max.in.flight.requests': 1 },
+    );
+    await f.until(() => /waits for the changes of another row/.test(replica.status().reason ?? ''));
+    await f.sql('insert into p values (1)');
+    await replica.waitUntilEqual();
+    await f.until(() => replica.status().reason === undefined);
+  },
+
+  async 'a replica keeps its rows while an identity key and its foreign key become UUIDs'(f) {
+    const schema = `create table p (id int generated always as identity primary key, n int);
+      create table c (id serial primary key, p int not null references p on delete cascade)`;
+    await f.sql(
+      `${schema}; insert into p (n) select generate_series(1, 2500); insert into c (p) values (1), (2)`,
+    );
+    const config = { ...f.avro, 'topic.creation.default.partitions': 3 };
+    await f.start(config);
+    const replica = await f.replicate(schema, ['p', 'c'], { ...f.avro, 'schema.evolution': 'basic' });
+    await replica.waitUntilEqual();
+    await f.stop();
+    await f.sql(`alter table c drop constraint c_p_fkey, alter p type uuid using md5(p::text)::uuid;
+      alter table p alter id drop identity; alter table p alter id type uuid using md5(id::text)::uuid`);
+    await f.start({ ...config, 'migration.copy.rows.per.second': 1 });
+    const count = async (rows: string): Promise<number> =>
+      (await f.postgres.sql(`select count(${rows})::int as n from p`, `${f.name}_copy`))[0]!.n as number;
+    await f.until(async () => (await count('*')) !== 2500 || replica.status().state === 'failed');
+    assert.equal(await count('distinct n'), 2500);
+    await f.start(config);
+    await replica.waitUntilEqual();
+  },
+
   async 'a replica deletes a row whose insert a restore has lost'(f) {
     await checkReplica(f, await prepareRestore(f), () => f.replicate(TABLE, ['t']));
   },

@@ -57,7 +57,7 @@ import {
 } from './inserts-table.ts';
 import { checkHistoryColumn, OffsetRow, type StoredOffset } from './offset-row.ts';
 import { rethrowAsConnectorFailure, type PostgresDatabase, type Query } from './postgres-database.ts';
-import { enterReplicaMode, type TableWrite } from './replica-mode.ts';
+import { enterReplicaMode, type TableWrite, waitForOtherRow } from './replica-mode.ts';
 import { FollowedTables } from './replica/followed-tables.ts';
 import { findViolatedConstraint } from './replica/violated-constraint.ts';
 import {
@@ -320,17 +320,14 @@ class PostgresWriter implements PartitionWriter {
     await runDdl(query, ddl).finally(() => query('commit'));
   }
 
-  /** @throws RetriableError if a constraint has rejected a row that the replica's source has */
+  /** @throws RetriableError or RewindError if a constraint has rejected a row that the source has */
   async #checkConstraints(query: Query, { rejected }: Batch): Promise<void> {
     const mayAlter = followsSource(this.#options);
     for (const [{ change }, error] of rejected) {
       const violated = change.event && (await findViolatedConstraint(query, error));
       if (violated === undefined || !(mayAlter || violated.dependsOnOrder)) continue;
       const { name: constraint, removal } = violated;
-      if (!mayAlter)
-        throw new RetriableError(
-          `The sink waits for the changes of another row: ${errorMessage(error)}. If this continues, set "schema.evolution" to basic, or run: ${removal}`,
-        );
+      if (!mayAlter) throw waitForOtherRow(error, `set "schema.evolution" to basic, or run: ${removal}`);
       // Another writer can have removed it before this one has the lock.
       await query(`rollback; begin; lock table ${quoteTable(change.table)}`);
       await query(`${(await findViolatedConstraint(query, error))?.removal ?? ''} commit`);

@@ -159,7 +159,7 @@ describe('a replica', { skip: testDb.missing }, () => {
       'create table users (id int primary key); create table posts (id int primary key, owner int references users)',
     );
     const post: Event[] = [['c', { id: 1, owner: 1 }]];
-    await assert.rejects(apply('posts', post), needsGrant('RetriableError', 'posts_owner_fkey'));
+    await assert.rejects(apply('posts', post), needsGrant('RewindError', 'posts_owner_fkey'));
     await grant(t);
     assert.deepEqual(await apply('posts', post), []);
     assert.deepEqual(await sql('table posts'), [[1, 1]]);
@@ -279,7 +279,7 @@ describe('a replica', { skip: testDb.missing }, () => {
     );
     const taken = at(2, 'c', { id: 2, email: 'a' });
     await assert.rejects(apply('mails', [taken]), {
-      name: 'RetriableError',
+      name: 'RewindError',
       message: /DROP CONSTRAINT mails_email_key/,
     });
     await assert.rejects(follow('mails', taken), { name: 'RetriableError', message: /was altered/ });

@@ -11,7 +11,7 @@
 // Invariant: no cascade or trigger changes a row that the source has not changed in the same way.
 
 import { sqlState } from '@moldau/postgres';
-import { ConnectorFailure, RetriableError } from '../../connector.ts';
+import { ConnectorFailure, RewindError } from '../../connector.ts';
 import { errorMessage } from '../../sink/retry.ts';
 import type { Query } from './postgres-database.ts';
 import { quoteTable } from './table-definition.ts';
@@ -64,11 +64,16 @@ export async function enterReplicaMode(query: Query, writes: readonly TableWrite
   return (error) => {
     const { cause } = error as Error;
     if (sqlState(cause) !== FOREIGN_KEY_VIOLATION) return undefined;
-    return new RetriableError(
-      `The sink waits for the changes of another row: ${errorMessage(cause)}. If this continues, run this as a superuser: ${grant}`,
-      { cause },
-    );
+    return waitForOtherRow(cause, `run this as a superuser: ${grant}`);
   };
+}
+
+/** Unlike a retry, a rewind does not count towards `max.in.flight.requests`, so the other row can arrive. */
+export function waitForOtherRow(cause: unknown, remedy: string): RewindError {
+  return new RewindError(
+    `The sink waits for the changes of another row: ${errorMessage(cause)}. If this continues, ${remedy}`,
+    { cause },
+  );
 }
 
 async function trySetRole(query: Query): Promise<boolean> {
