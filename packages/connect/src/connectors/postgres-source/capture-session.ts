@@ -37,11 +37,11 @@ import { rejectRecord, type SetAsideTables } from './repair/set-aside-tables.ts'
 import { findSlotGap } from './repair/slot-gap.ts';
 import { WrittenPartitions } from './repair/written-partitions.ts';
 import type { CurrentTable, Table } from './server/catalog.ts';
-import { type Connection, Server, stateOf } from './server/connection.ts';
-import { extendPublication, inspectPublication, type PublicationState } from './server/publication.ts';
-import { ReplicationStream } from './server/replication-stream.ts';
-import { readSlot, type ServerState } from './server/server-state.ts';
-import { type DefinedTable, readTableDefinitions } from './server/table-definitions.ts';
+import { stateOf } from './server/connection.ts';
+import type { Catalog, ChangeStream, Database, Replication } from './server/database.ts';
+import type { PublicationState } from './server/publication.ts';
+import type { ServerState } from './server/server-state.ts';
+import type { DefinedTable } from './server/table-definitions.ts';
 import { SlotMonitor } from './slot-monitor.ts';
 import { type SlotStart, slotStart } from './slot-start.ts';
 import { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
@@ -87,10 +87,10 @@ export class CaptureSession {
   readonly #config: CaptureConfig;
   readonly #status: CaptureStatus;
   readonly #onProgress: () => void;
-  readonly #server: Server;
+  readonly #database: Database;
   /** The warnings of the tables' formats, by table. */
   readonly #formatWarnings = new Map<number, string>();
-  #catalog!: Connection;
+  #catalog!: Catalog;
   #transactions!: SourceTransactions;
   #states!: StoredStates;
   #filter!: ColumnFilter;
@@ -100,7 +100,7 @@ export class CaptureSession {
   #newOutboxes!: NewOutboxes;
   #retention!: WalRetention;
   #monitor: SlotMonitor | undefined;
-  #stream: ReplicationStream | undefined;
+  #stream: ChangeStream | undefined;
   /** The rows of each table that earlier sessions have copied. */
   #resumedRows = new Map<number, number | undefined>();
   #confirmableLsn = 0;
@@ -110,6 +110,7 @@ export class CaptureSession {
   constructor(
     context: SourceContext<typeof CONFIG_DEF>,
     config: CaptureConfig,
+    database: Database,
     status: CaptureStatus,
     onProgress: () => void,
   ) {
@@ -117,7 +118,7 @@ export class CaptureSession {
     this.#config = config;
     this.#status = status;
     this.#onProgress = onProgress;
-    this.#server = new Server(config, context.allowedPaths);
+    this.#database = database;
   }
 
   /**
@@ -128,20 +129,20 @@ export class CaptureSession {
   async run(): Promise<void> {
     const { signal, clock } = this.#context;
     using cleanup = new DisposableStack();
-    const server = cleanup.use(this.#server);
+    const database = cleanup.use(this.#database);
     const onStop = (): void => {
       this.#stream?.wake();
       const timer = clock.setTimer(this.#monitor === undefined ? 0 : STOP_GRACE_MS, () =>
-        server[Symbol.dispose](),
+        database[Symbol.dispose](),
       );
       cleanup.defer(() => timer.cancel());
     };
     signal.addEventListener('abort', onStop);
     cleanup.defer(() => signal.removeEventListener('abort', onStop));
-    this.#catalog = await server.connect();
+    this.#catalog = await database.openCatalog();
     const { replication, start } = await this.#start();
     const monitor = (this.#monitor = cleanup.use(
-      new SlotMonitor(await server.connect(), clock, this.#config.slot, this.#status, (usage) =>
+      new SlotMonitor(await database.openCatalog(), clock, this.#status, (usage) =>
         this.#findConfirmable(usage),
       ),
     ));
@@ -149,12 +150,11 @@ export class CaptureSession {
     if (start.exportedSnapshot !== undefined && plan.pending.length > 0 && plan.namesInRepair.length === 0)
       await initialSnapshot(this.#work, start.exportedSnapshot);
     if (signal.aborted) return;
-    const { slot, publication, readsMessages: includesMessages } = this.#config;
-    const options = { slot, publication, includesMessages, startLsn: start.position.lsn };
-    const stream = (this.#stream = cleanup.use(new ReplicationStream(replication, clock, options)));
+    const { slot } = this.#config;
+    const stream = (this.#stream = cleanup.use(replication.stream(start.position.lsn)));
     await stream.started;
     // Until now, another client could have used the slot.
-    const gap = findSlotGap(slot, await readSlot(this.#catalog, slot), start);
+    const gap = findSlotGap(slot, await this.#catalog.readSlot(), start);
     if (gap !== undefined) throw new RetriableError(gap.reason);
     monitor.watch(stream);
     this.#context.logger.info({ event: 'postgres.streaming', slot }, 'following the changes');
@@ -167,7 +167,7 @@ export class CaptureSession {
     throw this.#work === undefined ? error : this.#status.setAside.onFailure(error, this.#work);
   }
 
-  async #start(): Promise<{ readonly replication: Connection; readonly start: SlotStart }> {
+  async #start(): Promise<{ readonly replication: Replication; readonly start: SlotStart }> {
     const [config, status, { logger }] = [this.#config, this.#status, this.#context];
     const { server, slot, publication, problems, warnings } = await inspectDatabase(this.#catalog, config);
     status.retainedBytes = slot?.retainedBytes;
@@ -192,14 +192,14 @@ export class CaptureSession {
     const unmatched = await checkColumnFilter(this.#catalog, config, this.#filter);
     if (unmatched.length > 0) throw new ConnectorFailure(unmatched.join('\n'));
     this.#serverWarnings = warnings;
-    const extended = await extendPublication(this.#catalog, config, publication);
+    const extended = await this.#catalog.extendPublication(publication);
     // A new slot's snapshot must not be older than the definitions, or it could lack a migration.
-    const definitions = await readTableDefinitions(this.#catalog, config, this.#filter, extended.captured);
-    const replication = await this.#server.connect('replication');
+    const definitions = await this.#catalog.readTableDefinitions(this.#filter, extended.captured);
+    const replication = await this.#database.openReplication();
     const storedPlan = stored && this.#loadPlan(publication);
     const hasKnownTables = storedPlan?.recognizes(publication) === true;
     const start = await slotStart({
-      connection: replication,
+      replication,
       config,
       logger,
       server,
@@ -210,7 +210,6 @@ export class CaptureSession {
     const plan = start.isFresh ? new SnapshotPlan(config, undefined) : storedPlan!;
     this.#work = this.#createWork(server, start, plan);
     this.#newOutboxes = new NewOutboxes(this.#work, {
-      catalog: this.#catalog,
       hasEventRouter: this.#transactions.hasEventRouter,
       stored: start.isFresh ? undefined : offset,
     });
@@ -232,7 +231,7 @@ export class CaptureSession {
     repairs.checkTopics(extents);
     await this.#checkEarlierCommits(start, { isInTransaction: stored?.partial !== undefined, isSameCluster });
     status.setAside.onSessionStart(plan);
-    const confirmedLsn = (await readSlot(this.#catalog, config.slot))?.confirmedLsn ?? start.position.lsn;
+    const confirmedLsn = (await this.#catalog.readSlot())?.confirmedLsn ?? start.position.lsn;
     this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
     await this.#updateRetention();
     status.findWarnings = () =>
@@ -336,7 +335,8 @@ export class CaptureSession {
       clock,
       logger,
       signal,
-      server: this.#server,
+      database: this.#database,
+      catalog: this.#catalog,
       plan,
       repairs,
       migrations: new Migrations(
@@ -424,12 +424,12 @@ export class CaptureSession {
     status.warnings = warnings;
   }
 
-  async #follow(stream: ReplicationStream): Promise<void> {
+  async #follow(stream: ChangeStream): Promise<void> {
     const { clock, signal, events, position, plan, repairs } = this.#work;
     using snapshot = new IncrementalSnapshot(this.#work);
     const { outboxSchemas } = this.#status;
     outboxSchemas.startSession(this.#transactions);
-    const processor = new ChangeProcessor(this.#work, this.#catalog, snapshot, {
+    const processor = new ChangeProcessor(this.#work, snapshot, {
       schemas: outboxSchemas,
       newTables: this.#newOutboxes,
     });
@@ -486,11 +486,7 @@ export class CaptureSession {
   }
 
   /** Applies a batch of the buffered messages. */
-  async #readBatch(
-    stream: ReplicationStream,
-    processor: ChangeProcessor,
-    stopsAtCommit: boolean,
-  ): Promise<void> {
+  async #readBatch(stream: ChangeStream, processor: ChangeProcessor, stopsAtCommit: boolean): Promise<void> {
     const { clock, events } = this.#work;
     events.setTime(clock.now());
     const endBytes = stream.takenBytes + BATCH_BYTES;
@@ -548,16 +544,11 @@ export class CaptureSession {
     await this.#updateRetention();
     this.#onProgress();
     try {
-      const publication = await inspectPublication(this.#catalog, this.#config);
+      const publication = await this.#catalog.inspectPublication();
       if (!publication.exists)
         throw new RetriableError(`The publication ${this.#config.publication} has been dropped.`);
-      const extended = await extendPublication(this.#catalog, this.#config, publication);
-      const definitions = await readTableDefinitions(
-        this.#catalog,
-        this.#config,
-        this.#filter,
-        extended.captured,
-      );
+      const extended = await this.#catalog.extendPublication(publication);
+      const definitions = await this.#catalog.readTableDefinitions(this.#filter, extended.captured);
       await this.#applyPublication(extended, definitions);
     } catch (error) {
       // A table can be dropped while the catalog is read.

@@ -17,8 +17,8 @@ import type { NewOutboxes } from './outbox/new-outboxes.ts';
 import type { OutboxSchemas } from './outbox/outbox-schemas.ts';
 import type { RawEvent } from './outbox/rejected-events.ts';
 import { compilePatterns } from './postgres-source-configs.ts';
-import { describeRelation, type Table } from './server/catalog.ts';
-import type { Connection } from './server/connection.ts';
+import type { Table } from './server/catalog.ts';
+import { WATERMARK_PREFIX } from './server/database.ts';
 import type {
   Change,
   LogicalMessage,
@@ -27,8 +27,7 @@ import type {
   Relation,
   RowChange,
 } from './server/pgoutput.ts';
-import { isMoldauTable } from './server/publication.ts';
-import { type IncrementalSnapshot, WATERMARK_PREFIX } from './snapshot/incremental-snapshot.ts';
+import type { IncrementalSnapshot } from './snapshot/incremental-snapshot.ts';
 import type { SnapshotContext } from './snapshot/snapshot-context.ts';
 import { TableFailure } from './table-failure.ts';
 import { ToastReader } from './toast-reader.ts';
@@ -49,7 +48,6 @@ export class ChangeProcessor {
   /** The number of changes of the current database transaction so far. */
   changes = 0;
   readonly #context: SnapshotContext;
-  readonly #catalog: Connection;
   readonly #snapshot: IncrementalSnapshot;
   readonly #toast: ToastReader;
   readonly #outboxSchemas: OutboxSchemas;
@@ -63,16 +61,14 @@ export class ChangeProcessor {
 
   constructor(
     context: SnapshotContext,
-    catalog: Connection,
     snapshot: IncrementalSnapshot,
     outbox: { readonly schemas: OutboxSchemas; readonly newTables: NewOutboxes },
   ) {
     this.#outboxSchemas = outbox.schemas;
     this.#newOutboxes = outbox.newTables;
     this.#context = context;
-    this.#catalog = catalog;
     this.#snapshot = snapshot;
-    this.#toast = new ToastReader(context.server, context.clock, context.config.publication);
+    this.#toast = new ToastReader(context.database, context.clock);
   }
 
   /** @throws ConnectorFailure or RetriableError */
@@ -120,7 +116,7 @@ export class ChangeProcessor {
   }
 
   async #describe(relation: Relation): Promise<void> {
-    const { config, plan, topics, createFormat } = this.#context;
+    const { config, plan, topics, catalog, createFormat } = this.#context;
     // The stream does not report dropped tables. A new session frees them.
     if (this.#tables.size >= MAX_TABLES && !this.#tables.has(relation.oid))
       throw new RetriableError(`The session has seen ${MAX_TABLES} tables, and starts again.`);
@@ -131,13 +127,13 @@ export class ChangeProcessor {
       plan.isSuspended(relation.oid) && topics.findTransformEffect(config.topicOf(relation)) === 'keeps-keys';
     const selected = isSkipped ? undefined : config.roleOf(relation);
     // A publication FOR ALL TABLES also sends Moldau's own tables.
-    const role = selected === 'data' && (await isMoldauTable(this.#catalog, relation)) ? undefined : selected;
+    const role = selected === 'data' && (await catalog.isMoldauTable(relation)) ? undefined : selected;
     if (role !== 'data') return void this.#tables.set(relation.oid, { role, relation });
     if (this.#context.repairs.hasEvents(relation)) this.#unobserved.add(relation.oid);
     const previous = this.#tables.get(relation.oid);
     const previousKey =
       previous?.role === 'data' ? keyNamesOf(previous.format.table) : plan.getKey(relation.oid);
-    const table = await describeRelation(this.#catalog, relation, previousKey);
+    const table = await catalog.describeRelation(relation, previousKey);
     const format = createFormat(table);
     this.#tables.set(relation.oid, { role, format, observe: this.#context.migrations.watchChanges(format) });
   }

@@ -4,7 +4,13 @@
 import { KafkaError } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
 import type { RawConfig } from '../../config/parse-config.ts';
-import { type ConnectorContext, ConnectorFailure, defineSource } from '../../connector.ts';
+import {
+  type ConnectorContext,
+  ConnectorFailure,
+  defineSource,
+  type SourceContext,
+  type SourceDefinition,
+} from '../../connector.ts';
 import { asSentence, errorMessage } from '../../sink/retry.ts';
 import { classifyRecordError } from '../../source/source-record.ts';
 import { SourceSessions } from '../../source/source-sessions.ts';
@@ -27,8 +33,10 @@ import {
 import { checkColumnFilter, inspectDatabase } from './preflight.ts';
 import { SetAsideTables } from './repair/set-aside-tables.ts';
 import { type Connection, Server, stateOf } from './server/connection.ts';
+import type { Database } from './server/database.ts';
 import { dropPublication, ownsPublication } from './server/publication.ts';
-import { listSlots, readServerState, readSlot } from './server/server-state.ts';
+import { dropIdleSlot, listSlots, readServerState, readSlot } from './server/server-state.ts';
+import { createCatalog, createSqlDatabase } from './server/sql-database.ts';
 
 /** How long the slot may stay in use after its source has been asked to stop. */
 const RELEASE_TIMEOUT_MS = 40_000;
@@ -73,44 +81,50 @@ export const postgresSource = defineSource({
     release: (context, hasOffsets) =>
       withConnection(context, (connection, config) => dropSlot(connection, config, context, hasOffsets)),
   },
-  open(context) {
-    const config = new CaptureConfig(context.config);
-    const status: CaptureStatus = {
-      progress: undefined,
-      retainedBytes: undefined,
-      findProblem: () => undefined,
-      findWarnings: () => [],
-      setAside: new SetAsideTables(context),
-      outboxSchemas: new OutboxSchemas(config.configs['outbox.schema.registry.url'], context.clock),
-      isFirstSession: true,
-      tables: new Set(),
-      warnings: new Set(),
-    };
-    const sessions = new SourceSessions(context, (onProgress) => {
-      const session = new CaptureSession(context, config, status, onProgress);
-      return session
-        .run()
-        .catch(addRemedy)
-        .catch((error: unknown) => session.setAside(error));
-    });
-    return Promise.resolve({
-      ended: sessions.ended,
-      get lastError() {
-        return sessions.lastError ?? status.setAside.problem ?? status.findProblem();
-      },
-      get warning() {
-        return status.findWarnings().join(' ') || undefined;
-      },
-      get progress() {
-        return status.progress;
-      },
-      get retainedBytes() {
-        return status.retainedBytes;
-      },
-      close: () => sessions.ended.catch(() => {}),
-    });
-  },
+  open: (context) => openCapture(context, (config) => createSqlDatabase(config, context)),
 });
+
+/** Runs sessions until the source stops. Each has its own connections to the database. */
+export function openCapture(
+  context: SourceContext<typeof CONFIG_DEF>,
+  connect: (config: CaptureConfig) => Database,
+): ReturnType<SourceDefinition['open']> {
+  const config = new CaptureConfig(context.config);
+  const status: CaptureStatus = {
+    progress: undefined,
+    retainedBytes: undefined,
+    findProblem: () => undefined,
+    findWarnings: () => [],
+    setAside: new SetAsideTables(context),
+    outboxSchemas: new OutboxSchemas(config.configs['outbox.schema.registry.url'], context.clock),
+    isFirstSession: true,
+    tables: new Set(),
+    warnings: new Set(),
+  };
+  const sessions = new SourceSessions(context, (onProgress) => {
+    const session = new CaptureSession(context, config, connect(config), status, onProgress);
+    return session
+      .run()
+      .catch(addRemedy)
+      .catch((error: unknown) => session.setAside(error));
+  });
+  return Promise.resolve({
+    ended: sessions.ended,
+    get lastError() {
+      return sessions.lastError ?? status.setAside.problem ?? status.findProblem();
+    },
+    get warning() {
+      return status.findWarnings().join(' ') || undefined;
+    },
+    get progress() {
+      return status.progress;
+    },
+    get retainedBytes() {
+      return status.retainedBytes;
+    },
+    close: () => sessions.ended.catch(() => {}),
+  });
+}
 
 /** The remedies of the client and of the driver are not the source's. */
 function addRemedy(error: unknown): never {
@@ -138,10 +152,11 @@ function translate(raw: RawConfig, errors: string[]): RawConfig {
 
 function verify(context: Context): Promise<readonly string[]> {
   return withConnection(context, async (connection, config) => {
-    const { problems, publication } = await inspectDatabase(connection, config);
+    const catalog = createCatalog(connection, config);
+    const { problems, publication } = await inspectDatabase(catalog, config);
     const unmatched = publication.unmatched.map(({ message }) => message);
     const filter = new ColumnFilter(config.columnRules);
-    unmatched.push(...(await checkColumnFilter(connection, config, filter)));
+    unmatched.push(...(await checkColumnFilter(catalog, config, filter)));
     return [...new Set([...problems, ...publication.problems, ...unmatched])];
   });
 }
@@ -183,7 +198,7 @@ async function dropSlot(
       throw new ConnectorFailure(
         `This source has not used the slot ${config.slot}, so it was kept. If no other client needs it, run: SELECT pg_drop_replication_slot('${config.slot}');`,
       );
-    if (slot.activePid === null) await connection.query('select pg_drop_replication_slot($1)', [config.slot]);
+    if (slot.activePid === null) await dropIdleSlot(connection, config.slot);
     else if (clock.monotonic() < deadline) await sleep(clock, 200);
     else
       throw new ConnectorFailure(

@@ -2,14 +2,11 @@
 
 import type { CaptureConfig } from './capture-config.ts';
 import type { ColumnFilter } from './column-filter.ts';
-import { readAttributes } from './server/attributes.ts';
-import type { Connection } from './server/connection.ts';
-import { inspectPublication, type PublicationState } from './server/publication.ts';
+import type { Catalog } from './server/database.ts';
+import type { PublicationState } from './server/publication.ts';
 import {
   findServerProblems,
   findServerWarnings,
-  readServerState,
-  readSlot,
   type ServerState,
   type SlotState,
 } from './server/server-state.ts';
@@ -23,10 +20,10 @@ export interface Inspection {
   readonly warnings: readonly string[];
 }
 
-export async function inspectDatabase(connection: Connection, config: CaptureConfig): Promise<Inspection> {
-  const server = await readServerState(connection);
-  const slot = await readSlot(connection, config.slot);
-  const publication = await inspectPublication(connection, config);
+export async function inspectDatabase(catalog: Catalog, config: CaptureConfig): Promise<Inspection> {
+  const server = await catalog.readServerState();
+  const slot = await catalog.readSlot();
+  const publication = await catalog.inspectPublication();
   return {
     server,
     slot,
@@ -42,10 +39,10 @@ export async function inspectDatabase(connection: Connection, config: CaptureCon
 
 /** Returns a problem for each pattern of "column.exclude.list" or a mask that has never matched a column. */
 export async function checkColumnFilter(
-  connection: Connection,
+  catalog: Catalog,
   config: CaptureConfig,
   filter: ColumnFilter,
 ): Promise<string[]> {
   if (config.columnRules.length === 0) return [];
-  return filter.check(await readAttributes(connection));
+  return filter.check(await catalog.readAttributes());
 }

@@ -8,32 +8,28 @@
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { ConnectorFailure } from '../../connector.ts';
-import type { Connection } from './server/connection.ts';
-import type { ReplicationStream } from './server/replication-stream.ts';
-import { findStandbyProblem, readServerState, readSlot } from './server/server-state.ts';
+import type { Catalog, ChangeStream } from './server/database.ts';
+import { findStandbyProblem } from './server/server-state.ts';
 import type { SlotUsage } from './wal-retention.ts';
 
 const INTERVAL_MS = 1000;
 
 export class SlotMonitor implements Disposable {
-  readonly #connection: Connection;
-  readonly #slot: string;
+  readonly #catalog: Catalog;
   readonly #status: { retainedBytes: number | undefined };
   readonly #findConfirmable: (usage: SlotUsage) => number;
   readonly #stopping = new AbortController();
-  #stream: ReplicationStream | undefined;
+  #stream: ChangeStream | undefined;
   #maxRetainedBytes: number | null = null;
   #failure: Error | undefined;
 
   constructor(
-    connection: Connection,
+    catalog: Catalog,
     clock: Clock,
-    slot: string,
     status: { retainedBytes: number | undefined },
     findConfirmable: (usage: SlotUsage) => number,
   ) {
-    this.#connection = connection;
-    this.#slot = slot;
+    this.#catalog = catalog;
     this.#status = status;
     this.#findConfirmable = findConfirmable;
     const run = async (): Promise<void> => {
@@ -50,7 +46,7 @@ export class SlotMonitor implements Disposable {
   }
 
   /** Starts to confirm positions. The stream fails when a check does. */
-  watch(stream: ReplicationStream): void {
+  watch(stream: ChangeStream): void {
     this.#stream = stream;
     if (this.#failure !== undefined) stream.fail(this.#failure);
   }
@@ -58,12 +54,12 @@ export class SlotMonitor implements Disposable {
   async check(): Promise<void> {
     const retainedBytes = this.#status.retainedBytes ?? 0;
     const lsn = this.#findConfirmable({ retainedBytes, maxRetainedBytes: this.#maxRetainedBytes });
-    const server = await readServerState(this.#connection);
+    const server = await this.#catalog.readServerState();
     this.#maxRetainedBytes = server.maxRetainedBytes;
     const problem = findStandbyProblem(server);
     if (problem !== undefined) throw new ConnectorFailure(problem);
     this.#stream?.confirm(lsn);
-    this.#status.retainedBytes = (await readSlot(this.#connection, this.#slot))?.retainedBytes;
+    this.#status.retainedBytes = (await this.#catalog.readSlot())?.retainedBytes;
   }
 
   [Symbol.dispose](): void {

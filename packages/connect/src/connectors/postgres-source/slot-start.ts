@@ -11,12 +11,11 @@
 
 import type { Logger } from '@moldau/client';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
-import { quoteIdentifier } from '../postgres/table-definition.ts';
 import type { CaptureConfig } from './capture-config.ts';
 import type { AcceptedGap } from './repair/repairs.ts';
 import { findSlotGap, type Gap, respondToGap } from './repair/slot-gap.ts';
-import type { Connection } from './server/connection.ts';
-import { formatLsn, parseLsn } from './server/pgoutput.ts';
+import type { Replication } from './server/database.ts';
+import { formatLsn } from './server/pgoutput.ts';
 import { FAILOVER_SLOTS_VERSION, type ServerState, type SlotState } from './server/server-state.ts';
 import { type StoredPosition, StreamPosition, type Timeline } from './stream-position.ts';
 
@@ -42,8 +41,7 @@ export interface SlotStart {
 type OpenSlot = Omit<SlotStart, 'gap' | 'endLsn'>;
 
 export interface SlotStartOptions {
-  /** A replication connection. */
-  readonly connection: Connection;
+  readonly replication: Replication;
   readonly config: CaptureConfig;
   readonly logger: Logger;
   readonly server: ServerState;
@@ -55,17 +53,13 @@ export interface SlotStartOptions {
 
 /** @throws ConnectorFailure or RetriableError */
 export async function slotStart(options: SlotStartOptions): Promise<SlotStart> {
-  const { connection, config, slot, stored, hasKnownTables } = options;
-  const [system] = await connection.query<{ systemid: string; timeline: unknown; xlogpos: string }>(
-    'IDENTIFY_SYSTEM',
-  );
-  const history = { system: system!.systemid, timeline: Number(system!.timeline) };
-  const endLsn = parseLsn(system!.xlogpos);
+  const { replication, config, slot, stored, hasKnownTables } = options;
+  const { history, endLsn } = await replication.identifySystem();
   const isSlotUsable = slot !== undefined && slot.invalidation === undefined;
   if (isSlotUsable && slot.confirmedLsn === undefined)
     throw new RetriableError(`The slot ${config.slot} is being created.`);
   if (stored === undefined) return { ...(await openSlot(options, history, undefined)), endLsn };
-  const divergence = await findDivergence(connection, stored, history, endLsn);
+  const divergence = await findDivergence(replication, stored, history, endLsn);
   const gap: Gap | undefined =
     divergence === undefined
       ? findSlotGap(config.slot, slot, stored)
@@ -98,12 +92,10 @@ async function openSlot(
   history: Timeline,
   resumed: StoredPosition | undefined,
 ): Promise<OpenSlot> {
-  const { connection, config, slot } = options;
-  const name = quoteIdentifier(config.slot);
-  if (slot?.invalidation !== undefined) await connection.query(`DROP_REPLICATION_SLOT ${name}`);
+  const { replication, config, slot } = options;
+  if (slot?.invalidation !== undefined) await replication.dropSlot();
   if (slot === undefined || slot.invalidation !== undefined) return await createSlot(options, history);
-  if (config.failover === true && !slot.failsOver)
-    await connection.query(`ALTER_REPLICATION_SLOT ${name} (FAILOVER true)`);
+  if (config.failover === true && !slot.failsOver) await replication.enableFailover();
   const position = new StreamPosition(resumed?.lsn ?? slot.confirmedLsn!, resumed?.partial, history);
   position.commitMicros = resumed?.commitMicros;
   return {
@@ -115,22 +107,17 @@ async function openSlot(
 
 /** Finds out whether the topics have changes that the database has lost in a failover or a restore. */
 async function findDivergence(
-  connection: Connection,
+  replication: Replication,
   { history, highestLsn }: StoredPosition,
   current: Timeline,
   endLsn: number,
 ): Promise<string | undefined> {
   if (history !== undefined && history.system !== current.system)
     return 'The stored offset belongs to another PostgreSQL cluster, or to this one before pg_upgrade.';
-  let sharedLsn = endLsn;
-  if (history !== undefined && history.timeline !== current.timeline) {
-    const [file] =
-      current.timeline === 1
-        ? []
-        : await connection.query<{ content: unknown }>(`TIMELINE_HISTORY ${current.timeline}`);
-    const switchPoint = new RegExp(`^${history.timeline}\\t(\\S+)`, 'm').exec(String(file?.content))?.[1];
-    sharedLsn = switchPoint === undefined ? 0 : parseLsn(switchPoint);
-  }
+  const sharedLsn =
+    history === undefined || history.timeline === current.timeline
+      ? endLsn
+      : ((await replication.findSwitchLsn(history.timeline, current.timeline)) ?? 0);
   if (highestLsn <= sharedLsn) return undefined;
   return (
     `The source has read up to LSN ${formatLsn(highestLsn)}, but this server has that history only up to ` +
@@ -139,25 +126,19 @@ async function findDivergence(
 }
 
 async function createSlot(
-  { connection, config, logger, server }: SlotStartOptions,
+  { replication, config, logger, server }: SlotStartOptions,
   history: Timeline,
 ): Promise<OpenSlot> {
-  // Without this, the server would finish creating a slot after the source has been stopped. Windows lacks
-  // it.
-  await connection.query('set client_connection_check_interval = 1000').catch(() => {});
   logger.info(
     { event: 'postgres.creating_slot', slot: config.slot },
     'creating the replication slot, which waits for the open transactions',
   );
-  const failover = server.version >= FAILOVER_SLOTS_VERSION && config.failover !== false;
-  const [created] = await connection.query<{ consistent_point: string; snapshot_name: string }>(
-    `CREATE_REPLICATION_SLOT ${quoteIdentifier(config.slot)} LOGICAL pgoutput ${failover ? "(SNAPSHOT 'export', FAILOVER true)" : 'EXPORT_SNAPSHOT'}`,
-  );
-  const lsn = parseLsn(created!.consistent_point);
+  const failsOver = server.version >= FAILOVER_SLOTS_VERSION && config.failover !== false;
+  const { lsn, exportedSnapshot } = await replication.createSlot({ failsOver });
   return {
     position: new StreamPosition(lsn, undefined, history),
     highestLsn: lsn,
-    exportedSnapshot: created!.snapshot_name,
+    exportedSnapshot,
     isFresh: true,
   };
 }

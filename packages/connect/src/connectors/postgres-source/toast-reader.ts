@@ -6,48 +6,39 @@
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { RetriableError } from '../../connector.ts';
-import { quoteIdentifier } from '../postgres/table-definition.ts';
-import { type CurrentTable, describeCurrentTable, type Table } from './server/catalog.ts';
-import { type Connection, type Server, stateOf } from './server/connection.ts';
+import type { CurrentTable, Table } from './server/catalog.ts';
+import { type Database, type RowReader, TableChangedError } from './server/database.ts';
 import type { Tuple } from './server/pgoutput.ts';
-import { ALTERED_STATES, toCondition, toSelect } from './snapshot/table-reader.ts';
-import { Visibility } from './snapshot/visibility.ts';
+import type { Visibility } from './server/visibility.ts';
 
+/** The stream must wait for a locked table. The timeout makes the status report that. */
+const LOCK_TIMEOUT_MS = 10_000;
 const POLL_MS = 10;
 const MAX_POLLS = 2000;
 
 export class ToastReader {
-  readonly #server: Server;
+  readonly #database: Database;
   readonly #clock: Clock;
-  readonly #publication: string;
   readonly #tables = new WeakMap<Table, CurrentTable | undefined>();
-  #connection: Connection | undefined;
+  #reader: RowReader | undefined;
   #visibility: Visibility | undefined;
 
-  constructor(server: Server, clock: Clock, publication: string) {
-    this.#server = server;
+  constructor(database: Database, clock: Clock) {
+    this.#database = database;
     this.#clock = clock;
-    this.#publication = publication;
   }
 
   /** Returns the tuple with those of the missing columns that the table still has for its key. */
   async complete(table: Table, tuple: Tuple, missing: readonly number[], xid: number): Promise<Tuple> {
-    if (this.#connection === undefined) {
-      this.#connection = await this.#server.connect();
-      // The stream must wait for a locked table. The timeout makes the status report that.
-      await this.#connection.query("set default_transaction_read_only = on; set lock_timeout = '10s'");
-    }
-    const connection = this.#connection;
+    const reader = (this.#reader ??= await this.#database.openReader(LOCK_TIMEOUT_MS));
     for (let polls = 0; this.#visibility?.includes(xid) !== true; polls++) {
       if (polls === MAX_POLLS)
         throw new RetriableError(`The commit of transaction ${xid} is still waiting for a standby.`);
       if (polls > 0) await sleep(this.#clock, POLL_MS);
-      const [row] = await connection.query<{ text: string }>('select pg_current_snapshot()::text as text');
-      this.#visibility = new Visibility(row!.text);
+      this.#visibility = await reader.readVisibility();
     }
     const isCached = this.#tables.has(table);
-    if (!isCached)
-      this.#tables.set(table, await describeCurrentTable(connection, table.oid, this.#publication));
+    if (!isCached) this.#tables.set(table, await reader.describeTable(table.oid));
     const current = this.#tables.get(table);
     const isSame = (index: number, other: Table['columns'][number] | undefined): boolean =>
       other?.name === table.columns[index]!.name && other.typeOid === table.columns[index]!.typeOid;
@@ -55,23 +46,18 @@ export class ToastReader {
     if (!hasKey || !table.key.every((index, at) => isSame(index, current.columns[current.key[at]!])))
       return tuple;
     const readable = missing.filter((index) => current.columns.some((column) => isSame(index, column)));
-    const names = readable.map((index) => quoteIdentifier(table.columns[index]!.name));
+    const names = readable.map((index) => table.columns[index]!.name);
     try {
-      const { rows } = await connection.readRows(
-        toSelect(current, toCondition(current, '='), names),
-        table.key.map((index) => tuple[index]),
-      );
+      const key = table.key.map((index) => tuple[index]);
+      const row = await reader.readRow(current, key, names);
       // A value that is null now has been changed since.
       return tuple.map((text, index) =>
-        readable.includes(index) ? (rows[0]?.[readable.indexOf(index)] ?? undefined) : text,
+        readable.includes(index) ? (row?.[readable.indexOf(index)] ?? undefined) : text,
       );
     } catch (error) {
-      if (!ALTERED_STATES.includes(stateOf(error) ?? '')) throw error;
+      if (!(error instanceof TableChangedError) || !isCached) throw error;
       this.#tables.delete(table);
-      if (isCached) return await this.complete(table, tuple, missing, xid);
-      throw new RetriableError(`The table ${table.schema}.${table.name} was altered while it was read.`, {
-        cause: error,
-      });
+      return await this.complete(table, tuple, missing, xid);
     }
   }
 }

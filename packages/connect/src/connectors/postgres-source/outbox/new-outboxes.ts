@@ -17,14 +17,12 @@ import type { SourceOffset } from '../../../source/source-api.ts';
 import { qualify, type TableName } from '../capture-config.ts';
 import { wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
-import { describeRelation } from '../server/catalog.ts';
-import { type Connection, stateOf } from '../server/connection.ts';
-import { parseLsn, type Relation } from '../server/pgoutput.ts';
+import { stateOf } from '../server/connection.ts';
+import type { CopiedSlot } from '../server/database.ts';
+import type { Relation } from '../server/pgoutput.ts';
 import type { PublicationState } from '../server/publication.ts';
-import { readOpenTransactions, WATERMARK_PREFIX } from '../snapshot/incremental-snapshot.ts';
+import type { WalEntry, WantedTable } from '../server/slot-copy.ts';
 import type { SnapshotContext } from '../snapshot/snapshot-context.ts';
-import { includeFuturePartitions, readInclusion } from './outbox-publication.ts';
-import { SlotCopy, type WalEntry, type WantedTable } from './slot-copy.ts';
 
 /** How long the slot keeps the WAL for a table that cannot be added to the publication yet. */
 const MAX_HOLD_MS = 10 * 60_000;
@@ -55,7 +53,6 @@ type Barrier =
   | { readonly state: 'ended'; readonly lsn: number };
 
 export interface NewOutboxesOptions {
-  readonly catalog: Connection;
   readonly hasEventRouter: boolean;
   /** The stored position, unless the source starts afresh. */
   readonly stored: SourceOffset | undefined;
@@ -63,7 +60,6 @@ export interface NewOutboxesOptions {
 
 export class NewOutboxes {
   readonly #context: SnapshotContext;
-  readonly #catalog: Connection;
   readonly #hasEventRouter: boolean;
   /** The tables whose events come from the copy, by qualified name. */
   readonly #tables = new Map<string, NewTable>();
@@ -75,12 +71,11 @@ export class NewOutboxes {
   /** Every table that was created before this position has been noticed. */
   #checked: { readonly lsn: number; readonly atMs: number };
   #barrier: Barrier = { state: 'unknown' };
-  #copy: SlotCopy | undefined;
+  #copy: CopiedSlot | undefined;
 
   /** @throws ConnectorFailure if the stored state is malformed */
-  constructor(context: SnapshotContext, { catalog, hasEventRouter, stored }: NewOutboxesOptions) {
+  constructor(context: SnapshotContext, { hasEventRouter, stored }: NewOutboxesOptions) {
     this.#context = context;
-    this.#catalog = catalog;
     this.#hasEventRouter = hasEventRouter;
     this.#checked = { lsn: 0, atMs: context.clock.monotonic() };
     const text = stored?.['moldau_outboxes'];
@@ -111,10 +106,10 @@ export class NewOutboxes {
 
   /** Decides from where an outbox table's events come. Call it before the stream publishes the first one. */
   async observe(table: IdentifiedTable): Promise<void> {
-    const { plan, config } = this.#context;
+    const { plan } = this.#context;
     const { oid, schema, name } = table;
     if (!plan.isNew(table) || this.has(table) || this.#streamed.includes(qualify(table))) return;
-    const inclusion = await readInclusion(this.#catalog, config, oid);
+    const inclusion = await this.#context.catalog.readInclusion(oid);
     if (inclusion?.isListed !== true || inclusion.isInherited) return this.#leaveToStream([qualify(table)]);
     const isFirst = this.#tables.size === 0;
     this.#tables.set(qualify(table), {
@@ -146,7 +141,7 @@ export class NewOutboxes {
     this.#streamed = this.#streamed.filter((name) => !plan.knows(name));
     const listed = publication.captured.filter((table) => table.entry !== 0 && repairs.hasEvents(table));
     const oids = listed.map(({ oid }) => oid);
-    await includeFuturePartitions(this.#catalog, config, publication, oids);
+    await this.#context.catalog.includeFuturePartitions(publication, oids);
     const isComplete = publication.problems.length === 0 && publication.addable.length === 0;
     if (isComplete || clock.monotonic() - this.#checked.atMs >= MAX_HOLD_MS)
       this.#checked = { lsn: position.lsn, atMs: clock.monotonic() };
@@ -196,7 +191,7 @@ export class NewOutboxes {
   ): Promise<void> {
     const { events, clock, createFormat } = this.#context;
     const format =
-      this.#formats.get(relation) ?? createFormat(await describeRelation(this.#catalog, relation, []));
+      this.#formats.get(relation) ?? createFormat(await this.#context.catalog.describeRelation(relation, []));
     this.#formats.set(relation, format);
     const origin = { xid, time: wallClockEventTime(clock.now()), previousLsn: this.#fromLsn };
     events.setTime(clock.now());
@@ -205,28 +200,21 @@ export class NewOutboxes {
   }
 
   async #isStreamedPartition({ oid }: IdentifiedTable): Promise<boolean> {
-    const { plan, config } = this.#context;
-    const inclusion = await readInclusion(this.#catalog, config, oid);
+    const { plan } = this.#context;
+    const inclusion = await this.#context.catalog.readInclusion(oid);
     return inclusion?.isInherited === true && inclusion.siblings.some((name) => plan.knows(name));
   }
 
   async #hasPassedBarrier(): Promise<boolean> {
     const barrier = this.#barrier;
     if (barrier.state === 'ended') return this.#context.position.lsn >= barrier.lsn;
-    const open = await readOpenTransactions(this.#catalog);
+    const open = await this.#context.catalog.readOpenTransactions();
     const xids = barrier.state === 'open' ? open.filter((xid) => barrier.xids.includes(xid)) : open;
     this.#barrier =
-      xids.length > 0 ? { state: 'open', xids } : { state: 'ended', lsn: await this.#emitWatermark() };
+      xids.length > 0
+        ? { state: 'open', xids }
+        : { state: 'ended', lsn: await this.#context.catalog.emitWatermark() };
     return false;
-  }
-
-  async #emitWatermark(): Promise<number> {
-    // The stream must not wait for a standby.
-    const [row] = await this.#catalog.query<{ lsn: string }>(
-      `select set_config('synchronous_commit', 'local', true),
-        pg_logical_emit_message(true, '${WATERMARK_PREFIX}', '')::text as lsn`,
-    );
-    return parseLsn(row!.lsn);
   }
 
   async #resume(): Promise<void> {
@@ -234,12 +222,8 @@ export class NewOutboxes {
     if (copy !== undefined && copy.startLsn > this.#fromLsn) this.#giveUp('The slot no longer has them.');
   }
 
-  async #openCopy(): Promise<SlotCopy | undefined> {
-    const { server, config } = this.#context;
-    this.#copy = await server
-      .connect()
-      .then((connection) => SlotCopy.open(connection, config))
-      .catch((error: unknown) => this.#onCopyFailed(error));
+  async #openCopy(): Promise<CopiedSlot | undefined> {
+    this.#copy = await this.#context.database.copySlot().catch((error: unknown) => this.#onCopyFailed(error));
     return this.#copy;
   }
 

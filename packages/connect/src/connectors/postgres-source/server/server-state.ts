@@ -105,6 +105,10 @@ export async function listSlots(connection: Connection): Promise<string[]> {
   return rows.map(({ name }) => name);
 }
 
+export async function dropIdleSlot(connection: Connection, name: string): Promise<void> {
+  await connection.query('select pg_drop_replication_slot($1)', [name]);
+}
+
 export function findServerProblems(
   server: ServerState,
   slot: SlotState | undefined,

@@ -21,15 +21,16 @@ import { type Origin, wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
 import type { TableSweep } from '../repair/table-sweep.ts';
 import type { CurrentTable, Table } from '../server/catalog.ts';
-import type { Connection, TextRow } from '../server/connection.ts';
-import { parseLsn, type RowChange, type Tuple } from '../server/pgoutput.ts';
+import type { TextRow } from '../server/connection.ts';
+import { type RowReader, TableChangedError } from '../server/database.ts';
+import type { RowChange, Tuple } from '../server/pgoutput.ts';
+import type { Visibility } from '../server/visibility.ts';
 import type { SnapshotContext } from './snapshot-context.ts';
 import type { PendingTable } from './snapshot-plan.ts';
-import { type Chunk, describeForReading, TableChangedError, TableReader } from './table-reader.ts';
-import { Visibility } from './visibility.ts';
+import { type Chunk, TableReader } from './table-reader.ts';
 
-/** The prefix of the logical message whose commit makes the stream reach the watermark. */
-export const WATERMARK_PREFIX = 'moldau.watermark';
+/** The stream waits while a chunk is read. */
+const LOCK_TIMEOUT_MS = 1000;
 const RETRY_MS = 250;
 /** A wait for open transactions or for a lock is reported after this time. */
 const REPORTED_WAIT_MS = 60_000;
@@ -52,7 +53,7 @@ export class IncrementalSnapshot implements Disposable {
   readonly #context: SnapshotContext;
   /** The published transactions that were not visible at the last check. */
   readonly #unseen = new Set<number>();
-  #open: { readonly connection: Connection; readonly reader: TableReader } | undefined;
+  #open: { readonly connection: RowReader; readonly reader: TableReader } | undefined;
   #barrier: { readonly generation: number; readonly xids: readonly number[] } | undefined;
   #visibility: Visibility | undefined;
   #held: HeldChunk | undefined;
@@ -80,7 +81,7 @@ export class IncrementalSnapshot implements Disposable {
 
   /** Reads the next chunk, unless one is held. Call it between transactions, with no uncommitted events. */
   async step(): Promise<void> {
-    const { plan, server, clock } = this.#context;
+    const { plan, database, clock } = this.#context;
     const pending = plan.next;
     if (this.#held?.pending !== pending) this.#held = undefined;
     if (this.#sweep?.pending !== pending || pending?.repair === 'copying') this.#closeSweep();
@@ -95,14 +96,12 @@ export class IncrementalSnapshot implements Disposable {
     if (this.#held !== undefined || clock.monotonic() < (this.#wait?.untilMs ?? 0)) return;
     if (pending.isThrottled === true && clock.monotonic() < this.#nextChunkMs) return;
     if (this.#open === undefined) {
-      const connection = await server.connect();
-      // The stream must not wait for a standby, or for long for a lock.
-      await connection.query("set synchronous_commit = local; set lock_timeout = '1s'");
+      const connection = await database.openReader(LOCK_TIMEOUT_MS);
       this.#open = { connection, reader: new TableReader(connection) };
     }
     const reason = await this.#read(pending).catch(async (error: unknown) => {
       if (!(error instanceof TableChangedError)) throw error;
-      await this.#open!.connection.query('rollback');
+      await this.#open!.connection.end();
       return error.message;
     });
     const now = clock.monotonic();
@@ -177,21 +176,19 @@ export class IncrementalSnapshot implements Disposable {
 
   /** Returns why the table cannot be read yet, if it cannot. */
   async #read(pending: PendingTable): Promise<string | undefined> {
-    const { plan, config, clock, position } = this.#context;
+    const { plan, catalog, clock, position } = this.#context;
     const { connection } = this.#open!;
-    const select = async (expression: string): Promise<string> =>
-      (await connection.query<{ value: string }>(`select (${expression})::text as value`))[0]!.value;
     if (this.#barrier?.generation !== plan.generation)
-      this.#barrier = { generation: plan.generation, xids: await readOpenTransactions(connection) };
-    await connection.query('begin isolation level repeatable read read only');
-    const visibility = (this.#visibility = new Visibility(await select('pg_current_snapshot()')));
+      this.#barrier = { generation: plan.generation, xids: await catalog.readOpenTransactions() };
+    await connection.begin();
+    const visibility = (this.#visibility = await connection.readVisibility());
     for (const xid of this.#unseen) if (visibility.includes(xid)) this.#unseen.delete(xid);
     const open = [...this.#barrier.xids, ...this.#unseen].find((xid) => !visibility.includes(xid));
     if (open !== undefined) {
-      await connection.query('rollback');
+      await connection.end();
       return `The transaction ${open} is still open. Find it in pg_stat_activity or pg_prepared_xacts.`;
     }
-    const table = await describeForReading(connection, pending.oid, config.publication);
+    const table = await connection.describeTable(pending.oid);
     if (table === undefined) throw new TableChangedError('A table has been dropped.');
     const origin = {
       xid: null,
@@ -201,8 +198,8 @@ export class IncrementalSnapshot implements Disposable {
     const target = { pending, table, format: this.#context.createFormat(table), visibility, origin };
     this.#context.migrations.observeCopy(target.format);
     const chunk = await this.#readChunk(target);
-    await connection.query('commit');
-    const watermarkLsn = parseLsn(await select(`pg_logical_emit_message(true, '${WATERMARK_PREFIX}', '')`));
+    await connection.end();
+    const watermarkLsn = await catalog.emitWatermark();
     if (chunk !== undefined) this.#held = { ...target, ...chunk, watermarkLsn };
     else {
       plan.addOverlap({ oid: table.oid, visibility, untilLsn: watermarkLsn });
@@ -270,19 +267,6 @@ export class IncrementalSnapshot implements Disposable {
     }
     return undefined;
   }
-}
-
-/**
- * Returns the transactions that have written in this database. The order covers one that is being prepared.
- */
-export async function readOpenTransactions(connection: Connection): Promise<number[]> {
-  const read = (column: string, from: string) =>
-    connection.query<{ xid: string }>(
-      `select ${column}::text as xid from ${from} = current_database() and ${column} is not null`,
-    );
-  const active = await read('backend_xid', 'pg_stat_activity where datname');
-  const prepared = await read('transaction', 'pg_prepared_xacts where database');
-  return [...active, ...prepared].map(({ xid }) => Number(xid));
 }
 
 function describeColumns({ columns, key }: Table): string {

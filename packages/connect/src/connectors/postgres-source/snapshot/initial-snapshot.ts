@@ -7,10 +7,12 @@
 import { BATCH_RECORDS, wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
 import type { CurrentTable } from '../server/catalog.ts';
-import { type Connection, quoteLiteral } from '../server/connection.ts';
+import { type RowReader, TableChangedError } from '../server/database.ts';
 import type { SnapshotContext } from './snapshot-context.ts';
 import type { PendingTable } from './snapshot-plan.ts';
-import { type Chunk, describeForReading, TableChangedError, TableReader } from './table-reader.ts';
+import { type Chunk, TableReader } from './table-reader.ts';
+
+const LOCK_TIMEOUT_MS = 10_000;
 
 interface TableChunk extends Chunk {
   readonly pending: PendingTable;
@@ -21,12 +23,10 @@ interface TableChunk extends Chunk {
 /** @param name the snapshot that the slot has exported */
 export async function initialSnapshot(context: SnapshotContext, name: string): Promise<void> {
   const { plan, events, position, clock, signal } = context;
-  const connection = await context.server.connect();
-  await connection.query(
-    `begin isolation level repeatable read read only; set transaction snapshot ${quoteLiteral(name)}; set local lock_timeout = '10s'`,
-  );
+  const reader = await context.database.openReader(LOCK_TIMEOUT_MS);
+  await reader.begin(name);
   const origin = { xid: null, time: wallClockEventTime(clock.now()), previousLsn: null };
-  const chunks = readChunks(context, connection);
+  const chunks = readChunks(context, reader);
   const read = (): Promise<TableChunk | undefined> => {
     const next = chunks.next().then(({ value }) => value as TableChunk | undefined);
     // The failure is reported when the chunk is needed.
@@ -64,21 +64,21 @@ export async function initialSnapshot(context: SnapshotContext, name: string): P
   } catch (error) {
     if (!(error instanceof TableChangedError)) throw error;
   } finally {
-    connection.close();
+    reader.close();
   }
 }
 
 /** Yields the chunks that have rows, and marks the empty tables as copied. */
-async function* readChunks(context: SnapshotContext, connection: Connection): AsyncGenerator<TableChunk> {
-  const { plan, config } = context;
+async function* readChunks(context: SnapshotContext, reader: RowReader): AsyncGenerator<TableChunk> {
+  const { plan } = context;
   for (const pending of plan.pending) {
     if (plan.isSuspended(pending.oid)) continue;
-    const table = await describeForReading(connection, pending.oid, config.publication);
+    const table = await reader.describeTable(pending.oid);
     if (table === undefined) continue;
     const format = context.createFormat(table);
     context.migrations.observeCopy(format);
     let isEmpty = true;
-    for await (const chunk of new TableReader(connection).readAll(table))
+    for await (const chunk of new TableReader(reader).readAll(table))
       if (chunk.rows.length > 0) {
         isEmpty = false;
         yield { ...chunk, pending, table, format };

@@ -9,7 +9,7 @@ import type { TableFormat } from '../events/table-format.ts';
 import type { Migrations } from '../repair/migrations.ts';
 import type { Repairs } from '../repair/repairs.ts';
 import type { CurrentTable, Table } from '../server/catalog.ts';
-import type { Server } from '../server/connection.ts';
+import type { Catalog, Database } from '../server/database.ts';
 import type { StreamPosition } from '../stream-position.ts';
 import type { SnapshotPlan } from './snapshot-plan.ts';
 
@@ -18,7 +18,8 @@ export interface SnapshotContext {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly signal: AbortSignal;
-  readonly server: Server;
+  readonly database: Database;
+  readonly catalog: Catalog;
   readonly plan: SnapshotPlan;
   readonly repairs: Repairs;
   readonly migrations: Migrations;

@@ -12,7 +12,7 @@ import type { SourceOffset } from '../../../source/source-api.ts';
 import { type CaptureConfig, matches, qualify } from '../capture-config.ts';
 import { type Divergence, widest } from '../repair/find-divergence.ts';
 import type { CapturedTable, PublicationState } from '../server/publication.ts';
-import { Visibility } from './visibility.ts';
+import { Visibility } from '../server/visibility.ts';
 
 export interface PendingTable {
   readonly oid: number;

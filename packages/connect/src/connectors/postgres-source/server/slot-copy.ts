@@ -7,8 +7,8 @@
 // - PostgreSQL drops the copy when its connection ends.
 
 import type { CaptureConfig, TableName } from '../capture-config.ts';
-import type { Connection, TextRow } from '../server/connection.ts';
-import { formatLsn, parseLsn, type Relation, type RelationColumn } from '../server/pgoutput.ts';
+import type { Connection, TextRow } from './connection.ts';
+import { formatLsn, parseLsn, type Relation, type RelationColumn } from './pgoutput.ts';
 import { type DecodedColumn, parseColumns } from './test-decoding.ts';
 
 const NAME = "('moldau_outbox_' || pg_backend_pid())::name";

@@ -1,8 +1,8 @@
 // Finds out how the publication includes an outbox table, and makes it include the table's future partitions.
 
 import type { CaptureConfig } from '../capture-config.ts';
-import type { Connection } from '../server/connection.ts';
-import { extendPublication, type PublicationState } from '../server/publication.ts';
+import type { Connection } from './connection.ts';
+import { extendPublication, type PublicationState } from './publication.ts';
 
 export interface Inclusion {
   /** The transaction that has created the table. */
