@@ -5,11 +5,11 @@
 //     stream    messages ──> events ──> one Kafka transaction with the position ──> confirm it
 //
 // Invariants:
-// - A Kafka transaction ends between database transactions, unless one exceeds the limits below.
+// - The slot learns only positions that Kafka has committed.
 // - The slot and the publication are created only once Kafka accepts the source's transactions.
 // - Memory is bounded by a few batches, whatever the size of a transaction or a table.
 
-import { sleep } from '@moldau/primitives';
+import { invariant } from '@moldau/primitives';
 import {
   ConnectorFailure,
   RetriableError,
@@ -23,7 +23,7 @@ import { toUuid } from '../unavailable-values.ts';
 import { type CaptureConfig, qualify } from './capture-config.ts';
 import { ChangeProcessor } from './change-processor.ts';
 import { ColumnFilter } from './column-filter.ts';
-import { BATCH_RECORDS, EventWriter } from './events/event-writer.ts';
+import { EventWriter } from './events/event-writer.ts';
 import { TableFormat } from './events/table-format.ts';
 import { NewOutboxes } from './outbox/new-outboxes.ts';
 import type { OutboxSchemas } from './outbox/outbox-schemas.ts';
@@ -49,19 +49,10 @@ import { initialSnapshot } from './snapshot/initial-snapshot.ts';
 import type { SnapshotContext } from './snapshot/snapshot-context.ts';
 import { SnapshotPlan } from './snapshot/snapshot-plan.ts';
 import { StoredStates } from './stored-states.ts';
+import { StreamLoop } from './stream-loop.ts';
 import { parseOffset } from './stream-position.ts';
 import { type SlotUsage, WalRetention } from './wal-retention.ts';
 
-/** A larger or slower database transaction is split. Kafka aborts a transaction after 60 s. */
-const MAX_ATOMIC_CHANGES = 100_000;
-const MAX_ATOMIC_MS = 30_000;
-const BATCH_BYTES = 512 * 1024;
-/** With a backlog, a Kafka transaction takes up further database transactions for this long. */
-const COMMIT_AFTER_MS = 100;
-/** Without a backlog, commits are this far apart. Each costs a marker in every partition. */
-const MIN_COMMIT_INTERVAL_MS = 10;
-/** How often the tables are compared with the publication, and a position without events is committed. */
-const MAINTENANCE_INTERVAL_MS = 10_000;
 /** How long a stopping source may finish its transaction. An aborted one is visible to `read_uncommitted`. */
 const STOP_GRACE_MS = 5000;
 
@@ -168,7 +159,9 @@ export class CaptureSession {
   }
 
   async #start(): Promise<{ readonly replication: Replication; readonly start: SlotStart }> {
-    const [config, status, { logger }] = [this.#config, this.#status, this.#context];
+    const config = this.#config;
+    const status = this.#status;
+    const { logger } = this.#context;
     const { server, slot, publication, problems, warnings } = await inspectDatabase(this.#catalog, config);
     status.retainedBytes = slot?.retainedBytes;
     if (problems.length > 0) throw new ConnectorFailure(problems.join('\n'));
@@ -383,7 +376,8 @@ export class CaptureSession {
     publication: PublicationState,
     definitions: readonly DefinedTable[],
   ): Promise<void> {
-    const [status, { logger }] = [this.#status, this.#context];
+    const status = this.#status;
+    const { logger } = this.#context;
     const config = this.#config;
     const { plan, repairs } = this.#work;
     const earlier = new Set(plan.names);
@@ -425,7 +419,7 @@ export class CaptureSession {
   }
 
   async #follow(stream: ChangeStream): Promise<void> {
-    const { clock, signal, events, position, plan, repairs } = this.#work;
+    const { position, plan, repairs, migrations } = this.#work;
     using snapshot = new IncrementalSnapshot(this.#work);
     const { outboxSchemas } = this.#status;
     outboxSchemas.startSession(this.#transactions);
@@ -434,74 +428,15 @@ export class CaptureSession {
       newTables: this.#newOutboxes,
     });
     this.#status.findProblem = () => this.#problems[0] ?? snapshot.problem;
-    const heartbeatMs = this.#config.configs['heartbeat.interval.ms'];
-    let [maintainAtMs, heartbeatAtMs] = [
-      clock.monotonic() + MAINTENANCE_INTERVAL_MS,
-      heartbeatMs > 0 ? 0 : Infinity,
-    ];
-    while (!signal.aborted) {
-      const isMaintained = !position.isInTransaction && clock.monotonic() >= maintainAtMs;
-      if (isMaintained) {
-        await this.#maintain();
-        maintainAtMs = clock.monotonic() + MAINTENANCE_INTERVAL_MS;
-      }
-      if (!position.isInTransaction) await snapshot.step();
-      if (position.isInTransaction || !snapshot.canStep) await stream.wait();
-      await this.#readBatch(stream, processor, position.isInTransaction);
-      const startedAtMs = clock.monotonic();
-      if (startedAtMs >= heartbeatAtMs) {
-        events.addHeartbeat();
-        heartbeatAtMs = startedAtMs + heartbeatMs;
-      }
-      // The slot may advance only to a committed offset, also while the captured tables are quiet.
-      if (
-        events.records.length === 0 &&
-        !plan.isChanged &&
-        !repairs.isChanged &&
-        !this.#work.migrations.isChanged &&
-        !this.#written.isChanged &&
-        !(isMaintained && position.lsn > this.#confirmableLsn)
-      )
-        continue;
-      await this.#commit(async (tx) => {
-        const split = processor.changes + MAX_ATOMIC_CHANGES;
-        for (;;) {
-          const elapsedMs = clock.monotonic() - startedAtMs;
-          const isDue = elapsedMs >= COMMIT_AFTER_MS;
-          if (
-            position.isInTransaction
-              ? processor.changes > split || elapsedMs >= MAX_ATOMIC_MS
-              : isDue || !stream.hasMessages
-          )
-            return;
-          const stopsAtCommit = isDue || !stream.hasMessages;
-          await stream.wait();
-          await this.#readBatch(stream, processor, stopsAtCommit);
-          await tx.send(events.drain());
-        }
-      });
-      const pauseMs = startedAtMs + MIN_COMMIT_INTERVAL_MS - clock.monotonic();
-      if (pauseMs > 0 && plan.next === undefined) await sleep(clock, pauseMs, signal);
-    }
-  }
-
-  /** Applies a batch of the buffered messages. */
-  async #readBatch(stream: ChangeStream, processor: ChangeProcessor, stopsAtCommit: boolean): Promise<void> {
-    const { clock, events } = this.#work;
-    events.setTime(clock.now());
-    const endBytes = stream.takenBytes + BATCH_BYTES;
-    const endMs = clock.monotonic() + COMMIT_AFTER_MS;
-    while (events.records.length < BATCH_RECORDS && stream.takenBytes < endBytes) {
-      const message = stream.take();
-      if (message === undefined) return;
-      const querying = processor.apply(message);
-      if (querying !== undefined) await querying;
-      if (
-        (stopsAtCommit && message.kind === 'commit') ||
-        (querying !== undefined && clock.monotonic() > endMs)
-      )
-        return;
-    }
+    const loop = new StreamLoop(this.#work, {
+      stream,
+      processor,
+      snapshot,
+      maintain: () => this.#maintain(),
+      hasChangedState: () => [plan, repairs, migrations, this.#written].some(({ isChanged }) => isChanged),
+      canSlotAdvance: () => position.lsn > this.#confirmableLsn,
+    });
+    await loop.run();
   }
 
   /** Commits the collected events, those that `sendMore` sends, and the position after them. */
@@ -532,7 +467,10 @@ export class CaptureSession {
           excluded: this.#filter.toOffset(),
         },
       );
-      return this.#newOutboxes.confirmableLsn;
+      const { confirmableLsn } = this.#newOutboxes;
+      invariant(events.records.length === 0, 'the position is ahead of the events that were sent');
+      invariant(confirmableLsn <= position.lsn, 'the slot would be ahead of the position');
+      return confirmableLsn;
     });
     // The commit at the start of a session does not show that the stream works.
     if (this.#monitor !== undefined) this.#onProgress();
