@@ -223,6 +223,16 @@ export const SIMULATIONS = {
       return [];
     },
   },
+  'postgres-source': {
+    description: 'The PostgreSQL source on a model of the database, with writers, migrations and crashes',
+    weight: 0.5,
+    regressions: [],
+    sample: 1_000_001,
+    run: async (swarm) => {
+      await (await import('@moldau/connect/test-support/source-simulation')).runSourceSimulation(swarm);
+      return [];
+    },
+  },
   mirror: {
     description: 'Two clusters that mirror each other in turn, with promotions, failovers and faults',
     weight: 2,

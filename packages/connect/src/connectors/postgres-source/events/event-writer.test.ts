@@ -1,0 +1,98 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { toTable } from '../../../../test-support/postgres-model/model-database.ts';
+import { type ModelTable, PostgresModel } from '../../../../test-support/postgres-model/postgres-model.ts';
+import { parseSourceConfigs } from '../../../../test-support/postgres-model/simulated-source.ts';
+import type { RawConfig } from '../../../config/parse-config.ts';
+import type { SourceRecord } from '../../../source/source-api.ts';
+import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
+import { CaptureConfig } from '../capture-config.ts';
+import { ColumnFilter } from '../column-filter.ts';
+import type { RejectedEvents } from '../outbox/rejected-events.ts';
+import type { RowChange } from '../server/pgoutput.ts';
+import { EventWriter, toEventTime } from './event-writer.ts';
+import { type Row, TableFormat } from './table-format.ts';
+
+const INSERT = { kind: 'insert', old: undefined, row: ['1', '5', 'a'] } as const;
+const DELETE = { kind: 'delete', old: ['1', null, null], row: undefined } as const;
+
+test('an insert has its key, its row and its position', async () => {
+  assert.partialDeepStrictEqual(await write(INSERT), [
+    {
+      topic: 'shop.public.orders',
+      key: { id: 1 },
+      value: {
+        op: 'c',
+        before: null,
+        after: { id: 1, version: 5, body: 'a' },
+        source: { txId: 700, lsn: 9, sequence: '["8","9"]', ts_ms: 1, ts_us: 1500 },
+      },
+    },
+  ]);
+});
+
+test('a new key deletes the old one first', async () => {
+  const records = await write({ kind: 'update', old: DELETE.old, row: ['2', '5', 'a'] });
+  assert.deepEqual(listKinds(records), ['d', 'tombstone', 'c']);
+  assert.deepEqual(
+    records.map(({ key }) => (key as Row)['id']),
+    [1, 1, 2],
+  );
+});
+
+test('the config can omit tombstones or deletes', async () => {
+  assert.deepEqual(listKinds(await write(DELETE, { 'tombstones.on.delete': 'false' })), ['d']);
+  assert.deepEqual(await write(DELETE, { 'skipped.operations': 'd' }), []);
+});
+
+test('the delete of a row without a key goes to partition 0, without a tombstone', async () => {
+  const records = await write({ ...DELETE, old: INSERT.row }, {}, 'keyless');
+  assert.deepEqual(
+    records.map(({ partition }) => partition),
+    [0],
+  );
+});
+
+test('an unchanged TOAST value has a placeholder, which a header names', async () => {
+  const [record] = await write({ kind: 'update', old: undefined, row: ['1', '5', undefined] });
+  assert.partialDeepStrictEqual(record, {
+    value: { after: { body: '__debezium_unavailable_value' } },
+    headers: [[UNAVAILABLE_HEADER, '["body"]']],
+  });
+});
+
+test('transaction metadata surrounds the events, and counts no tombstone', async () => {
+  const records = await write(DELETE, { 'provide.transaction.metadata': 'true' });
+  assert.deepEqual(listKinds(records), ['BEGIN', 'd', 'tombstone', 'END']);
+  assert.partialDeepStrictEqual(records.at(-1)!.value, { event_count: 1 });
+});
+
+/** Returns the records of a transaction with one change. */
+async function write(
+  change: Omit<RowChange, 'oid' | 'lsn'>,
+  raw: RawConfig = {},
+  kind: ModelTable['kind'] = 'keyed',
+): Promise<SourceRecord[]> {
+  const config = new CaptureConfig(await parseSourceConfigs(raw));
+  const table = toTable(new PostgresModel().createTable('orders', kind).shapes[0]!.relation);
+  const format = new TableFormat(table, {
+    config,
+    formats: { ...config.configs, moneyScale: 2 },
+    filter: new ColumnFilter(config.columnRules),
+    canResend: () => true,
+    hasEvents: () => false,
+    onDiscarded: (reason) => assert.fail(reason),
+  });
+  const counts = config.configs['provide.transaction.metadata'] && { counts: new Map<string, number>() };
+  const origin = { xid: 700, time: toEventTime(1500), previousLsn: 8, ...counts };
+  const events = new EventWriter(config, 'shop', 'run', {} as RejectedEvents);
+  events.addChange(format, { ...change, oid: table.oid, lsn: 9 }, origin, false);
+  events.addCommit(origin, 10);
+  return events.drain();
+}
+
+function listKinds(records: readonly SourceRecord[]): unknown[] {
+  return records.map(({ value }) =>
+    value === null ? 'tombstone' : ((value as Row)['op'] ?? (value as Row)['status']),
+  );
+}

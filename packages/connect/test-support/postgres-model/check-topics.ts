@@ -1,0 +1,127 @@
+// Compares the topics with the model's tables and its WAL.
+//
+// - A consumer that applies a topic's events ends with the table, also if it reads partition 0 last.
+// - No event has an older version of a row than an earlier event.
+// - Each insert and update after the slot's creation has exactly one event, in the order of the commits.
+// - The same holds for the messages and the rows of an outbox.
+// - A database transaction is within one Kafka transaction, unless it may be split.
+
+import assert from 'node:assert/strict';
+import { OUTBOX_PREFIX, parseOutboxMessage } from '@moldau/client/outbox-message';
+import type { CommittedRecord, KafkaModel } from './kafka-model.ts';
+import type { ModelTable, PostgresModel } from './postgres-model.ts';
+
+export const MESSAGE_TOPIC = 'messages';
+const PLACEHOLDER = '__debezium_unavailable_value';
+
+type Row = Readonly<Record<string, unknown>>;
+
+interface ChangeEvent extends CommittedRecord {
+  readonly op: 'c' | 'u' | 'd' | 'r' | 't';
+  readonly before: Row | null;
+  readonly after: Row | null;
+  readonly source: { readonly txId: number | null };
+}
+
+/** @throws AssertionError */
+export function checkTopics(
+  model: PostgresModel,
+  kafka: KafkaModel,
+  { maySplit }: { readonly maySplit: boolean },
+): void {
+  const commits = model.wal.filter(({ endLsn }) => endLsn > model.slot!.createdLsn);
+  const xids = new Set<number | null>(commits.map(({ xid }) => xid));
+  const changes = commits.flatMap((commit) => commit.changes);
+  const transactions = new Map<number | null, number>();
+  for (const table of model.tables) {
+    const events = readEvents(kafka, table);
+    const versions = changes.flatMap(({ change, isStreamed }) => {
+      if ((change.kind !== 'insert' && change.kind !== 'update') || change.oid !== table.oid) return [];
+      return isStreamed || table.kind === 'outbox' ? Number(change.row![1]) : [];
+    });
+    if (table.kind === 'outbox') {
+      assert.deepEqual(listVersions(events), versions, 'the outbox table has other events');
+      continue;
+    }
+    checkRows(
+      model,
+      table,
+      events.toSorted((a, b) => b.partition - a.partition),
+    );
+    const streamed = events.filter(({ source }) => xids.has(source.txId));
+    // The copy of a table without a key replaces the changes that it includes.
+    if (table.kind === 'keyed')
+      assert.deepEqual(listVersions(streamed), versions, `changes of ${table.name} are lost or repeated`);
+    for (const { source, transaction } of maySplit ? [] : streamed) {
+      assert.equal(transactions.get(source.txId) ?? transaction, transaction, 'a transaction is split');
+      transactions.set(source.txId, transaction);
+    }
+  }
+  const messages = changes.flatMap(({ change }) =>
+    change.kind === 'message' && change.prefix === OUTBOX_PREFIX
+      ? [parseOutboxMessage(change.content)!.value]
+      : [],
+  );
+  assert.deepEqual(
+    kafka.read(MESSAGE_TOPIC).map(({ value }) => value),
+    messages,
+    'the outbox has other messages',
+  );
+}
+
+export function readEvents(kafka: KafkaModel, { name }: ModelTable): ChangeEvent[] {
+  return kafka
+    .read(`shop.public.${name}`)
+    .flatMap((record) => (record.value === null ? [] : { ...record, ...(record.value as ChangeEvent) }));
+}
+
+function checkRows(model: PostgresModel, table: ModelTable, events: readonly ChangeEvent[]): void {
+  const actual = table.kind === 'keyed' ? applyByKey(events) : applyWithoutKey(events);
+  const { columns } = table.shapes.at(-1)!;
+  const expected = model
+    .read(table)
+    .map((row) => Object.fromEntries(columns.map(({ name }, index) => [name, row[index]])));
+  assert.equal(formatRows(actual), formatRows(expected), `the topic differs from the table ${table.name}`);
+}
+
+function applyByKey(events: readonly ChangeEvent[]): Row[] {
+  const rows = new Map<string | undefined, Row>();
+  for (const { op, key, after } of events) {
+    const previous = rows.get(key);
+    if (op === 't') rows.clear();
+    else if (after === null) rows.delete(key);
+    else {
+      assert(
+        Number(after['version']) >= Number(previous?.['version'] ?? 0),
+        `the row ${key} goes back in time`,
+      );
+      const entries = Object.entries(after).map(
+        ([name, value]) => [name, value === PLACEHOLDER ? previous?.[name] : value] as const,
+      );
+      rows.set(key, Object.fromEntries(entries));
+    }
+  }
+  return [...rows.values()];
+}
+
+function applyWithoutKey(events: readonly ChangeEvent[]): Row[] {
+  const rows: Row[] = [];
+  for (const { op, before, after } of events) {
+    if (op === 't') rows.length = 0;
+    const index = rows.findIndex((row) => row['version'] === before?.['version']);
+    if (index >= 0) rows.splice(index, 1);
+    if (after !== null) rows.push(after);
+  }
+  return rows;
+}
+
+function listVersions(events: readonly ChangeEvent[]): unknown[] {
+  return events.flatMap(({ after }) => after?.['version'] ?? []);
+}
+
+function formatRows(rows: readonly Row[]): string {
+  return rows
+    .map((row) => Object.entries(row).join(' '))
+    .sort()
+    .join('\n');
+}

@@ -1,0 +1,101 @@
+// The seeded simulation of the PostgreSQL source: writers, migrations, new tables, lost slots and faults, at
+// random steps. capture-session.test.ts instead crashes a few fixed scenarios at every step.
+
+import assert from 'node:assert/strict';
+import type { Swarm } from '@moldau/broker/test-support/swarm';
+import { SeededRandom } from '@moldau/runtime/simulated';
+import { checkTopics, MESSAGE_TOPIC, readEvents } from './check-topics.ts';
+import { MIGRATIONS } from './postgres-model.ts';
+import { type Fault, parseSourceConfigs, SimulatedSource } from './simulated-source.ts';
+
+const OPERATIONS = [
+  ...MIGRATIONS,
+  'truncate',
+  'create-table',
+  'create-outbox',
+  'request-copy',
+  'invalidate-slot',
+  'crash',
+  'error',
+  'stop',
+] as const;
+const ROUNDS = 12;
+/** Enough for two of the source's comparisons of the tables. */
+const QUIET_MS = 25_000;
+
+type Operation = (typeof OPERATIONS)[number];
+
+export async function runSourceSimulation(swarm: Swarm): Promise<void> {
+  const random = new SeededRandom(swarm.seed);
+  const hasOutbox = swarm.enables('outbox');
+  const source = new SimulatedSource({
+    seed: swarm.seed,
+    config: await parseSourceConfigs(hasOutbox ? { 'outbox.topics': MESSAGE_TOPIC } : {}),
+    partitions: swarm.limit('partitions', 3, 1),
+    routedTopic: hasOutbox ? 'shop.public.outbox' : undefined,
+    maxLatencyMs: swarm.limit('latency', 5, 100, 600),
+    note: (timeMs, text) => swarm.note(timeMs, text),
+  });
+  const { model, kafka, writers } = source;
+  // A lost slot loses the events of an outbox by design.
+  const operations = OPERATIONS.filter((name) => name !== (hasOutbox ? 'invalidate-slot' : 'create-outbox'));
+  writers.sendsMessages = hasOutbox;
+  writers.fill(model.createTable('orders', 'keyed'), random.integer(8));
+  if (swarm.enables('keyless')) writers.fill(model.createTable('log', 'keyless'), random.integer(8));
+  await source.run(async () => {
+    source.start();
+    for (let round = 0; round < ROUNDS; round++) {
+      const choices = random.fork();
+      const operation = swarm.pick(choices, operations);
+      if (!swarm.runs(`round-${round}`)) continue;
+      writers.remaining += choices.integer(15);
+      let steps = 1 + choices.integer(40);
+      source.onStep = () =>
+        --steps === 0 && operation !== undefined ? apply(source, operation, choices) : undefined;
+      const isApplied = (): boolean => steps <= 0;
+      while (!isApplied()) await source.runFor(50);
+    }
+    for (let pass = 0; pass < 2; pass++) {
+      await source.runFor(QUIET_MS);
+      await source.settle();
+    }
+  });
+  for (const table of model.tables)
+    for (const { op, key, after, transaction } of readEvents(kafka, table))
+      source.note(`commit ${transaction} has ${table.name} ${op} ${key} ${JSON.stringify(after)}`);
+  checkTopics(model, kafka, { maySplit: swarm.choices.has('connect.atomic-changes') });
+  assert.equal(await source.findProblem(), undefined);
+}
+
+function apply(source: SimulatedSource, operation: Operation, random: SeededRandom): Fault | undefined {
+  const { model, writers } = source;
+  const tables = model.tables.filter(({ kind }) => kind !== 'outbox');
+  const table = tables[random.integer(tables.length)]!;
+  source.note(`${operation} ${table.name}`);
+  switch (operation) {
+    case 'crash':
+    case 'error':
+    case 'stop':
+      return operation;
+    case 'request-copy':
+      source.config = { ...source.config, 'snapshot.request.id': String(random.integer(2 ** 32)) };
+      return 'stop';
+    case 'invalidate-slot':
+      if (model.slot !== undefined) model.slot.isInvalidated = true;
+      return 'crash';
+    case 'create-table':
+      writers.fill(model.createTable(`table${tables.length}`, 'keyed'), random.integer(8));
+      break;
+    case 'create-outbox':
+      // An outbox that is older than the source is copied like any table.
+      if (tables.length === model.tables.length && model.sender !== undefined)
+        writers.fill(model.createTable('outbox', 'outbox'), random.integer(4));
+      break;
+    case 'truncate':
+      model.truncate(table);
+      break;
+    default:
+      model.migrate(table, operation);
+  }
+  return undefined;
+}
