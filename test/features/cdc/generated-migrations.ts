@@ -8,6 +8,8 @@ import { GeneratedTable } from './generated-table.ts';
 import { MigratedDatabase, toText } from './migrated-database.ts';
 import { type CopyContext, type OpenCopy, PARTITIONS, type TableCopy } from './table-copies.ts';
 
+/** A table can wait for the repairs of all others. */
+const TIMEOUT_MS = 300_000;
 const MIN_UNATTENDED = 0.98;
 
 export async function generatedMigrations(
@@ -90,7 +92,7 @@ async function compare(
         return isEqual() || findReport() !== undefined;
       },
       {
-        timeoutMs: 90_000,
+        timeoutMs: TIMEOUT_MS,
         intervalMs: 300,
         message: () =>
           `${copy.name} differs silently from ${subject}It has ${actual.length} of ${expected.length} rows, lacks ` +

@@ -1,10 +1,11 @@
 // The copies that the generated migrations compare with their tables.
+import assert from 'node:assert/strict';
 import { json } from '@moldau/client';
 import { type RawConfig, startConnectors } from '@moldau/connect';
 import { recordInto } from '@moldau/connect/test-support';
 import { SchemaRegistry } from '@moldau/registry';
 import { streams } from '@moldau/streams';
-import { type Fixture, type Json, sinkConfig, toEvent } from './fixture.ts';
+import { type Fixture, type Json, type RawRecord, sinkConfig, toEvent } from './fixture.ts';
 import type { GeneratedTable } from './generated-table.ts';
 
 export const PARTITIONS = 3;
@@ -32,16 +33,26 @@ export type OpenCopy = (context: CopyContext) => TableCopy | Promise<TableCopy>;
 /** What compaction would keep: the last record for the bytes of each key, in each partition. */
 export function openTopics({ f, format, tables }: CopyContext): TableCopy {
   const avro = openRegistry(f).avro<Json>();
-  const follow = (table: string) =>
-    Array.from({ length: PARTITIONS }, (_, partition) => f.follow(topicOf(f, table), partition));
   const topics = new Map(
-    tables.map(({ name }) => [name, { logs: follow(name), rows: new Map<string, object>() }]),
+    tables.map(({ name }) => [
+      topicOf(f, name),
+      { unread: [] as RawRecord[], rows: new Map<string, object>() },
+    ]),
   );
+  const assign = [...topics.keys()].flatMap((topic) =>
+    Array.from({ length: PARTITIONS }, (_, partition) => ({ topic, partition })),
+  );
+  const consumer = f.cleanup.use(f.kafka.consumer({ assign, from: 'earliest' }));
+  let failure: unknown;
+  void (async () => {
+    for await (const record of consumer) topics.get(record.topic)!.unread.push(record);
+  })().catch((error: unknown) => (failure = error));
   return {
     name: 'The topic',
     async read(table) {
-      const { logs, rows } = topics.get(table)!;
-      for (const record of logs.flatMap((records) => records.splice(0))) {
+      assert.ifError(failure);
+      const { unread, rows } = topics.get(topicOf(f, table))!;
+      for (const record of unread.splice(0)) {
         const key = `${record.partition} ${Buffer.from(record.key!).toString('hex')}`;
         const event =
           record.value && (format === 'avro' ? await avro.decode(record.value) : toEvent(record).value);
