@@ -104,7 +104,9 @@ export type { ShareConsumerOptions } from './share/share-options.ts';
 export type { Job, JobContext, ShareRunOptions } from './share/run/share-run-options.ts';
 export type { ShareRecord } from './share/share-record.ts';
 
-export { queue, type Queue, type QueueOptions } from './queue/queue.ts';
+export { queue, type AddedJob, type Queue, type QueueOptions } from './queue/queue.ts';
+export type { JobInfo, WaitOptions } from './queue/job-lookup.ts';
+export type { JobHandler, QueueJob, QueueJobContext, WorkOptions } from './queue/queue-worker.ts';
 export type { JobOptions, Priority } from './queue/job-record.ts';
 
 export type { Admin } from './admin/admin.ts';

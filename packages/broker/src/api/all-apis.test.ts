@@ -156,6 +156,7 @@ const REQUESTS: Readonly<Record<string, RequestBuilder>> = {
   DescribeAcls: () => ({ ...MATCH_ALL_ACLS, patternTypeFilter: 1 }),
   AlterMirror: () => ({ name: 'old', operation: 'promote', timeoutMs: 1000 }),
   DescribeMirrors: () => ({ includePartitions: true }),
+  UpdateJobs: () => ({ topic: 'jobs.ids' }),
   DescribeActivity: () => ({
     includeTopics: true,
     includeGroups: true,

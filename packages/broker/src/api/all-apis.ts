@@ -61,6 +61,7 @@ import { saslAuthenticate, saslHandshake } from './security/sasl.ts';
 import { alterUserScramCredentials, describeUserScramCredentials } from './security/scram-credentials.ts';
 import type { AnyApi } from './context.ts';
 import { shareAcknowledge } from './share/share-acknowledge.ts';
+import { updateJobs } from './share/update-jobs.ts';
 import { shareFetch } from './share/share-fetch.ts';
 import {
   alterShareGroupOffsets,
@@ -113,6 +114,7 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     deleteTopics,
     describeAcls,
     describeActivity,
+    updateJobs,
     describeClientQuotas,
     describeCluster,
     describeConfigs,

@@ -33,6 +33,7 @@ import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import type { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import type { SaslAuthenticator } from '../security/sasl/authenticator.ts';
 import type { Membership } from '../security/sasl/peer-authentication.ts';
+import type { JobStores } from '../share/jobs/job-stores.ts';
 import type { ShareGroupServices } from '../share/share-group-services.ts';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import type { LogStore } from '../storage/partition-log.ts';
@@ -126,6 +127,7 @@ export interface ProcessContext extends StorageContext {
   readonly scheduler: CooperativeScheduler;
   readonly decompression: Decompressor;
   readonly fence: Fence;
+  readonly jobs: JobStores;
 }
 
 /** The state of one broker. The inherited fields are shared with the other brokers of the process. */

@@ -45,6 +45,7 @@ import { InProcessConnections } from '../peers/peers.ts';
 import { Decompressor } from '../resources/decompressor.ts';
 import {
   createMemoryBudget,
+  jobIdsLimit,
   type MemoryBudget,
   memoryMaxBytes,
   perBrokerBudget,
@@ -52,6 +53,7 @@ import {
 import { maxWorkerThreads, WorkerPool } from '../resources/worker-pool.ts';
 import { QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas.ts';
 import { Fence } from '../security/fence.ts';
+import { JobStores } from '../share/jobs/job-stores.ts';
 import { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import { BufferPool } from '../storage/buffer-pool.ts';
 import { buildBrokerRegistrations, listBindAddresses, toLocalAddress } from './broker-addresses.ts';
@@ -419,6 +421,7 @@ function createProcessContext(
     scheduler,
     decompression,
     fence: new Fence(image, clock, runtime.random),
+    jobs: new JobStores(clock, jobIdsLimit()),
     partitions: new PartitionManager({
       metadata,
       logs,

@@ -105,6 +105,11 @@ export function coordinatorStateLimits(heapBytes: number = getHeapStatistics().h
   return { offsets: Math.floor(heapBytes / 8), transactions: Math.floor(heapBytes / 16) };
 }
 
+/** Returns the memory for the job ids of all queues of the process, which is an eighth of the heap. */
+export function jobIdsLimit(): number {
+  return Math.floor(getHeapStatistics().heap_size_limit / 8);
+}
+
 /** Memory used by an open, empty partition that this process leads. */
 const PARTITION_BYTES = 4096;
 

@@ -22,6 +22,7 @@ const api = { request: createTopicsRequest, response: createTopicsResponse };
  * Creates a topic with one partition unless it exists. An existing topic needs no CREATE permission.
  *
  * @param timeout how long transient errors are retried, in ms
+ * @param replicas the brokers of the partition. Default: the controller chooses them.
  * @throws KafkaError
  */
 export async function ensureTopic(
@@ -29,13 +30,14 @@ export async function ensureTopic(
   name: string,
   configs: Readonly<Record<string, string>>,
   timeout: number,
+  replicas?: readonly number[],
 ): Promise<void> {
   const { clock, random, retryBackoff } = cluster;
   const deadline = clock.monotonic() + timeout;
   for (let failures = 1; ; failures++) {
     try {
       if (!(await cluster.topics([name], { allowMissing: true, timeout })).has(name))
-        await createTopic(cluster, name, configs);
+        await createTopic(cluster, name, configs, replicas);
       return;
     } catch (error) {
       if (!(error instanceof KafkaError && error.retriable) || clock.monotonic() >= deadline) throw error;
@@ -49,11 +51,17 @@ async function createTopic(
   cluster: Cluster,
   name: string,
   configs: Readonly<Record<string, string>>,
+  replicas: readonly number[] | undefined,
 ): Promise<void> {
   const topic = newCreatableTopic({
     name,
     numPartitions: 1,
     replicationFactor: Math.min(MAX_REPLICATION_FACTOR, cluster.image.brokers.size),
+    ...(replicas !== undefined && {
+      numPartitions: -1,
+      replicationFactor: -1,
+      assignments: [{ partitionIndex: 0, brokerIds: [...replicas] }],
+    }),
     configs: Object.entries(configs).map(([key, value]) => ({ name: key, value })),
   });
   const request = newCreateTopicsRequest({ topics: [topic], timeoutMs: cluster.requestTimeout });

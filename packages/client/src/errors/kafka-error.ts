@@ -17,6 +17,12 @@ export const CLIENT_CODES = {
   CONNECTION_FAILED: 'CONNECTION_FAILED',
   /** An argument or option is invalid. */
   INVALID_ARGUMENT: 'INVALID_ARGUMENT',
+  /** The queue has no job with the id, or no longer remembers it. */
+  JOB_NOT_FOUND: 'JOB_NOT_FOUND',
+  /** The awaited job has failed its last attempt. */
+  JOB_DEAD: 'JOB_DEAD',
+  /** The awaited job was canceled. */
+  JOB_CANCELED: 'JOB_CANCELED',
   /** A key or value could not be serialized. */
   SERIALIZATION_FAILED: 'SERIALIZATION_FAILED',
   /** A key or value could not be deserialized. `topic`, `partition` and `offset` identify the record. */

@@ -9,22 +9,34 @@
 //   moldau.job.id        the job's id
 //   moldau.job.window    for how many ms after this job was added another job with its id is a duplicate
 //   moldau.job.retry     JSON with `attempts` and `backoff`, which replace those of the worker
+//   moldau.job.token     set only if the job was registered in `Q.ids` with this token
 //
 // Invariant: a job without options has no headers of the queue.
 
 import { inspect } from 'node:util';
 import type { OptionRules } from '@moldau/primitives';
+import {
+  COMMAND_KEY_PREFIX,
+  IDS_TOPIC_SUFFIX,
+  type JobClaim,
+  type JobOperation,
+  MAX_JOB_ID_BYTES,
+  MAX_JOB_TOKEN_LENGTH,
+  type NewJob,
+} from '@moldau/protocol/records/job';
+import { MAX_SCHEDULE_MS } from '@moldau/protocol/records/schedule';
 import { RETRY_RULES, type RetryOptions, RetryPolicy } from '../consumer/run/retry-policy.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
-import type { HeadersToSend, HeaderValue, ScheduleOptions } from '../record.ts';
+import type { ConsumerRecord, Headers, HeadersToSend, HeaderValue, ScheduleOptions } from '../record.ts';
 
 /** From the highest to the lowest. */
 export const PRIORITIES = ['high', 'normal', 'low'] as const;
 export const JOB_ID_HEADER = 'moldau.job.id';
-export const JOB_WINDOW_HEADER = 'moldau.job.window';
+const JOB_WINDOW_HEADER = 'moldau.job.window';
 export const JOB_RETRY_HEADER = 'moldau.job.retry';
-export const MAX_JOB_ID_BYTES = 256;
+export const JOB_TOKEN_HEADER = 'moldau.job.token';
+const NO_JITTER = { integer: () => 0 };
 
 export type Priority = (typeof PRIORITIES)[number];
 
@@ -44,6 +56,7 @@ export interface JobOptions extends Omit<ScheduleOptions, 'scheduleId'> {
     readonly attempts?: number;
     readonly backoff?: RetryOptions['backoff'] | readonly number[];
   };
+  /** The queue's own headers are not copied, so a handler can pass on those of its job. */
   readonly headers?: HeadersToSend;
 }
 
@@ -72,13 +85,19 @@ export const JOB_RULES: OptionRules<JobOptions> = {
 export function jobRecord<V>(value: V, options: JobOptions): JobRecord<V> {
   checkOptions('add()', options, JOB_RULES);
   const { id, deduplicateFor, retry, delay, deliverAt } = options;
-  const headers = toPairs(options.headers ?? []);
+  const headers = toPairs(options.headers ?? []).filter(([name]) => !name.startsWith('moldau.job.'));
   if (id !== undefined) headers.push([JOB_ID_HEADER, checkJobId(id)]);
   if (deduplicateFor !== undefined) {
     if (id === undefined || !Number.isSafeInteger(deduplicateFor))
       throw clientError('INVALID_ARGUMENT', '`deduplicateFor` requires an `id`, and must be an integer');
     headers.push([JOB_WINDOW_HEADER, String(deduplicateFor)]);
   }
+  const due = Number(delay ?? deliverAt ?? 0);
+  if (!(due >= 0 && due <= MAX_SCHEDULE_MS))
+    throw clientError(
+      'INVALID_ARGUMENT',
+      `\`delay\` or \`deliverAt\` is invalid: ${inspect(delay ?? deliverAt)}`,
+    );
   if (retry !== undefined) headers.push([JOB_RETRY_HEADER, encodeRetry(retry)]);
   return { value, key: id === undefined ? null : Buffer.from(id), headers, delay, deliverAt };
 }
@@ -100,9 +119,65 @@ export function checkJobId(id: string): string {
   );
 }
 
+export function idsTopic(queue: string): string {
+  return queue + IDS_TOPIC_SUFFIX;
+}
+
+export function priorityOf(queue: string, topic: string): Priority {
+  return PRIORITIES.find((priority) => jobTopic(queue, priority) === topic) ?? 'normal';
+}
+
+/** Returns what the broker stores about a new job. */
+export function newJob(queue: string, id: string, options: JobOptions, token: string): NewJob {
+  const { priority, deduplicateFor, delay, deliverAt } = options;
+  const dueAt = deliverAt === undefined ? undefined : Number(deliverAt);
+  return { id, token, topic: jobTopic(queue, priority), window: deduplicateFor, delay, dueAt };
+}
+
+/** Returns the record of a job that was registered with `token`, which also names its schedule. */
+export function withToken<V>(record: JobRecord<V>, token: string): JobRecord<V> {
+  const scheduleId = (record.delay ?? record.deliverAt) === undefined ? undefined : token;
+  return { ...record, headers: [...record.headers, [JOB_TOKEN_HEADER, token]], scheduleId };
+}
+
+/** Returns a record for `Q.ids`. The command that adds a job must precede the job in one transaction. */
+export function commandRecord(operation: JobOperation & { readonly token: string }): {
+  key: string;
+  value: string;
+} {
+  return { key: COMMAND_KEY_PREFIX + operation.token, value: JSON.stringify(operation) };
+}
+
+/** Returns undefined if the record has no id, or if its headers are invalid. */
+export function readClaim(
+  { topic, partition, offset, timestamp, headers }: Omit<ConsumerRecord, 'key' | 'value' | 'leaderEpoch'>,
+  attempts: number,
+): JobClaim | undefined {
+  const id = headers.text(JOB_ID_HEADER) ?? '';
+  const token = headers.text(JOB_TOKEN_HEADER);
+  const window = Number(headers.text(JOB_WINDOW_HEADER) ?? 0);
+  if (id === '' || id.length > MAX_JOB_ID_BYTES || !Number.isSafeInteger(window)) return undefined;
+  if (token !== undefined && token.length > MAX_JOB_TOKEN_LENGTH) return undefined;
+  const record = `${topic}/${partition}/${offset}`;
+  return { id, token, record, topic, addedAt: timestamp, window: window > 0 ? window : undefined, attempts };
+}
+
+/** Returns undefined if the job has no retry options, or if they are invalid. */
+export function readRetry(headers: Headers): RetryOptions | undefined {
+  const json = headers.text(JOB_RETRY_HEADER);
+  if (json === undefined) return undefined;
+  try {
+    const retry = JSON.parse(json) as RetryOptions;
+    jobRecord(null, { retry });
+    return retry;
+  } catch {
+    return undefined;
+  }
+}
+
 function encodeRetry(retry: NonNullable<JobOptions['retry']>): string {
   // The constructor validates the options.
-  void new RetryPolicy(retry as RetryOptions, { integer: () => 0 });
+  void new RetryPolicy(retry as RetryOptions, NO_JITTER);
   return JSON.stringify(retry, (_, value: unknown) => (value === Infinity ? Number.MAX_SAFE_INTEGER : value));
 }
 

@@ -4,19 +4,38 @@
 // Invariant: a job is sent only after its topic exists with configs under which the job cannot expire.
 
 import { inspect } from 'node:util';
-import { ensureTopic } from '../cluster/ensure-topic.ts';
-import { CREATE_TOPIC_TIMEOUT_MS } from '../consumer/run/failure-writer.ts';
-import { type Run, startRun } from '../consumer/run/run.ts';
+import type { NewJob } from '@moldau/protocol/records/job';
+import type { Run } from '../consumer/run/run.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { Kafka } from '../kafka.ts';
 import type { Producer } from '../producer/producer.ts';
 import { json } from '../serde/json.ts';
 import type { Serde } from '../serde/serde.ts';
-import type { ShareRunOptions } from '../share/run/share-run-options.ts';
-import type { ShareRecord } from '../share/share-record.ts';
 import { type Topic, topic } from '../topic.ts';
-import { type JobOptions, jobRecord, jobTopic, PRIORITIES, type Priority } from './job-record.ts';
+import { JobIds } from './job-ids.ts';
+import { findDeadJob, type JobInfo, toJobInfo, waitForJob, type WaitOptions } from './job-lookup.ts';
+import {
+  checkJobId,
+  type JobOptions,
+  type JobRecord,
+  jobRecord,
+  jobTopic,
+  newJob,
+  PRIORITIES,
+  type Priority,
+  withToken,
+} from './job-record.ts';
+import { QueueTopics } from './queue-topics.ts';
+import { type JobHandler, startQueueWorker, type WorkOptions } from './queue-worker.ts';
+
+const MAX_CONCURRENT_ADDS = 2000;
+const ADDED: AddedJob = Object.freeze({ isDuplicate: false });
+
+export interface AddedJob {
+  /** True if another job has the id, so that this call has not added one. */
+  readonly isDuplicate: boolean;
+}
 
 export interface QueueOptions<V> {
   /** The serde of the jobs. Default: `json()`. */
@@ -34,7 +53,11 @@ type JobTopic<V> = Topic<string, Uint8Array | null, V>;
  *
  * @throws KafkaError INVALID_ARGUMENT
  */
-export function queue<V = unknown>(kafka: Kafka, name: string, options: QueueOptions<V> = {}): Queue<V> {
+export function queue<V = unknown, R = unknown>(
+  kafka: Kafka,
+  name: string,
+  options: QueueOptions<V> = {},
+): Queue<V, R> {
   checkOptions('queue()', options, { value: 'opaque' });
   if (typeof name !== 'string' || !/^[\w.-]{1,200}$/.test(name) || /\.(high|low|ids)$/.test(name))
     throw clientError(
@@ -44,22 +67,25 @@ export function queue<V = unknown>(kafka: Kafka, name: string, options: QueueOpt
   return new Queue(kafka, name, options);
 }
 
-/** A job queue. `kafka.close()` closes it. */
-export class Queue<V = unknown> {
+/** A queue of jobs of the type `V`, with results of the type `R`. `kafka.close()` closes it. */
+export class Queue<V = unknown, R = unknown> {
   /** The name of the queue, of its share group, and of the topic for the priority `normal`. */
   readonly name: string;
   readonly #kafka: Kafka;
   /** By name, from the highest priority to the lowest. */
   readonly #topics: ReadonlyMap<string, JobTopic<V>>;
   readonly #producer: Producer;
-  #preparing: Promise<unknown> | undefined;
+  readonly #setup: QueueTopics;
+  readonly #ids: JobIds;
 
   constructor(kafka: Kafka, name: string, { value = json<V>() }: QueueOptions<V>) {
     this.name = name;
     this.#kafka = kafka;
     const names = PRIORITIES.map((priority) => jobTopic(name, priority));
     this.#topics = new Map(names.map((each) => [each, topic(each, { value })]));
-    this.#producer = kafka.producer();
+    this.#producer = kafka.producer({ autoCreateTopics: false });
+    this.#setup = new QueueTopics(kafka, name);
+    this.#ids = new JobIds(kafka.cluster, this.#setup);
   }
 
   /** Returns the topic of a priority. A record that any producer sends to it is a job. */
@@ -68,36 +94,140 @@ export class Queue<V = unknown> {
   }
 
   /**
-   * Adds a job, and resolves when it is durable.
+   * Adds a job, and resolves when it is durable. If the call fails, the job may have been added. With an `id`
+   * and `deduplicateFor`, repeating the call is safe.
    *
    * @throws KafkaError
    */
-  async add(value: V, options: JobOptions = {}): Promise<void> {
+  async add(value: V, options: JobOptions = {}): Promise<AddedJob> {
     const record = jobRecord(value, options);
+    const target = this.topic(options.priority);
     await this.#prepare();
-    await this.#producer.send(this.topic(options.priority), record);
+    if (target.name !== this.name) await this.#setup.requireMoldau('priorities');
+    if (options.id !== undefined) {
+      const job = newJob(this.name, options.id, options, this.#ids.newToken());
+      return { isDuplicate: !(await this.#register({ type: 'reserve', ...job }, target, record)) };
+    }
+    await this.#send(target, record);
+    return ADDED;
+  }
+
+  /**
+   * Adds jobs in batches, and returns their results in order. If it fails, some of them may have been added.
+   *
+   * @throws KafkaError
+   */
+  async addMany(jobs: Iterable<{ readonly value: V } & JobOptions>): Promise<AddedJob[]> {
+    const results: AddedJob[] = [];
+    let adding: Promise<AddedJob>[] = [];
+    const ids = new Set<string>();
+    for (const { value, ...options } of jobs) {
+      // Concurrent calls with one id would both send their records.
+      const isRepeated = options.id !== undefined && ids.has(options.id);
+      if (options.id !== undefined) ids.add(options.id);
+      adding.push(isRepeated ? Promise.resolve({ isDuplicate: true }) : this.add(value, options));
+      if (adding.length < MAX_CONCURRENT_ADDS) continue;
+      results.push(...(await Promise.all(adding)));
+      adding = [];
+    }
+    return results.concat(await Promise.all(adding));
+  }
+
+  /**
+   * Returns the latest job with this id. A finished job is remembered for a day, and a dead one for a week,
+   * unless about 50,000 later ones finish sooner.
+   *
+   * @throws KafkaError
+   */
+  async get(id: string): Promise<JobInfo<R> | undefined> {
+    const { job } = await this.#ids.apply({ type: 'get', id: checkJobId(id) });
+    return job === undefined ? undefined : toJobInfo(this.name, id, job);
+  }
+
+  /**
+   * Waits until the job has completed, and returns its handler's result.
+   *
+   * @throws KafkaError JOB_DEAD, JOB_CANCELED, JOB_NOT_FOUND, TIMED_OUT or ABORTED
+   */
+  wait(id: string, options: WaitOptions = {}): Promise<R> {
+    return waitForJob(this.#kafka.cluster, id, () => this.get(id), options);
+  }
+
+  /**
+   * Cancels a waiting or delayed job, and frees its id. Returns false if there is none. With `force`, it also
+   * cancels a running job: the handler continues, but its result is ignored and it is not retried.
+   *
+   * @throws KafkaError
+   */
+  async cancel(id: string, options: { readonly force?: boolean } = {}): Promise<boolean> {
+    checkOptions('cancel()', options, { force: 'boolean' });
+    const result = await this.#ids.apply({
+      ...options,
+      type: 'cancel',
+      id: checkJobId(id),
+      token: this.#ids.newToken(),
+    });
+    const target = this.#topics.get(result.topic ?? '');
+    if (target !== undefined && result.token !== undefined)
+      await this.#producer.cancelSchedule(target, result.token);
+    return result.outcome === 'applied';
+  }
+
+  /**
+   * Adds a dead job again, with new attempts. Returns false if the job is not dead. It reads the dead-letter
+   * topic, so use `moldau queues redrive` for many jobs.
+   *
+   * @throws KafkaError, with code JOB_NOT_FOUND if `dlq.NAME` does not have the job
+   */
+  async retry(id: string): Promise<boolean> {
+    const dead = await this.get(id);
+    if (dead?.state !== 'dead') return false;
+    const record = await findDeadJob(this.#kafka.cluster, this.name, id);
+    const job = newJob(this.name, id, { priority: dead.priority }, this.#ids.newToken());
+    return await this.#register({ type: 'revive', ...job }, topic(job.topic), record);
   }
 
   /** Runs jobs until the run is stopped. Returning completes a job, and throwing retries it. */
-  work(
-    handler: ShareRunOptions<ShareRecord<string, Uint8Array | null, V>>['handler'],
-    options: Omit<ShareRunOptions, 'handler'> = {},
-  ): Run {
-    const { cluster } = this.#kafka;
-    const consumer = this.#kafka.shareConsumer({ group: this.name, topics: [...this.#topics.values()] });
-    const host = { cluster, signal: options.signal, status: () => consumer.status, isInHandler: () => false };
-    return startRun(host, async (signal) => {
-      await this.#prepare();
-      await consumer.run({ ...options, handler, signal });
-    });
+  work(handler: JobHandler<V, R>, options: WorkOptions<V> = {}): Run {
+    const jobTopics = [...this.#topics.values()];
+    const parts = { kafka: this.#kafka, name: this.name, jobTopics, topics: this.#setup, ids: this.#ids };
+    return startQueueWorker(parts, handler, options);
   }
 
-  #prepare(): Promise<unknown> {
-    const create = (name: string): Promise<void> =>
-      ensureTopic(this.#kafka.cluster, name, { 'retention.ms': '-1' }, CREATE_TOPIC_TIMEOUT_MS);
-    return (this.#preparing ??= Promise.all(this.#topics.keys().map(create)).catch((error: unknown) => {
-      this.#preparing = undefined;
+  #prepare(): Promise<void> {
+    return this.#setup.prepare();
+  }
+
+  /** Reserves the id, sends the record and confirms it. Returns false for a duplicate. */
+  async #register<T>(
+    job: NewJob & { type: 'reserve' | 'revive' },
+    target: JobTopic<T>,
+    record: JobRecord<T>,
+  ): Promise<boolean> {
+    const { outcome, token = job.token } = await this.#ids.apply(job);
+    if (outcome === 'ignored') return false;
+    // If one of these is lost, the id stays unconfirmed, and the next caller sends a record too.
+    const report = (type: 'confirm' | 'abandon'): Promise<unknown> =>
+      this.#ids.apply({ type, id: job.id, token }).catch(() => {});
+    const registered = withToken(record, token);
+    try {
+      await this.#send(target, registered);
+    } catch (error) {
+      void report('abandon');
       throw error;
-    }));
+    }
+    const confirmed = report('confirm');
+    // Until then, a duplicate would replace the schedule.
+    if (registered.scheduleId !== undefined) await confirmed;
+    return outcome === 'applied';
+  }
+
+  async #send<T>(target: JobTopic<T>, record: JobRecord<T>): Promise<void> {
+    try {
+      await this.#producer.send(target, record);
+    } catch (error) {
+      this.#setup.forget();
+      throw error;
+    }
   }
 }

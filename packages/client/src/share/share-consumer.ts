@@ -27,6 +27,7 @@ import { isScheduledRetry } from '../consumer/run/retry-policy.ts';
 import { type Run, startRun } from '../consumer/run/run.ts';
 import { Subscription } from '../consumer/subscription.ts';
 import { watchStalls } from '../consumer/watch-stalls.ts';
+import type { FailureHooks } from '../consumer/run/failure-handler.ts';
 import { processChannel, type ProcessContext } from '../diagnostics/channels.ts';
 import { failedStatus, type Status } from '../diagnostics/status.ts';
 import { checkOptions } from '../errors/check-options.ts';
@@ -38,7 +39,12 @@ import type { AnyTopic } from '../topic.ts';
 import { AssignmentResolver } from './assignment-resolver.ts';
 import { type HeldRecord, HeldRecords } from './held-records.ts';
 import { ShareRetryTarget } from './run/share-retry-target.ts';
-import { type Job, resolveShareRunLimits, type ShareRunOptions } from './run/share-run-options.ts';
+import {
+  type Job,
+  QUEUE_HOOKS,
+  resolveShareRunLimits,
+  type ShareRunOptions,
+} from './run/share-run-options.ts';
 import { type AcquiredJob, type JobSource, ShareRun } from './run/share-run.ts';
 import { type NamedPartition, ShareFetcher } from './share-fetcher.ts';
 import { ShareMembership } from './share-membership.ts';
@@ -330,6 +336,7 @@ class ShareGroupConsumer {
       group,
       retries,
       owners: [this, cluster],
+      hooks: (options as { [QUEUE_HOOKS]?: FailureHooks })[QUEUE_HOOKS],
     };
     const run = new ShareRun(this.#createJobSource(), { ...options, signal }, limits, context);
     if (retries !== undefined) this.#subscription.addRetryTopic(retries.topic);

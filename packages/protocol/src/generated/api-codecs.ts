@@ -413,4 +413,8 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
     const { fetchPointRequest: request, fetchPointResponse: response } = await import('./fetch-point.ts');
     return { request, response };
   },
+  21010: async () => {
+    const { updateJobsRequest: request, updateJobsResponse: response } = await import('./update-jobs.ts');
+    return { request, response };
+  },
 };

@@ -105,6 +105,7 @@ export const ApiKey = {
   AlterMirror: 21001,
   DescribeMirrors: 21002,
   FetchPoint: 21003,
+  UpdateJobs: 21010,
 } as const;
 
 export type ApiName = keyof typeof ApiKey;
@@ -1010,6 +1011,15 @@ const API_LIST: readonly Api[] = [
   {
     key: 21003,
     name: 'FetchPoint',
+    lowestVersion: 0,
+    highestVersion: 0,
+    flexibleFrom: 0,
+    listeners: ['broker'],
+    latestVersionUnstable: false,
+  },
+  {
+    key: 21010,
+    name: 'UpdateJobs',
     lowestVersion: 0,
     highestVersion: 0,
     flexibleFrom: 0,

@@ -108,4 +108,5 @@ export const INCREMENTAL_CODECS: Readonly<Record<number, () => Promise<Increment
   21001: async () => (await import('./incremental/alter-mirror.ts')).alterMirrorIncremental,
   21002: async () => (await import('./incremental/describe-mirrors.ts')).describeMirrorsIncremental,
   21003: async () => (await import('./incremental/fetch-point.ts')).fetchPointIncremental,
+  21010: async () => (await import('./incremental/update-jobs.ts')).updateJobsIncremental,
 };

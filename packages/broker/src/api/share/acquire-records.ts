@@ -130,7 +130,7 @@ async function readSessionPartitions(
   let byteLength = 0;
   let oversizedReads = 0;
   // Copy the partitions, because the session may change while this function yields.
-  const partitions = session.partitions.values().toArray();
+  const partitions = byPriority(broker, session);
   for (const partition of partitions) {
     const yielded = broker.scheduler.yieldIfNeeded(context.connection);
     if (yielded !== undefined) await yielded;
@@ -171,6 +171,13 @@ async function readSessionPartitions(
     if (byteLength > 0 && fromOffset < share.fetchLimitOffset && didNotFit(found)) oversizedReads += 1;
   }
   return { sharePartitions, failed, reads, byteLength };
+}
+
+/** Partitions of equal priority keep the session's order, which rotates. */
+function byPriority({ partitions }: BrokerContext, session: ShareSession): SessionPartition[] {
+  const priorityOf = ({ topicId, partition }: SessionPartition): number =>
+    partitions.get(topicId, partition)?.config.sharePriority ?? 0;
+  return [...session.partitions.values()].sort((a, b) => priorityOf(b) - priorityOf(a));
 }
 
 function acquireFromPass(

@@ -124,6 +124,10 @@ export const TOPIC_CONFIGS = {
       'latest record of each key.',
     synonyms: [{ name: 'log.cleanup.policy', dynamic: 'cluster-wide' }],
   }).map((policies): ReadonlySet<'delete' | 'compact'> => new Set(policies as ('delete' | 'compact')[])),
+  sharePriority: int('moldau.share.priority', 0, {
+    extension: true,
+    doc: 'Of the topics that a broker leads, a share consumer first gets the records with the highest priority.',
+  }),
   maxMessageBytes: int('max.message.bytes', 1_048_588, {
     valid: '[0,...]',
     doc: 'The maximum size of a record batch after compression, in bytes.',

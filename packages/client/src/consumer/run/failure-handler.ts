@@ -5,12 +5,14 @@ import { isSerdeLoadError } from '../../cluster/load-serde.ts';
 import type { ProcessingMessage } from '../../diagnostics/channels.ts';
 import type { Logger } from '../../diagnostics/logger.ts';
 import { reportProcessing } from '../../diagnostics/processing-events.ts';
+import type { Headers } from '../../record.ts';
+import { LazyHeaders } from '../fetch/fetched-record.ts';
 import type { RawRecord } from '../record-source.ts';
 import { restoreRetry, type RetriedRecord, RETRY_FORWARDS_HEADER, retryHeaders } from '../retry-topic.ts';
 import { describeError } from './dead-letter.ts';
 import { FailureWriter, type FailureWriterContext, type WriteOwner } from './failure-writer.ts';
 import type { OnFailure } from './on-failure.ts';
-import type { RetryPolicy } from './retry-policy.ts';
+import type { RetryOptions, RetryPolicy } from './retry-policy.ts';
 
 const MAX_FORWARDS = 100;
 const FORWARD_DELAY_MS = 1000;
@@ -19,6 +21,20 @@ export interface FailureContext extends FailureWriterContext {
   readonly clientId: string;
   readonly group: string | undefined;
   readonly logger: Logger;
+  readonly hooks?: FailureHooks | undefined;
+}
+
+/** What a queue adds to the handling of failures. */
+export interface FailureHooks {
+  /** A header that dead letters omit. */
+  readonly transientHeader: string;
+  /** Returns the retry options of one record, if it has its own. */
+  retryOf(headers: Headers): RetryOptions | undefined;
+  /** Awaited before the record counts as processed. Without a `delay`, there is no retry. */
+  afterFailure(
+    record: RawRecord,
+    failure: { attempts: number; error: unknown; delay?: number },
+  ): Promise<void>;
 }
 
 /** The fields of a record that `moldau.processing` events contain. */
@@ -77,20 +93,24 @@ export class FailureHandler {
   async #decide(failed: FailedRecord, original: OriginalRecord): Promise<Outcome> {
     const { error } = failed;
     const { record, attempts } = original;
+    const { hooks } = this.#context;
     const delay =
       isSerdeLoadError(error) || failed.attempts === 0
         ? undefined
-        : this.#retryPolicy.scheduledDelay(error, attempts);
+        : this.#retryPolicy.with(hooks?.retryOf(original.raw().headers)).scheduledDelay(error, attempts);
     if (delay !== undefined) {
       const headers = retryHeaders(original.raw(), attempts, describeError(error).message);
       const scheduled = await this.writer.scheduleRetry(original.raw(), headers, delay, failed);
       if (scheduled === 'obsolete') return scheduled;
       if (scheduled === 'stored') {
+        await hooks?.afterFailure(original.raw(), { attempts, error, delay });
         this.publish('retry', record, attempts, { error, delay });
         return 'retry';
       }
     }
     const outcome = await this.#applyOnFailure(failed, original);
+    if (outcome === 'dead-lettered' || outcome === 'skipped')
+      await hooks?.afterFailure(original.raw(), { attempts, error });
     if (outcome !== 'obsolete') this.publish(outcome, record, attempts, { error });
     return outcome;
   }
@@ -100,7 +120,8 @@ export class FailureHandler {
     if (this.#onFailure === 'stop' || isSerdeLoadError(error)) return 'stopped';
     if (this.#onFailure === 'skip') return 'skipped';
     const failure = { error, attempts: original.attempts, group: this.#context.group };
-    const isSent = await this.writer.sendDeadLetter(this.#onFailure, original.raw(), failure, failed);
+    const letter = withoutHeader(original.raw(), this.#context.hooks?.transientHeader);
+    const isSent = await this.writer.sendDeadLetter(this.#onFailure, letter, failure, failed);
     return isSent ? 'dead-lettered' : 'obsolete';
   }
 
@@ -130,6 +151,11 @@ export class FailureHandler {
     const { clientId, group, logger } = this.#context;
     reportProcessing(logger, { clientId, group, event, topic, partition, offset, key, attempts, ...details });
   }
+}
+
+function withoutHeader(record: RawRecord, name: string | undefined): RawRecord {
+  if (name === undefined) return record;
+  return { ...record, headers: LazyHeaders.of([...record.headers].filter(([each]) => each !== name)) };
 }
 
 function toOriginal(failed: FailedRecord, { record, attempts }: RetriedRecord<RawRecord>): OriginalRecord {

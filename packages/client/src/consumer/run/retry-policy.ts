@@ -53,6 +53,10 @@ export const RETRY_RULES: OptionRules<RetryOptions | ScheduledRetryOptions> = {
 };
 
 export class RetryPolicy {
+  readonly #given: {
+    readonly options: RetryOptions | ScheduledRetryOptions;
+    readonly defaults: typeof CONSUMER_DEFAULTS;
+  };
   readonly #attempts: number;
   readonly #backoff: BackoffPolicy;
   readonly #retryIf: (error: unknown, attempt: number) => boolean;
@@ -86,6 +90,14 @@ export class RetryPolicy {
     };
     this.#retryIf = options.retryIf ?? (() => true);
     this.#random = random;
+    this.#given = { options, defaults };
+  }
+
+  /** Returns this policy with some of its options replaced. */
+  with(overrides: RetryOptions | undefined): RetryPolicy {
+    if (overrides === undefined) return this;
+    const { options, defaults } = this.#given;
+    return new RetryPolicy({ ...(options as RetryOptions), ...overrides }, this.#random, defaults);
   }
 
   /** Returns the delay in ms before the next attempt, or undefined if this process must not retry. */

@@ -78,6 +78,9 @@ export interface ShareRunLimits {
   readonly maxJobs: number;
 }
 
+/** The key under which `queue.work()` passes its FailureHooks with the options. */
+export const QUEUE_HOOKS = Symbol('queue hooks');
+
 const RULES: OptionRules<ShareRunOptions> = {
   handler: true,
   concurrency: true,

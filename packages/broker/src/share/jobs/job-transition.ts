@@ -1,0 +1,152 @@
+// The state machine of one job id.
+//
+//   reserve, add ──> waiting ── claim ──> running ── complete ──> completed
+//                     │  ^                 │  └───── fail ──────> dead ── claim of a redrive ──> running
+//                     │  └─ fail, retry ───┘
+//                     └── cancel ──> canceled
+//
+// Invariants:
+// - Only one record of a job can run: the first that a worker claims. Its retries have the same position.
+// - A caller is told that its job is a duplicate only if the other job's record is durable.
+// - Repeating an operation whose response was lost neither loses a job nor adds one.
+import type { JobClaim, JobOperation, JobResult, NewJob, StoredJob } from '@moldau/protocol/records/job';
+
+const MAX_ERRORS = 5;
+const APPLIED = { outcome: 'applied' } as const;
+const IGNORED = { outcome: 'ignored' } as const;
+
+interface Transition {
+  readonly result: JobResult;
+  /** The job after the operation. It is the same object if nothing has changed. */
+  readonly next: StoredJob | undefined;
+}
+
+interface Times {
+  readonly now: number;
+  /** When the table was created. It cannot know the jobs that were added before. */
+  readonly createdAt: number;
+}
+
+export function jobTransition(
+  job: StoredJob | undefined,
+  operation: Exclude<JobOperation, { type: 'purge' }>,
+  times: Times,
+): Transition {
+  const { now } = times;
+  const to = (next: StoredJob | undefined): Transition => ({ result: APPLIED, next });
+  const ignored = { result: IGNORED, next: job };
+  switch (operation.type) {
+    case 'reserve':
+    case 'add':
+    case 'revive':
+      return register(job, operation, now);
+    case 'confirm':
+      return job?.token === operation.token && job.senders !== undefined
+        ? to({ ...job, senders: undefined })
+        : ignored;
+    case 'abandon':
+      return job?.token === operation.token && job.senders === 1 ? to(undefined) : ignored;
+    case 'cancel':
+      return cancel(job, operation, now);
+    case 'claim':
+    case 'fail': {
+      const claimed = claim(job, operation, times);
+      if (claimed === undefined) return ignored;
+      if (operation.type === 'claim') return to(claimed);
+      return to(fail(job?.record === operation.record ? job : claimed, operation, now));
+    }
+    case 'progress':
+      return isOwner(job, operation.record) ? to({ ...job, progress: operation.progress }) : ignored;
+    case 'complete': {
+      const { record, result, resultError } = operation;
+      return isOwner(job, record) ? to({ ...finish(job, 'completed', now), result, resultError }) : ignored;
+    }
+    case 'get':
+      if (job === undefined) return ignored;
+      return {
+        result: { ...APPLIED, job: (job.dueAt ?? now) > now ? job : { ...job, dueAt: undefined } },
+        next: job,
+      };
+  }
+}
+
+/** Returns the time until which a finished job has duplicates. */
+export function windowEnd({ addedAt, window = 0 }: StoredJob): number {
+  return window > 0 ? addedAt + window : -Infinity;
+}
+
+function register(
+  job: StoredJob | undefined,
+  added: NewJob & Pick<JobOperation, 'type'>,
+  now: number,
+): Transition {
+  const { type, token, topic, window, delay } = added;
+  if (job?.token === token) return { result: APPLIED, next: job };
+  const dueAt = delay === undefined ? added.dueAt : now + delay;
+  if (job?.senders !== undefined && type !== 'add')
+    return {
+      result: { outcome: 'unconfirmed', token: job.token },
+      next: { ...job, senders: job.senders + 1 },
+    };
+  const isFree =
+    job === undefined || job.senders !== undefined || (job.finishedAt !== undefined && now >= windowEnd(job));
+  if (type === 'revive' ? job?.state !== 'dead' : !isFree) return { result: IGNORED, next: job };
+  const senders = type === 'add' ? undefined : 1;
+  return {
+    result: APPLIED,
+    next: { state: 'waiting', token, senders, topic, addedAt: now, window, dueAt, attempts: 0 },
+  };
+}
+
+function cancel(
+  job: StoredJob | undefined,
+  { token, force }: JobOperation & { type: 'cancel' },
+  now: number,
+): Transition {
+  if (job?.state === 'canceled' && job.token === token) return { result: APPLIED, next: job };
+  if (job === undefined || job.finishedAt !== undefined || (job.state === 'running' && force !== true))
+    return { result: IGNORED, next: job };
+  const schedule = job.dueAt !== undefined &&
+    job.record === undefined && { token: job.token, topic: job.topic };
+  return {
+    result: { ...APPLIED, ...schedule },
+    next: { ...finish(job, 'canceled', now), token, window: undefined },
+  };
+}
+
+/** Returns the running job, or undefined if the record must not run. */
+function claim(job: StoredJob | undefined, claimed: JobClaim, { createdAt }: Times): StoredJob | undefined {
+  const { token, record, topic, addedAt, window, attempts } = claimed;
+  const running = { state: 'running', record, attempts } as const;
+  const fresh = { ...running, token, topic, addedAt, window };
+  // An unfinished job is never forgotten. So if the table has known this job, it has finished.
+  const wasKnown = token !== undefined || attempts > 1;
+  if (job === undefined) return wasKnown && addedAt >= createdAt ? undefined : fresh;
+  const isOwn = job.record === undefined ? token !== undefined && job.token === token : job.record === record;
+  if (isOwn && (job.finishedAt === undefined || job.state === 'dead'))
+    return { ...job, ...running, senders: undefined, dueAt: undefined, finishedAt: undefined };
+  if (wasKnown) return undefined;
+  if (job.finishedAt === undefined) return job.senders === undefined ? undefined : fresh;
+  return addedAt < Math.max(job.finishedAt + Number(isOwn), windowEnd(job)) ? undefined : fresh;
+}
+
+function fail(
+  job: StoredJob,
+  { attempts, error, delay }: JobOperation & { type: 'fail' },
+  now: number,
+): StoredJob {
+  const isRepeated = job.state !== 'running' && job.errors?.at(-1) === error;
+  const failed = isRepeated ? job : { ...job, errors: [...(job.errors ?? []), error].slice(-MAX_ERRORS) };
+  if (delay === undefined) return finish(failed, 'dead', now);
+  // The next attempt can start before the failure is reported.
+  if (attempts < job.attempts || job.state === 'dead') return failed;
+  return { ...failed, state: 'waiting', dueAt: now + delay };
+}
+
+function finish(job: StoredJob, state: StoredJob['state'], now: number): StoredJob {
+  return { ...job, state, finishedAt: now, senders: undefined, dueAt: undefined };
+}
+
+function isOwner(job: StoredJob | undefined, record: string): job is StoredJob {
+  return job?.record === record && job.finishedAt === undefined;
+}

@@ -1,0 +1,118 @@
+// Creates the topics of a queue, and completes the configs of those that another producer has auto-created.
+//
+// Invariants:
+// - A config that was set on a topic is never replaced.
+// - `Q.ids` is created only when a job has an id.
+
+import { updateJobsRequest, updateJobsResponse } from '@moldau/protocol/messages/update-jobs';
+import { ensureTopic } from '../cluster/ensure-topic.ts';
+import { CREATE_TOPIC_TIMEOUT_MS } from '../consumer/run/failure-writer.ts';
+import { clientError, KafkaError } from '../errors/kafka-error.ts';
+import type { Kafka } from '../kafka.ts';
+import { StateTopic } from '../service/state-topic.ts';
+import { idsTopic, jobTopic, type Priority } from './job-record.ts';
+
+export const UPDATE_JOBS = { request: updateJobsRequest, response: updateJobsResponse };
+/** Deduplication compares the times of records with the broker's clock. */
+const BROKER_TIME = { 'message.timestamp.type': 'LogAppendTime' };
+const IDS_CONFIGS = {
+  ...BROKER_TIME,
+  'cleanup.policy': 'compact',
+  // A new leader reads the whole topic, and compaction skips the active segment.
+  'segment.bytes': String(16 * 1024 * 1024),
+  'delete.retention.ms': '600000',
+};
+
+/** Every method can throw KafkaError. */
+export class QueueTopics {
+  readonly ids: string;
+  readonly #kafka: Kafka;
+  readonly #queue: string;
+  readonly #steps = new Map<string, Promise<unknown>>();
+
+  constructor(kafka: Kafka, queue: string) {
+    this.ids = idsTopic(queue);
+    this.#kafka = kafka;
+    this.#queue = queue;
+  }
+
+  prepare(): Promise<void> {
+    return this.#once('jobs', async () => {
+      const isMoldau = await this.#isMoldau();
+      const configs = { ...BROKER_TIME, 'retention.ms': '-1' };
+      const replicas = await this.#prepareTopic(this.#queue, configs);
+      // A broker can order only the topics that it leads.
+      const prepare = (priority: Priority, level: string) =>
+        this.#prepareTopic(
+          jobTopic(this.#queue, priority),
+          { ...configs, ...(isMoldau && { 'moldau.share.priority': level }) },
+          replicas,
+        );
+      await Promise.all([prepare('high', '1'), prepare('low', '-1')]);
+    });
+  }
+
+  prepareIds(): Promise<void> {
+    return this.#once('ids', async () => {
+      await this.requireMoldau('job ids');
+      await this.#prepareTopic(this.ids, IDS_CONFIGS);
+    });
+  }
+
+  async hasIds(): Promise<boolean> {
+    await this.requireMoldau('job ids');
+    return (await this.#kafka.cluster.topics([this.ids], { allowMissing: true })).has(this.ids);
+  }
+
+  async requireMoldau(features: string): Promise<void> {
+    if (await this.#isMoldau()) return;
+    throw clientError('UNSUPPORTED_BY_BROKER', `${features} need a Moldau broker`, { topic: this.#queue });
+  }
+
+  /** Makes the next calls check the topics again, because one may have been deleted. */
+  forget(): void {
+    this.#steps.clear();
+  }
+
+  #isMoldau(): Promise<boolean> {
+    const { cluster } = this.#kafka;
+    const topic = new StateTopic(cluster, this.#queue, { signal: cluster.closed });
+    const ask = async (): Promise<boolean> => (await cluster.version('any', UPDATE_JOBS)) !== undefined;
+    return this.#once('version', () => topic.retry(cluster.clock.monotonic() + CREATE_TOPIC_TIMEOUT_MS, ask));
+  }
+
+  /** Returns the replicas of the topic's first partition. */
+  async #prepareTopic(
+    name: string,
+    configs: Readonly<Record<string, string>>,
+    replicas?: readonly number[],
+  ): Promise<readonly number[]> {
+    const { admin, cluster } = this.#kafka;
+    await ensureTopic(cluster, name, configs, CREATE_TOPIC_TIMEOUT_MS, replicas);
+    const { partitions } = (await cluster.topics([name])).get(name)!;
+    try {
+      const current = await admin.configs.describe({ type: 'topic', name }, { names: Object.keys(configs) });
+      const missing = Object.entries(configs).filter(
+        ([key, value]) => current.get(key)?.source !== 'topic' && current.get(key)?.value !== value,
+      );
+      if (missing.length > 0)
+        await admin.configs.alter({ type: 'topic', name, set: Object.fromEntries(missing) });
+    } catch (error) {
+      if (!(error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED')) throw error;
+      cluster.logger.warn(
+        { event: 'queue.configs_denied', topic: name, configs },
+        'queue cannot check or set the configs of its topic',
+      );
+    }
+    return partitions[0]!.replicas;
+  }
+
+  #once<T>(step: 'jobs' | 'ids' | 'version', run: () => Promise<T>): Promise<T> {
+    const known = this.#steps.get(step) as Promise<T> | undefined;
+    if (known !== undefined) return known;
+    const started = run();
+    this.#steps.set(step, started);
+    started.catch(() => this.#steps.delete(step));
+    return started;
+  }
+}

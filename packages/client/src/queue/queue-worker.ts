@@ -1,0 +1,209 @@
+// Implements `queue.work()` on `shareConsumer.run()`. A job with an id takes two more steps:
+//
+//   claim the id ──> handler ──> store the result, or the failure ──> acknowledge the record
+//        └── a duplicate, canceled or completed ───────────────────────────^
+//
+// Invariants:
+// - A record is acknowledged only after its id's state is durable, so a crash cannot leave the id taken.
+// - An unavailable broker or a missing permission does not use an attempt.
+// - A job without an id causes no request.
+
+import {
+  MAX_JOB_ERROR_LENGTH,
+  MAX_JOB_JSON_LENGTH,
+  type JobClaim,
+  type JobOperation,
+  type JobResult,
+} from '@moldau/protocol/records/job';
+import { isInHandler } from '../consumer/handler-scope.ts';
+import { describeError } from '../consumer/run/dead-letter.ts';
+import type { FailureHooks } from '../consumer/run/failure-handler.ts';
+import { type Run, startRun } from '../consumer/run/run.ts';
+import { clientError, KafkaError } from '../errors/kafka-error.ts';
+import { PermanentError } from '../errors/permanent-error.ts';
+import type { Kafka } from '../kafka.ts';
+import { withAbort } from '../producer/send-many.ts';
+import { SupervisedLoop } from '../service/supervised-loop.ts';
+import {
+  type Job,
+  type JobContext,
+  QUEUE_HOOKS,
+  type ShareRunOptions,
+} from '../share/run/share-run-options.ts';
+import type { ShareRecord } from '../share/share-record.ts';
+import type { AnyTopic } from '../topic.ts';
+import type { JobIds } from './job-ids.ts';
+import { JOB_ID_HEADER, JOB_TOKEN_HEADER, JOB_RETRY_HEADER, readClaim, readRetry } from './job-record.ts';
+import type { QueueTopics } from './queue-topics.ts';
+
+const DEFAULT_MAX_RECORDS = 500;
+
+type JobOf<V> = ShareRecord<string, Uint8Array | null, V>;
+
+/** A job as its handler receives it. */
+export type QueueJob<V = unknown> = Job<JobOf<V>> & { readonly id: string | undefined };
+
+export interface QueueJobContext extends JobContext {
+  /**
+   * Stores a JSON value of up to 32 KB, which `queue.get()` returns. You need not await it. A job without an
+   * id cannot be looked up, so nothing is stored for it.
+   */
+  readonly progress: (value: unknown) => Promise<void>;
+}
+
+/** Returning completes the job, and throwing retries it. The result of a job with an id is stored as JSON. */
+export type JobHandler<V = unknown, R = unknown> = (
+  job: QueueJob<V>,
+  context: QueueJobContext,
+) => R | Promise<R>;
+
+export type WorkOptions<V = unknown> = Omit<ShareRunOptions<JobOf<V>>, 'handler'>;
+
+interface QueueParts {
+  readonly kafka: Kafka;
+  readonly name: string;
+  readonly jobTopics: readonly AnyTopic[];
+  readonly topics: QueueTopics;
+  readonly ids: JobIds;
+}
+
+export function startQueueWorker<V>(parts: QueueParts, handler: JobHandler<V>, options: WorkOptions<V>): Run {
+  if (typeof handler !== 'function' || 'handler' in options)
+    throw clientError('INVALID_ARGUMENT', 'the first argument of work() must be the handler function');
+  const { kafka, name, jobTopics, topics } = parts;
+  const { cluster } = kafka;
+  const { concurrency = 1, drainTimeout } = options;
+  const maxRecords = Math.max(DEFAULT_MAX_RECORDS, Number.isInteger(concurrency) ? concurrency : 1);
+  const consumer = kafka.shareConsumer({ group: name, topics: jobTopics, maxRecords });
+  const worker = new QueueWorker(parts, handler as JobHandler);
+  const host = {
+    cluster,
+    drainTimeout,
+    signal: options.signal,
+    status: () => (worker.loop.status.state === 'running' ? consumer.status : worker.loop.status),
+    isInHandler: () => isInHandler(consumer),
+  };
+  return startRun(host, async (stop) => {
+    try {
+      const prepared = withAbort(
+        worker.loop.retry(() => topics.prepare()),
+        stop,
+        'work',
+      );
+      const isStopped = (): boolean => stop.aborted || consumer.status.state === 'closed';
+      await prepared.catch((error: unknown) => (isStopped() ? undefined : Promise.reject(error)));
+      if (isStopped()) return;
+      const signal = AbortSignal.any([stop, worker.ended.signal]);
+      const hooked = { ...options, handler: worker.handle, signal, [QUEUE_HOOKS]: worker };
+      await consumer.run(hooked);
+      worker.ended.signal.throwIfAborted();
+    } finally {
+      worker.ended.abort();
+      await consumer.close();
+    }
+  });
+}
+
+class QueueWorker implements FailureHooks {
+  /** A redriven job must run even if the broker has forgotten its id. */
+  readonly transientHeader = JOB_TOKEN_HEADER;
+  readonly retryOf = readRetry;
+  /** Aborted with the error that stops the worker, or when it has stopped. */
+  readonly ended = new AbortController();
+  readonly loop: SupervisedLoop;
+  readonly #parts: QueueParts;
+  readonly #handler: JobHandler;
+
+  constructor(parts: QueueParts, handler: JobHandler) {
+    this.#parts = parts;
+    this.#handler = handler;
+    const { clock, random, closed } = parts.kafka.cluster;
+    const signal = AbortSignal.any([this.ended.signal, closed]);
+    const retryIf = (error: unknown): boolean =>
+      error instanceof KafkaError &&
+      (error.retriable || ['CONNECTION_FAILED', 'TIMED_OUT'].includes(error.code));
+    this.loop = new SupervisedLoop({ clock, random, signal, retryIf });
+  }
+
+  readonly handle = (record: Job<JobOf<unknown>>, call: JobContext): unknown => {
+    const job = Object.assign(record, { id: record.headers.text(JOB_ID_HEADER) });
+    if (job.headers.has(JOB_RETRY_HEADER) && readRetry(job.headers) === undefined)
+      throw new PermanentError(`the header ${JOB_RETRY_HEADER} is invalid`);
+    if (job.id === undefined) return this.#handler(job, Object.assign(call, { progress: ignoreProgress }));
+    const claim = readClaim(job, call.attempt);
+    if (claim === undefined) throw new PermanentError("the job's id, token or window header is invalid");
+    return this.#runClaimed(job, call, claim);
+  };
+
+  readonly afterFailure: FailureHooks['afterFailure'] = async (record, { attempts, error, delay }) => {
+    const claim = readClaim(record, attempts);
+    if (claim === undefined) return;
+    const message = describeError(error).message.slice(0, MAX_JOB_ERROR_LENGTH);
+    await this.#apply({ type: 'fail', ...claim, error: message, delay });
+  };
+
+  async #runClaimed(job: QueueJob, call: JobContext, claim: JobClaim): Promise<void> {
+    const { id, record } = claim;
+    if ((await this.#apply({ type: 'claim', ...claim }, call)).outcome !== 'applied') return;
+    call.signal.throwIfAborted();
+    const progress = coalesce((json) =>
+      this.#parts.ids.apply({ type: 'progress', id, record, progress: json }),
+    );
+    const result = await this.#handler(job, Object.assign(call, { progress: progress.report }));
+    await progress.flush();
+    // After a timeout or a lost lock, the job runs again.
+    call.signal.throwIfAborted();
+    await this.#apply({ type: 'complete', id, record, ...encodeResult(result) }, call);
+  }
+
+  async #apply(operation: JobOperation, call?: JobContext): Promise<JobResult> {
+    try {
+      return await this.loop.retry(() => this.#parts.ids.apply(operation));
+    } catch (error) {
+      if (!this.#parts.kafka.cluster.closed.aborted) this.ended.abort(error);
+      // A handler that has seen this signal gives its job back when it throws.
+      call?.stopSignal.throwIfAborted();
+      throw error;
+    }
+  }
+}
+
+function ignoreProgress(): Promise<void> {
+  return Promise.resolve();
+}
+
+/** Stores one value at a time, and skips those that a later one replaces. A failure loses only the value. */
+function coalesce(store: (json: string | undefined) => Promise<unknown>) {
+  let latest: string | undefined;
+  let isQueued = false;
+  let stored = Promise.resolve();
+  const storeLatest = async (): Promise<void> => {
+    isQueued = false;
+    await store(latest).catch(() => {});
+  };
+  const report = (value: unknown): Promise<void> => {
+    latest = toJson(value);
+    if (!isQueued) stored = stored.then(storeLatest);
+    isQueued = true;
+    return stored;
+  };
+  return { report, flush: () => stored };
+}
+
+/** The job has succeeded, so a result that cannot be stored must not make it run again. */
+function encodeResult(value: unknown): { result: string | undefined } | { resultError: string } {
+  try {
+    return { result: toJson(value) };
+  } catch (error) {
+    return { resultError: describeError(error).message.slice(0, MAX_JOB_ERROR_LENGTH) };
+  }
+}
+
+function toJson(value: unknown): string | undefined {
+  const json = JSON.stringify(value) as string | undefined;
+  if (json === undefined || json.length <= MAX_JOB_JSON_LENGTH) return json;
+  throw clientError(
+    'INVALID_ARGUMENT',
+    `the value has ${json.length} characters as JSON, and the limit is ${MAX_JOB_JSON_LENGTH}`,
+  );
+}

@@ -1,0 +1,115 @@
+// Tests the ids and priorities of `queue()` against real brokers.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { PermanentError, queue } from '@moldau/client';
+import { DAY, MINUTE, SECOND, simulate, type World } from '../world.ts';
+
+async function setUp(world: World) {
+  const kafka = world.connect();
+  const set = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' };
+  await kafka.admin.configs.alter({ type: 'group', name: 'jobs', set });
+  const ran: string[] = [];
+  const open = () => queue<string>(world.connect(), 'jobs');
+  const work = () => void open().work(({ value }) => ran.push(value));
+  return { kafka, jobs: queue<string>(kafka, 'jobs'), ran, open, work };
+}
+
+test('one job runs for each id, whoever adds it, until it has finished and its window has ended', () =>
+  simulate({}, async (world) => {
+    const { kafka, jobs, ran, open, work } = await setUp(world);
+    assert.equal(await jobs.get('a'), undefined);
+    const added = await Promise.all([open(), jobs, jobs].map((each) => each.add('a', { id: 'a' })));
+    assert.equal(added.filter(({ isDuplicate }) => !isDuplicate).length, 1);
+    const producer = kafka.producer();
+    const send = (id: string) => producer.send(jobs.topic(), { value: id, headers: { 'moldau.job.id': id } });
+    for (const id of ['a', 'b', 'b']) await send(id);
+    await jobs.add('c', { id: 'c', deduplicateFor: 3 * DAY });
+    work();
+    assert.equal(await jobs.wait('c'), 3);
+    assert.deepEqual(ran.splice(0), ['a', 'b', 'c']);
+    await send('c');
+    await send('b');
+    await jobs.add('a', { id: 'a' });
+    await jobs.wait('a');
+    assert.deepEqual(ran, ['b', 'a']);
+    await world.skip(2 * DAY, 2 * DAY);
+    assert.deepEqual(await jobs.add('c', { id: 'c' }), { isDuplicate: true });
+    assert.equal(await jobs.get('a'), undefined);
+  }));
+
+test('a job reports its progress and errors, follows its own retry options, and can be retried when dead', () =>
+  simulate({}, async (world) => {
+    const { jobs } = await setUp(world);
+    let isBroken = true;
+    void jobs.work(
+      ({ value }, { attempt, progress }) => {
+        void progress(attempt);
+        if (value === 'permanent') throw new PermanentError('never');
+        if (isBroken) throw new Error(`error ${attempt}`);
+        return value === 'bigint' ? 1n : value;
+      },
+      { retry: { backoff: [MINUTE] } },
+    );
+    await jobs.add('a', { id: 'a', priority: 'low', retry: { attempts: 3, backoff: [100] } });
+    await assert.rejects(jobs.wait('a', { timeout: 30 * SECOND }), { code: 'JOB_DEAD' });
+    const errors = ['error 1', 'error 2', 'error 3'];
+    assert.partialDeepStrictEqual(await jobs.get('a'), { attempts: 3, progress: 3, priority: 'low', errors });
+    isBroken = false;
+    assert.equal(await jobs.retry('a'), true);
+    assert.equal(await jobs.wait('a'), 'a');
+    assert.equal(await jobs.retry('a'), false);
+    await jobs.addMany([
+      { value: 'bigint', id: 'b' },
+      { value: 'permanent', id: 'c' },
+    ]);
+    await assert.rejects(jobs.wait('b'), { code: 'SERIALIZATION_FAILED' });
+    await assert.rejects(jobs.wait('c'), { code: 'JOB_DEAD' });
+    await assert.rejects(jobs.wait('d'), { code: 'JOB_NOT_FOUND' });
+  }));
+
+test('a canceled job does not run, and a job that could not be sent does not keep its id', () =>
+  simulate({}, async (world) => {
+    const { kafka, jobs, ran, work } = await setUp(world);
+    await jobs.addMany([
+      { value: 'old', id: 'a' },
+      { value: 'b', id: 'b', delay: SECOND },
+      { value: 'c', id: 'c' },
+      { value: 'd', id: 'd' },
+    ]);
+    assert.equal((await jobs.get('b'))?.state, 'delayed');
+    await assert.rejects(jobs.wait('a', { timeout: 10 }), { code: 'TIMED_OUT' });
+    assert.deepEqual(
+      [await jobs.cancel('a'), await jobs.cancel('b'), await jobs.cancel('b')],
+      [true, true, false],
+    );
+    await assert.rejects(jobs.wait('a'), { code: 'JOB_CANCELED' });
+    const producer = kafka.producer({ transactionalId: 'outbox' });
+    const cancel = (id: string, commits: boolean) =>
+      producer.transaction(async (transaction) => {
+        await transaction.send('jobs.ids', {
+          key: `command:${id}`,
+          value: JSON.stringify({ type: 'cancel', id, token: id }),
+        });
+        assert(commits);
+      });
+    await cancel('c', true);
+    await assert.rejects(cancel('d', false));
+    await assert.rejects(jobs.add(1n as never, { id: 'a' }), { code: 'SERIALIZATION_FAILED' });
+    assert.deepEqual(await jobs.add('new', { id: 'a', delay: 2 * SECOND }), { isDuplicate: false });
+    work();
+    await jobs.wait('a');
+    assert.deepEqual(ran, ['d', 'new']);
+  }));
+
+test('jobs run in the order of their priorities on several brokers', () =>
+  simulate({ engine: 'cluster' }, async (world) => {
+    const { jobs, ran, work } = await setUp(world);
+    const expected = (['high', 'normal', 'low'] as const).flatMap((each) =>
+      Array.from({ length: 10 }, () => each),
+    );
+    await jobs.addMany(expected.toReversed().map((priority) => ({ value: priority, priority })));
+    work();
+    await world.until(MINUTE, () => ran.length === expected.length);
+    assert.deepEqual(ran, expected);
+  }));
