@@ -30,7 +30,10 @@ test('an unknown API key uses non-flexible headers', () => {
 });
 
 test('lists the 95 APIs of Kafka and the extensions by key', () => {
-  assert.deepEqual([...APIS.keys()], [...Array(95).keys(), 21_000, 21_001, 21_002, 21_003]);
+  assert.deepEqual(
+    [...APIS.keys()],
+    [...Array(95).keys(), 21_000, 21_001, 21_002, 21_003, 21_004, 21_005, 21_006, 21_007, 21_010],
+  );
   for (const [key, api] of APIS.entries()) {
     assert.equal(api.key, key);
     assert.equal(ApiKey[api.name], key);

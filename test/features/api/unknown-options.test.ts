@@ -267,7 +267,13 @@ void describe('@moldau/client', () => {
       },
       quorum: { describe: first, addVoter: second, removeVoter: second },
       tokens: { create: first, renew: second, expire: second, list: first },
-      shareGroups: { offsets: second, alterOffsets: third, deleteOffsets: third },
+      shareGroups: {
+        offsets: second,
+        alterOffsets: third,
+        deleteOffsets: third,
+        backlog: third,
+        purge: third,
+      },
     };
     for (const [name, methods] of Object.entries(kafka.admin))
       await assertAllReject(methods as object, calls[name as keyof client.Admin] ?? {});

@@ -480,7 +480,7 @@ test('a job that waits for a retry during five deployments becomes a dead letter
     assert.equal(letter!.headers.text('moldau.dlt.offset'), '0');
   }));
 
-test('the age of the oldest job is that of a slow one that later jobs have overtaken', () =>
+test('a slow job counts as running, and not as the oldest waiting one', () =>
   simulate({}, async (world) => {
     const queue = await createQueue(world, [0]);
     startWorker(world, ({ job }, sleep) => sleep(job.value === 0 ? HOUR : 0), { concurrency: 2 });
@@ -491,7 +491,7 @@ test('the age of the oldest job is that of a slow one that later jobs have overt
       signal: new AbortController().signal,
       timeout: MINUTE,
     });
-    assert.deepEqual([described!.running, Math.floor(described!.oldestMs! / MINUTE)], [1, 5]);
+    assert.deepEqual([described!.running, described!.waiting, described!.oldestMs], [1, 0, null]);
   }));
 
 test("a worker stops promptly during its group's first scheduled retry", () =>

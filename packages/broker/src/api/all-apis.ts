@@ -60,8 +60,10 @@ import {
 import { saslAuthenticate, saslHandshake } from './security/sasl.ts';
 import { alterUserScramCredentials, describeUserScramCredentials } from './security/scram-credentials.ts';
 import type { AnyApi } from './context.ts';
+import { acquireSharePermits } from './share/acquire-share-permits.ts';
 import { shareAcknowledge } from './share/share-acknowledge.ts';
 import { updateJobs } from './share/update-jobs.ts';
+import { describeShareBacklog, purgeShareBacklog } from './share/share-backlog.ts';
 import { shareFetch } from './share/share-fetch.ts';
 import {
   alterShareGroupOffsets,
@@ -76,6 +78,7 @@ import {
   writeShareGroupState,
 } from './share/share-group-state.ts';
 import { shareGroupDescribe, shareGroupHeartbeat } from './share/share-groups.ts';
+import { listTopicReaders } from './share/share-retention.ts';
 import {
   addOffsetsToTxn,
   addPartitionsToTxn,
@@ -90,6 +93,7 @@ import { writeTxnMarkers } from './transactions/write-txn-markers.ts';
 export function allApis(): ReadonlyMap<number, AnyApi> {
   const apis = new Map<number, AnyApi>();
   const all = [
+    acquireSharePermits,
     addOffsetsToTxn,
     addPartitionsToTxn,
     alterClientQuotas,
@@ -125,6 +129,7 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     fetchPoint,
     describeProducers,
     describeQuorum,
+    describeShareBacklog,
     describeShareGroupOffsets,
     describeTopicPartitions,
     describeTransactions,
@@ -145,6 +150,7 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     listGroups,
     listOffsets,
     listPartitionReassignments,
+    listTopicReaders,
     listTransactions,
     metadata,
     offsetCommit,
@@ -152,6 +158,7 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     offsetFetch,
     offsetForLeaderEpoch,
     produce,
+    purgeShareBacklog,
     pushTelemetry,
     readShareGroupState,
     readShareGroupStateSummary,

@@ -2,7 +2,6 @@
 import type { CooperativeScheduler } from '@moldau/primitives';
 import type { Codec } from '@moldau/protocol';
 import type {
-  ActivityAcquired,
   ActivityAuditEntry,
   ActivityClient,
   ActivityGroup,
@@ -81,8 +80,8 @@ export interface ActivitySource {
   topics(): Iterable<ActivityTopic>;
   /** The groups that the process coordinates. */
   groups(): Promise<Iterable<ActivityGroup>>;
-  /** The records that share group members hold, for each partition that the process leads. */
-  acquired(isVisible: (group: string, topic: string) => boolean): Promise<ActivityAcquired[]>;
+  /** Whether a share group member holds records of a partition that the process leads. */
+  hasAcquiredRecords(): boolean;
   groupHistory(name: string): GroupHistory;
   /** @param waitForProbes if false, a slow health probe keeps its previous result */
   process(waitForProbes: boolean): Promise<ActivityProcess>;
@@ -212,6 +211,11 @@ export interface RequestContext {
   reserveResponseBytes(requestedBytes: number): number | Promise<number>;
   /** Calls back once when the connection closes. Returns a function that unsubscribes. */
   onClosed(callback: () => void): () => void;
+  /**
+   * Calls back when a later request of the connection waits for this one, which may be at once. Returns a
+   * function that unsubscribes.
+   */
+  onNextRequest(callback: () => void): () => void;
   /**
    * Calls back once when the response has been sent or dropped. Buffers that the response references must not
    * change until then.

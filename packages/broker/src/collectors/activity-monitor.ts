@@ -10,7 +10,6 @@
 // - Sample times are multiples of the interval, so that the console can merge the samples of all processes.
 // - Requests share one lag measurement, and measurements take a bounded share of the time.
 import type {
-  ActivityAcquired,
   ActivityAuditEntry,
   ActivityClient,
   ActivityGroup,
@@ -28,7 +27,6 @@ import { appendSample, GroupHistories } from './activity-history.ts';
 import { CONSOLE_METRICS, type MetricSources, type Sampler } from './console-metrics.ts';
 import { findLocalPartition } from './leader-queries.ts';
 import type { StateMetrics } from './state-metrics.ts';
-import { describeAcquired } from './acquired-records.ts';
 
 const INTERVAL_MS = 5000;
 const WATCH_MS = 3_600_000;
@@ -143,10 +141,9 @@ export class ActivityMonitor implements ActivitySource {
     return (await this.#recentGroups()).values();
   }
 
-  acquired(isVisible: (group: string, topic: string) => boolean): Promise<ActivityAcquired[]> {
-    return describeAcquired(
-      this.#options.brokers.map(({ context }) => context),
-      isVisible,
+  hasAcquiredRecords(): boolean {
+    return this.#options.brokers.some(({ context }) =>
+      [...context.shares.partitions.all()].some(({ state }) => state.acquiredCount > 0),
     );
   }
 

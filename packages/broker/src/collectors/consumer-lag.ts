@@ -36,6 +36,8 @@ export interface GroupPosition {
   readonly commitTimestampMs: number;
   /** The records after `offset` that a share group has finished. */
   readonly completed?: number;
+  /** The first offset that waits for a member of a share group, if the partition's leader has reported it. */
+  readonly firstWaitingOffset?: number | undefined;
   /** Where the group is taken to start, if it has no offset yet. `offset` is then 0. */
   readonly startsAt?: 'earliest' | 'latest';
 }
@@ -399,8 +401,8 @@ export class ConsumerLagTracker {
  * stored start offset of a share partition can be that of a record that was finished long ago.
  */
 function nextOffset({ history, startOffset }: TrackedPartition, position: GroupPosition): number {
-  const { offset, completed = 0, startsAt } = position;
-  return startsAt === 'latest' ? (history.endOffset ?? 0) : Math.max(offset + completed, startOffset);
+  const { offset, completed = 0, startsAt, firstWaitingOffset = offset + completed } = position;
+  return startsAt === 'latest' ? (history.endOffset ?? 0) : Math.max(firstWaitingOffset, startOffset);
 }
 
 /** Adds `item` to the list of the partition's leader. Does nothing if the partition has no leader. */

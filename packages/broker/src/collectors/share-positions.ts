@@ -4,12 +4,19 @@
 //
 // Invariant: a partition whose state cannot be read keeps its last known position.
 import { ErrorCode } from '@moldau/protocol';
+import {
+  describeShareBacklogRequest,
+  describeShareBacklogResponse,
+} from '@moldau/protocol/messages/describe-share-backlog';
+import type { BrokerContext } from '../api/context.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
+import { PeerError, type Peers } from '../peers/peers.ts';
 import type { ShareGroupServices } from '../share/share-group-services.ts';
 import type { GroupPosition, TrackedGroup } from './consumer-lag.ts';
 
 /** Each partition costs one request, which shares the peer connections with transaction markers. */
 const CONCURRENT_READS = 100;
+const DESCRIBE_BACKLOG = { request: describeShareBacklogRequest, response: describeShareBacklogResponse };
 
 type ShareGroups = Pick<GroupCoordinator, 'shareGroupIds' | 'sharePartitions'>;
 type Shares = Pick<ShareGroupServices, 'persister' | 'getConfig'>;
@@ -20,10 +27,14 @@ const UNKNOWN: GroupPosition = { offset: -1, topicId: undefined, commitTimestamp
 export class SharePositions {
   readonly #groups: ShareGroups;
   readonly #shares: Shares;
+  readonly #metadata: BrokerContext['metadata'];
+  readonly #peers: Peers;
   /** By group ID, topic ID and partition. */
   readonly #known = new Map<string, Map<string, Map<number, GroupPosition>>>();
 
-  constructor(groups: ShareGroups, shares: Shares) {
+  constructor({ groups, shares, metadata }: BrokerContext, peers: Peers) {
+    this.#metadata = metadata;
+    this.#peers = peers;
     this.#groups = groups;
     this.#shares = shares;
   }
@@ -58,13 +69,38 @@ export class SharePositions {
   }
 
   async #read(groupId: string, topicId: string, partition: number): Promise<GroupPosition | undefined> {
-    const summary = await this.#shares.persister.readSummary({ groupId, topicId, partition });
+    const [summary, firstWaitingOffset] = await Promise.all([
+      this.#shares.persister.readSummary({ groupId, topicId, partition }),
+      this.#findFirstWaiting(groupId, topicId, partition),
+    ]);
     if (summary.errorCode !== ErrorCode.NONE) return undefined;
     const { startOffset, deliveryCompleteCount } = summary;
     if (startOffset >= 0)
-      return { ...UNKNOWN, topicId, offset: startOffset, completed: Math.max(0, deliveryCompleteCount) };
+      return {
+        ...UNKNOWN,
+        topicId,
+        offset: startOffset,
+        completed: Math.max(0, deliveryCompleteCount),
+        firstWaitingOffset,
+      };
     // The group has not fetched from the partition yet.
     const startsAt = this.#shares.getConfig(groupId).autoOffsetReset === 'earliest' ? 'earliest' : 'latest';
     return { ...UNKNOWN, topicId, offset: 0, startsAt };
+  }
+
+  /** Only the leader knows which records members hold. The age of those records is not lag. */
+  async #findFirstWaiting(groupId: string, topicId: string, partition: number): Promise<number | undefined> {
+    const { topicNamesById, topics } = this.#metadata.image;
+    const topic = topicNamesById.get(topicId) ?? '';
+    const leader = topics.get(topic)?.partitions[partition]?.leader;
+    if (leader === undefined) return undefined;
+    try {
+      const request = { groupId, includeCounts: false, partitions: [{ topic, partition }] };
+      const [result] = (await this.#peers.send(leader, DESCRIBE_BACKLOG, request)).partitions;
+      return result !== undefined && result.firstWaitingOffset >= 0 ? result.firstWaitingOffset : undefined;
+    } catch (error) {
+      if (error instanceof PeerError) return undefined;
+      throw error;
+    }
   }
 }

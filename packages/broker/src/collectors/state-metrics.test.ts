@@ -307,6 +307,34 @@ it(
     await produce(client, 't', batchAt(cluster.now(), 1));
     await cluster.sleep(5000);
     assert.deepEqual(await read(cluster, 'moldau_sharegroup_lag_seconds group t'), [5]);
+    const worker = await ShareMember.create(client, 't', 2);
+    await worker.fetch();
+    await cluster.sleep(5000);
+    assert.deepEqual(await read(cluster, 'moldau_sharegroup_lag_seconds group t'), [0], 'a running job');
+  }),
+);
+
+it(
+  'reports once the records that were deleted before a share group without sessions had finished them',
+  withTopic(async (cluster, client) => {
+    await findCoordinator(client, 'group');
+    const member = await ShareMember.create(client, 't');
+    await sendRequest(client, shareGroupHeartbeatRequest, shareGroupHeartbeatResponse, {
+      groupId: 'group',
+      memberId: member.memberId,
+      subscribedTopicNames: ['t'],
+    });
+    await member.fetch();
+    await produce(client, 't', batchAt(cluster.now(), 10));
+    await member.fetch();
+    await member.acknowledge(parseAcks('2 3 1'), true);
+    const topics = [{ name: 't', partitions: [{ partitionIndex: 0, offset: 7 }] }];
+    await sendRequest(client, deleteRecordsRequest, deleteRecordsResponse, { topics });
+    await cluster.sleep(6 * MINUTE);
+    const series = ['moldau_sharegroup_lost_records_total', 'moldau_sharegroup_backlog_records group t'];
+    assert.deepEqual(await read(cluster, ...series), [5, 3]);
+    await (await ShareMember.create(client, 't', 2)).fetch();
+    assert.deepEqual(await read(cluster, ...series), [5, 3]);
   }),
 );
 

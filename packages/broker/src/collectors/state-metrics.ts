@@ -49,7 +49,7 @@ export class StateMetrics {
     const onError = (err: unknown): void =>
       logger.error({ event: 'metrics.refresh_failed', err }, 'metrics refresh failed');
     this.#tasks = new BackgroundTasks(clock, onError);
-    const sharePositions = brokers.map(({ groups, shares }) => new SharePositions(groups, shares));
+    const sharePositions = brokers.map((broker) => new SharePositions(broker, peers));
     this.lag = new ConsumerLagTracker({
       clock,
       onError,
@@ -105,6 +105,7 @@ export class StateMetrics {
     for (const { groups, shares } of this.#brokers) {
       for (const [type, count] of Object.entries(groups.rebalances))
         out.add('moldau_group_rebalances_total', count, type);
+      out.add('moldau_sharegroup_lost_records_total', shares.lost.records);
       out.add('moldau_sharegroup_dead_letters_total', shares.deadLetters.written);
       out.add('moldau_sharegroup_dead_letter_failures_total', shares.deadLetters.failures);
     }

@@ -99,6 +99,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   readonly #frames: FrameReader;
   readonly #pipeline: RequestPipeline;
   readonly #onClosed = new Set<() => void>();
+  #onNextRequest: (() => void) | undefined;
   readonly #slot: ConnectionSlot;
   /** The principal that the connection is counted against. Set by the first authenticated request. */
   #user: string | undefined;
@@ -270,6 +271,12 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
     return this.#responses.reserve(requested, force);
   }
 
+  onNextRequest(callback: () => void): () => void {
+    this.#onNextRequest = callback;
+    if (this.#pipeline.depth > 1) callback();
+    return () => (this.#onNextRequest = undefined);
+  }
+
   onClosed(callback: () => void): () => void {
     if (this.#closed) {
       // The connection has already closed. Defer the callback, so that the caller can first finish setting up
@@ -390,6 +397,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
     this.#partialSinceMs = undefined;
     this.#requests.received(frame.length);
     this.#hasProduced ||= isProduce(frame);
+    this.#onNextRequest?.();
     this.#pipeline.receive({ frame, memory });
   }
 

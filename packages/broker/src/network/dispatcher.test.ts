@@ -55,6 +55,7 @@ function dispatchFrame(
       stop: () => {},
       reserveResponseBytes: (requested: number) => requested,
       onClosed: () => () => {},
+      onNextRequest: () => () => {},
     },
     (response) => (outcome.response = Buffer.concat(response?.chunks ?? [])),
     (failure) => (outcome.failure = failure),

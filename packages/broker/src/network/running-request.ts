@@ -24,6 +24,7 @@ export interface RequestChannel {
    */
   reserveResponseBytes(requestedBytes: number, force: boolean): number | Promise<number>;
   onClosed(callback: () => void): () => void;
+  onNextRequest(callback: () => void): () => void;
   /** Closes the connection after the responses that were already written. */
   stop(): void;
 }
@@ -94,6 +95,10 @@ export class RunningRequest implements RequestContext {
 
   onClosed(callback: () => void): () => void {
     return this.#channel.onClosed(callback);
+  }
+
+  onNextRequest(callback: () => void): () => void {
+    return this.#channel.onNextRequest(callback);
   }
 
   onSent(callback: () => void): void {

@@ -6,6 +6,7 @@ import { allApis } from '../api/all-apis.ts';
 import { DELAYED_FETCH_PARTITION_BYTES, DelayedFetches } from '../api/fetch/delayed-fetches.ts';
 import { FetchSessionCache } from '../api/fetch/fetch-session.ts';
 import { TARGET_BYTES } from '../api/fetch/fetch-targets.ts';
+import { ShareRetention } from '../api/share/share-retention.ts';
 import type {
   AnyApi,
   BaseBrokerContext,
@@ -47,6 +48,7 @@ export class Broker {
   readonly context: BrokerContext;
   /** Separate connections for measuring consumer lag, whose lookups must not delay other requests. */
   readonly monitoringPeers: PeerConnections;
+  readonly #shareRetention: ShareRetention;
   readonly #peers: PeerConnections;
   readonly #peerOptions: PeerConnectionsOptions;
   readonly #unsubscribe: () => void;
@@ -84,6 +86,9 @@ export class Broker {
         current.delegationTokens !== previous.delegationTokens
       )
         this.#server.checkCredentials();
+      // A group may have been resumed.
+      if (current.groupConfigs !== previous.groupConfigs)
+        for (const share of this.context.shares.partitions.all()) share.wake();
     });
     const base: BaseBrokerContext = {
       ...shared,
@@ -142,6 +147,7 @@ export class Broker {
         memoryBudget.rates / QUOTA_TYPE_COUNT,
       ),
     };
+    this.#shareRetention = new ShareRetention(this.context);
     this.#listenerContexts = createListenerContexts(this.context, network);
     const dispatcher = new Dispatcher(
       this.context,
@@ -229,6 +235,7 @@ export class Broker {
     delayedFetches.close();
     groups.close();
     transactions.close();
+    this.#shareRetention.close();
     shares.partitions.close();
     shares.coordinator.close();
     this.#unsubscribe();
@@ -299,5 +306,6 @@ const createLocalContext = (broker: BrokerContext, apiVersion: number): RequestC
   applyRequestQuota: () => 0,
   reserveResponseBytes: (requested) => requested,
   onClosed: () => () => {},
+  onNextRequest: () => () => {},
   onSent: (callback) => callback(),
 });

@@ -27,6 +27,7 @@ import { type DeadLetterTopic, DeadLetterWriter } from '../share/dead-letter-wri
 import type { OffsetRange } from '../share/delivery.ts';
 import type { ShareGroupServices } from '../share/share-group-services.ts';
 import { SharePartitionManager } from '../share/share-partition-manager.ts';
+import { ShareRateLimits } from '../share/share-rate-limits.ts';
 import { type ShareSession, ShareSessionCache } from '../share/share-session-cache.ts';
 import { createPacer } from '../share/state-call-pacer.ts';
 import { RemoteShareStateStore } from '../share/share-state-store.ts';
@@ -70,7 +71,7 @@ export function createShareServices(
       return pace(() => findLeader(key));
     },
   });
-  const { partitions, deadLetters } = createSharePartitions(base, getBroker, getGroupConfig, store);
+  const { partitions, deadLetters, lost } = createSharePartitions(base, getBroker, getGroupConfig, store);
   const sessions: ShareSessionCache = new ShareSessionCache(
     { maxSessions: config.share.maxSessions, maxPartitions: memoryBudget.fetches / 4 / TARGET_BYTES },
     (session) => void (session.released = release(session)),
@@ -90,6 +91,18 @@ export function createShareServices(
     partitions,
     sessions,
     deadLetters,
+    lost,
+    rateLimits: new ShareRateLimits((groupId) => getGroupConfig(groupId).rateLimit),
+    async withPartition(id, leader, use) {
+      const wasOpen = partitions.find(id) !== undefined;
+      const share = await partitions.get(id, leader);
+      if (typeof share === 'number') return share;
+      try {
+        return await use(share);
+      } finally {
+        if (!wasOpen && !sessions.hasGroup(id.groupId)) partitions.closePartition(id);
+      }
+    },
     persister: {
       initializeState: (initialState) => pace(() => store.initializeState(initialState)),
       deleteState: (id) => pace(() => store.deleteState(id)),
@@ -124,7 +137,7 @@ function createSharePartitions(
   getBroker: () => BrokerContext,
   getGroupConfig: ShareGroupServices['getConfig'],
   store: RemoteShareStateStore,
-): Pick<ShareGroupServices, 'partitions' | 'deadLetters'> {
+): Pick<ShareGroupServices, 'partitions' | 'deadLetters' | 'lost'> {
   const { metadata, logger } = base;
   const logFields = ({ groupId, topicId, partition }: SharePartitionId, ranges: readonly OffsetRange[]) => ({
     group: groupId,
@@ -142,18 +155,26 @@ function createSharePartitions(
         'failed to write archived records to the dead-letter topic, will retry',
       ),
   });
+  const lost = { records: 0 };
   const partitions = new SharePartitionManager({
     ...base,
     getConfig: getGroupConfig,
     store,
     deadLetters,
+    onLost(id, range, count) {
+      lost.records += count;
+      logger.warn(
+        { event: 'share.records_lost', ...logFields(id, [range]), count },
+        'records were deleted before a share group had finished them',
+      );
+    },
     onExhausted: (id, ranges) =>
       logger.warn(
         { event: 'share.delivery_limit_reached', ...logFields(id, ranges) },
         'delivery limit reached, share group records archived',
       ),
   });
-  return { partitions, deadLetters };
+  return { partitions, deadLetters, lost };
 }
 
 /**

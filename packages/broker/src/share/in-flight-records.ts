@@ -71,6 +71,7 @@ interface AcknowledgeContext {
 export class InFlightRecords {
   readonly #spans = new SpanList();
   #start: number;
+  readonly #skipped: StateBatch[] = [];
 
   /**
    * @param stored the persisted state batches, sorted by offset. Offsets between the batches become available
@@ -319,12 +320,46 @@ export class InFlightRecords {
     return { stored, archived };
   }
 
-  /** Advances the start offset to the log start offset, even past acquired records. */
-  advanceLogStartOffset(offset: number): void {
-    if (offset <= this.#start) return;
+  /** Returns the offsets before `limitOffset` that wait for a delivery, including those in a backoff. */
+  waitingRanges(limitOffset: number): AcquiredRange[] {
+    const untracked = { firstOffset: this.endOffset, lastOffset: limitOffset - 1, deliveryCount: 0 };
+    const tracked = this.#spans
+      .within(this.#start, limitOffset - 1)
+      .filter(({ state, change }) => state === 'available' && change === undefined);
+    return rangeLength(untracked) > 0 ? [...tracked, untracked] : tracked;
+  }
+
+  /** Returns the offsets that `acquire` has skipped. Unless they are stored, they look unfinished. */
+  takeSkipped(): StateBatch[] {
+    return this.#skipped.splice(0);
+  }
+
+  /** Returns the offsets that members hold. */
+  acquiredRanges(): OffsetRange[] {
+    return this.#spans.all().filter(({ state }) => state === 'acquired');
+  }
+
+  /**
+   * Archives the waiting records before `limitOffset`, without dead letters. The caller must persist the
+   * result and then call `completeWrite`.
+   */
+  purge(limitOffset: number, writeId: number): StateChange {
+    this.#extendTo(limitOffset - 1);
+    return this.archive(this.waitingRanges(limitOffset), writeId);
+  }
+
+  /**
+   * Advances the start offset to the log start offset, even past acquired records. Returns how many of the
+   * skipped offsets were not done.
+   */
+  advanceLogStartOffset(offset: number): number {
+    if (offset <= this.#start) return 0;
+    const doneBefore = this.doneCount;
     this.#spans.removeBefore(offset);
+    const unfinished = offset - this.#start - (doneBefore - this.doneCount);
     this.#start = offset;
     this.#dropDone();
+    return unfinished;
   }
 
   /** Formats the state for tests and debugging. */
@@ -393,9 +428,13 @@ export class InFlightRecords {
   #skip(firstOffset: number, lastOffset: number): void {
     if (lastOffset < firstOffset) return;
     this.#extendTo(lastOffset);
-    this.#spans.update({ firstOffset, lastOffset }, (span) =>
-      isAvailable(span) ? { ...span, ...DONE } : span,
-    );
+    this.#spans.update({ firstOffset, lastOffset }, (span) => {
+      if (!isAvailable(span)) return span;
+      // This state merges with that of the marker, which the member acknowledges as a gap.
+      const archived = { deliveryState: StoredDeliveryState.ARCHIVED, deliveryCount: 1 };
+      this.#skipped.push({ firstOffset: span.firstOffset, lastOffset: span.lastOffset, ...archived });
+      return { ...span, ...DONE };
+    });
   }
 
   #dropDone(): void {

@@ -1,9 +1,13 @@
 // The interface between the API handlers and the share group components.
+import type { ErrorCode } from '@moldau/protocol';
 import type { Persister } from '../coordinator/group/share/persister.ts';
 import type { ShareCoordinator } from '../coordinator/share/share-coordinator.ts';
+import type { SharePartitionId } from '../coordinator/share/share-records.ts';
 import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
 import type { DeadLetterWriter } from './dead-letter-writer.ts';
-import type { SharePartitionManager } from './share-partition-manager.ts';
+import type { LeaderPartition, SharePartitionManager } from './share-partition-manager.ts';
+import type { SharePartition } from './share-partition.ts';
+import type { ShareRateLimits } from './share-rate-limits.ts';
 import type { ShareSessionCache } from './share-session-cache.ts';
 
 /** The share group (KIP-932) components that API handlers use. */
@@ -16,5 +20,14 @@ export interface ShareGroupServices {
   readonly deadLetters: Readonly<Pick<DeadLetterWriter, 'written' | 'failures'>>;
   /** The client through which the group coordinator calls the share coordinators. */
   readonly persister: Persister;
+  readonly rateLimits: ShareRateLimits;
+  /** The offsets that were deleted before a group had finished them, since startup. */
+  readonly lost: { readonly records: number };
+  /** Opens a share partition for a caller that has no session. Resolves with an error code if that fails. */
+  withPartition<Result>(
+    id: SharePartitionId,
+    leader: LeaderPartition,
+    use: (share: SharePartition) => Result | Promise<Result>,
+  ): Promise<Result | ErrorCode>;
   getConfig(groupId: string): ShareGroupConfig;
 }

@@ -11,6 +11,7 @@ import { shareKey, type SharePartitionId } from '../coordinator/share/share-reco
 import { EARLIEST_TIMESTAMP, findOffset, LATEST_TIMESTAMP } from '../partition/find-offset.ts';
 import type { Partition } from '../partition/partition.ts';
 import type { Decompressor } from '../resources/decompressor.ts';
+import { InFlightRecords } from './in-flight-records.ts';
 import { SharePartition, type SharePartitionOptions, toMemberError } from './share-partition.ts';
 import type { ShareStateStore } from './share-state-store.ts';
 
@@ -24,6 +25,7 @@ export interface SharePartitionManagerOptions {
   readonly getConfig: (groupId: string) => ShareGroupConfig;
   readonly deadLetters: SharePartitionOptions['deadLetters'];
   readonly onExhausted: SharePartitionOptions['onExhausted'];
+  readonly onLost: SharePartitionOptions['onLost'];
   readonly scheduler: CooperativeScheduler;
   readonly decompression: Decompressor;
 }
@@ -35,6 +37,8 @@ export interface LeaderPartition {
 }
 
 const BY_DURATION = 'by_duration:';
+/** Reads the stored state without fencing a leader. */
+const ANY_LEADER_EPOCH = -1;
 
 export class SharePartitionManager {
   readonly #options: SharePartitionManagerOptions;
@@ -77,9 +81,33 @@ export class SharePartitionManager {
     return opening;
   }
 
+  /**
+   * Returns a copy of the durable state, without opening the share partition.
+   * @param autoOffsetReset where a group starts that has never fetched. Default: the group's config.
+   */
+  async readStored(
+    id: SharePartitionId,
+    partition: Partition,
+    autoOffsetReset = this.#options.getConfig(id.groupId).autoOffsetReset,
+  ): Promise<InFlightRecords | ErrorCode> {
+    const { store, getConfig } = this.#options;
+    const { errorCode, startOffset, stateBatches } = await store.read(id, ANY_LEADER_EPOCH);
+    const isInitialized = errorCode !== ErrorCode.INVALID_REQUEST;
+    if (isInitialized && errorCode !== ErrorCode.NONE) return errorCode;
+    if (partition.closed) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    if (isInitialized && startOffset >= 0) return new InFlightRecords(startOffset, stateBatches);
+    return new InFlightRecords(
+      await this.#resolveStartOffset(partition, { ...getConfig(id.groupId), autoOffsetReset }),
+    );
+  }
+
   /** Closes the share partitions of a group that has no more sessions on this broker. */
   closeGroup(groupId: string): void {
     for (const key of this.#groups.get(groupId) ?? []) this.#drop(groupId, key);
+  }
+
+  closePartition(id: SharePartitionId): void {
+    this.#drop(id.groupId, shareKey(id));
   }
 
   close(): void {
@@ -105,7 +133,7 @@ export class SharePartitionManager {
     id: SharePartitionId,
     { partition, leaderEpoch }: LeaderPartition,
   ): Promise<SharePartition | ErrorCode> {
-    const { clock, random, store, getConfig, deadLetters, onExhausted } = this.#options;
+    const { clock, random, store, getConfig, deadLetters, onExhausted, onLost } = this.#options;
     // If this share partition was open before, wait until its remaining writes have completed.
     const previous = this.#closing.get(shareKey(id));
     previous?.stopDeadLetters();
@@ -119,7 +147,7 @@ export class SharePartitionManager {
     if (this.#closed) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
     const config = (): ShareGroupConfig => getConfig(id.groupId);
     const opened = new SharePartition(
-      { id, partition, leaderEpoch, clock, random, store, config, deadLetters, onExhausted },
+      { id, partition, leaderEpoch, clock, random, store, config, deadLetters, onExhausted, onLost },
       { ...state, startOffset },
     );
     if (needsStartOffset) {

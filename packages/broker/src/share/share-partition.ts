@@ -17,7 +17,7 @@ import { ErrorCode } from '@moldau/protocol';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import { EarliestTimer } from '../coordinator/runtime/earliest-timer.ts';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
-import type { StateBatch } from '../coordinator/share/state-batches.ts';
+import { type StateBatch, StoredDeliveryState } from '../coordinator/share/state-batches.ts';
 import type { Partition, PartitionWaiter } from '../partition/partition.ts';
 import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
 import type { DeadLetterWriter } from './dead-letter-writer.ts';
@@ -49,6 +49,8 @@ export interface SharePartitionOptions {
   readonly deadLetters: Pick<DeadLetterWriter, 'write'>;
   /** Called when records reach the delivery count limit without being accepted. */
   readonly onExhausted: (id: SharePartitionId, ranges: readonly OffsetRange[]) => void;
+  /** Called when the log has deleted a range in which the group had not finished `count` offsets. */
+  readonly onLost: (id: SharePartitionId, range: OffsetRange, count: number) => void;
 }
 
 interface PendingWrite {
@@ -93,6 +95,8 @@ export class SharePartition implements PartitionWaiter {
     | { failures: number; timer?: Timer | undefined; readonly ended: PromiseWithResolvers<void> }
     | undefined;
   #writesDeadLetters = true;
+  /** Set while the group's rate limit allows no delivery. */
+  #throttleTimer: Timer | undefined;
 
   constructor(options: SharePartitionOptions, { stateEpoch, startOffset, stateBatches }: StateRead) {
     this.#options = options;
@@ -137,7 +141,8 @@ export class SharePartition implements PartitionWaiter {
   /** The offset to fetch from, or undefined if no record can be delivered now. */
   get nextOffset(): number | undefined {
     if (this.closed) return undefined;
-    this.#state.advanceLogStartOffset(this.partition.logStartOffset);
+    this.followLogStart();
+    if (this.#throttleTimer !== undefined || this.#options.config().isPaused) return undefined;
     const next = this.#state.nextOffset(this.#limits);
     return next === undefined || next >= this.fetchLimitOffset ? undefined : next;
   }
@@ -157,10 +162,11 @@ export class SharePartition implements PartitionWaiter {
   };
 
   acquire(acquisition: Omit<Acquisition, 'lockedUntilMs'>): readonly AcquiredRange[] {
-    if (this.closed) return [];
+    if (this.closed || this.#options.config().isPaused) return [];
     const lockedUntilMs = this.#lockedUntilMs;
     const acquired = this.#state.acquire({ ...acquisition, lockedUntilMs }, this.#limits);
     if (acquired.length > 0) this.#lockExpiryTimer.setTo(lockedUntilMs);
+    void this.#persist(this.#state.takeSkipped());
     return acquired;
   }
 
@@ -228,6 +234,36 @@ export class SharePartition implements PartitionWaiter {
     return this.#persist([], true);
   }
 
+  /** Skips the records that the log has deleted. It persists that, so that a loss is reported once. */
+  followLogStart(): void {
+    const firstOffset = this.#state.startOffset;
+    const { logStartOffset } = this.partition;
+    if (logStartOffset <= firstOffset || this.closed) return;
+    const lost = this.#state.advanceLogStartOffset(logStartOffset);
+    const range = { firstOffset, lastOffset: logStartOffset - 1 };
+    if (lost > 0) this.#options.onLost(this.#options.id, range, lost);
+    void this.#persist([{ ...range, deliveryState: StoredDeliveryState.ARCHIVED, deliveryCount: 0 }]);
+  }
+
+  /** Archives the waiting records, which are all before `endOffset`. Resolves once that is persisted. */
+  async purge(): Promise<{ ranges: readonly OffsetRange[]; endOffset: number } | ErrorCode> {
+    if (this.closed) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    this.followLogStart();
+    const endOffset = this.fetchLimitOffset;
+    const { stored } = this.#state.purge(endOffset, this.#nextWriteId);
+    const error = await this.#persist(stored);
+    return error === ErrorCode.NONE ? { ranges: stored, endOffset } : toMemberError(error);
+  }
+
+  /** Offers no records to fetches for `delayMs`. */
+  throttle(delayMs: number): void {
+    if (this.closed) return;
+    this.#throttleTimer ??= this.#options.clock.setTimer(delayMs, () => {
+      this.#throttleTimer = undefined;
+      this.wake();
+    });
+  }
+
   addWaiter(waiter: PartitionWaiter): void {
     this.#waiters.add(waiter);
   }
@@ -253,6 +289,7 @@ export class SharePartition implements PartitionWaiter {
   close(): void {
     this.#closed = true;
     this.#lockExpiryTimer.cancel();
+    this.#throttleTimer?.cancel();
     this.partition.removeWaiter(this);
     this.wake();
   }

@@ -153,5 +153,7 @@ export const ADMIN_RULES = {
     offsets: [true, CALL],
     alterOffsets: [true, 'opaque', CALL],
     deleteOffsets: [true, true, CALL],
+    backlog: [true, true, CALL],
+    purge: [true, true, CALL],
   },
 } as const;

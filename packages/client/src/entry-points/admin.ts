@@ -13,6 +13,7 @@ export type { CallOptions } from '../admin/core/call-options.ts';
 export type { GroupDescription } from '../admin/groups/describe-groups.ts';
 export type { GroupLag } from '../admin/groups/group-lag.ts';
 export type { SeekTarget } from '../admin/groups/seek-group.ts';
+export type { ShareBacklog, SharePurge } from '../admin/groups/share-backlog.ts';
 export type { ShareGroupOffset } from '../admin/groups/share-groups.ts';
 export type { QuotaEntity } from '../admin/quotas.ts';
 export {

@@ -4,12 +4,16 @@
 //   acknowledged records ──> pending ──┬── a fetch is due ───────────> ShareFetch
 //                                      └── no fetch, or a renewal ──> ShareAcknowledge
 //
+// After several empty fetches, a Moldau broker holds the next one for `maxIdleWait`. Any other request on the
+// connection ends that wait.
+//
 // Invariants:
 // - At most one request is in flight, as share sessions require.
 // - Every acknowledgement gets exactly one result.
 // - A failed request resets the session.
 
 import { ErrorCode } from '@moldau/protocol';
+import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import {
   newShareAcknowledgeRequest,
   shareAcknowledgeRequest,
@@ -53,6 +57,8 @@ export interface ShareFetchLimit {
 }
 
 const RENEW_VERSION = 2;
+const EMPTY_FETCHES_UNTIL_IDLE = 4;
+const metadataApi = { request: metadataRequest, response: metadataResponse };
 const fetchApi = { request: shareFetchRequest, response: shareFetchResponse };
 const acknowledgeApi = { request: shareAcknowledgeRequest, response: shareAcknowledgeResponse };
 
@@ -80,6 +86,9 @@ export class ShareBrokerSession {
   #pending = new Map<string, PendingAcknowledgements>();
   #busy = false;
   #acknowledging = false;
+  #emptyFetches = 0;
+  /** The partitions of the in-flight fetch, if it is an idle one that has not been interrupted. */
+  #idlePartitions: readonly SharePartition[] | undefined;
 
   // oxlint-disable-next-line eslint/max-params -- constructed in one place
   constructor(
@@ -114,6 +123,26 @@ export class ShareBrokerSession {
     return this.#pending.values().some(({ acknowledgements }) => acknowledgements.hasRenewals);
   }
 
+  get isIdle(): boolean {
+    return this.#idlePartitions !== undefined;
+  }
+
+  /** Ends the wait of an idle fetch, unless it waits for exactly the `wanted` partitions. */
+  interruptUnless(wanted: readonly SharePartition[]): void {
+    const idle = this.#idlePartitions;
+    if (
+      idle === undefined ||
+      (idle.length === wanted.length && idle.every((each, at) => each === wanted[at]))
+    )
+      return;
+    this.#idlePartitions = undefined;
+    const { connectionKey } = this.#config;
+    // If the connection fails, the fetch reports it.
+    this.#cluster
+      .request(this.id, metadataApi, newMetadataRequest({ topics: [] }), { connectionKey })
+      .catch(() => {});
+  }
+
   add(partition: SharePartition, offset: number, acknowledgement: AcknowledgeType): void {
     acknowledgementsOf(this.#pending, partition).add(offset, acknowledgement);
   }
@@ -121,11 +150,13 @@ export class ShareBrokerSession {
   /**
    * Fetches from the `requested` partitions, and sends all pending acknowledgements in the same request.
    *
+   * @param holdsRecords whether the consumer may soon have acknowledgements or renewals to send
    * @throws KafkaError if the request fails
    */
   async fetch(
     requested: readonly SharePartition[],
     { maxRecords, strict }: ShareFetchLimit,
+    holdsRecords: boolean,
   ): Promise<readonly ShareFetchResult[]> {
     this.#failPendingIfSessionEnded();
     const { maxBytes, maxWait, group, connectionKey } = this.#config;
@@ -133,22 +164,31 @@ export class ShareBrokerSession {
     const acknowledged = sent.map(({ partition }) => partition);
     const request = this.#session.fetch(requested, acknowledged);
     const topics = buildRequestTopics([...request.added, ...acknowledged], sent);
+    if (holdsRecords || sent.length > 0 || this.#session.isNew) this.#emptyFetches = 0;
+    const maxIdleWaitMs = this.#emptyFetches < EMPTY_FETCHES_UNTIL_IDLE ? 0 : this.#config.maxIdleWait;
+    if (maxIdleWaitMs > 0) this.#idlePartitions = requested;
     const message = newShareFetchRequest({
       groupId: group,
       memberId: this.#memberId,
       shareSessionEpoch: request.epoch,
       maxWaitMs: maxWait,
+      maxIdleWaitMs,
       minBytes: 1,
       maxBytes,
       maxRecords,
       batchSize: maxRecords,
       shareAcquireMode: strict ? 1 : 0,
+      trimsBatches: true,
       topics,
       forgottenTopicsData: byTopic(request.forgotten, ({ partition }) => partition),
     });
     const { message: response } = await this.#send(sent, () =>
-      this.#cluster.request(this.id, fetchApi, message, { brokerWaitMs: maxWait, connectionKey }),
+      this.#cluster.request(this.id, fetchApi, message, {
+        brokerWaitMs: Math.max(maxWait, maxIdleWaitMs),
+        connectionKey,
+      }),
     );
+    if (response.supportsIdleWait) this.#emptyFetches++;
     const lockMs = response.acquisitionLockTimeoutMs;
     const results = response.responses.flatMap(({ topicId, partitions }) =>
       partitions.map((data) => ({
@@ -291,6 +331,7 @@ export class ShareBrokerSession {
       throw failure;
     } finally {
       this.#busy = false;
+      this.#idlePartitions = undefined;
       this.#acknowledging = false;
     }
   }

@@ -144,6 +144,8 @@ export class ShareFetcher {
     const byLeader = this.#byLeader(now);
     for (const id of byLeader.keys()) this.#getOrCreateSession(id);
     for (const broker of this.#brokers.values()) {
+      if (broker.isIdle)
+        broker.interruptUnless(this.#wantsOnlyRecords(broker, now) ? (byLeader.get(broker.id) ?? []) : []);
       if (broker.busy || this.#brokerBackoff.isBackingOff(broker.id, now)) continue;
       const requested = byLeader.get(broker.id) ?? [];
       const limit = requested.length === 0 ? undefined : this.#fetchLimit(now, byLeader.size);
@@ -155,7 +157,11 @@ export class ShareFetcher {
         void this.#run(broker, () => broker.acknowledge());
       } else if (limit !== undefined) {
         void this.#run(broker, async () => {
-          this.#handleFetchResults(broker, requested, await broker.fetch(requested, limit));
+          this.#handleFetchResults(
+            broker,
+            requested,
+            await broker.fetch(requested, limit, this.#held.size > 0),
+          );
         });
       } else if (broker.hasPending) this.#flushSoon();
     }
@@ -213,6 +219,7 @@ export class ShareFetcher {
     const deadline = this.#cluster.clock.monotonic() + CLOSE_TIMEOUT_MS;
     await Promise.all(
       Array.from(this.#brokers.values(), async (broker) => {
+        broker.interruptUnless([]);
         while (broker.busy && this.#cluster.clock.monotonic() < deadline && !this.#cluster.closed.aborted) {
           await this.#untilIdle(deadline);
         }
@@ -230,7 +237,11 @@ export class ShareFetcher {
 
   /** Whether every broker has a request in flight. The next response then triggers `sendRequests()`. */
   #allBusy(): boolean {
-    return this.#brokers.size > 0 && this.#brokers.values().every(({ busy }) => busy);
+    return this.#brokers.size > 0 && this.#brokers.values().every(({ busy, isIdle }) => busy && !isIdle);
+  }
+
+  #wantsOnlyRecords(broker: ShareBrokerSession, now: number): boolean {
+    return this.#held.size === 0 && !broker.hasPending && this.#fetchLimit(now, 1) !== undefined;
   }
 
   #byLeader(now: number): Map<number, SharePartition[]> {

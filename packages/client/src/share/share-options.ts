@@ -51,7 +51,10 @@ export interface ShareConsumerOptions<T extends AnyTopic | string = AnyTopic | s
    * 8 MiB.
    */
   readonly maxBytes?: number;
-  /** Maximum time in ms that the broker waits for records. Default: 500. */
+  /**
+   * Maximum time in ms that the broker waits for records. Default: 500. A Moldau broker then waits longer
+   * while the consumer is idle, which delays nothing.
+   */
   readonly maxWait?: number;
   /**
    * Makes the broker enforce `maxRecords` exactly instead of acquiring whole batches (KIP-1206). Ignored
@@ -72,6 +75,8 @@ export interface ShareConsumerConfig {
   readonly maxProcessingTime: number;
   readonly maxBytes: number;
   readonly maxWait: number;
+  /** How long a fetch of an idle consumer waits if the broker lets the consumer interrupt it, in ms. */
+  readonly maxIdleWait: number;
   readonly strictLimit: boolean;
   readonly acknowledgeLinger: number;
   readonly rack: string | null;
@@ -112,6 +117,7 @@ export function resolveShareConfig(options: ShareConsumerOptions): ShareConsumer
     maxProcessingTime: checkInteger(options.maxProcessingTime ?? 1_800_000, 0, 'maxProcessingTime'),
     maxBytes: checkInteger(options.maxBytes ?? 8 * 1024 * 1024, 1, 'maxBytes'),
     maxWait: checkInteger(options.maxWait ?? 500, 0, 'maxWait'),
+    maxIdleWait: options.maxWait === undefined ? 15_000 : 0,
     strictLimit: options.strictLimit ?? false,
     acknowledgeLinger: checkInteger(options.acknowledgeLinger ?? 20, 0, 'acknowledgeLinger'),
     rack: options.rack ?? null,

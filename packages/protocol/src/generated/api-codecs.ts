@@ -413,6 +413,26 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
     const { fetchPointRequest: request, fetchPointResponse: response } = await import('./fetch-point.ts');
     return { request, response };
   },
+  21004: async () => {
+    const { describeShareBacklogRequest: request, describeShareBacklogResponse: response } =
+      await import('./describe-share-backlog.ts');
+    return { request, response };
+  },
+  21005: async () => {
+    const { purgeShareBacklogRequest: request, purgeShareBacklogResponse: response } =
+      await import('./purge-share-backlog.ts');
+    return { request, response };
+  },
+  21006: async () => {
+    const { acquireSharePermitsRequest: request, acquireSharePermitsResponse: response } =
+      await import('./acquire-share-permits.ts');
+    return { request, response };
+  },
+  21007: async () => {
+    const { listTopicReadersRequest: request, listTopicReadersResponse: response } =
+      await import('./list-topic-readers.ts');
+    return { request, response };
+  },
   21010: async () => {
     const { updateJobsRequest: request, updateJobsResponse: response } = await import('./update-jobs.ts');
     return { request, response };

@@ -18,7 +18,6 @@ export interface DescribeActivityRequest extends Flexible {
   includeClients: boolean;
   includeAudit: boolean;
   historyOfGroup: string | null;
-  includeAcquired: boolean;
   waitForProbes: boolean;
 }
 
@@ -33,7 +32,6 @@ export function newDescribeActivityRequest(
     includeClients: init.includeClients ?? false,
     includeAudit: init.includeAudit ?? false,
     historyOfGroup: init.historyOfGroup ?? null,
-    includeAcquired: init.includeAcquired ?? false,
     waitForProbes: init.waitForProbes ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
@@ -58,17 +56,12 @@ function readDescribeActivityRequest(r: Reader, _v: number): DescribeActivityReq
     includeClients: r.bool('includeClients'),
     includeAudit: r.bool('includeAudit'),
     historyOfGroup: r.compactNullableString('historyOfGroup'),
-    includeAcquired: false,
     waitForProbes: false,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
     const end = r.tagEnd('tag');
     switch (tag) {
-      case 0:
-        m.includeAcquired = r.bool('includeAcquired');
-        r.expectTagEnd(end, 'includeAcquired');
-        break;
       case 1:
         m.waitForProbes = r.bool('waitForProbes');
         r.expectTagEnd(end, 'waitForProbes');
@@ -88,19 +81,11 @@ function writeDescribeActivityRequest(w: Writer, m: DescribeActivityRequest, _v:
   w.bool(m.includeAudit, 'includeAudit');
   w.compactNullableString(m.historyOfGroup, 'historyOfGroup');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1]);
-  const has0 = m.includeAcquired;
-  if (has0) count++;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [1]);
   const has1 = m.waitForProbes;
   if (has1) count++;
   w.uvarint(count);
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
-  if (has0) {
-    const tag = w.beginTag(0);
-    w.bool(m.includeAcquired, 'includeAcquired');
-    w.endTag(tag);
-  }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, 1);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 1);
   if (has1) {
     const tag = w.beginTag(1);
     w.bool(m.waitForProbes, 'waitForProbes');
@@ -122,7 +107,6 @@ export interface DescribeActivityResponse extends Flexible {
   clients: ActivityClient[];
   producers: ActivityProducer[];
   audit: ActivityAuditEntry[];
-  acquired: ActivityAcquired[];
 }
 
 export interface ActivityTopic extends Flexible {
@@ -213,13 +197,6 @@ export interface ActivityAuditEntry extends Flexible {
   count: number;
 }
 
-export interface ActivityAcquired extends Flexible {
-  group: string;
-  topic: string;
-  records: number;
-  oldestMs: number;
-}
-
 /** Omitted fields get their schema defaults. */
 export function newDescribeActivityResponse(
   init: Partial<DescribeActivityResponse> = {},
@@ -236,7 +213,6 @@ export function newDescribeActivityResponse(
     clients: init.clients ?? [],
     producers: init.producers ?? [],
     audit: init.audit ?? [],
-    acquired: init.acquired ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -385,18 +361,6 @@ export function newActivityAuditEntry(init: Partial<ActivityAuditEntry> = {}): A
   return m;
 }
 
-/** Omitted fields get their schema defaults. */
-export function newActivityAcquired(init: Partial<ActivityAcquired> = {}): ActivityAcquired {
-  const m: ActivityAcquired = {
-    group: init.group ?? '',
-    topic: init.topic ?? '',
-    records: init.records ?? 0,
-    oldestMs: init.oldestMs ?? 0,
-  };
-  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
-  return m;
-}
-
 export const describeActivityResponse: Codec<DescribeActivityResponse> = defineCodec(
   'DescribeActivityResponse',
   21000,
@@ -426,20 +390,8 @@ function readDescribeActivityResponse(r: Reader, v: number): DescribeActivityRes
     clients: readArray(r, v, readActivityClient, r.compactArrayLength('clients', 14), 'clients'),
     producers: readArray(r, v, readActivityProducer, r.compactArrayLength('producers', 19), 'producers'),
     audit: readArray(r, v, readActivityAuditEntry, r.compactArrayLength('audit', 18), 'audit'),
-    acquired: [],
   };
-  for (let count = r.tagCount(); count > 0; count--) {
-    const tag = r.uvarint('tag');
-    const end = r.tagEnd('tag');
-    switch (tag) {
-      case 0:
-        m.acquired = readArray(r, v, readActivityAcquired, r.compactArrayLength('acquired', 15), 'acquired');
-        r.expectTagEnd(end, 'acquired');
-        break;
-      default:
-        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
-    }
-  }
+  readUnknownTags(r, m);
   return m;
 }
 
@@ -467,19 +419,7 @@ function writeDescribeActivityResponse(w: Writer, m: DescribeActivityResponse, v
   writeArray(w, v, writeActivityProducer, m.producers, 'producers');
   w.compactArrayLength(m.audit, 'audit');
   writeArray(w, v, writeActivityAuditEntry, m.audit, 'audit');
-  const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0]);
-  const has0 = m.acquired.length > 0;
-  if (has0) count++;
-  w.uvarint(count);
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
-  if (has0) {
-    const tag = w.beginTag(0);
-    w.compactArrayLength(m.acquired, 'acquired');
-    writeArray(w, v, writeActivityAcquired, m.acquired, 'acquired');
-    w.endTag(tag);
-  }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
+  w.unknownTags(m.unknownTaggedFields);
 }
 
 function readActivityTopic(r: Reader, _v: number): ActivityTopic {
@@ -766,25 +706,6 @@ function writeActivityAuditEntry(w: Writer, m: ActivityAuditEntry, _v: number): 
   w.unknownTags(m.unknownTaggedFields);
 }
 
-function readActivityAcquired(r: Reader, _v: number): ActivityAcquired {
-  const m: ActivityAcquired = {
-    group: r.compactString('group'),
-    topic: r.compactString('topic'),
-    records: r.int32('records'),
-    oldestMs: r.int64('oldestMs'),
-  };
-  readUnknownTags(r, m);
-  return m;
-}
-
-function writeActivityAcquired(w: Writer, m: ActivityAcquired, _v: number): void {
-  w.compactString(m.group, 'group');
-  w.compactString(m.topic, 'topic');
-  w.int32(m.records, 'records');
-  w.int64(m.oldestMs, 'oldestMs');
-  w.unknownTags(m.unknownTaggedFields);
-}
-
 // For the incremental codec.
 export {
   writeActivityTopic,
@@ -796,5 +717,4 @@ export {
   writeActivityClient,
   writeActivityProducer,
   writeActivityAuditEntry,
-  writeActivityAcquired,
 };

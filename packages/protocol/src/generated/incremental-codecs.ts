@@ -108,5 +108,10 @@ export const INCREMENTAL_CODECS: Readonly<Record<number, () => Promise<Increment
   21001: async () => (await import('./incremental/alter-mirror.ts')).alterMirrorIncremental,
   21002: async () => (await import('./incremental/describe-mirrors.ts')).describeMirrorsIncremental,
   21003: async () => (await import('./incremental/fetch-point.ts')).fetchPointIncremental,
+  21004: async () =>
+    (await import('./incremental/describe-share-backlog.ts')).describeShareBacklogIncremental,
+  21005: async () => (await import('./incremental/purge-share-backlog.ts')).purgeShareBacklogIncremental,
+  21006: async () => (await import('./incremental/acquire-share-permits.ts')).acquireSharePermitsIncremental,
+  21007: async () => (await import('./incremental/list-topic-readers.ts')).listTopicReadersIncremental,
   21010: async () => (await import('./incremental/update-jobs.ts')).updateJobsIncremental,
 };

@@ -7,7 +7,15 @@
 import type { Codec, Flexible } from '../codec.ts';
 import type { Reader } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { EMPTY_BYTES, defineCodec, notInVersion, readUnknownTags, readArray, writeArray } from '../codec.ts';
+import {
+  EMPTY_BYTES,
+  countUnknownTags,
+  defineCodec,
+  notInVersion,
+  readUnknownTags,
+  readArray,
+  writeArray,
+} from '../codec.ts';
 import { within } from '../protocol-error.ts';
 import { ZERO_UUID } from '../uuid.ts';
 
@@ -27,6 +35,10 @@ export interface ShareFetchRequest extends Flexible {
   isRenewAck: boolean;
   topics: FetchTopic[];
   forgottenTopicsData: ForgottenTopic[];
+  /** Versions 2+; omitted in other versions. */
+  trimsBatches: boolean;
+  /** Versions 2+; omitted in other versions. */
+  maxIdleWaitMs: number;
 }
 
 export interface AcknowledgementBatch extends Flexible {
@@ -65,6 +77,8 @@ export function newShareFetchRequest(init: Partial<ShareFetchRequest> = {}): Sha
     isRenewAck: init.isRenewAck ?? false,
     topics: init.topics ?? [],
     forgottenTopicsData: init.forgottenTopicsData ?? [],
+    trimsBatches: init.trimsBatches ?? false,
+    maxIdleWaitMs: init.maxIdleWaitMs ?? 0,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -141,8 +155,27 @@ function readShareFetchRequest(r: Reader, v: number): ShareFetchRequest {
       r.compactArrayLength('forgottenTopicsData', 18),
       'forgottenTopicsData',
     ),
+    trimsBatches: false,
+    maxIdleWaitMs: 0,
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 10:
+        if (!(v >= 2)) throw r.misplacedTag('trimsBatches', v);
+        m.trimsBatches = r.bool('trimsBatches');
+        r.expectTagEnd(end, 'trimsBatches');
+        break;
+      case 11:
+        if (!(v >= 2)) throw r.misplacedTag('maxIdleWaitMs', v);
+        m.maxIdleWaitMs = r.int32('maxIdleWaitMs');
+        r.expectTagEnd(end, 'maxIdleWaitMs');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -164,7 +197,26 @@ function writeShareFetchRequest(w: Writer, m: ShareFetchRequest, v: number): voi
   writeArray(w, v, writeFetchTopic, m.topics, 'topics');
   w.compactArrayLength(m.forgottenTopicsData, 'forgottenTopicsData');
   writeArray(w, v, writeForgottenTopic, m.forgottenTopicsData, 'forgottenTopicsData');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 11]);
+  const has10 = v >= 2 && m.trimsBatches;
+  if (has10) count++;
+  const has11 = v >= 2 && m.maxIdleWaitMs !== 0;
+  if (has11) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 10);
+  if (has10) {
+    const tag = w.beginTag(10);
+    w.bool(m.trimsBatches, 'trimsBatches');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 10, 11);
+  if (has11) {
+    const tag = w.beginTag(11);
+    w.int32(m.maxIdleWaitMs, 'maxIdleWaitMs');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 11, Infinity);
 }
 
 function readAcknowledgementBatch(r: Reader, _v: number): AcknowledgementBatch {
@@ -247,6 +299,8 @@ export interface ShareFetchResponse extends Flexible {
   acquisitionLockTimeoutMs: number;
   responses: ShareFetchableTopicResponse[];
   nodeEndpoints: NodeEndpoint[];
+  /** Versions 2+; omitted in other versions. */
+  supportsIdleWait: boolean;
 }
 
 export interface LeaderIdAndEpoch extends Flexible {
@@ -293,6 +347,7 @@ export function newShareFetchResponse(init: Partial<ShareFetchResponse> = {}): S
     acquisitionLockTimeoutMs: init.acquisitionLockTimeoutMs ?? 0,
     responses: init.responses ?? [],
     nodeEndpoints: init.nodeEndpoints ?? [],
+    supportsIdleWait: init.supportsIdleWait ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -389,8 +444,21 @@ function readShareFetchResponse(r: Reader, v: number): ShareFetchResponse {
       r.compactArrayLength('nodeEndpoints', 11),
       'nodeEndpoints',
     ),
+    supportsIdleWait: false,
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 10:
+        if (!(v >= 2)) throw r.misplacedTag('supportsIdleWait', v);
+        m.supportsIdleWait = r.bool('supportsIdleWait');
+        r.expectTagEnd(end, 'supportsIdleWait');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -403,7 +471,18 @@ function writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): v
   writeArray(w, v, writeShareFetchableTopicResponse, m.responses, 'responses');
   w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
   writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10]);
+  const has10 = v >= 2 && m.supportsIdleWait;
+  if (has10) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 10);
+  if (has10) {
+    const tag = w.beginTag(10);
+    w.bool(m.supportsIdleWait, 'supportsIdleWait');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 10, Infinity);
 }
 
 function readLeaderIdAndEpoch(r: Reader, _v: number): LeaderIdAndEpoch {

@@ -6,18 +6,10 @@ import { MemoryCluster, TARGET } from '../../test-support/memory-cluster.ts';
 import { describeQueues } from './queues.ts';
 
 const DENIED = new KafkaError('TOPIC_AUTHORIZATION_FAILED', {});
-const ACTIVITY = {
-  errorCode: 0,
-  acquired: [
-    { group: 'b', records: 2, oldestMs: 30 },
-    { group: 'b', records: 1, oldestMs: 10 },
-  ],
-  groups: [
-    { name: 'b', topics: [{ lagMs: 20 }] },
-    { name: 'c', topics: [{ lagMs: 5 }] },
-    { name: 'a', topics: [{ lagMs: -1 }] },
-  ],
-};
+const BACKLOG = [
+  { waiting: 3, running: 2, oldestWaitingMs: 30 },
+  { waiting: 4, running: 1, oldestWaitingMs: 10 },
+];
 
 /** The group `a` has no offsets that the caller may see, `b` is busy, and `c` has no lag. */
 async function describe({ isMoldau = true, hasReport = true } = {}) {
@@ -59,16 +51,17 @@ async function describe({ isMoldau = true, hasReport = true } = {}) {
     describe: async (topics: string[]) => toResults(topics, (topic) => deadLetters[topic]),
   });
   Object.assign(kafka.admin, {
-    shareGroups: { offsets: async (groups: string[]) => toResults(groups, (group) => offsets[group]) },
+    shareGroups: {
+      offsets: async (groups: string[]) => toResults(groups, (group) => offsets[group]),
+      async backlog(group: string) {
+        if (!isMoldau) throw new KafkaError('UNSUPPORTED_BY_BROKER', {});
+        return group === 'b' ? BACKLOG : [];
+      },
+    },
     offsets: {
       list: async (queries: { at: string }[]) =>
         toResults(queries, ({ at }) => ({ offset: at === 'latest' ? 5 : 3 })),
     },
-  });
-  Object.assign(kafka.cluster, {
-    image: { brokers: new Map([[0, {}]]) },
-    version: async () => (isMoldau ? 0 : undefined),
-    request: async () => ({ message: { ...ACTIVITY, brokers: [{ nodeId: 0 }] } }),
   });
   return await cluster.run(describeQueues(kafka, { signal: cluster.signal, timeout: 1000 }));
 }

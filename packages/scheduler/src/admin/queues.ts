@@ -1,17 +1,19 @@
 // Describes share groups as job queues. Each count has its own source:
 //
-//   waiting     the group's lag, without the running jobs
+//   waiting     the partition leaders, or the group's lag on Apache Kafka
 //   running     the records that workers hold, which only Moldau reports
 //   scheduled   the scheduler's checkpoints for the group's topics and for its retry topic
 //   dead        the offsets of the group's default dead-letter topic
 //
 // Invariant: a count that the cluster does not report, or that the caller may not see, is null and never 0.
 
-import type { Kafka } from '@moldau/client';
-import { describeActivity, type DescribeActivityResponse, type GroupDescription } from '@moldau/client/admin';
+import { type Kafka, KafkaError } from '@moldau/client';
+import type { GroupDescription } from '@moldau/client/admin';
 import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/service';
-import { invariant } from '@moldau/primitives';
+import { forEachConcurrent } from '@moldau/primitives';
 import { type CallOptions, ignoreDenial, readReports } from './schedules.ts';
+
+const CONCURRENT_GROUPS = 8;
 
 export interface Queue {
   readonly group: string;
@@ -20,14 +22,14 @@ export interface Queue {
   /** True if the group reads its retry topic. */
   readonly hasRetryTopic: boolean;
   readonly workers: number;
-  /** An upper bound, because it includes transaction markers that no worker has skipped yet. */
+  /** On Apache Kafka, it includes the running jobs, transaction markers and aborted jobs. */
   readonly waiting: number | null;
   /** Includes the jobs that a worker has acquired ahead, or holds for a retry. */
   readonly running: number | null;
   /** Includes the scheduled retries. */
   readonly scheduled: number | null;
   readonly dead: number | null;
-  /** The age of the oldest waiting or running job, in ms. */
+  /** The age of the oldest waiting job, in ms. */
   readonly oldestMs: number | null;
   readonly deadLetterTopic: string;
 }
@@ -43,43 +45,49 @@ export async function describeQueues(kafka: Kafka, call: CallOptions): Promise<Q
     type === 'share' ? [group] : [],
   );
   if (groups.length === 0) return [];
-  const [described, offsets, scheduled, activity, dead] = await Promise.all([
+  const [described, offsets, scheduled, dead] = await Promise.all([
     admin.groups.describe(groups, call),
     admin.shareGroups.offsets(groups, call),
     readReports(kafka, call),
-    describeActivity(kafka.cluster, { includeGroups: true, includeAcquired: true }, call),
     countRecords(kafka, groups.map(defaultDeadLetterTopic), call),
   ]);
-  // A count is known only if every broker has reported its part.
-  const reports = activity.values.filter((report) => report !== undefined);
-  const isReported = activity.errors.length === 0 && reports.length === activity.values.length;
-  const held = isReported ? summarize(reports) : undefined;
   const offsetsByGroup = new Map(Array.from(offsets, ({ item, value }) => [item, value]));
   const pending = new Map(scheduled.map(({ topic, checkpoint }) => [topic, checkpoint?.pending ?? null]));
   // A topic without a schedule topic has no schedules.
   const countScheduled = (topic: string): number | null => (pending.has(topic) ? pending.get(topic)! : 0);
-  const toQueue = (description: GroupDescription): Queue => {
+  const toQueue = async (description: GroupDescription): Promise<Queue> => {
     const { group, members } = description;
     const partitions = offsetsByGroup.get(group);
     const topics = topicsOf(description, partitions ?? []);
     const lag = partitions === undefined ? null : sum(partitions.map((each) => each.lag ?? null));
-    const running = held === undefined ? null : (held.running.get(group) ?? 0);
+    const hasRetryTopic = readsRetryTopic(description, partitions ?? []);
+    const counts = await countJobs(
+      kafka,
+      group,
+      hasRetryTopic ? [...topics, retryTopic(group)] : topics,
+      call,
+    );
     const deadLetterTopic = defaultDeadLetterTopic(group);
-    invariant(running === null || activity.errors.length === 0, 'a count lacks the part of a broker');
     return {
       group,
       topics,
-      hasRetryTopic: readsRetryTopic(description, partitions ?? []),
+      hasRetryTopic,
       workers: members.length,
-      waiting: lag === null ? null : Math.max(0, lag - (running ?? 0)),
-      running,
+      waiting: partitions === undefined ? null : (counts?.waiting ?? lag),
+      running: counts?.running ?? null,
       scheduled: sum([...topics, retryTopic(group)].map(countScheduled)),
       dead: dead.get(deadLetterTopic) ?? null,
-      oldestMs: lag === 0 ? null : (held?.oldestMs.get(group) ?? null),
+      oldestMs: counts?.oldestMs ?? null,
       deadLetterTopic,
     };
   };
-  return described.values.map(toQueue).toSorted((a, b) => (a.group < b.group ? -1 : 1));
+  const queues: Queue[] = [];
+  await forEachConcurrent(
+    described.values,
+    CONCURRENT_GROUPS,
+    async (group) => void queues.push(await toQueue(group)),
+  );
+  return queues.toSorted((a, b) => (a.group < b.group ? -1 : 1));
 }
 
 /** Returns the topics that a group has read or subscribes to, without its retry topic. */
@@ -103,22 +111,21 @@ export function readsRetryTopic(
   );
 }
 
-/** Returns the running jobs of each group, and the age of its oldest job. */
-function summarize(reports: readonly DescribeActivityResponse[]) {
-  const running = new Map<string, number>();
-  const oldestMs = new Map<string, number>();
-  // A negative age is unknown.
-  const addAge = (group: string, ageMs: number): void => {
-    if (ageMs >= (oldestMs.get(group) ?? 0)) oldestMs.set(group, ageMs);
-  };
-  for (const { acquired, groups } of reports) {
-    for (const { group, records, oldestMs: ageMs } of acquired) {
-      running.set(group, (running.get(group) ?? 0) + records);
-      addAge(group, ageMs);
-    }
-    for (const { name, topics } of groups) for (const { lagMs } of topics) addAge(name, lagMs);
+/** Resolves to undefined unless every partition leader reports its part. */
+async function countJobs({ admin }: Kafka, group: string, topics: readonly string[], call: CallOptions) {
+  try {
+    const backlog = await admin.shareGroups.backlog(group, topics, call);
+    const ages = backlog.flatMap(({ oldestWaitingMs }) => oldestWaitingMs ?? []);
+    return {
+      waiting: sum(backlog.map(({ waiting }) => waiting)),
+      running: sum(backlog.map(({ running }) => running)),
+      oldestMs: ages.length === 0 ? null : Math.max(...ages),
+    };
+  } catch (error) {
+    if (error instanceof KafkaError && (error.retriable || error.code === 'UNSUPPORTED_BY_BROKER'))
+      return undefined;
+    return ignoreDenial(error);
   }
-  return { running, oldestMs };
 }
 
 /** A topic that does not exist has no records. A topic that the caller may not describe is omitted. */

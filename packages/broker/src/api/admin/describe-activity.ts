@@ -54,10 +54,6 @@ export const describeActivity = defineApi<DescribeActivityRequest, DescribeActiv
         if (mayDescribe(ResourceType.GROUP, group.name))
           response.groups.push({ ...group, topics: group.topics.filter(isVisible) });
       });
-    if (request.includeAcquired)
-      response.acquired = await source.acquired(
-        (group, name) => mayDescribe(ResourceType.GROUP, group) && isVisible({ name }),
-      );
     if (request.historyOfGroup !== null && mayDescribe(ResourceType.GROUP, request.historyOfGroup)) {
       const history = source.groupHistory(request.historyOfGroup);
       // The samples are totals, so they would reveal the lag in a topic that the client may not describe.

@@ -3,7 +3,7 @@
 //
 // 1. Read each partition from its next available record, up to the request's limits.
 // 2. Acquire the records that were read, in one synchronous step. If other members acquired those records
-//    first, read again.
+//    first, read again. A group with a rate limit takes permits before this step.
 // 3. If no records are available, join each partition's wait queue. A member that leaves the queue wakes the
 //    next member.
 //
@@ -15,6 +15,7 @@ import {
   batchIsControl,
   batchIsTransactional,
   batchLastOffset,
+  batchPositions,
   batchProducerId,
   batchSizeInBytes,
 } from '@moldau/protocol/records';
@@ -22,14 +23,21 @@ import type { PartitionImage } from '../../metadata-image/image.ts';
 import type { AcquiredRange, OffsetRange, ReadBatch } from '../../share/delivery.ts';
 import type { SharePartition } from '../../share/share-partition.ts';
 import type { SessionPartition, ShareSession } from '../../share/share-session-cache.ts';
+import { rangeLength } from '../../share/span-list.ts';
+import { trimBatches } from '../../share/trim-batches.ts';
 import type { AbortedTransaction } from '../../storage/aborted-transaction.ts';
 import type { LogSlice } from '../../storage/partition-log.ts';
 import { didNotFit, MAX_OVERSIZED_READS, readSlice } from '../fetch/read-targets.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
+import { requestPermits } from './acquire-share-permits.ts';
 import { findAuthorizedPartition } from './share-session-request.ts';
 
 export interface AcquireLimits {
   readonly maxWaitMs: number;
+  /** If longer than `maxWaitMs`, the fetch waits this long, but only until the client's next request. */
+  readonly maxIdleWaitMs: number;
+  /** Whether the response may omit the records of a batch that were not acquired. */
+  readonly trimsBatches: boolean;
   readonly minBytes: number;
   readonly maxBytes: number;
   readonly maxRecords: number;
@@ -78,6 +86,8 @@ export async function acquireRecords(
   let sharePartitions: ReadonlySet<SharePartition> = new Set();
   let isWaitOver = limits.maxWaitMs <= 0;
   const unsubscribe = context.onClosed(() => delayedFetch?.end('closed'));
+  const isIdle = limits.maxIdleWaitMs > limits.maxWaitMs;
+  let unsubscribeFromRequests: (() => void) | undefined;
   try {
     for (;;) {
       const maxBytes = await context.reserveResponseBytes(Math.max(1, limits.maxBytes));
@@ -86,10 +96,10 @@ export async function acquireRecords(
       const isPaused = broker.fence.pausesAcquisition && pass.byteLength > 0;
       if (session.ended || isPaused) return releaseReads(pass, []);
       if (isWaitOver || pass.failed.length > 0 || pass.byteLength >= limits.minBytes) {
-        const results = [...pass.failed, ...acquireFromPass(pass, session, limits)];
+        const results = [...pass.failed, ...(await acquireWithinRate(broker, pass, session, limits))];
         if (results.length > 0) {
           context.onSent(() => releaseReads(pass, []));
-          return results;
+          return limits.trimsBatches ? await trimResults(broker, context, results) : results;
         }
         // Other members acquired the records that were read, or none of those records were deliverable.
         // Either way, the next read starts at a later offset.
@@ -102,20 +112,79 @@ export async function acquireRecords(
       if (isWaitOver) return [];
       if (delayedFetch === undefined) {
         // Register the delayed fetch and then read once more, in case records arrived since the last read.
-        delayedFetch = broker.delayedFetches.open(sharePartitions, limits.maxWaitMs);
+        delayedFetch = broker.delayedFetches.open(
+          sharePartitions,
+          Math.max(limits.maxWaitMs, limits.maxIdleWaitMs),
+        );
         if (delayedFetch === undefined) return [];
+        if (isIdle) unsubscribeFromRequests = context.onNextRequest(() => delayedFetch?.end('closed'));
         continue;
       }
       await context.reserveResponseBytes(0);
       const reason = await delayedFetch.next();
       if (reason === 'closed') return [];
-      isWaitOver = reason === 'time';
+      isWaitOver = reason === 'time' || (isIdle && missesWakeups(broker, sharePartitions));
     }
   } finally {
     unsubscribe();
+    unsubscribeFromRequests?.();
     delayedFetch?.end('closed');
     for (const share of sharePartitions) share.wake();
   }
+}
+
+/** Neither the successor of a closed share partition nor the end of a fence wakes a waiting fetch. */
+function missesWakeups({ fence }: BrokerContext, watched: ReadonlySet<SharePartition>): boolean {
+  return fence.pausesAcquisition || watched.values().some(({ closed }) => closed);
+}
+
+/** Acquires as many of the records that were read as the group's rate limit allows. */
+async function acquireWithinRate(
+  broker: BrokerContext,
+  pass: ReadPass,
+  session: ShareSession,
+  limits: AcquireLimits,
+): Promise<AcquiredPartitionRecords[]> {
+  const { groupId } = session;
+  if (pass.byteLength === 0 || broker.shares.getConfig(groupId).rateLimit.records === undefined)
+    return acquireFromPass(pass, session, limits);
+  const offsets = pass.reads.reduce(
+    (sum, { share, fromOffset }) => sum + share.fetchLimitOffset - fromOffset,
+    0,
+  );
+  const grant = await requestPermits(broker, groupId, { wanted: Math.min(limits.maxRecords, offsets) });
+  if (grant.permits === 0) {
+    for (const { share } of pass.reads) share.throttle(grant.retryAfterMs);
+    if (grant.errorCode === ErrorCode.NONE) return [];
+    const error = ErrorCode.COORDINATOR_NOT_AVAILABLE;
+    return pass.reads.map(({ partition, image }) => ({ partition, error, image, acquired: [], records: [] }));
+  }
+  const maxRecords = session.ended || broker.fence.pausesAcquisition ? 0 : grant.permits;
+  const results = acquireFromPass(pass, session, { ...limits, maxRecords, strict: true });
+  const unused = results.reduce((rest, result) => rest - countDelivered(result), grant.permits);
+  if (unused > 0) void requestPermits(broker, groupId, { unused, unusedGrantId: grant.grantId });
+  return results;
+}
+
+/** Counts the acquired offsets that are not transaction markers. */
+function countDelivered({ acquired, records }: AcquiredPartitionRecords): number {
+  let count = acquired.reduce((sum, range) => sum + rangeLength(range), 0);
+  for (const buffer of records)
+    for (const at of batchPositions(buffer)) if (batchIsControl(buffer, at)) count -= 1;
+  return count;
+}
+
+function trimResults(
+  { decompression }: BrokerContext,
+  { connection }: RequestContext,
+  results: readonly AcquiredPartitionRecords[],
+): Promise<AcquiredPartitionRecords[]> {
+  return Promise.all(
+    results.map(async (result) => ({
+      ...result,
+      records: await trimBatches(result.records, result.acquired, decompression, connection),
+    })),
+  );
 }
 
 async function readSessionPartitions(
@@ -232,7 +301,8 @@ function* iterateBatches(
   }
 }
 
-function isAborted(
+/** Whether the batch at `position`, which starts at `offset`, belongs to one of the transactions. */
+export function isAborted(
   buffer: Uint8Array,
   position: number,
   offset: number,

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
+import { checkBatch, concatRecords } from '@moldau/protocol/records';
 import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
 import { ConfigResourceType } from '../../config/config-resource.ts';
-import { testBatch } from '../../../test-support/batches.ts';
+import { recordsIn, testBatch } from '../../../test-support/batches.ts';
 import {
   createTopic,
   produce,
@@ -222,3 +223,24 @@ test('rejects a negative by_duration', () =>
     const error = await setConfig(producer, group, 'share.auto.offset.reset', 'by_duration:-PT1H');
     assert.equal(error, ErrorCode.INVALID_CONFIG);
   }));
+
+for (const codec of ['none', 'gzip'] as const)
+  test(`sends only the acquired records of a batch to a member that asks for that (${codec})`, () =>
+    simulate({}, async (cluster) => {
+      const client = await cluster.connect();
+      await createTopic(client, 'photos');
+      const member = await ShareMember.create(client, 'photos');
+      await member.initializeState();
+      const values = Array.from({ length: 100 }, () =>
+        Buffer.from(cluster.random.bytes(100)).toString('hex'),
+      );
+      await produce(client, 'photos', testBatch(values, { codec }));
+      const download = async (trimsBatches: boolean) => {
+        const { responses } = await member.fetch([], { shareAcquireMode: 1, maxRecords: 2, trimsBatches });
+        const bytes = concatRecords(responses[0]!.partitions[0]!.records);
+        assert.equal(checkBatch(bytes, 0, bytes.length, 'log'), undefined);
+        return recordsIn(bytes).map(({ offset, value }) => `${offset} ${value}`);
+      };
+      assert.equal((await download(false)).length, 100);
+      assert.deepEqual(await download(true), [`2 ${values[2]}`, `3 ${values[3]}`]);
+    }));

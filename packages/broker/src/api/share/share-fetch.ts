@@ -78,11 +78,14 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
     if (epoch === FINAL_EPOCH) broker.shares.sessions.end(session);
     await session.released;
     const fetched = await acquireForRequest(broker, context, session, request, acknowledged);
-    return buildShareFetchResponse(broker, context, config.recordLockDurationMs, {
+    const response = await buildShareFetchResponse(broker, context, config.recordLockDurationMs, {
       added: epoch === FINAL_EPOCH || maxRecords <= 0 ? [] : added,
       fetched,
       acknowledged,
     });
+    // Only Moldau's client sets `trimsBatches`. Other clients get exactly Kafka's response.
+    response.supportsIdleWait = request.trimsBatches;
+    return response;
   },
 });
 
@@ -128,6 +131,9 @@ async function acquireForRequest(
     // Do not wait for records if an acknowledgement failed, so that the client learns of the failure
     // promptly.
     maxWaitMs: acknowledged.some(({ failure }) => failure !== undefined) ? 0 : request.maxWaitMs,
+    // The results of acknowledgements must not wait that long.
+    maxIdleWaitMs: acknowledged.length > 0 || broker.fence.pausesAcquisition ? 0 : request.maxIdleWaitMs,
+    trimsBatches: request.trimsBatches,
     minBytes: Math.max(1, request.minBytes),
     maxBytes: Math.min(request.maxBytes, broker.config.fetchMaxBytes),
     maxRecords: request.maxRecords,

@@ -113,6 +113,24 @@ export const SHARE_GROUP_CONFIGS = {
       return Math.min((lookup(MAX_RELEASE_BACKOFF) as number | undefined) ?? capMs, capMs);
     }),
   },
+  isPaused: boolean('moldau.share.paused', false, {
+    extension: true,
+    doc: 'Whether the share group receives no records. Its members can still acknowledge those that they hold.',
+  }),
+  rateLimit: {
+    records: int('moldau.share.rate.limit.records', null, {
+      valid: '[1,...]',
+      extension: true,
+      doc:
+        'The maximum number of deliveries to the whole share group within moldau.share.rate.limit.ms. ' +
+        'Default: unlimited.',
+    }),
+    windowMs: int('moldau.share.rate.limit.ms', 1000, {
+      valid: '[1,...]',
+      extension: true,
+      doc: 'The length of the sliding window of moldau.share.rate.limit.records, in ms.',
+    }),
+  },
   autoOffsetReset: string('share.auto.offset.reset', 'latest', {
     valid: '[latest, earliest, by_duration:PnDTnHnMn.nS]',
     doc:

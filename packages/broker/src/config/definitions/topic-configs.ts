@@ -196,6 +196,19 @@ export const TOPIC_CONFIGS = {
       'every replica has all acknowledged records.',
     synonyms: [{ name: 'unclean.leader.election.enable', dynamic: 'cluster-wide' }],
   }),
+  queue: {
+    group: string('moldau.retention.share.group', '', {
+      extension: true,
+      doc:
+        'The share group whose job queue this topic is. Records are deleted once this group and all other ' +
+        'groups that read the topic have finished them. retention.ms and retention.bytes still apply.',
+    }),
+    retentionMs: long('moldau.retention.finished.ms', HOUR_MS, {
+      valid: '[0,...]',
+      extension: true,
+      doc: 'The age below which moldau.retention.share.group deletes no record, in ms.',
+    }),
+  },
   acceptsDeadLetters: boolean('errors.deadletterqueue.group.enable', false, {
     doc: 'Whether share groups may use this topic as their dead-letter topic (KIP-1191).',
   }),

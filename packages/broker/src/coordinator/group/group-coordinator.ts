@@ -35,6 +35,10 @@ import type { HeartbeatRequest, HeartbeatResponse } from '@moldau/protocol/messa
 import type { JoinGroupRequest, JoinGroupResponse } from '@moldau/protocol/messages/join-group';
 import type { LeaveGroupRequest, LeaveGroupResponse } from '@moldau/protocol/messages/leave-group';
 import type { ListGroupsRequest, ListGroupsResponse } from '@moldau/protocol/messages/list-groups';
+import type {
+  ListTopicReadersRequest,
+  ListTopicReadersResponse,
+} from '@moldau/protocol/messages/list-topic-readers';
 import type { OffsetCommitRequest, OffsetCommitResponse } from '@moldau/protocol/messages/offset-commit';
 import type { OffsetDeleteRequest, OffsetDeleteResponse } from '@moldau/protocol/messages/offset-delete';
 import type { OffsetFetchRequest, OffsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
@@ -100,6 +104,7 @@ import {
   type StreamsHeartbeatOutcome,
 } from './streams/streams-requests.ts';
 import type { TopicCatalog } from './topic-catalog.ts';
+import { handleListTopicReaders } from './topic-readers.ts';
 
 export type { ClientContext } from './classic/classic-requests.ts';
 export type { TopicCatalog } from './topic-catalog.ts';
@@ -249,6 +254,10 @@ export class GroupCoordinator {
 
   listGroups(request: ListGroupsRequest, _client: ClientContext): Promise<ListGroupsResponse> {
     return handleListGroups(this.#shards, request);
+  }
+
+  listTopicReaders(request: ListTopicReadersRequest): Promise<ListTopicReadersResponse> {
+    return handleListTopicReaders(this.#shards, request);
   }
 
   deleteGroups(request: DeleteGroupsRequest, _client: ClientContext): Promise<DeleteGroupsResponse> {

@@ -57,13 +57,17 @@ const GROUP_METRICS = defineMetrics('Groups', {
   ),
   moldau_sharegroup_lag_seconds: gauge(
     ['group', 'topic'],
-    'Time since the oldest record of the backlog was appended, or 0 if there is none.',
+    'Age of the oldest record that waits for a member, or 0 if there is none.',
   ),
   moldau_sharegroup_position_sum: gauge(
     ['group', 'topic'],
     'The sum of the start offsets and of the finished records after them. It rises as the group makes progress.',
   ),
   moldau_sharegroup_members: gauge(['group'], 'Members of the share group.'),
+  moldau_sharegroup_lost_records_total: counter(
+    [],
+    'Offsets that were deleted before a share group had finished them.',
+  ),
   moldau_sharegroup_dead_letters_total: counter([], 'Records written to dead-letter topics.'),
   moldau_sharegroup_dead_letter_failures_total: counter(
     [],

@@ -93,8 +93,7 @@ export class BrokerMirrorTarget implements MirrorTarget {
   async apply(mirror: string, command: MirrorCommand): Promise<readonly TopicNotice[]> {
     const { context } = this.#options;
     if (command.kind === 'fence') {
-      const hasAcquiredRecords = async () =>
-        (await context.activity.source!.acquired(() => true)).some(({ records }) => records > 0);
+      const hasAcquiredRecords = () => Promise.resolve(context.activity.source!.hasAcquiredRecords());
       return await context.fence.drain(hasAcquiredRecords, () => this.#propose(mirror, command));
     }
     // A limit must reject the switch before it is decided.

@@ -1,5 +1,5 @@
-// The `admin.shareGroups` API, which manages the start offsets of share groups (KIP-932). It does not expose
-// in-flight records.
+// The `admin.shareGroups` API, which manages the start offsets of share groups (KIP-932). It also counts and
+// purges their waiting records.
 
 import { partitionKey } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
@@ -24,6 +24,7 @@ import { groupBy, requireInteger, requireNonEmpty } from '../core/arguments.ts';
 import type { CallOptions } from '../core/call-options.ts';
 import { executeBatch, createGroupCoordinatorInvalidator, routeToCoordinators } from '../core/executor.ts';
 import { oneOrMany, type OneOrMany, type Results } from '../core/results.ts';
+import { describeBacklog, purgeBacklog, type ShareBacklog, type SharePurge } from './share-backlog.ts';
 
 export interface ShareGroupOffset extends TopicPartition {
   /** The share partition start offset. All earlier records have been processed. */
@@ -59,6 +60,20 @@ export interface ShareGroupsAdmin {
     topics: readonly string[],
     options?: CallOptions,
   ): Promise<Results<string, void>>;
+  /**
+   * Counts the records that a group has not finished, in each partition of the topics that exist. It works
+   * with or without members, and needs DESCRIBE on the group and the topics.
+   *
+   * @throws KafkaError, with code UNSUPPORTED_BY_BROKER on Apache Kafka
+   */
+  backlog(group: string, topics: readonly string[], options?: CallOptions): Promise<readonly ShareBacklog[]>;
+  /**
+   * Discards the records that wait for a group, without dead letters. Members keep the records that they
+   * hold, and other groups are not affected. It needs READ on the group and the topics.
+   *
+   * @throws KafkaError, with code UNSUPPORTED_BY_BROKER on Apache Kafka
+   */
+  purge(group: string, topics: readonly string[], options?: CallOptions): Promise<readonly SharePurge[]>;
 }
 
 const describeApi = {
@@ -71,6 +86,8 @@ const deleteApi = { request: deleteShareGroupOffsetsRequest, response: deleteSha
 export function shareGroupsAdmin(context: AdminContext): ShareGroupsAdmin {
   return {
     offsets: describeOffsets(context),
+    backlog: (group, topics, options) => describeBacklog(context, group, topics, options ?? {}),
+    purge: (group, topics, options) => purgeBacklog(context, group, topics, options ?? {}),
     alterOffsets: (group, offsets, options) => alterOffsets(context, group, offsets, options ?? {}),
     deleteOffsets: (group, topics, options) => deleteOffsets(context, group, topics, options ?? {}),
   };

@@ -16,6 +16,7 @@ import {
   type RetryTarget,
 } from '../../consumer/run/failure-writer.ts';
 import { clientError } from '../../errors/kafka-error.ts';
+import { queueRetention } from '../queue-retention.ts';
 
 const PROBE_INTERVAL_MS = 500;
 const MAX_PROBES = 20;
@@ -50,8 +51,9 @@ export class ShareRetryTarget implements RetryTarget {
     this.#isStopped = true;
   }
 
-  create(): Promise<void> {
-    return ensureTopic(this.#cluster, this.topic, FAILURE_TOPIC_CONFIGS, CREATE_TOPIC_TIMEOUT_MS);
+  async create(): Promise<void> {
+    const configs = { ...FAILURE_TOPIC_CONFIGS, ...(await queueRetention(this.#cluster, this.#group)) };
+    await ensureTopic(this.#cluster, this.topic, configs, CREATE_TOPIC_TIMEOUT_MS);
   }
 
   async prepare(): Promise<void> {

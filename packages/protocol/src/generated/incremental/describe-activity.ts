@@ -17,10 +17,8 @@ import {
   writeActivityClient,
   writeActivityProducer,
   writeActivityAuditEntry,
-  writeActivityAcquired,
 } from '../describe-activity.ts';
 import type { Writer } from '../../writer.ts';
-import { countUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
 import { writeArray } from '../../incremental.ts';
@@ -58,19 +56,7 @@ function* writeDescribeActivityResponse(
   yield* writeArray(w, v, writeActivityProducer, m.producers, 'producers');
   w.compactArrayLength(m.audit, 'audit');
   yield* writeArray(w, v, writeActivityAuditEntry, m.audit, 'audit');
-  const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0]);
-  const has0 = m.acquired.length > 0;
-  if (has0) count++;
-  w.uvarint(count);
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
-  if (has0) {
-    const tag = w.beginTag(0);
-    w.compactArrayLength(m.acquired, 'acquired');
-    yield* writeArray(w, v, writeActivityAcquired, m.acquired, 'acquired');
-    w.endTag(tag);
-  }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 0, Infinity);
+  w.unknownTags(m.unknownTaggedFields);
 }
 
 function* writeActivityGroup(w: Writer, m: ActivityGroup, v: number): Generator<undefined, void> {

@@ -19,7 +19,7 @@ import {
 } from '../share-fetch.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { readUnknownTags } from '../../codec.ts';
+import { countUnknownTags, readUnknownTags } from '../../codec.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
 import { readElements, readArray, writeArray } from '../../incremental.ts';
 
@@ -48,8 +48,27 @@ function* readShareFetchRequest(r: Reader, v: number): Generator<undefined, Shar
       r.compactArrayLength('forgottenTopicsData', 18),
       'forgottenTopicsData',
     ),
+    trimsBatches: false,
+    maxIdleWaitMs: 0,
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 10:
+        if (!(v >= 2)) throw r.misplacedTag('trimsBatches', v);
+        m.trimsBatches = r.bool('trimsBatches');
+        r.expectTagEnd(end, 'trimsBatches');
+        break;
+      case 11:
+        if (!(v >= 2)) throw r.misplacedTag('maxIdleWaitMs', v);
+        m.maxIdleWaitMs = r.int32('maxIdleWaitMs');
+        r.expectTagEnd(end, 'maxIdleWaitMs');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -104,7 +123,18 @@ function* writeShareFetchResponse(w: Writer, m: ShareFetchResponse, v: number): 
   yield* writeArray(w, v, writeShareFetchableTopicResponse, m.responses, 'responses');
   w.compactArrayLength(m.nodeEndpoints, 'nodeEndpoints');
   yield* writeArray(w, v, writeNodeEndpoint, m.nodeEndpoints, 'nodeEndpoints');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10]);
+  const has10 = v >= 2 && m.supportsIdleWait;
+  if (has10) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 10);
+  if (has10) {
+    const tag = w.beginTag(10);
+    w.bool(m.supportsIdleWait, 'supportsIdleWait');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 10, Infinity);
 }
 
 function* writePartitionData(w: Writer, m: PartitionData, v: number): Generator<undefined, void> {
