@@ -1,10 +1,10 @@
 // Gives Moldau, BullMQ and pg-boss one interface. Each is used as its documentation recommends for speed.
 //
 // Invariant: `add` resolves after the server's acknowledgement, and `stop` after the jobs' completion.
-import { connect } from '@moldau/client';
+import { connect, queue as openQueue } from '@moldau/client';
 
 export interface QueueDriver {
-  add(job: Payload): Promise<unknown>;
+  add(job: Payload, id?: string): Promise<unknown>;
   addMany(jobs: readonly Payload[]): Promise<unknown>;
   /** Starts a worker. Returns the function that stops it. */
   work(concurrency: number, handler: (job: Payload) => void): Promise<() => Promise<unknown>>;
@@ -28,25 +28,13 @@ const load = (name: string): Promise<any> => import(name);
 
 async function moldau(port: number, topic: string): Promise<QueueDriver> {
   const kafka = connect({ brokers: [`127.0.0.1:${port}`] });
-  await kafka.admin.topics.create({ topic, partitions: 1 });
-  await kafka.admin.configs.alter({
-    type: 'group',
-    name: topic,
-    set: { 'share.auto.offset.reset': 'earliest' },
-  });
-  const producer = kafka.producer();
-  const toRecord = (job: Payload) => ({ value: JSON.stringify(job) });
+  const queue = openQueue<Payload>(kafka, topic);
   return {
-    add: (job) => producer.send(topic, toRecord(job)),
-    addMany: (jobs) => producer.sendMany(topic, jobs.map(toRecord)),
+    add: (job, id) => queue.add(job, { id }),
+    addMany: (jobs) => queue.addMany(jobs.map((value) => ({ value }))),
     async work(concurrency, handler) {
-      const consumer = kafka.shareConsumer({ group: topic, topics: [topic] });
-      const decoder = new TextDecoder();
-      const running = consumer.run({
-        concurrency,
-        handler: ({ value }) => handler(JSON.parse(decoder.decode(value!)) as Payload),
-      });
-      return () => Promise.all([consumer.close(), running]);
+      const run = queue.work(({ value }) => void handler(value), { concurrency });
+      return () => Promise.all([run.close(), run]);
     },
     async close() {
       await kafka.admin.topics.delete(topic);
@@ -61,7 +49,7 @@ async function bullmq(port: number, name: string): Promise<QueueDriver> {
   const queue = new Queue(name, { connection, defaultJobOptions: { removeOnComplete: true } });
   await queue.waitUntilReady();
   return {
-    add: (data) => queue.add('job', data),
+    add: (data, jobId) => queue.add('job', data, { jobId }),
     addMany: (jobs) => queue.addBulk(jobs.map((data) => ({ name: 'job', data }))),
     async work(concurrency, handler) {
       const process = async ({ data }: { data: Payload }): Promise<void> => handler(data);
@@ -84,7 +72,7 @@ async function pgBoss(port: number, name: string): Promise<QueueDriver> {
   await boss.start();
   await boss.createQueue(name, { notify: true, partition: true });
   return {
-    add: (data) => boss.send(name, data),
+    add: (data, id) => boss.send(name, data, { id }),
     addMany: (jobs) =>
       boss.insert(
         name,

@@ -1,6 +1,7 @@
 // Runs every load of the jobs benchmark on one queue system, and prints the results as JSON.
 //
 //   queue-load.ts DRIVER PORT SECONDS
+import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { poll } from '@moldau/runtime/test-support';
 import { percentile } from '../measurement.ts';
@@ -54,11 +55,16 @@ async function startWorker(queue: QueueDriver, concurrency: number, onJob: (job:
 }
 
 /** Returns the jobs per second that a worker completes while `callers` add them one by one. */
-async function addAndWork(queue: QueueDriver, callers: number, ms: number): Promise<number> {
+async function addAndWork(
+  queue: QueueDriver,
+  callers: number,
+  ms: number,
+  newId?: () => string,
+): Promise<number> {
   let done = 0;
   const stop = await startWorker(queue, callers, () => done++);
   const startMs = performance.now();
-  const added = await repeat(callers, ms, () => queue.add(newJob()));
+  const added = await repeat(callers, ms, () => queue.add(newJob(), newId?.()));
   // The callers can starve the worker, so the measurement lasts until every job is done.
   await poll(() => done > added, { timeoutMs: 120_000, intervalMs: 1 });
   const rate = (done * 1000) / (performance.now() - startMs);
@@ -106,6 +112,11 @@ for (const count of CONCURRENCIES)
 for (const count of CONCURRENCIES)
   results[`Add and work, ${count} at a time (jobs/s)`] = await withQueue((queue) =>
     addAndWork(queue, count, durationMs),
+  );
+await withQueue((queue) => addAndWork(queue, 64, WARM_UP_MS, randomUUID));
+for (const count of CONCURRENCIES)
+  results[`Add and work with ids, ${count} at a time (jobs/s)`] = await withQueue((queue) =>
+    addAndWork(queue, count, durationMs, randomUUID),
   );
 const latencies = await withQueue(pickUp);
 results['Pickup at 100 jobs/s, p50 (ms)'] = percentile(latencies, 0.5);

@@ -1,8 +1,10 @@
+// Tier: ci, because it starts several simulated clusters.
 // Tests the ids and priorities of `queue()` against real brokers.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PermanentError, queue } from '@moldau/client';
+import { redriveDeadJobs } from '@moldau/scheduler/admin';
 import { DAY, MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 async function setUp(world: World) {
@@ -113,3 +115,54 @@ test('jobs run in the order of their priorities on several brokers', () =>
     await world.until(MINUTE, () => ran.length === expected.length);
     assert.deepEqual(ran, expected);
   }));
+
+test('a redriven job runs, whether or not the broker remembers its id', () =>
+  simulate({}, async (world) => {
+    const { kafka, jobs, open } = await setUp(world);
+    const observer = open();
+    assert.equal(await observer.get('a'), undefined);
+    let calls = 0;
+    void jobs.work(() => Promise.reject(new PermanentError(`call ${++calls}`)), { retry: { backoff: [1] } });
+    await jobs.add('a', { id: 'a' });
+    await assert.rejects(observer.wait('a'), { code: 'JOB_DEAD' });
+    for (const pause of [SECOND, 8 * DAY]) {
+      await world.skip(pause, pause);
+      await jobs.get('a');
+      await redriveDeadJobs(kafka, 'jobs', [], { signal: kafka.cluster.closed, timeout: MINUTE });
+      await world.sleep(10 * SECOND);
+    }
+    assert.deepEqual((await observer.get('a'))?.errors, ['call 3']);
+  }));
+
+for (const engine of ['local', 'cluster'] as const)
+  test(`one record runs for each id while callers and ${engine} brokers crash`, () =>
+    simulate({ engine }, async (world) => {
+      const { jobs, open } = await setUp(world);
+      const ran = new Set<string>();
+      for (const each of [open(), open()])
+        void each.work(({ id, offset }) => void ran.add(`${id}@${offset}`), { concurrency: 4 });
+      const ids = Array.from({ length: 30 }, (_, index) => String(index));
+      const addAll = async (target: typeof jobs, onAdded: (id: string) => void = () => {}) => {
+        for (const id of ids) await target.add(id, { id, deduplicateFor: DAY }).then(() => onAdded(id));
+      };
+      const soon = (action: () => void) => world.clock.setTimer(world.random.integer(4), action);
+      for (const last of ['2', '7', '12']) {
+        const caller = world.spawn();
+        addAll(queue(caller.connect(), 'jobs'), (id) => id === last && soon(() => caller.kill())).catch(
+          () => {},
+        );
+      }
+      const crash = (process: number): void => {
+        world.brokers.crash(process);
+        void world.sleep(3 * SECOND).then(() => world.brokers.start(process));
+      };
+      const leader = async () =>
+        (await world.connect().cluster.topics(['jobs.ids'])).get('jobs.ids')!.partitions[0]!.leader;
+      await jobs.cancel('none');
+      const process = ((await leader()) - 1) % world.brokers.hosts.length;
+      await Promise.all([addAll(open()), addAll(jobs, (id) => id === '15' && soon(() => crash(process)))]);
+      await addAll(jobs);
+      await Promise.all(ids.map((id) => jobs.wait(id, { timeout: 2 * MINUTE })));
+      await world.sleep(5 * SECOND);
+      assert.deepEqual(Array.from(ran, (each) => each.split('@')[0]).toSorted(), ids.toSorted());
+    }));

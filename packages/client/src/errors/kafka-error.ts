@@ -21,6 +21,8 @@ export const CLIENT_CODES = {
   JOB_NOT_FOUND: 'JOB_NOT_FOUND',
   /** The awaited job has failed its last attempt. */
   JOB_DEAD: 'JOB_DEAD',
+  /** The broker has no memory for another job id. */
+  TOO_MANY_JOB_IDS: 'TOO_MANY_JOB_IDS',
   /** The awaited job was canceled. */
   JOB_CANCELED: 'JOB_CANCELED',
   /** A key or value could not be serialized. */

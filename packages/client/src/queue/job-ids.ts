@@ -47,11 +47,11 @@ export class JobIds {
   /**
    * Resolves when the operation's effect is durable. The outcome is neither `busy` nor `full`.
    *
-   * @throws KafkaError, with code POLICY_VIOLATION if the broker has no memory for the operation
+   * @throws KafkaError, with code TOO_MANY_JOB_IDS if the broker has no memory for the operation
    */
   async apply(operation: JobOperation): Promise<JobResult> {
     const { clock, closed } = this.#cluster;
-    const json = Buffer.from(JSON.stringify(operation));
+    let json = Buffer.from(JSON.stringify(operation));
     for (;;) {
       const deadline = clock.monotonic() + TIMEOUT_MS;
       const pending = {
@@ -64,12 +64,12 @@ export class JobIds {
       if (!this.#isSending) void this.#sendAll();
       const result = await pending.promise;
       if (result.outcome === 'full')
-        throw brokerError(ErrorCode.POLICY_VIOLATION, {
-          message: 'the broker has no memory for more job ids',
+        throw clientError('TOO_MANY_JOB_IDS', 'the broker has no memory for more job ids', {
           topic: this.#topics.ids,
           hint: 'Let jobs finish, use a shorter `deduplicateFor`, or give the broker a larger heap.',
         });
       if (result.outcome !== 'busy') return result;
+      json = Buffer.from(JSON.stringify({ ...operation, commandOffset: result.commandOffset }));
       await sleep(clock, BUSY_BACKOFF_MS, closed);
     }
   }

@@ -160,6 +160,11 @@ class QueueWorker implements FailureHooks {
     try {
       return await this.loop.retry(() => this.#parts.ids.apply(operation));
     } catch (error) {
+      // Only finishing other jobs frees the broker's memory, so the worker must not stop or wait.
+      if (error instanceof KafkaError && error.code === 'TOO_MANY_JOB_IDS') {
+        if (operation.type === 'fail') return { outcome: 'full' };
+        throw error;
+      }
       if (!this.#parts.kafka.cluster.closed.aborted) this.ended.abort(error);
       // A handler that has seen this signal gives its job back when it throws.
       call?.stopSignal.throwIfAborted();

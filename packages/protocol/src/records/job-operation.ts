@@ -54,6 +54,8 @@ export interface NewJob extends Pick<StoredJob, 'topic' | 'window' | 'dueAt'> {
 export interface JobClaim extends Pick<StoredJob, 'token' | 'topic' | 'window' | 'addedAt' | 'attempts'> {
   readonly id: string;
   readonly record: string;
+  /** From a `busy` result. The command that registers the job cannot be at or after this offset. */
+  readonly commandOffset?: number | undefined;
 }
 
 export type JobOperation =
@@ -81,6 +83,7 @@ export interface JobResult {
   /** After `cancel`, this and `topic` identify the job's schedule, if it has one. */
   readonly token?: string | undefined;
   readonly topic?: string;
+  readonly commandOffset?: number;
   /** The result of `get`. It has `dueAt` only until then. */
   readonly job?: StoredJob;
 }

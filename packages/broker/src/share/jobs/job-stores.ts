@@ -1,4 +1,4 @@
-// Keeps the job ids of the queues whose `Q.ids` topic this broker leads. A topic is loaded at its first
+// Keeps the job ids of the queues whose `Q.ids` topic this process leads. A topic is loaded at its first
 // request. Requests are served in rounds:
 //
 //   apply the committed command records ──> apply the waiting requests ──> append one batch ──> respond
@@ -178,7 +178,6 @@ class JobStore {
     const requests = [...this.#requests];
     const { highWatermark } = this.#source.partition;
     const isBlocked = (await this.#applyCommands()) === 'full';
-    const hasUnread = this.#commandOffset < highWatermark;
     const now = this.#clock.now();
     const apply = (operation: JobOperation): JobResult => {
       const { type } = operation;
@@ -187,8 +186,10 @@ class JobStore {
         now,
         this.#isFull(type === 'reserve' ? RESERVE_FRACTION : 1),
       );
-      const isUncertain = hasUnread && result.outcome === 'ignored' && (type === 'claim' || type === 'fail');
-      return isUncertain ? { outcome: isBlocked ? 'full' : 'busy' } : result;
+      if (result.outcome !== 'ignored' || (type !== 'claim' && type !== 'fail')) return result;
+      const commandOffset = Math.min(highWatermark, operation.commandOffset ?? Infinity);
+      if (operation.token === undefined || this.#commandOffset >= commandOffset) return result;
+      return { outcome: isBlocked ? 'full' : 'busy', commandOffset };
     };
     const results = requests.map(({ operations }) => operations.map(apply));
     const changes = this.#table.endRound(now, this.#memory.maxHistoryBytes);

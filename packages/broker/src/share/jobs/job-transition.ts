@@ -80,7 +80,8 @@ function register(
   added: NewJob & Pick<JobOperation, 'type'>,
   now: number,
 ): Transition {
-  const { type, token, topic, window, delay } = added;
+  const { type, token, topic, delay } = added;
+  const window = type === 'revive' ? job?.window : added.window;
   if (job?.token === token) return { result: APPLIED, next: job };
   const dueAt = delay === undefined ? added.dueAt : now + delay;
   if (job?.senders !== undefined && type !== 'add')
@@ -120,7 +121,7 @@ function claim(job: StoredJob | undefined, claimed: JobClaim, { createdAt }: Tim
   const running = { state: 'running', record, attempts } as const;
   const fresh = { ...running, token, topic, addedAt, window };
   // An unfinished job is never forgotten. So if the table has known this job, it has finished.
-  const wasKnown = token !== undefined || attempts > 1;
+  const wasKnown = token !== undefined;
   if (job === undefined) return wasKnown && addedAt >= createdAt ? undefined : fresh;
   const isOwn = job.record === undefined ? token !== undefined && job.token === token : job.record === record;
   if (isOwn && (job.finishedAt === undefined || job.state === 'dead'))
