@@ -87,6 +87,7 @@ void describe('@moldau/client', () => {
     await assertAllReject(client, {
       connect: nested({ brokers }, 'tls', 'sasl', 'retryBackoff', 'reconnectBackoff', 'runtime'),
       topic: [['events', BAD]],
+      queue: [[kafka, 'jobs', BAD]],
       json: [[undefined, BAD]],
       deadLetter: [['dead', BAD]],
       sendToOutbox: [
@@ -203,6 +204,19 @@ void describe('@moldau/client', () => {
       await assertRejects(stream, { batches: [[BAD]] });
       break;
     }
+  });
+
+  void it('rejects an unknown option of a queue', async () => {
+    await assertRejects(client.queue(kafka, 'jobs'), {
+      add: [
+        [1, BAD],
+        [1, { retry: BAD }],
+      ],
+      addMany: [[[BAD]]],
+      wait: [['id', BAD]],
+      cancel: [['id', BAD]],
+      work: [[noop, BAD]],
+    });
   });
 
   void it('rejects an unknown option of a share consumer', async () => {
