@@ -208,6 +208,19 @@ export interface SourceProgress {
   readonly total: number | undefined;
 }
 
+export interface SourceTable {
+  readonly name: string;
+  /**
+   * - `streaming`: the topic has the table's rows, and gets its changes.
+   * - `waiting`, `copying`, `repairing`: a copy is due or in progress.
+   * - `diverged`: the topic can differ from the table until the user requests a repair.
+   * - `set-aside`: the source skips the table's changes because of an error.
+   */
+  readonly state: 'streaming' | 'waiting' | 'copying' | 'repairing' | 'diverged' | 'set-aside';
+  /** Why the table has diverged or is set aside. */
+  readonly reason?: string | undefined;
+}
+
 export interface RunningSource {
   /** The address that the source listens on, if any. */
   readonly address?: string;
@@ -224,6 +237,10 @@ export interface RunningSource {
   readonly progress?: SourceProgress | undefined;
   /** The bytes of its log that the external system retains for this source. */
   readonly retainedBytes?: number | undefined;
+  /** The name of the replication slot that retains them. */
+  readonly slot?: string | undefined;
+  /** The tables that the source captures. */
+  readonly tables?: readonly SourceTable[] | undefined;
   /**
    * Stops the source. It is also called after a failure. Once it has resolved, or 30 s after the stop began,
    * `send` and `offsets.set` reject.

@@ -34,6 +34,7 @@ export {
   type SinkDefinition,
   type SourceDefinition,
   type SourceProgress,
+  type SourceTable,
 } from './connector.ts';
 export {
   type BufferingSinkWriter,

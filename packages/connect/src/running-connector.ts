@@ -7,7 +7,7 @@
 import { type Kafka, KafkaError, type Logger, type Producer, type Status } from '@moldau/client';
 import { MoldauError } from '@moldau/primitives';
 import { rejectDrill } from './cluster-recovery.ts';
-import { ConnectorFailure, RetriableError, type SourceProgress } from './connector.ts';
+import { ConnectorFailure, RetriableError, type SourceProgress, type SourceTable } from './connector.ts';
 import type { BufferingSinkWriter, PartitionWriter } from './sink/writer-api.ts';
 import type { PlannedSink, PlannedSource } from './connector-plan.ts';
 import { whenAborted } from './sink/partition-pipeline.ts';
@@ -48,6 +48,10 @@ interface ConnectorProgress {
   readonly progress?: SourceProgress;
   /** The bytes of its log that a source's database retains for it. */
   readonly retainedBytes?: number;
+  /** The name of a source's replication slot. */
+  readonly slot?: string;
+  /** The tables that a source captures. */
+  readonly tables?: readonly SourceTable[];
 }
 
 export interface RunningConnector {
@@ -368,6 +372,20 @@ async function openSource(
       ...(source.address === undefined ? {} : { address: source.address }),
       ...(source.progress === undefined ? {} : { progress: source.progress }),
       ...(source.retainedBytes === undefined ? {} : { retainedBytes: source.retainedBytes }),
+      ...(source.slot === undefined ? {} : { slot: maskValues(source.slot) }),
+      ...describeTables(source.tables, maskValues),
     }),
+  };
+}
+
+function describeTables(
+  tables: readonly SourceTable[] | undefined,
+  maskValues: (message: string) => string,
+): Pick<ConnectorStatus, 'tables'> {
+  if (tables === undefined) return {};
+  return {
+    tables: tables.map((table) =>
+      table.reason === undefined ? table : { ...table, reason: maskValues(table.reason) },
+    ),
   };
 }

@@ -66,6 +66,9 @@ export const CASES: CaseTable = {
         /moldau_connect_source_retained_bytes\{.*\} [1-9]/.test(await call('GET', '/metrics')),
       );
       await f.events('t', 1);
+      await f.until(async () =>
+        /"slot":"moldau_.*"public.t","state":"streaming"/.test(await call('GET', '/connectors/shop/status')),
+      );
       await assert.rejects(remove(), new RegExp(`replication slot ${f.slot}.*--drop-slot`, 's'));
       await remove(flag);
       assert.equal((await findLeftovers(f)).length, flag === '--keep-slot' ? 2 : 0);

@@ -96,7 +96,7 @@ export class ConnectorViews {
   }
 }
 
-function stateView({ state, worker_id, trace, condition, warning }: StoredState): object {
+function stateView({ state, worker_id, trace, condition, warning, capture }: StoredState): object {
   return {
     state,
     worker_id,
@@ -104,5 +104,6 @@ function stateView({ state, worker_id, trace, condition, warning }: StoredState)
     ...(trace === null ? {} : { trace }),
     condition: condition === undefined ? undefined : 'stalled',
     warning,
+    capture,
   };
 }

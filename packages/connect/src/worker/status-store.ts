@@ -11,6 +11,7 @@
 
 import { isObject } from '@moldau/schemas/data/json';
 import type { TopicEntry } from '../compacted-topic.ts';
+import type { CaptureReport } from './capture-report.ts';
 
 export type State = 'RUNNING' | 'PAUSED' | 'STOPPED' | 'FAILED' | 'UNASSIGNED' | 'RESTARTING';
 
@@ -27,6 +28,8 @@ export interface StoredState {
   readonly condition?: TaskCondition | undefined;
   /** Moldau only. See ConnectorStatus.warning. */
   readonly warning?: string | undefined;
+  /** Moldau only. Present for a running source that has a replication slot. */
+  readonly capture?: CaptureReport | undefined;
   /** The worker's address, as host:port. */
   readonly worker_id: string;
   /** The group generation. Moldau does not use it, but Kafka Connect's workers require a number. */

@@ -41,6 +41,7 @@ import {
   taskKey,
   topicRecord,
 } from './status-store.ts';
+import { captureReport } from './capture-report.ts';
 import { type Leader, missingConfigRecords, missingStatusRecords, slotLoads } from './task-assignment.ts';
 import { WorkerGroup } from './worker-group.ts';
 import { type TaskSpec, type WorkerTask, WorkerTasks } from './worker-tasks.ts';
@@ -418,6 +419,7 @@ export class ConnectWorker {
       generation: 0,
       condition,
       warning: status?.warning,
+      capture: status && state === 'RUNNING' ? captureReport(status) : undefined,
     };
   }
 

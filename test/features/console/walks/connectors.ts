@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Kafka } from '@moldau/client';
 import {
   defineSink,
+  defineSource,
   important,
   nonEmptyString,
   RetriableError,
@@ -34,6 +35,28 @@ const warehouse = defineSink({
     if (config.table === 'missing') throw new Error(`No such table: ${HOSTILE}`);
     const error = config.table === 'locked' && new RetriableError('The table is locked.');
     return { write: () => (error ? Promise.reject(error) : Promise.resolve()) };
+  },
+});
+
+const database = defineSource({
+  name: 'database',
+  doc: 'reports a slot and tables, as the PostgreSQL source does',
+  configDef: {},
+  open() {
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
+    const tables = [
+      { name: 'public.orders', state: 'streaming' },
+      { name: 'public.customers', state: 'repairing' },
+      { name: 'public.prices', state: 'diverged', reason: 'The column currency was added with a value.' },
+      { name: 'public.files', state: 'set-aside', reason: `Cannot convert ${HOSTILE}.` },
+    ] as const;
+    return Promise.resolve({
+      ended,
+      close: () => Promise.resolve(resolve()),
+      slot: 'moldau_shop',
+      retainedBytes: 40_000_000,
+      tables,
+    });
   },
 });
 
@@ -144,7 +167,13 @@ export default {
     });
     const listen = { host: '127.0.0.1', port: 0 };
     const worker = stack.use(
-      await startConnectWorker({ kafka, listen, topics, group: 'walk-workers', plugins: [warehouse] }),
+      await startConnectWorker({
+        kafka,
+        listen,
+        topics,
+        group: 'walk-workers',
+        plugins: [warehouse, database],
+      }),
     );
     const flags = [
       '-b',
@@ -161,6 +190,22 @@ export default {
     });
     stack.defer(async () => void (await program.terminate()));
     const url = await program.ready();
+    const source = `http://${worker.address}/connectors/shop`;
+    await fetch(`${source}/config`, {
+      method: 'PUT',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ 'connector.class': 'database', topic: 'orders' }),
+    });
+    for (const [locale, state] of [
+      ['en', 'Set aside'],
+      ['ko', '보류됨'],
+    ] as const) {
+      await using localized = await context.openTab({ url, locale });
+      await localized.page.goto('/connectors/shop');
+      for (const text of [state, 'moldau_shop']) await localized.page.getByText(text).waitFor();
+      await localized.check('captured-tables');
+    }
+    await fetch(source, { method: 'DELETE' });
     const tab = stack.use(await context.openTab({ url }));
     await walkConnector(tab, kafka, async () => {
       await using korean = await context.openTab({ url, locale: 'ko' });

@@ -15,6 +15,7 @@ import {
   RetriableError,
   type SourceContext,
   type SourceProgress,
+  type SourceTable,
 } from '../../connector.ts';
 import { allowsFallback } from '../../source/rejecting-topics.ts';
 import type { SourceTransaction, SourceTransactions, WrittenRecord } from '../../source/source-api.ts';
@@ -51,6 +52,7 @@ import { SnapshotPlan } from './snapshot/snapshot-plan.ts';
 import { StoredStates } from './stored-states.ts';
 import { StreamLoop } from './stream-loop.ts';
 import { parseOffset } from './stream-position.ts';
+import { tableStates } from './table-states.ts';
 import { type SlotUsage, WalRetention } from './wal-retention.ts';
 
 /** How long a stopping source may finish its transaction. An aborted one is visible to `read_uncommitted`. */
@@ -64,6 +66,7 @@ export interface CaptureStatus {
   findProblem: () => string | undefined;
   /** Returns how the topics can differ from the database. */
   findWarnings: () => readonly string[];
+  findTables: () => readonly SourceTable[];
   readonly setAside: SetAsideTables;
   readonly outboxSchemas: OutboxSchemas;
   /** True until a session has started. */
@@ -227,6 +230,7 @@ export class CaptureSession {
     const confirmedLsn = (await this.#catalog.readSlot())?.confirmedLsn ?? start.position.lsn;
     this.#retention = new WalRetention(confirmedLsn, offset?.['moldau_standby'] === true);
     await this.#updateRetention();
+    status.findTables = () => tableStates(this.#work, status.setAside);
     status.findWarnings = () =>
       repairs.warnings.concat(migrations.warnings, this.#retention.warning ?? [], this.#filter.warnings, [
         ...this.#formatWarnings.values(),

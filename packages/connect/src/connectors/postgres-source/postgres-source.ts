@@ -95,6 +95,7 @@ export function openCapture(
     retainedBytes: undefined,
     findProblem: () => undefined,
     findWarnings: () => [],
+    findTables: () => [],
     setAside: new SetAsideTables(context),
     outboxSchemas: new OutboxSchemas(config.configs['outbox.schema.registry.url'], context.clock),
     isFirstSession: true,
@@ -118,6 +119,10 @@ export function openCapture(
     },
     get progress() {
       return status.progress;
+    },
+    slot: config.slot,
+    get tables() {
+      return status.findTables();
     },
     get retainedBytes() {
       return status.retainedBytes;

@@ -43,10 +43,25 @@ const Status = z.object({
   warning: z.string().nullable().describe('How the destination differs from the topics.'),
 });
 
+export const Capture = z.object({
+  slot: z.string(),
+  retainedBytes: z.number().nullable().describe('The WAL that the slot retains, rounded up to 16 MiB.'),
+  tableCount: z.number().int().describe('Includes the tables that a long list omits.'),
+  tables: z.array(
+    z.object({
+      name: z.string(),
+      state: z.string().describe('streaming, waiting, copying, repairing, diverged or set-aside.'),
+      reason: z.string().optional(),
+    }),
+  ),
+});
+export type Capture = z.infer<typeof Capture>;
+
 export const Connector = ConnectorSummary.extend({
   status: Status.describe('The status of the connector itself.'),
   taskStatuses: z.array(Status.extend({ id: z.number().int() })),
   config: Config.describe('A secret is shown as ********.'),
+  capture: Capture.nullable().describe('Present for a PostgreSQL source that runs on a Moldau worker.'),
   hasSlot: z.boolean().describe('True if a Moldau worker can drop a replication slot with the connector.'),
 }).openapi('Connector');
 export type Connector = z.infer<typeof Connector>;

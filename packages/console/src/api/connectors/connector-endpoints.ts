@@ -13,6 +13,7 @@ import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } f
 import { listPage, listQuery, selectPage } from '../list.ts';
 import { type ConnectWorker, workerPath } from './connect-worker.ts';
 import {
+  Capture,
   ConfigDefinition,
   Connector,
   ConnectorConfig,
@@ -52,7 +53,7 @@ const WorkerState = z.object({
 const WorkerStatus = z.object({
   type: z.string().default('unknown'),
   connector: WorkerState,
-  tasks: z.array(WorkerState.extend({ id: z.number() })),
+  tasks: z.array(WorkerState.extend({ id: z.number(), capture: Capture.optional() })),
 });
 const WorkerConnectors = z.record(
   z.string(),
@@ -219,11 +220,15 @@ function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {
       ]);
       const definitions = await ifFound(fetchDefinitions(worker, config['connector.class'] ?? ''));
       const masked = maskConfig(config, definitions ?? []);
+      const mask = (text: string): string => maskText(text, config, definitions ?? []);
+      const capture = status?.tasks[0]?.capture;
+      const tables =
+        capture?.tables.map((table) => ({ ...table, reason: table.reason && mask(table.reason) })) ?? [];
       const toStatus = ({ worker_id, trace, warning, ...reported }: z.infer<typeof WorkerState>) => ({
         state: taskState(reported),
         worker: worker_id ?? null,
-        trace: trace ? maskText(trace, config, masked) : null,
-        warning: warning ? maskText(warning, config, masked) : null,
+        trace: trace ? mask(trace) : null,
+        warning: warning ? mask(warning) : null,
       });
       const summary = summarize(name, status ?? NO_STATUS, config, groups);
       await addActiveTopics(worker, [summary]);
@@ -238,6 +243,7 @@ function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {
           status: toStatus((status ?? NO_STATUS).connector),
           taskStatuses: (status?.tasks ?? []).map((task) => ({ id: task.id, ...toStatus(task) })),
           config: masked,
+          capture: capture === undefined ? null : { ...capture, tables },
           hasSlot: typeof held?.resources === 'string',
         },
         200,

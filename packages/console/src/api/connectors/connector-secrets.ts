@@ -17,6 +17,12 @@ const CONTAINS_CREDENTIALS = /:\/\/[^/]*@|(?:password|pwd|secret|token)=/i;
 const REFERENCE = /^\$\{[^{}]+\}$/;
 /** Values that cannot be secrets, although their names match, as in `drop.invalid.key=true`. */
 const TRIVIAL = /^(?:|true|false)$/;
+/** Configs that say where a secret comes from, or which field is a record's key. */
+const DESCRIPTIVE_NAME =
+  /\.(?:source|provider|class|type|mode|token\.(?:endpoint\.)?url|(?:event|partition|primary)\.key)$/;
+const URL_PASSWORD = /(?<=:\/\/[^/:]{0,256}:)[^/]+(?=@)|(?<=password=)[^&;\s]+/gi;
+/** Masking such a secret within other words would make the text unreadable, and would reveal the secret. */
+const SHORT_WORD = /^[A-Za-z\d]{1,8}$/;
 
 export function maskConfig(config: Config, definitions: readonly ConfigDefinition[]): Record<string, string> {
   const passwords = new Set(definitions.filter(({ type }) => type === 'PASSWORD').map(({ name }) => name));
@@ -29,12 +35,24 @@ export function maskConfig(config: Config, definitions: readonly ConfigDefinitio
   );
 }
 
-/** Masks every literal occurrence of a masked config value in a text, such as a stack trace. */
-export function maskText(text: string, config: Config, masked: Config): string {
+/** Masks the secrets of a config in a text, such as a stack trace. */
+export function maskText(text: string, config: Config, definitions: readonly ConfigDefinition[]): string {
+  const masked = maskConfig(config, definitions);
+  const isDescription = (name: string, value: string): boolean =>
+    DESCRIPTIVE_NAME.test(name) &&
+    !CONTAINS_CREDENTIALS.test(value) &&
+    !definitions.some((each) => each.name === name && each.type === 'PASSWORD');
   return Object.entries(config)
-    .flatMap(([name, value]) => (masked[name] === value ? [] : value))
+    .filter(([name, value]) => masked[name] !== value && !isDescription(name, value))
+    .flatMap(([, value]) => [value, ...(value.match(URL_PASSWORD) ?? [])])
     .sort((a, b) => b.length - a.length)
-    .reduce((result, secret) => result.replaceAll(secret, MASK), text);
+    .reduce((result, secret) => result.replaceAll(toPattern(secret), MASK), text);
+}
+
+/** A word can also start after an escape sequence, such as `%3D` or `\n`. */
+function toPattern(secret: string): string | RegExp {
+  if (!SHORT_WORD.test(secret)) return secret;
+  return new RegExp(String.raw`(?<=^|[^A-Za-z\d]|%\w\w|\\\w|\\u\w{4})${secret}(?![A-Za-z\d])`, 'g');
 }
 
 /**

@@ -28,6 +28,7 @@ import { path, request, useApi, useErrorCode } from '../../data/api.ts';
 import { usePathSegments } from '../../data/url-state.ts';
 import { formatCount } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
+import { CapturedTables } from './captured-tables.tsx';
 import { ConnectorForm, shortPluginName } from './connector-form.tsx';
 
 const t = defineMessages({
@@ -402,6 +403,7 @@ function Details({ connector }: { readonly connector: Connector }) {
           { label: t.lag, value: formatCount(lag), detail: group !== null && <GroupLink name={group} /> },
         ]}
       />
+      {connector.capture !== null && <CapturedTables capture={connector.capture} />}
       <Section title={t.tasks} description={t.tasksDetail} flush>
         {taskStatuses.length === 0 ? (
           <EmptyState title={t.noTasks} />

@@ -120,6 +120,12 @@ export class Repairs {
     return texts;
   }
 
+  /** Returns how the copies of the table with this qualified name can differ from it. */
+  findWarning(name: string): string | undefined {
+    const nowMs = this.#options.clock.now();
+    return this.#warnings.find(({ table, timeMs }) => table === name && nowMs - timeMs < WARNING_MS)?.text;
+  }
+
   /** The cluster's id at the last call of `checkTopics`, which can be from an earlier session. */
   get clusterId(): string | null {
     return this.#clusterId;

@@ -63,6 +63,10 @@ export class SetAsideTables {
     return [...problems.slice(0, MAX_LISTED_TABLES), ...more].join(' ');
   }
 
+  findProblem(oid: number): string | undefined {
+    return this.#tables.get(oid)?.problem;
+  }
+
   /** Returns the error with which the session ends. It is retriable if a table has been set aside. */
   onFailure(error: unknown, { config, plan, repairs, topics }: Session): unknown {
     if (!(error instanceof ConnectorFailure)) return error;
