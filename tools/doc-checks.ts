@@ -147,6 +147,7 @@ export function validateCommandLine(program: Command, words: readonly string[]):
     const word = words[at]!;
     if (/^(?:[A-Z…]+|--?[a-zA-Z-]+|…)$/.test(word)) return undefined;
     const next = command.commands.find((each) => each.name() === word || each.aliases().includes(word));
+    if (next === undefined && command.registeredArguments.length > 0) break;
     if (next === undefined) return `there is no command "${words.slice(0, at + 1).join(' ')}"`;
     command = next;
   }

@@ -312,7 +312,10 @@ export const COMMANDS: CommandTable = {
   },
   cdc: {
     summary: 'copy PostgreSQL tables into topics, and follow their changes',
-    add: async (parent) => (await import('./connect/cdc.ts')).addCdc(parent),
+    add: async (parent) => {
+      const cdc = (await import('./connect/cdc.ts')).addCdc(parent);
+      (await import('./connect/cdc-inspect.ts')).addCdcInspect(cdc);
+    },
   },
   connect: {
     summary: 'run and manage connectors for search engines, files and more',

@@ -109,9 +109,7 @@ function planConverter(
       planConverter(part, toConfigString(raw[delegate]), raw, options, errors, delegate),
     );
   }
-  const found = CONVERTERS.find(
-    (item) => item.name === name || item.classes.some((className) => matchesClassName(name, className)),
-  );
+  const found = findConverter(name);
   if (found === undefined) {
     const names = CONVERTERS.map((item) => item.name);
     const closest = closestName(name, [...names, ...CONVERTERS.flatMap((item) => item.classes)]);
@@ -129,6 +127,13 @@ function planConverter(
         "any user of the REST API could obtain the worker's password. Use USER_INFO.",
     );
   return (clock, kafkaCredentials) => found.open(config, { ...context, clock, kafkaCredentials });
+}
+
+/** Returns the converter that has this name, or that replaces this Java class. */
+export function findConverter(name: string): (typeof CONVERTERS)[number] | undefined {
+  return CONVERTERS.find(
+    (item) => item.name === name || item.classes.some((className) => matchesClassName(name, className)),
+  );
 }
 
 /** The delegate writes the values that are not bytes, such as heartbeats. */

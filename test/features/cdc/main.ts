@@ -18,6 +18,7 @@ const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }
   outbox: () => import('./outbox-cases.ts'),
   schemas: () => import('./schema-cases.ts'),
   commands: () => import('./command-cases.ts'),
+  verify: () => import('./verify-cases.ts'),
   docs: () => import('./docs-cases.ts'),
   fidelity: () => import('./fidelity-cases.ts'),
   servers: () => import('./server-cases.ts'),

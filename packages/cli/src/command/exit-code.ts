@@ -15,7 +15,8 @@ export const EXIT = {
   unreachable: 5,
   /**
    * A requested check failed: `topics apply --exit-code` found changes to make, `groups lag --max` found too
-   * much lag, `schemas check` found an incompatibility, or `schemas diff --exit-code` found a difference.
+   * much lag, `schemas check` found an incompatibility, or `schemas diff --exit-code` or `cdc verify` found a
+   * difference.
    */
   different: 6,
   /** Interrupted by Ctrl-C (128 + SIGINT, by shell convention). */

@@ -174,6 +174,7 @@ async function addLeaf(parent: Command, name: string, leaf: CommandLeaf): Promis
 function sortOptions(command: Command): void {
   const sortRank = (option: Option): number => (option.helpGroupHeading === undefined ? 0 : 1);
   (command.options as Option[]).sort((a, b) => sortRank(a) - sortRank(b));
+  for (const subcommand of command.commands) sortOptions(subcommand);
 }
 
 function addStub(parent: Command, name: string, entry: CommandEntry): void {

@@ -46,8 +46,8 @@ interface CdcOptions {
   readonly drop?: boolean;
 }
 
-export function addCdc(parent: Command): void {
-  addYesOption(clientCommand(parent, 'cdc'))
+export function addCdc(parent: Command): Command {
+  return addYesOption(clientCommand(parent, 'cdc'))
     .argument(
       '<url>',
       'the database, as in postgres://user@localhost/shop (env for the password: PGPASSWORD)',
@@ -131,7 +131,7 @@ function findLoginName(): string | undefined {
   }
 }
 
-function parseUrl(url: string): PostgresUrl {
+export function parseUrl(url: string): PostgresUrl {
   try {
     return parsePostgresUrl(url);
   } catch (error) {
@@ -220,7 +220,7 @@ async function watch(
   return running.status.connectors[0]!;
 }
 
-function toCommandTerms(message: string): string {
+export function toCommandTerms(message: string): string {
   return COMMAND_TERMS.reduce((text, [connector, command]) => text.replaceAll(connector, command), message);
 }
 

@@ -64,6 +64,8 @@ export interface SourceOffsets {
 export interface SourceTransactions {
   /** Returns the last committed offset, or undefined if there is none. */
   get(sourcePartition: SourcePartition): SourceOffset | undefined;
+  /** Like `get`, but includes what other processes have stored since, with a short delay. */
+  getLatest(sourcePartition: SourcePartition): unknown;
   /**
    * Creates a topic before its first record, so that consumers find it. Does nothing without
    * `topic.creation.default.partitions`, or if a transform could route the records elsewhere.

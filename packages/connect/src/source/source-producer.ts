@@ -136,6 +136,7 @@ export class SourceProducer {
         findClusterRegistry: () => this.#read(() => ClusterRegistry.find(kafka, scope.signal)),
         registries: [conversion.value, conversion.key].flatMap((converter) => converter?.registry ?? []),
         get: (partition) => committed.get(partition),
+        getLatest: (partition) => offsets.store.get(offsets.store.entry(connector, partition, null)[0]),
         findRecoveryPoints: () =>
           this.#read(async () => {
             const points = await findRecoveryPoints(kafka, scope.signal);

@@ -87,6 +87,7 @@ export interface TransformAliases {
 
 export type TransformChain = Transform & {
   readonly findEffect: (topic: string) => TransformEffect;
+  readonly appliesTo: (topic: string) => boolean;
   readonly hasEventRouter: boolean;
 };
 
@@ -132,21 +133,27 @@ export function planTransforms(
   };
   return Object.assign(chain, {
     findEffect: (topic: string) => findEffect(steps, topic),
+    appliesTo: (topic: string) => steps.some(({ selects }) => selects(createSample(topic))),
     hasEventRouter: steps.some(({ definition }) => definition === eventRouter),
   });
 }
 
 /** The predicates see a record that has a value and no headers. */
-function findEffect(steps: readonly Step[], topic: string): TransformEffect {
+function createSample(topic: string): DataRecord {
   const data = { schema: undefined, value: {} };
   const position = { partition: undefined, offset: undefined, timestamp: undefined };
-  let record: DataRecord = { topic, ...position, key: data, value: data, headers: [] };
+  return { topic, ...position, key: data, value: data, headers: [] };
+}
+
+function findEffect(steps: readonly Step[], topic: string): TransformEffect {
+  let record = createSample(topic);
+  const { key } = record;
   let effect: TransformEffect = 'keeps-keys';
   for (const { definition, changesKeys, selects, apply } of steps) {
     if (!selects(record)) continue;
     if (definition === eventRouter) return 'makes-events';
     if (TOPIC_ROUTERS.has(definition)) record = apply(record)!;
-    if (changesKeys || record.topic !== topic || record.key !== data) effect = 'changes-keys';
+    if (changesKeys || record.topic !== topic || record.key !== key) effect = 'changes-keys';
   }
   return effect;
 }

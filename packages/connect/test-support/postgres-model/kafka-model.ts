@@ -56,6 +56,7 @@ export class KafkaModel {
   connect(process: SourceProcess): SourceTransactions {
     return {
       get: (partition) => this.get(partition),
+      getLatest: (partition) => this.get(partition),
       createTopic: (topic) => Promise.resolve(void this.#openTopic(topic)),
       run: (body) => this.#run(process, body),
       findRecoveryPoints: () => Promise.resolve([]),

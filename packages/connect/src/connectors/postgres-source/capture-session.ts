@@ -32,6 +32,7 @@ import { RejectedEvents } from './outbox/rejected-events.ts';
 import type { CONFIG_DEF } from './postgres-source-configs.ts';
 import { checkColumnFilter, inspectDatabase } from './preflight.ts';
 import { Migrations } from './repair/migrations.ts';
+import { RepairRequests } from './repair/repair-requests.ts';
 import { Repairs } from './repair/repairs.ts';
 import { RepeatCheck } from './repair/repeat-check.ts';
 import { rejectRecord, type SetAsideTables } from './repair/set-aside-tables.ts';
@@ -89,6 +90,7 @@ export class CaptureSession {
   #states!: StoredStates;
   #filter!: ColumnFilter;
   #written!: WrittenPartitions;
+  #requests!: RepairRequests;
   #repeats!: RepeatCheck;
   #work!: SnapshotContext;
   #newOutboxes!: NewOutboxes;
@@ -174,6 +176,7 @@ export class CaptureSession {
         `The slot ${config.slot} is in use by the PostgreSQL process ${slot.activePid}.`,
       );
     this.#transactions = await this.#context.transactions();
+    this.#requests = new RepairRequests(this.#transactions, config.topicPrefix);
     this.#states = new StoredStates(this.#transactions, config.topicPrefix);
     const offset = this.#states.position;
     const stored = offset && parseOffset(offset);
@@ -471,6 +474,7 @@ export class CaptureSession {
           excluded: this.#filter.toOffset(),
         },
       );
+      this.#requests.acknowledge(tx);
       const { confirmableLsn } = this.#newOutboxes;
       invariant(events.records.length === 0, 'the position is ahead of the events that were sent');
       invariant(confirmableLsn <= position.lsn, 'the slot would be ahead of the position');
@@ -500,6 +504,7 @@ export class CaptureSession {
     await this.#newOutboxes.catchUp();
     repairs.checkTopics(await topics.describe(repairs.topicNames));
     repairs.onLosses(await this.#written.findLosses('running'), position.lsn);
+    this.#requests.apply(this.#work.plan);
     this.#status.setAside.check(this.#work.plan);
   }
 }

@@ -223,7 +223,9 @@ function addReadEndpoints(endpoints: Endpoints, authorize: Authorize): void {
       const mask = (text: string): string => maskText(text, config, definitions ?? []);
       const capture = status?.tasks[0]?.capture;
       const tables =
-        capture?.tables.map((table) => ({ ...table, reason: table.reason && mask(table.reason) })) ?? [];
+        capture?.tables.map((table) =>
+          table.reason === undefined ? table : { ...table, reason: mask(table.reason) },
+        ) ?? [];
       const toStatus = ({ worker_id, trace, warning, ...reported }: z.infer<typeof WorkerState>) => ({
         state: taskState(reported),
         worker: worker_id ?? null,

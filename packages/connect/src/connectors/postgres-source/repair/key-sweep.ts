@@ -68,6 +68,14 @@ export class KeySweep implements Disposable {
     }
   }
 
+  /** Adds keys that are given as JSON. It skips those that do not match the schema, as after a migration. */
+  addTexts(texts: readonly string[]): void {
+    for (const json of texts) {
+      const text = this.#toText(parseJson(json));
+      if (text !== undefined) this.#add.run(text, 0);
+    }
+  }
+
   endTopic(): void {
     this.#advance('reading-topic', 'reading-table');
   }

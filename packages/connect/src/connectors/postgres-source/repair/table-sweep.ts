@@ -98,6 +98,7 @@ export class TableSweep implements Disposable {
       if (!(error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED')) throw error;
       repairs.reportMissingDeletes(table, 'denied');
     }
+    this.#keys.addTexts(this.pending.extraKeys ?? []);
     this.#keys.endTopic();
     if (this.#keys.unreadableKeys > 0) repairs.reportMissingDeletes(table, 'unreadable');
     const extent = (await topics.describe([topic])).topics.get(topic);

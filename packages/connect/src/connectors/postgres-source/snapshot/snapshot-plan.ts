@@ -27,6 +27,8 @@ export interface PendingTable {
   repair?: 'deleting' | 'copying' | 'rekeying' | undefined;
   /** True if the source copies the table because it is new. It would do so again if the log lost the copy. */
   isFirstCopy?: boolean | undefined;
+  /** Keys that only a replica has, as JSON. The repair treats them as keys of the topic. */
+  extraKeys?: readonly string[] | undefined;
   /** True if the copy follows a migration, so that its rate is limited. */
   isThrottled?: boolean | undefined;
   /** The number of rows that have been published. */
@@ -353,6 +355,7 @@ export class SnapshotPlan {
     const isEmptied = table.isThrottled === true && !this.#config.skippedOperations.includes('t');
     if (table.replaces !== true || isEmptied) table.repair = next;
     table.replaces = undefined;
+    table.extraKeys = undefined;
     this.isChanged = true;
   }
 

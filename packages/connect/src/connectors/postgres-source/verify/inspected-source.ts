@@ -1,0 +1,67 @@
+// Gives a command the config, the converters and the table formats of a source, without running it.
+
+import type { Clock } from '@moldau/runtime';
+import type { KafkaCredentials } from '@moldau/schemas/client/kafka-credentials';
+import type { RawConfig } from '../../../config/parse-config.ts';
+import { trustedAccess } from '../../../connector-access.ts';
+import { planConnectors } from '../../../connector-plan.ts';
+import { ConnectorFailure } from '../../../connector.ts';
+import type { Conversion } from '../../../conversion.ts';
+import { CaptureConfig } from '../capture-config.ts';
+import type { ColumnFilter } from '../column-filter.ts';
+import { TableFormat } from '../events/table-format.ts';
+import { SHORT_NAME, type SourceConfigs } from '../postgres-source-configs.ts';
+import type { Table } from '../server/catalog.ts';
+import { type Connection, Server } from '../server/connection.ts';
+import type { Catalog } from '../server/database.ts';
+import type { PublicationState } from '../server/publication.ts';
+import { createCatalog } from '../server/sql-database.ts';
+
+export interface InspectedSource extends Disposable {
+  readonly config: CaptureConfig;
+  readonly conversion: Conversion;
+  readonly server: Server;
+  readonly connection: Connection;
+  readonly catalog: Catalog;
+  readonly publication: PublicationState;
+  createFormat(table: Table, filter: ColumnFilter): TableFormat;
+}
+
+/** @throws ConfigError, ConnectorFailure or RetriableError */
+export async function openInspectedSource(
+  raw: RawConfig,
+  clock: Clock,
+  credentials?: KafkaCredentials,
+): Promise<InspectedSource> {
+  const [planned] = await planConnectors({ cdc: raw }, { access: trustedAccess(process.env, []) });
+  if (planned?.definition.name !== SHORT_NAME)
+    throw new ConnectorFailure(`"connector.class" must select ${SHORT_NAME}.`);
+  const config = new CaptureConfig(planned.config as SourceConfigs);
+  using cleanup = new DisposableStack();
+  const server = cleanup.use(new Server(config, undefined));
+  const connection = await server.connect();
+  const catalog = createCatalog(connection, config);
+  const { moneyScale } = await catalog.readServerState();
+  const publication = await catalog.inspectPublication();
+  const problems = [...publication.problems, ...publication.unmatched.map(({ message }) => message)];
+  if (problems.length > 0) throw new ConnectorFailure(problems.join('\n'));
+  const conversion = planned.conversion(clock, credentials);
+  const options = {
+    config,
+    formats: { ...config.configs, moneyScale },
+    canResend: () => false,
+    hasEvents: () => false,
+    onDiscarded: () => {},
+  };
+  const owned = cleanup.move();
+  return {
+    config,
+    conversion,
+    server,
+    connection,
+    catalog,
+    publication,
+    createFormat: (table, filter) => new TableFormat(table, { ...options, filter }),
+    [Symbol.dispose]: () => owned.dispose(),
+  };
+}
