@@ -43,7 +43,7 @@ export class TopicRows {
   /** The numbers of values that the converter has read as events, and of those that it has not. */
   readonly values = { readable: 0, unreadable: 0 };
   readonly #options: TopicRowsOptions;
-  /** A truncate event is in partition 0, which is read first. It also removes the older rows of the others. */
+  /** A truncate event is in partition 0, which is read first. It also applies to the others. */
   #truncatedAtMs = -Infinity;
 
   constructor(options: TopicRowsOptions) {

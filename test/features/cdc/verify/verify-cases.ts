@@ -5,9 +5,9 @@ import { readFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { type RawConfig, startConnectors } from '@moldau/connect';
 import type { TableVerdict } from '@moldau/connect/cdc';
-import { COLUMN_TYPES, PREREQUISITES, quote } from './column-types.ts';
-import { CLI } from './command-cases.ts';
-import { type CaseTable, type Fixture, WITH_SCHEMAS } from './fixture.ts';
+import { COLUMN_TYPES, PREREQUISITES, quote } from '../column-types.ts';
+import { CLI } from '../command-cases.ts';
+import { type CaseTable, type Fixture, WITH_SCHEMAS } from '../fixture.ts';
 
 const NO_CONVERTERS = { 'key.converter': undefined, 'value.converter': undefined };
 
@@ -38,7 +38,7 @@ export const CASES: CaseTable = {
     await f.events('orders', 1);
     await f.replicate(schema, ['orders'], NO_CONVERTERS);
     const guide = readFileSync(
-      new URL('../../../docs/guides/connect/verifying-tables.md', import.meta.url),
+      new URL('../../../../docs/guides/connect/verifying-tables.md', import.meta.url),
       'utf8',
     )
       .replaceAll('postgres://localhost/shop', f.postgres.url(f.name))
