@@ -207,16 +207,19 @@ void describe('@moldau/client', () => {
   });
 
   void it('rejects an unknown option of a queue', async () => {
-    await assertRejects(client.queue(kafka, 'jobs'), {
-      add: [
-        [1, BAD],
-        [1, { retry: BAD }],
-      ],
-      addMany: [[[BAD]]],
-      wait: [['id', BAD]],
-      cancel: [['id', BAD]],
-      work: [[noop, BAD]],
-    });
+    await assertRejects<Pick<client.Queue, 'add' | 'addMany' | 'wait' | 'cancel' | 'work'>>(
+      client.queue(kafka, 'jobs'),
+      {
+        add: [
+          [1, BAD],
+          [1, { retry: BAD }],
+        ],
+        addMany: [[[BAD]]],
+        wait: [['id', BAD]],
+        cancel: [['id', BAD]],
+        work: [[noop, BAD]],
+      },
+    );
   });
 
   void it('rejects an unknown option of a share consumer', async () => {

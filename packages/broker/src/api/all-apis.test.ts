@@ -164,7 +164,7 @@ const REQUESTS: Readonly<Record<string, RequestBuilder>> = {
   DescribeAcls: () => ({ ...MATCH_ALL_ACLS, patternTypeFilter: 1 }),
   AlterMirror: () => ({ name: 'old', operation: 'promote', timeoutMs: 1000 }),
   DescribeMirrors: () => ({ includePartitions: true }),
-  UpdateJobs: () => ({ topic: 'jobs.ids' }),
+  UpdateJobs: ({ topic }) => ({ topic }),
   DescribeActivity: () => ({
     includeTopics: true,
     includeGroups: true,
@@ -411,6 +411,8 @@ const EXPECTED_ERRORS: Readonly<Record<string, readonly string[]>> = {
   StreamsGroupTopologyDescriptionUpdate: ['UNSUPPORTED_VERSION'],
   UnregisterBroker: ['BROKER_ID_NOT_REGISTERED'],
   UnregisterController: ['CONTROLLER_ID_NOT_REGISTERED'],
+  // The topic does not store job ids.
+  UpdateJobs: ['INVALID_CONFIG'],
   WriteShareGroupState: ['NOT_COORDINATOR'],
 };
 

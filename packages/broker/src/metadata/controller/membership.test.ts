@@ -45,6 +45,20 @@ describe('a membership change', () => {
     assert.deepEqual(back, { leader: 1, leaderEpoch: 2, replicas: [1, 0], isr: [1, 0] });
   });
 
+  it("keeps a queue's priorities on one broker", () => {
+    let image = withReplicas([2]);
+    const created = { kind: 'topic-created', internal: false, partitions: partitions(image) } as const;
+    const configs = { 'moldau.share.priority': '1' };
+    image = applyChanges(
+      image,
+      ['t.high', 't.low'].map((name) => ({ ...created, name, id: name, configs })),
+    );
+    for (const count of [2, 1, 3]) {
+      image = withBrokers(image, count);
+      assert.equal(new Set([...image.topics.values()].map((topic) => topic.partitions[0]!.leader)).size, 1);
+    }
+  });
+
   it('keeps the current leader if rebalancing is disabled', () => {
     const image = withBrokers(withReplicas([1, 0]), 1);
     const [back] = partitions(

@@ -9,6 +9,8 @@
 // - If no replica is live, the partition gets new replicas.
 // - A new broker that leads fewer partitions than the target count takes partitions from the busiest brokers.
 //   A new broker that leads more hands the excess to the least loaded brokers.
+// - A queue's priority topics move with its main topic, because a broker can order only what it leads. They
+//   do not count as load.
 // - Replicas leave the ISR while their broker is down and rejoin when it returns.
 //
 // Only new brokers trigger balancing. A placement chosen by an administrator is kept as long as the brokers
@@ -24,7 +26,7 @@
 //   being absent. This fences in-flight writes from the broker's previous process.
 // - No more partitions move than the balancing requires.
 import type { MetadataChange } from '../../metadata-image/change.ts';
-import type { BrokerImage, MetadataImage, PartitionImage } from '../../metadata-image/image.ts';
+import type { BrokerImage, MetadataImage, PartitionImage, TopicImage } from '../../metadata-image/image.ts';
 import { chooseReplicas, interleaveRacks } from './replica-placement.ts';
 
 /**
@@ -55,7 +57,11 @@ export function planMembershipChange(
   const changes: MetadataChange[] = [{ kind: 'brokers-set', brokers }];
   // With no live broker, keep the recorded leaders. They are replaced when the next broker starts.
   if (brokers.length === 0) return changes;
-  const assignments = assignLeaders(image, brokers, options);
+  const { balanced = [], following = [] } = Object.groupBy(image.topics.values(), ({ name }) =>
+    findMainTopic(image, name) === undefined ? 'balanced' : 'following',
+  );
+  const assigned = assignLeaders(image, balanced, brokers, options);
+  const assignments = assigned.concat(followMainTopics(image, following, assigned));
   const liveIds = new Set(brokers.map(({ id }) => id));
   for (const { topic, index, before, leader, replicas } of assignments) {
     const sameLeader = leader === before.leader && image.brokers.has(leader);
@@ -236,17 +242,40 @@ function decrement(counts: Map<number, number>, id: number): void {
   else counts.set(id, left);
 }
 
+/** Returns the main topic of a queue, if `topic` has another priority of that queue. */
+function findMainTopic({ topics, topicConfigs }: MetadataImage, topic: string): string | undefined {
+  const hasPriority = (name: string): boolean =>
+    topicConfigs.get(name)?.has('moldau.share.priority') === true;
+  if (!hasPriority(topic)) return undefined;
+  const main = topic.replace(/\.(high|low)$/, '');
+  return topics.has(main) && !hasPriority(main) ? main : undefined;
+}
+
+function followMainTopics(
+  image: MetadataImage,
+  topics: readonly TopicImage[],
+  assigned: readonly LeaderAssignment[],
+): LeaderAssignment[] {
+  if (topics.length === 0) return [];
+  const byTopic = Map.groupBy(assigned, ({ topic }) => topic);
+  return topics.flatMap(({ name, partitions }) => {
+    const main = byTopic.get(findMainTopic(image, name)!)!;
+    return partitions.map((before, index) => ({ ...main[index % main.length]!, topic: name, index, before }));
+  });
+}
+
 function assignLeaders(
   image: MetadataImage,
+  topics: readonly TopicImage[],
   brokers: readonly BrokerImage[],
   { rebalance = true, newcomers }: MembershipChangeOptions,
 ): readonly LeaderAssignment[] {
   const rackOrder = interleaveRacks(brokers);
-  const total = [...image.topics.values()].reduce((sum, topic) => sum + topic.partitions.length, 0);
+  const total = topics.reduce((sum, topic) => sum + topic.partitions.length, 0);
   const balancer = new LeaderBalancer(brokers, total);
   const assignments: LeaderAssignment[] = [];
   const leaderless: LeaderAssignment[] = [];
-  for (const { name, partitions } of image.topics.values()) {
+  for (const { name, partitions } of topics) {
     for (const [index, before] of partitions.entries()) {
       const leader = findRetainedLeader(before, balancer, rebalance);
       // If the preferred leader is live but does not lead, make the current leader the preferred leader.
