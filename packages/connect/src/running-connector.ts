@@ -14,7 +14,7 @@ import { whenAborted } from './sink/partition-pipeline.ts';
 import { toBufferingWriter } from './sink/direct-writer.ts';
 import { isRetriableKafkaError, errorMessage, asSentence } from './sink/retry.ts';
 import { sinkGroupId } from './sink/sink-config.ts';
-import { type RewindReport, rewindWarning } from './sink/rewind-warning.ts';
+import { rewindWarning } from './sink/rewind-warning.ts';
 import { SinkTask } from './sink/sink-task.ts';
 import type { OffsetsTopic } from './source/source-offsets.ts';
 import { SourceProducer, toTransactionalId } from './source/source-producer.ts';
@@ -226,7 +226,7 @@ async function openSink(
           restoreError ??
           tasks.find((task) => task.stallReason !== undefined)?.stallReason,
       ),
-      ...describeRewinds(tasks.flatMap((task) => task.logRewinds)),
+      ...describeWarning(tasks),
       records: sum((task) => task.counts.records),
       skipped: sum((task) => task.counts.skipped),
       deadLetters: sum((task) => task.counts.deadLetters),
@@ -235,9 +235,11 @@ async function openSink(
   };
 }
 
-function describeRewinds(reports: readonly RewindReport[]): Pick<ConnectorStatus, 'warning'> {
-  const warning = rewindWarning(reports);
-  return warning === undefined ? {} : { warning };
+function describeWarning(tasks: readonly SinkTask[]): Pick<ConnectorStatus, 'warning'> {
+  const rewinds = rewindWarning(tasks.flatMap((task) => task.logRewinds));
+  const [missedDeletes] = tasks.flatMap((task) => task.missedDeletes ?? []);
+  const warnings = [rewinds, missedDeletes].filter((text) => text !== undefined);
+  return warnings.length === 0 ? {} : { warning: warnings.join(' ') };
 }
 
 /** Makes each call of a sink's writers run in `scope`. */

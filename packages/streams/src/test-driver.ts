@@ -232,6 +232,7 @@ class Driver {
       // A test may use any timestamps.
       maxTimestampLead: Infinity,
       topicLimits: new Map(),
+      compactionLags: new Map(),
       links,
       backfills: new Map(),
       openStore: (name: string, partition: number) => this.#state.open(name, partition),

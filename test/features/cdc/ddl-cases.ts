@@ -97,7 +97,7 @@ export const CASES: CaseTable = {
 
   async 'a missing outbox table and compacted truncates are rejected at the start'(f) {
     await assert.rejects(
-      f.verify({ 'topic.creation.default.cleanup.policy': 'compact' }),
+      f.verify({ 'topic.creation.default.cleanup.policy': 'compact', 'whole.table.topics': false }),
       /skipped.operations/,
     );
     await f.launch({ 'outbox.topics': 'a', 'outbox.table': 'public.outbox' });

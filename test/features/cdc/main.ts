@@ -9,6 +9,7 @@ const PARTS: Readonly<Record<string, () => Promise<{ readonly CASES: CaseTable }
   ddl: () => import('./ddl-cases.ts'),
   configs: () => import('./config-cases.ts'),
   migrations: () => import('./migration-cases.ts'),
+  topics: () => import('./topic-cases.ts'),
   safety: () => import('./safety-cases.ts'),
   repair: () => import('./repair-cases.ts'),
   recovery: () => import('./recovery-cases.ts'),

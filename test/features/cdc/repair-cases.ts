@@ -61,7 +61,7 @@ export const CASES: CaseTable = {
 
   async 'a repair survives restarts beside a writer, and deletes no row that exists'(f) {
     const topic = `${f.name}.public.t`;
-    await f.kafka.admin.topics.create({ topic, partitions: 3 });
+    await f.kafka.admin.topics.create({ topic, partitions: 3, configs: { 'retention.ms': -1 } });
     await f.sql(`${TABLE}; insert into t select generate_series(1, 6000), 0`);
     await f.start();
     await f.loseChanges('delete from t where id % 2 = 0; update t set v = 1 where id % 3 = 0');
@@ -136,6 +136,7 @@ export const CASES: CaseTable = {
       predicates: 'outbox',
       'predicates.outbox.type': 'TopicNameMatches',
       'predicates.outbox.pattern': '.*outbox',
+      'topic.creation.default.cleanup.policy': 'delete',
     };
     await f.start(config);
     await f.kafka.admin.topics.empty(`${f.name}.public.t`);

@@ -14,7 +14,7 @@ export const CASES: CaseTable = {
     await f.sql("insert into t values (1, 'x', 'new'); update t set v = 'changed' where a = 1");
     await f.sql('begin; delete from t; rollback');
     await f.sql('update t set a = 2 where a = 1; delete from t where a = 0; truncate t');
-    const events = await f.events('t', 9);
+    const events = await f.events('t', 10);
     assert.deepEqual(events.map(brief), [
       'rx/0',
       'cx/1',
@@ -24,7 +24,8 @@ export const CASES: CaseTable = {
       'cx/2',
       'dx/0',
       '-x/0',
-      't',
+      'dx/2',
+      '-x/2',
     ]);
     assert.deepEqual(events[5]!.value.after, { a: 2, b: 'x', v: 'changed' });
     assert.equal(events[5]!.record.headers.text('__debezium.oldkey'), '{"b":"x","a":1}');
@@ -118,7 +119,7 @@ export const CASES: CaseTable = {
       alter table t alter doc set storage external, alter data set storage external, alter j set storage external, alter list set storage external`;
     await f.useOwnServer();
     await f.sql(schema);
-    await f.start(WITH_SCHEMAS);
+    await f.start({ ...WITH_SCHEMAS, 'whole.table.topics': false });
     const replica = await f.replicate(schema, ['t']);
     await f.sql(`insert into t select i, 0, ${LARGE}, ${LARGE}::bytea, to_jsonb(${LARGE}), array_fill(i, array[2000]), array_fill(0.5, array[1536])
       from generate_series(1, 4) i; insert into t (id, doc) values (9, '__debezium_unavailable_value')`);

@@ -17,6 +17,7 @@ export { SupervisedLoop } from '../service/supervised-loop.ts';
 // State topics.
 export { createTopicIfMissing, ensureStateTopic } from '../service/ensure-state-topic.ts';
 export { PartitionCursor, recordsOf, StaleStateError, type StateBatch } from '../service/partition-cursor.ts';
+export { canMissTombstones, describeCleanup } from '../service/topic-cleanup.ts';
 export { StateReader } from '../service/state-reader.ts';
 export { type Leader, StateTopic } from '../service/state-topic.ts';
 

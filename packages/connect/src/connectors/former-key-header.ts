@@ -4,6 +4,8 @@
 import type { SinkRecord } from '../sink/writer-api.ts';
 
 export const FORMER_KEY_HEADER = '__moldau.formerkey';
+/** A JSON array: the former key and, if a row matches it, that row's former and current key columns. */
+export const KEY_VALUES_HEADER = '__moldau.keyvalues';
 
 /**
  * - `reencoded`: a row has the same key in other bytes, for example with another schema id.

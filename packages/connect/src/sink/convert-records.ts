@@ -14,6 +14,9 @@ import type { Transform } from '../transforms/transform.ts';
 import type { RejectedRecord } from './dead-letters.ts';
 import type { ConvertedBatch } from './partition-pipeline.ts';
 
+/** On a tombstone of the PostgreSQL source, the value of its delete event, which compaction removes first. */
+export const DELETE_HEADER = '__moldau.delete';
+
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
@@ -46,12 +49,15 @@ export async function convertRecords(
       stage = 'VALUE_CONVERTER';
       const maybeValue = read(valueConverter, record.value, record.topic);
       const value = maybeValue instanceof Promise ? await maybeValue : maybeValue;
+      const isLoneTombstone = record.value === null && converted.at(-1)?.offset !== record.offset - 1;
+      const event = isLoneTombstone ? record.headers.get(DELETE_HEADER) : undefined;
+      const deleteEvent = event && (await read(valueConverter, event, record.topic));
       stage = 'TRANSFORMATION';
       const output =
         transform === undefined
           ? sinkRecord(record, key, value)
           : applyTransform(record, key, value, transform);
-      if (output !== undefined) converted.push(output);
+      if (output !== undefined) converted.push(deleteEvent ? { ...output, deleteEvent } : output);
     } catch (error) {
       if (error instanceof RetriableError || error instanceof ConnectorFailure) throw error;
       rejected.push({ record: toRawRecord(record), reason: error, stage });

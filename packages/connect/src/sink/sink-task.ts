@@ -16,7 +16,7 @@
 
 import type { Consumer, FetchedRecords, Kafka, Logger, OwnedPartition, TopicPartition } from '@moldau/client';
 import type { OffsetResetMessage as OffsetReset } from '@moldau/client/diagnostics';
-import { hasMoved, type SupervisedLoop } from '@moldau/client/service';
+import { canMissTombstones, hasMoved, type SupervisedLoop } from '@moldau/client/service';
 import { partitionKey, sleep } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import { RewindError, RetriableError, type RetryPolicy } from '../connector.ts';
@@ -76,6 +76,8 @@ const LOG_INTERVAL_MS = 60_000;
 const FLUSH_FRACTION = 0.6;
 
 export class SinkTask {
+  /** Set if the sink keeps a replica, and has resumed so late that its topic can lack tombstones. */
+  missedDeletes: string | undefined;
   readonly #options: SinkTaskOptions;
   readonly #consumer: RawConsumer;
   readonly #pipelines = new Map<string, PartitionPipeline>();
@@ -330,7 +332,10 @@ export class SinkTask {
     const pipeline = new PartitionPipeline({
       partition,
       startOffset,
-      open: (signal) => this.#follower.open({ topic, partition: number }, signal),
+      open: async (signal) => {
+        if (this.#options.writer.undoesInserts === true) await this.#checkForMissedDeletes(partition, signal);
+        return await this.#follower.open({ topic, partition: number }, signal);
+      },
       retryOptions: this.#retryOptions(name),
       deadLetters: this.#deadLetters,
     });
@@ -350,6 +355,28 @@ export class SinkTask {
       void this.#checkBufferedRecords(pipeline);
     }
     this.#checkForLostInserts(this.#consumer.assignment);
+  }
+
+  async #checkForMissedDeletes({ topic, partition }: TopicPartition, signal: AbortSignal): Promise<void> {
+    const { kafka, name, config, logger } = this.#options;
+    const group = sinkGroupId(name, config['group.id']);
+    try {
+      const [commit] = await kafka.admin.groups.committed(group, {
+        partitions: [{ topic, partition }],
+        signal,
+      });
+      const place = { topic, partition, offset: commit?.offset ?? 0 };
+      if (!(await canMissTombstones(kafka, place, { nowMs: kafka.cluster.clock.now(), signal }))) return;
+      logger.warn(
+        { event: 'sink.deletes_missed', ...place },
+        'compaction can have removed unread tombstones',
+      );
+    } catch (cause) {
+      throw new RetriableError(errorMessage(cause), { cause });
+    }
+    this.missedDeletes =
+      `The destination can keep deleted rows, because compaction can have removed tombstones of ${topic} ` +
+      "that the sink had not read. Empty the destination, and reset the sink's offsets.";
   }
 
   #checkForLostInserts(partitions: readonly TopicPartition[]): void {

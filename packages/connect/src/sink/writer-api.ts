@@ -1,7 +1,7 @@
 // The part of the connector SDK through which a sink receives records: the writers that its `open` returns.
 
 import type { Headers, TopicPartition } from '@moldau/client';
-import type { DataSchema } from '@moldau/schemas/data/schema';
+import type { Data, DataSchema } from '@moldau/schemas/data/schema';
 
 /** A record that a sink writes to its destination. */
 export interface SinkRecord extends TopicPartition {
@@ -22,6 +22,8 @@ export interface SinkRecord extends TopicPartition {
   readonly keySchema?: DataSchema | undefined;
   readonly valueSchema?: DataSchema | undefined;
   readonly headers: Headers;
+  /** For a tombstone of the PostgreSQL source, its delete event, if compaction can have removed it. */
+  readonly deleteEvent?: Data | undefined;
 }
 
 /** Marks a record as permanently unwritable. The record is then handled according to errors.tolerance. */

@@ -27,6 +27,8 @@ export interface SourceRecord {
   readonly isSerialized?: boolean;
   /** Replaces the converted key, for example to delete a key that has an earlier schema. */
   readonly keyBytes?: Uint8Array;
+  /** For a tombstone, the name of a header that gets the converted value of the record before it. */
+  readonly previousValueHeader?: string | undefined;
   /**
    * True if the external system changes the schemas on its own, as a database does in a migration. If a
    * subject rejects such a schema, the converter sets its compatibility to NONE, unless a user has set one.
@@ -118,6 +120,8 @@ export interface RecoveryPoint {
 
 /** Lets a source repair its topics. The asynchronous methods throw RetriableError or KafkaError. */
 export interface SourceTopics {
+  /** Applies to the following records of this session. */
+  setLayout(topic: string, layout: TopicLayout): void;
   /** Returns the bytes that the key converter writes for the key of a table. */
   encodeKey(topic: string, schema: DataSchema, key: unknown): Promise<Uint8Array | null>;
   findTransformEffect(topic: string): TransformEffect;
@@ -136,6 +140,13 @@ export interface SourceTopics {
    * @returns undefined if the source may not read the topic, or if that would take too long
    */
   findCommitted(topic: string, starts: ReadonlyMap<number, number>): Promise<CommittedRange[] | undefined>;
+}
+
+export interface TopicLayout {
+  /** The configs with which the topic is created, unless `topic.creation` sets its policy or retention. */
+  readonly retention: Readonly<Record<string, string>>;
+  /** Keys are hashed to at most this many partitions. Default: all. */
+  readonly keyPartitions: number | undefined;
 }
 
 /** The first and the last record of a producer in a partition. */
@@ -175,6 +186,8 @@ export interface TopicExtents {
 
 /** The offsets are sums over all partitions. */
 export interface TopicExtent {
+  /** Undefined if the source may not describe the topic's configs. */
+  readonly cleanup?: { readonly compacts: boolean; readonly expires: boolean } | undefined;
   readonly partitions: number;
   readonly id: string | undefined;
   readonly startOffset: number;

@@ -18,7 +18,7 @@ import {
   type Transaction,
   type TransactionalProducer,
 } from '@moldau/client';
-import { createTopicIfMissing } from '@moldau/client/service';
+import { createTopicIfMissing, partitionForKey } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { toTopicRecord } from '../compacted-topic.ts';
@@ -30,6 +30,7 @@ import type {
   SourceTopics,
   SourceTransaction,
   SourceTransactions,
+  TopicLayout,
   WrittenRecord,
 } from './source-api.ts';
 import type { Conversion } from '../conversion.ts';
@@ -46,6 +47,7 @@ import {
   type SerializedRecord,
   serializeKey,
   serializeRecord,
+  withPreviousValue,
 } from './source-record.ts';
 import { checkRecords, describeExtents, findCommitted, readKeys } from './source-topics.ts';
 import type { SourceWrites } from './source-writes.ts';
@@ -87,6 +89,7 @@ export class SourceProducer {
   readonly #knownTopics = new Set<string>();
   /** See `findOrigin`. */
   readonly #origins = new Map<string, { readonly topic: string | undefined; readonly bytes: number }>();
+  readonly #layouts = new Map<string, TopicLayout>();
   readonly #rejecting = new RejectingTopics();
   #producer: TransactionalProducer | undefined;
   #producerId = -1;
@@ -103,6 +106,7 @@ export class SourceProducer {
     return writes.run(async () => {
       await this.close();
       this.#knownTopics.clear();
+      this.#layouts.clear();
       const producer = (this.#producer = kafka.producer({
         transactionalId,
         compression: config['producer.override.compression.type'] ?? 'none',
@@ -165,6 +169,7 @@ export class SourceProducer {
   #openTopics(): SourceTopics {
     const { kafka, conversion, scope } = this.#options;
     return {
+      setLayout: (topic, layout) => void this.#layouts.set(topic, layout),
       findTransformEffect: (topic) => conversion.transform?.findEffect(topic) ?? 'keeps-keys',
       findOrigin: (topic) => this.#origins.get(topic)?.topic,
       describe: (topics) => this.#read(() => describeExtents(kafka, topics, scope.signal)),
@@ -330,8 +335,11 @@ export class SourceProducer {
       if (serialized === undefined) continue;
       let batch = byTopic.get(serialized.topic);
       if (batch === undefined) byTopic.set(serialized.topic, (batch = { records: [], fallbacks: new Map() }));
-      batch.records.push(serialized.record);
-      if (record.fallback !== undefined) batch.fallbacks.set(serialized.record, record.fallback);
+      let sent = this.#place(serialized);
+      if (record.previousValueHeader !== undefined)
+        sent = withPreviousValue(sent, batch.records.at(-1), record.previousValueHeader);
+      batch.records.push(sent);
+      if (record.fallback !== undefined) batch.fallbacks.set(sent, record.fallback);
     }
     return byTopic;
   }
@@ -342,10 +350,18 @@ export class SourceProducer {
       this.#origins.set(routed.topic, { topic, bytes });
   }
 
+  #place({ topic, record }: SerializedRecord): SerializedRecord['record'] {
+    const limit = this.#layouts.get(topic)?.keyPartitions;
+    if (limit === undefined || record.key === null || record.partition !== undefined) return record;
+    // The topic can have been created again with fewer partitions.
+    const existing = this.#options.kafka.cluster.image.topics.get(topic)?.partitions.length || limit;
+    return { ...record, partition: partitionForKey(record.key, Math.min(limit, existing)) };
+  }
+
   /** Creates a missing topic, if the source is configured to (KIP-158). */
   async #createTopic(topic: string): Promise<void> {
     const { kafka, config } = this.#options;
-    const spec = specifyTopic(config, topic);
+    const spec = specifyTopic(config, topic, this.#layouts.get(topic)?.retention);
     if (spec !== undefined) await createTopicIfMissing(kafka, spec);
     if (this.#knownTopics.size === MAX_KNOWN_TOPICS) this.#knownTopics.clear();
     this.#knownTopics.add(topic);

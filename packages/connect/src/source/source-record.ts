@@ -48,6 +48,7 @@ const RECORD_RULES: OptionRules<SourceRecord> = {
   partition: true,
   isSerialized: 'boolean',
   keyBytes: true,
+  previousValueHeader: true,
   hasExternalSchemas: 'boolean',
   fallback: true,
 };
@@ -105,6 +106,18 @@ export function serializeRecord(
   return value instanceof Promise
     ? value.then((bytes) => toSerialized(output, key, bytes))
     : toSerialized(output, key, value);
+}
+
+/** Adds the value of the previous record to a tombstone, if that record has the same key. */
+export function withPreviousValue(
+  tombstone: SerializedRecord['record'],
+  previous: SerializedRecord['record'] | undefined,
+  header: string,
+): SerializedRecord['record'] {
+  const { key, value, headers = [] } = tombstone;
+  if (value !== null || !key || !previous?.key || !previous.value) return tombstone;
+  if (Buffer.compare(key, previous.key) !== 0) return tombstone;
+  return { ...tombstone, headers: [...toHeaderPairs(headers), [header, previous.value]] };
 }
 
 /** Converts a key whose schema is external, without the transforms. */

@@ -5,7 +5,7 @@
 import type { Kafka } from '@moldau/client';
 import type { TopicDescription } from '@moldau/client/admin';
 import { fetchPartition } from '@moldau/client/cluster';
-import { recordsOf, StateReader } from '@moldau/client/service';
+import { describeCleanup, recordsOf, StateReader } from '@moldau/client/service';
 import { ErrorCode } from '@moldau/protocol';
 import type { AbortedTransaction } from '@moldau/protocol/messages/fetch';
 import {
@@ -54,10 +54,16 @@ export async function describeExtents(
   const starts = await listOffsets(kafka, described, 'earliest', signal);
   const ends = await listOffsets(kafka, described, 'latest', signal);
   const sum = (offsets: readonly number[] = []): number => offsets.reduce((total, each) => total + each, 0);
+  const cleanups = await describeCleanup(
+    kafka,
+    described.map(({ name }) => name),
+    signal,
+  );
   const topics = new Map<string, TopicExtent>();
   for (const { name, id, partitions } of described)
     topics.set(name, {
       id,
+      cleanup: cleanups.get(name),
       partitions: partitions.length,
       startOffset: sum(starts.get(name)),
       endOffset: sum(ends.get(name)),

@@ -17,14 +17,20 @@ type TopicSpec = Parameters<typeof createTopicIfMissing>[1];
 
 const PREFIX = 'topic.creation.';
 const INHERITED = ['partitions', 'replication.factor', 'max.message.bytes'] as const;
+const RETENTION_CONFIGS = ['cleanup.policy', 'retention.ms', 'retention.bytes'];
 const NOT_TOPIC_CONFIGS = new Set(['include', 'exclude', 'partitions', 'replication.factor']);
 
 /**
  * Returns how to create a topic, or undefined if the source does not create topics.
  *
  * @param config also has the configs of `defineTopicGroups`
+ * @param retention the defaults of a topic whose group has none of RETENTION_CONFIGS
  */
-export function specifyTopic(config: SourceConfig, topic: string): TopicSpec | undefined {
+export function specifyTopic(
+  config: SourceConfig,
+  topic: string,
+  retention: Readonly<Record<string, string>> = {},
+): TopicSpec | undefined {
   if (config['topic.creation.default.partitions'] === undefined) return undefined;
   const valuesOf = (group: string): Map<string, unknown> => {
     const prefix = `${PREFIX}${group}.`;
@@ -45,6 +51,7 @@ export function specifyTopic(config: SourceConfig, topic: string): TopicSpec | u
   const partitions = Number(values.get('partitions'));
   const replicationFactor = Number(values.get('replication.factor') ?? -1);
   const configs = [...values].filter(([name]) => !NOT_TOPIC_CONFIGS.has(name));
+  if (!RETENTION_CONFIGS.some((name) => values.has(name))) configs.unshift(...Object.entries(retention));
   return {
     topic,
     ...(partitions >= 0 && { partitions }),

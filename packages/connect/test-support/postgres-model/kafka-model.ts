@@ -4,7 +4,7 @@
 // Invariant: the records and the offsets of a transaction appear together, or not at all.
 
 import assert from 'node:assert/strict';
-import { crc32 } from 'node:zlib';
+import { partitionForKey } from '@moldau/client/service';
 import type {
   SourceOffset,
   SourcePartition,
@@ -103,7 +103,7 @@ export class KafkaModel {
       record.keyBytes === undefined
         ? (JSON.stringify(record.key) as string | undefined)
         : Buffer.from(record.keyBytes).toString();
-    const partition = record.partition ?? crc32(key!) % this.#options.partitions;
+    const partition = record.partition ?? partitionForKey(Buffer.from(key!), this.#options.partitions);
     return { topic: record.topic!, partition, key, value: record.value, transaction };
   }
 
@@ -112,6 +112,7 @@ export class KafkaModel {
     const read = this.read.bind(this);
     return {
       encodeKey: (_topic, _schema, key) => Promise.resolve(Buffer.from(JSON.stringify(key))),
+      setLayout: () => {},
       findTransformEffect: (topic) => (topic === routedTopic ? 'makes-events' : 'keeps-keys'),
       findOrigin: () => undefined,
       describe: (topics) =>

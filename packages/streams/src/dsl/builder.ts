@@ -25,7 +25,7 @@ import {
 } from './change-events.ts';
 import type { Graph } from './graph.ts';
 import { tableQueries } from './queries.ts';
-import { DslStream, statelessNode, storedTable } from './streams-and-tables.ts';
+import { DslStream, storedTable } from './streams-and-tables.ts';
 import { resolveVersion, VERSION_RULES } from './versions.ts';
 
 export class Builder implements TopologyBuilder {
@@ -103,11 +103,18 @@ export class Builder implements TopologyBuilder {
     const keyOf = options.key as (row: object) => unknown;
     const timestamp = readChangeTime(keyOf, readEventTime('table', options.timestamp));
     const backdate = options.timestamp === undefined ? backdateEvent : backdateTimedEvent;
-    const source = graph.add(sourceNode(graph, 'table', events, { timestamp, backdate }, EVENT_ROWS));
+    const changeTime = options.timestamp === undefined ? 'commit' : 'option';
+    const source = graph.add(
+      sourceNode(graph, 'table', events, { timestamp, backdate, changeTime }, EVENT_ROWS),
+    );
     const { values } = source;
     const store = graph.defineStore(storeName(typed, options), 'a table', { reflects: typed.name, values });
-    const rows = graph.add({
-      ...statelessNode('cdcTable', source, (next) => readChangeEvents(keyOf, next)),
+    const rows = graph.add<Node>({
+      label: 'cdcTable',
+      parents: [source],
+      create: (context, next = discard) => ({
+        inputs: [readChangeEvents(context, source.source!, keyOf, next)],
+      }),
       values,
     });
     const node = storedTableNode(graph.repartition(rows, store.name), store, keepUnavailableColumns);
@@ -130,7 +137,7 @@ function sourceNode(
   graph: Graph,
   kind: Source['kind'],
   topic: AnyTopic,
-  times: Pick<Source, 'timestamp' | 'backdate'>,
+  times: Pick<Source, 'timestamp' | 'backdate' | 'changeTime'>,
   rows?: RowMapping,
 ): Node {
   checkTopic(kind === 'global' ? 'globalTable()' : `${kind}()`, topic);

@@ -10,7 +10,10 @@ function createDriver() {
   const users = driver.cdcTable(events.name, {
     key: (row: { id: number; name: string; photo?: string }) => row.id,
   });
-  return { users, send: (value: object | null) => driver.send(events, { key: '{"id":1}', value }) };
+  return {
+    users,
+    send: (value: object | null, headers = {}) => driver.send(events, { key: '{"id":1}', value, headers }),
+  };
 }
 
 it('follows inserts, updates and deletions, with or without the schema envelope', async () => {
@@ -24,6 +27,26 @@ it('follows inserts, updates and deletions, with or without the schema envelope'
   await send({ op: 'd', before: { id: 1 }, after: null });
   await send(null);
   assert.equal(await users.get(1), undefined);
+});
+
+it('deletes a row of which compaction has left only the tombstone', async () => {
+  const { users, send } = createDriver();
+  await send({ op: 'r', after: { id: 1, name: 'Ada' } });
+  await send(null);
+  assert.equal(await users.get(1), undefined);
+});
+
+it('deletes a former key, unless the row still has the same key in the table', async () => {
+  for (const [values, isKept] of [
+    [[{ id: 1 }, { id: 1, tenant: 2 }], true],
+    [[{ id: 1 }, { id: '1' }], false],
+    [[{ id: 1 }], false],
+  ] as const) {
+    const { users, send } = createDriver();
+    await send({ op: 'r', after: { id: 1, name: 'Ada' } });
+    await send({ op: 'd', before: null }, { '__moldau.keyvalues': JSON.stringify(values) });
+    assert.equal((await users.get(1)) !== undefined, isKept);
+  }
 });
 
 it('fails on a truncation and on a value that is not a change event', async () => {

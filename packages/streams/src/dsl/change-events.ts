@@ -5,12 +5,17 @@ import { copy } from '../operators/copies.ts';
 import type { Combine, TableNode } from '../operators/tables.ts';
 import type { RowMapping } from '../state/omitted-fields.ts';
 import { backdateTimeZero, readBackdating, withBackdating } from '../time/backdating.ts';
-import type { Backdate, Backdating, Forward, Source } from '../topology/node.ts';
+import type { Backdate, Backdating, Forward, Source, TaskContext } from '../topology/node.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
 const UNAVAILABLE_BYTES = Buffer.from(UNAVAILABLE);
 const UNAVAILABLE_BASE64 = UNAVAILABLE_BYTES.toString('base64');
+/** On a tombstone of `moldau cdc`, the value of its delete event. */
+const DELETE_HEADER = '__moldau.delete';
+/** On the delete of a key that a migration has replaced: that key and the row's new one, as a JSON array. */
+const KEY_VALUES_HEADER = '__moldau.keyvalues';
+const TEXT = new TextDecoder();
 
 interface ChangeEvent {
   readonly op?: unknown;
@@ -23,13 +28,16 @@ interface ChangeEvent {
 }
 
 /** Forwards each event as its row's key, and the row or null. */
-export function readChangeEvents(keyOf: (row: object) => unknown, forward: Forward): Forward {
-  return (_key, value, timestamp) => {
-    const event = unwrap(value);
-    // A tombstone follows the event of each deletion.
-    if (event === null) return;
-    const { op } = event;
-    if (op === 't')
+export function readChangeEvents(
+  context: TaskContext,
+  source: Source,
+  keyOf: (row: object) => unknown,
+  forward: Forward,
+): Forward {
+  /** The record key of the previous event, if that was a deletion. */
+  let deletedKey: unknown;
+  const applyEvent = (event: ChangeEvent, timestamp: number): void => {
+    if (event.op === 't')
       throw new TypeError('the table was truncated, and the event does not name the deleted rows');
     const row = rowOf(event);
     if (typeof row !== 'object' || row === null)
@@ -37,7 +45,32 @@ export function readChangeEvents(keyOf: (row: object) => unknown, forward: Forwa
     const key = keyOf(row) ?? null;
     if (key === null)
       throw new TypeError('`key` returned nothing; it must return the primary key of the row');
-    forward(key, op === 'd' ? null : row, timestamp);
+    forward(key, event.op === 'd' ? null : row, timestamp);
+  };
+  const deleteFormerKey = (values: Uint8Array, timestamp: number): void => {
+    const [former = null, current] = (JSON.parse(TEXT.decode(values)) as object[]).map((row) => keyOf(row));
+    // The row can already have arrived from the partition of its new key.
+    if (former !== null && !isDeepStrictEqual(former, current)) forward(former, null, timestamp);
+  };
+  const applyTombstone = (recordKey: unknown, deletion: Uint8Array | undefined, timestamp: number): void => {
+    if (deletion !== undefined)
+      return applyEvent(unwrap(source.value.deserialize(deletion, source.topic, 'value'))!, timestamp);
+    const columns = parseJsonKey(recordKey);
+    const key = columns && keyOf(columns);
+    if (key === undefined || key === null) context.count('dropped');
+    else forward(key, null, timestamp);
+  };
+  return (recordKey, value, timestamp) => {
+    const event = unwrap(value);
+    // A tombstone follows the event of each deletion, and remains when compaction has removed that.
+    if (event === null && isDeepStrictEqual(recordKey, deletedKey)) return;
+    const isDeletion = event === null || event.op === 'd';
+    const deletion = isDeletion ? takeHeader(context, DELETE_HEADER) : undefined;
+    const keyValues = isDeletion ? takeHeader(context, KEY_VALUES_HEADER) : undefined;
+    if (keyValues !== undefined) deleteFormerKey(keyValues, timestamp);
+    else if (event === null) applyTombstone(recordKey, deletion, timestamp);
+    else applyEvent(event, timestamp);
+    deletedKey = isDeletion ? recordKey : undefined;
   };
 }
 
@@ -53,7 +86,7 @@ export function readChangeTime(
 ): NonNullable<Source['timestamp']> {
   return (value, _key, sentAt, highest) => {
     const event = unwrap(value);
-    // A tombstone changes nothing, so it must not delay the events after it.
+    // A tombstone has no commit time, and must not delay the events after it.
     if (event === null) return Math.max(highest, 0);
     const committedAt = Number(event.source?.ts_ms);
     // The clock of the database can be ahead.
@@ -65,9 +98,9 @@ export function readChangeTime(
 }
 
 /** A row of a snapshot has existed since an unknown time, so it follows the previous event at once. */
-export const backdateEvent: Backdate = (value, time, _record, highest) => {
+export const backdateEvent: Backdate = (value, time, record, highest) => {
   const event = unwrap(value);
-  if (event?.op !== 'r') return backdateUpdate(event, time);
+  if (event?.op !== 'r') return backdateUpdate(event, time, record.timestamp);
   // An incremental snapshot follows other events of its rows, which compaction can have removed.
   const kind = event.source?.snapshot === 'incremental' ? 'uncertain' : 'snapshot';
   return { kind, since: Math.min(time, Math.max(highest, 0)), timestamp: time };
@@ -75,7 +108,7 @@ export const backdateEvent: Backdate = (value, time, _record, highest) => {
 
 /** Like `backdateEvent`, for a table whose `timestamp` option says since when a row has existed. */
 export const backdateTimedEvent: Backdate = (value, time, record, highest) =>
-  backdateTimeZero(value, time, record, highest) ?? backdateUpdate(unwrap(value), time);
+  backdateTimeZero(value, time, record, highest) ?? backdateUpdate(unwrap(value), time, record.timestamp);
 
 /** Makes a table correct the backdating of each event by the row that it already has. */
 export function withKnownRows(table: TableNode): TableNode {
@@ -96,6 +129,8 @@ export function withKnownRows(table: TableNode): TableNode {
       };
       const input: Forward = (key, row, timestamp) => {
         const backdating = readBackdating(context.headers, timestamp);
+        // A tombstone repeats a deletion, or is all that is left of a row.
+        if (row === null && backdating?.kind === 'assumed' && rows.get(rows.keyOf(key)) === undefined) return;
         if (backdating !== undefined && backdating.kind !== 'assumed')
           context.headers = withBackdating(context.headers, correct(backdating, key, row));
         operator.inputs[0]!(key, row, timestamp);
@@ -127,10 +162,28 @@ export const keepUnavailableColumns: Combine = (old, row) => {
   );
 };
 
-function backdateUpdate(event: ChangeEvent | null, time: number): Backdating | undefined {
-  return event?.op === 'u' || event?.op === 'd'
-    ? { kind: 'update', since: time, timestamp: time }
-    : undefined;
+function backdateUpdate(event: ChangeEvent | null, time: number, sentAt: number): Backdating | undefined {
+  if (event === null) return { kind: 'assumed', since: time, timestamp: Math.max(time, sentAt) };
+  return event.op === 'u' || event.op === 'd' ? { kind: 'update', since: time, timestamp: time } : undefined;
+}
+
+/** Returns the value of a header, which the outputs then lack. */
+function takeHeader(context: TaskContext, header: string): Uint8Array | undefined {
+  const headers = [...(context.headers ?? [])];
+  const value = headers.find(([name]) => name === header)?.[1] ?? undefined;
+  if (value !== undefined) context.headers = headers.filter(([name]) => name !== header);
+  return value;
+}
+
+/** Returns the columns of a record's key, or undefined if it has another format. */
+function parseJsonKey(bytes: unknown): object | undefined {
+  try {
+    const key: unknown = JSON.parse(TEXT.decode(bytes as Uint8Array));
+    if (typeof key !== 'object' || key === null) return undefined;
+    return 'schema' in key ? (unwrap(key) ?? undefined) : key;
+  } catch {
+    return undefined;
+  }
 }
 
 function unwrap(value: unknown): ChangeEvent | null {

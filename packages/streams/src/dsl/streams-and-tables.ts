@@ -580,7 +580,7 @@ function orderedTable(
   return table;
 }
 
-export function statelessNode(label: string, parent: Node, create: CreateForward): Node {
+function statelessNode(label: string, parent: Node, create: CreateForward): Node {
   return {
     label,
     parents: [parent],

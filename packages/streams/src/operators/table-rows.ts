@@ -84,6 +84,7 @@ export class HistoryReader {
   readonly #grace: number;
   readonly #histories: readonly History[];
   readonly #quietTimeout = new QuietTimeout();
+  readonly #compactionLags: { readonly commit: number; readonly option: number };
   #flow: Flow | undefined;
 
   /** @param node reads the histories among its stores. Create its lookups after this reader. */
@@ -91,6 +92,11 @@ export class HistoryReader {
     this.#context = context;
     this.#node = node;
     this.#grace = grace;
+    const { lookups = [] } = node;
+    this.#compactionLags = {
+      commit: context.compactionLagOf(lookups, 'commit'),
+      option: context.compactionLagOf(lookups, 'option'),
+    };
     const opened = HISTORIES.get(context) ?? new Map<string, History>();
     HISTORIES.set(context, opened);
     const stores = context.ordering === 'time' ? (node.stores ?? []) : [];
@@ -121,6 +127,14 @@ export class HistoryReader {
     return this.#histories.some(
       ({ progress }) => progress.head > timestamp && Math.max(asOf, progress.time) > timestamp,
     );
+  }
+
+  /** Whether compaction can have removed the rows of this time from a CDC topic. It leaves no trace. */
+  canBeCompacted(timestamp: number): boolean {
+    const age = this.#context.now - timestamp;
+    const { commit, option } = this.#compactionLags;
+    // A table whose rows all have the time 0 is meant to have only its current rows.
+    return age > commit || (age > option && this.#histories.some(({ progress }) => progress.observed > 0));
   }
 
   /** Deletes the versions that no reader needs. */

@@ -194,8 +194,9 @@ export function lookupJoinNode(stream: Node, table: TableNode, config: LookupJoi
         newest = Math.max(newest, timestamp);
         const asOf = timestamp === newest ? timestamp : Math.max(timestamp, reader.horizon);
         const row = lookup(key, asOf);
-        if (row === undefined ? reader.canMissDeletedRow(timestamp, asOf) : row.timestamp > timestamp)
-          context.count('unsorted', table.roots[0]!);
+        const isMissed =
+          row === undefined ? reader.canMissDeletedRow(timestamp, asOf) : row.timestamp > timestamp;
+        if (isMissed || reader.canBeCompacted(timestamp)) context.count('unsorted', table.roots[0]!);
         return row;
       };
       const find = reader.isActive ? lookUpAt : (key: unknown) => lookup(key);

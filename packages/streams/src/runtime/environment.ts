@@ -21,6 +21,8 @@ export interface Environment {
   readonly problems: Map<object, string>;
   /** The limits of the topics that the tasks write, as of the start. */
   readonly topicLimits: Map<string, RecordLimits>;
+  /** The `min.compaction.lag.ms` of the compacted CDC topics, as of the start. */
+  readonly compactionLags: Map<string, number>;
   readonly logger: Logger;
   /** Makes the instance look for work. */
   wake(): void;

@@ -94,12 +94,15 @@ export class Instance {
   /** Whether `wake()` was called since the start of the last turn. */
   #isWoken = false;
 
-  constructor(env: Omit<Environment, 'wake' | 'fail' | 'problems' | 'topicLimits' | 'countedBy'>) {
+  constructor(
+    env: Omit<Environment, 'wake' | 'fail' | 'problems' | 'topicLimits' | 'compactionLags' | 'countedBy'>,
+  ) {
     this.env = {
       ...env,
       problems: new Map(),
       countedBy: createCountedBy(),
       topicLimits: new Map(),
+      compactionLags: new Map(),
       wake: () => this.#wake(),
       fail: (error) => this.#fail(error),
     };

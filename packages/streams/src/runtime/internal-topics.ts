@@ -4,7 +4,8 @@
 // - Nothing is created for a topology that this module rejects, apart from the metadata topic.
 // - An internal topic that has existed is never created again, because its records would be missing.
 
-import { hours } from '@moldau/client';
+import { days, hours } from '@moldau/client';
+import { describeCleanup } from '@moldau/client/service';
 import { StreamsError } from '../streams-error.ts';
 import { toRecordLimits } from '../task/record-limits.ts';
 import { describeTopology, type Description } from '../topology/description.ts';
@@ -35,6 +36,10 @@ const REPARTITION = {
   'retention.bytes': -1,
   'message.timestamp.type': 'CreateTime',
 };
+/** What `moldau cdc` creates. It is assumed if the application may not describe a topic's configs. */
+const CDC_CLEANUP = { compacts: true, compactionLagMs: days(7) };
+/** Without a lag, every live record would count. A broker hardly compacts a record this soon. */
+const MIN_COMPACTION_LAG_MS = 60_000;
 /** The space that a batch needs beyond `maxRecordBytes`. */
 export const RECORD_OVERHEAD_BYTES = 48 * 1024;
 
@@ -78,6 +83,7 @@ export async function prepareTopics(
   await rejectAbandonedRecords(env, metadata, previous?.queues ?? [], signal);
   await ensureTopics(env, internal, existing, signal);
   await readLimits(env, internalTopics, signal);
+  await readCompactionLags(env, signal);
   if (description !== previous) await metadata.writeDescription(description, signal);
   // The group leader reads the partition counts from the client's cache.
   await kafka.cluster.topics(
@@ -154,6 +160,17 @@ async function ensureTopics(
     if (count === partitions) continue;
     const message = `the internal topic ${topic} has ${count} partitions, and needs ${partitions}.`;
     throw new StreamsError('INVALID_TOPICS', message);
+  }
+}
+
+async function readCompactionLags(env: Environment, signal: AbortSignal): Promise<void> {
+  const topics = env.topology.sources.flatMap(({ topic, changeTime }) =>
+    changeTime === undefined ? [] : topic,
+  );
+  const cleanups = await describeCleanup(env.kafka, topics, signal);
+  for (const topic of topics) {
+    const { compacts, compactionLagMs } = cleanups.get(topic) ?? CDC_CLEANUP;
+    if (compacts) env.compactionLags.set(topic, Math.max(compactionLagMs, MIN_COMPACTION_LAG_MS));
   }
 }
 

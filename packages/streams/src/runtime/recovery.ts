@@ -16,7 +16,13 @@
 // - A task never starts without a `mapAsync()` in which its records wait.
 
 import type { Consumer, TopicPartition } from '@moldau/client';
-import { checkPosition, type LogHistory, openLogReader, parsePosition } from '@moldau/client/service';
+import {
+  canMissTombstones,
+  checkPosition,
+  type LogHistory,
+  openLogReader,
+  parsePosition,
+} from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
 import { StreamsError } from '../streams-error.ts';
 import type { InputProgress } from '../time/survey.ts';
@@ -353,4 +359,24 @@ async function findStart(
     { isolation: 'read_committed', signal },
   );
   return { offset, isInGroup: false, isTentative: at === 'latest' };
+}
+
+/** Warns about the tables that a task has not read for so long that their topics can lack tombstones. */
+export async function reportMissedDeletes(
+  env: Environment,
+  { inputs }: TaskToRecover,
+  { offsets }: RecoveredTask,
+  signal: AbortSignal,
+): Promise<void> {
+  for (const [index, { topic, partition, source }] of inputs.entries()) {
+    if (source.kind !== 'table') continue;
+    const place = { topic, partition, offset: offsets[index]!.offset };
+    if (
+      await retry(env, signal, () => canMissTombstones(env.kafka, place, { nowMs: env.clock.now(), signal }))
+    )
+      env.logger.warn(
+        { event: 'streams.deletes_missed', ...place },
+        'table can keep deleted rows until a reset, because compaction can have removed unread tombstones',
+      );
+  }
 }

@@ -21,7 +21,7 @@ import { type Assignment, taskId } from './assignor.ts';
 import { describeTopics, type Environment, retry, type TopicInfo } from './environment.ts';
 import { requireInternalTopics, requireTopics, toCounts } from './internal-topics.ts';
 import type { MetadataTopic } from './metadata-topic.ts';
-import { recoverTask } from './recovery.ts';
+import { reportMissedDeletes, recoverTask } from './recovery.ts';
 import { type Replica, Restorer } from './restorer.ts';
 import { Standby } from './standby.ts';
 import { Surveyor } from './surveyor.ts';
@@ -299,6 +299,7 @@ export class TaskManager {
     const { clock, config, topology, counters, state } = env;
     const { signal } = this.#stopped;
     const recovered = await recoverTask({ ...this.#options, env, restorer: this.restorer, signal }, assigned);
+    await reportMissedDeletes(env, assigned, recovered, signal);
     signal.throwIfAborted();
     const retries = new RetryPolicy(config.retry ?? {}, env.kafka.cluster.random);
     recovered.rollBack();
@@ -309,6 +310,7 @@ export class TaskManager {
       counters,
       countedBy: env.countedBy,
       topicLimits: env.topicLimits,
+      compactionLags: env.compactionLags,
       partitioning: this.partitioning!,
       links: this.#links,
       backfills: recovered.coverage.backfills,

@@ -19,7 +19,7 @@ import { MisplacedKey, misplacedKeyError } from '../operators/key-placement.ts';
 import { type Encoded, encodeValue } from '../state/encoding.ts';
 import type { Store, Undoable } from '../state/store.ts';
 import { quoteFailure, StreamsError } from '../streams-error.ts';
-import { hasChosenTimestamps, type Links } from '../topology/links.ts';
+import { hasChosenTimestamps, type Links, upstreamOf } from '../topology/links.ts';
 import { withBackdating } from '../time/backdating.ts';
 import type { InputProgress } from '../time/survey.ts';
 import { NO_TIME } from '../topology/times.ts';
@@ -34,6 +34,7 @@ import {
   type OperatorCounter,
   type Output,
   type Receiver,
+  type Source,
   type TaskContext,
 } from '../topology/node.ts';
 import { changelogTopic, type Subtopology, type Topology } from '../topology/topology.ts';
@@ -59,6 +60,8 @@ export interface TaskHost {
   readonly maxRecordBytes: number;
   /** The limits of the topics whose configs are known. */
   readonly topicLimits: ReadonlyMap<string, RecordLimits>;
+  /** The `min.compaction.lag.ms` of the compacted CDC topics. */
+  readonly compactionLags: ReadonlyMap<string, number>;
   readonly maxTimestampLead: number;
   readonly ordering: 'time' | 'arrival';
   /** Empty if the ordering is `arrival`. */
@@ -275,6 +278,14 @@ export class Task implements TaskContext {
   partitionFor(topic: string, key: unknown): number {
     const { partitioning } = this.#host;
     return key === null ? this.partition % partitioning.count(topic) : partitioning.partitionOf(topic, key);
+  }
+
+  compactionLagOf(tables: readonly Node[], changeTime: NonNullable<Source['changeTime']>): number {
+    const { links, compactionLags } = this.#host;
+    const lags = upstreamOf(tables, links).flatMap(({ source }) =>
+      source?.changeTime === changeTime ? (compactionLags.get(source.topic) ?? []) : [],
+    );
+    return Math.min(...lags);
   }
 
   clockRuleOf(node: Receiver): ClockRule {

@@ -111,6 +111,8 @@ export interface TaskContext extends UndoLog {
   emit(topic: string, output: Output): void;
   /** Returns the partition of a repartition topic that has `key`. */
   partitionFor(topic: string, key: unknown): number;
+  /** Returns for how many ms the CDC topics behind some tables keep every version of a row, or Infinity. */
+  compactionLagOf(tables: readonly Node[], changeTime: NonNullable<Source['changeTime']>): number;
   clockRuleOf(node: Receiver): ClockRule;
   /** Available once all operators have been created. */
   flowInto(node: Receiver): Flow;
@@ -168,6 +170,8 @@ export interface Source {
     | ((value: unknown, key: unknown, timestamp: number, highest: number) => number | Date)
     | undefined;
   readonly backdate?: Backdate | undefined;
+  /** Set for a CDC topic. Its rows have the time of their commit, or of the `timestamp` option. */
+  readonly changeTime?: 'commit' | 'option';
   /** For a repartition topic, the node that writes it and the requested number of partitions. */
   readonly writer?: Node;
   readonly partitions?: number | undefined;

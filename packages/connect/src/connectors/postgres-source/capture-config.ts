@@ -207,6 +207,11 @@ export class CaptureConfig {
     return matches(this.configs['text.columns'], `${qualify(table)}.${column}`);
   }
 
+  /** Returns whether `message.key.columns` chooses the table's key, which several rows can then share. */
+  overridesKey(table: TableName): boolean {
+    return this.#keyRules.some(([tables]) => matches(tables, qualify(table)));
+  }
+
   /** Returns whether `message.key.columns` names the column. */
   namesKeyColumn(table: TableName, column: string): boolean {
     return this.#keyRules.some(
@@ -278,6 +283,7 @@ export function findConfigErrors(configs: SourceConfigs, raw: RawConfig): string
     errors.push('"skipped.operations" must be a list of c, u, d and t, or none.');
   if (
     Object.entries(raw).some(([name, value]) => TOPIC_POLICY.test(name) && /compact/.test(String(value))) &&
+    !configs['whole.table.topics'] &&
     !configs['skipped.operations'].includes('t')
   )
     errors.push(

@@ -352,6 +352,7 @@ export class CaptureSession {
         new RejectedEvents(config, repairs, logger),
       ),
       createFormat: (table) => {
+        repairs.layOutTopic(table);
         const format = new TableFormat(table, options);
         if (format.warning === undefined) this.#formatWarnings.delete(table.oid);
         else this.#formatWarnings.set(table.oid, format.warning);
@@ -400,6 +401,7 @@ export class CaptureSession {
     );
     for (const [name, table] of tables) {
       if (status.tables.has(name)) continue;
+      repairs.layOutTopic(table);
       await this.#transactions.createTopic(config.topicOf(table)).catch((error: unknown) => {
         // The table's first record is denied too, which sets only that table aside.
         if (!allowsFallback(error)) throw error;
@@ -416,6 +418,7 @@ export class CaptureSession {
       ...this.#filter.warnings,
       ...this.#formatWarnings.values(),
       ...publication.warnings,
+      ...repairs.topicWarnings,
       ...this.#work.migrations.omissions,
       ...publication.unmatched.map(({ message }) => message),
       ...this.#problems,

@@ -170,7 +170,7 @@ export class ChangeProcessor {
         this.#snapshot.beforeChange(table.format, xid);
         if (config.skippedOperations.includes('t')) continue;
         if (this.#context.repairs.replacesTruncate(table.format.table, 'truncate'))
-          plan.request(({ oid }) => oid === table.format.table.oid, 'repair');
+          plan.requestAfterTruncate(table.format.table);
         else events.addTruncate(table.format, transaction, change.lsn);
       }
       return;
@@ -191,7 +191,11 @@ export class ChangeProcessor {
     if (change.row?.includes(undefined) !== true)
       return events.addChange(format, change, transaction, isCopying);
     const row = change.row.map((text, index) => (text === undefined ? (old?.[index] ?? undefined) : text));
-    const needsAll = (old !== undefined && !format.hasSameKey(old, row)) || isCopying;
+    // Compaction removes the earlier event that has the value.
+    const needsAll =
+      (old !== undefined && !format.hasSameKey(old, row)) ||
+      isCopying ||
+      this.#context.repairs.isCompacted(format.table);
     const missing = isNew ? format.findMissing(row, needsAll || change.kind === 'insert') : [];
     if (missing.length === 0) return events.addChange(format, { ...change, row }, transaction, isCopying);
     return this.#toast
@@ -270,6 +274,7 @@ export class ChangeProcessor {
 
   #addOutboxRecord(event: RawEvent): Promise<void> | void {
     const { config, events } = this.#context;
+    const transaction = this.#requireTransaction();
     const record = parseOutboxMessage(event.content);
     if (record === undefined)
       return events.addRejected(
@@ -278,12 +283,13 @@ export class ChangeProcessor {
       );
     if (!config.allowsOutboxTopic(record.topic))
       return events.addRejected(event, `"outbox.topics" does not allow the topic ${record.topic}.`);
-    if (!lacksId(record.key) && !lacksId(record.value)) return events.addOutboxRecord(record, event);
+    if (!lacksId(record.key) && !lacksId(record.value))
+      return events.addOutboxRecord(record, event, transaction);
     return this.#outboxSchemas
       .complete(record)
       .then((completed) =>
         completed.ok
-          ? events.addOutboxRecord(completed.record, event)
+          ? events.addOutboxRecord(completed.record, event, transaction)
           : events.addRejected(event, completed.reason),
       );
   }

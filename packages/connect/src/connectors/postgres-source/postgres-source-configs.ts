@@ -119,6 +119,11 @@ export const CONFIG_DEF = {
     nonEmptyString('any text. When it changes, snapshot.request.tables are repaired'),
   ),
   'snapshot.request.tables': patterns('the tables of that request. Default: all'),
+  'whole.table.topics': boolean(
+    "whether a table's topic keeps all rows: it is created compacted, its keys never change partitions, " +
+      'and a retention that expires rows is reported. Default with the short name: true',
+    { default: false },
+  ),
   'stable.key.schemas': boolean(
     'whether the integers of a key are always int64, and its fields have no defaults, so that a migration ' +
       "from integer to bigint keeps each key's bytes and partition. Default with the short name: true",
@@ -240,6 +245,7 @@ export const CONFIG_DEF = {
 export type SourceConfigs = ParsedConfig<typeof CONFIG_DEF>;
 
 export const SHORT_NAME_DEFAULTS = {
+  'whole.table.topics': 'true',
   'stable.key.schemas': 'true',
   'publish.via.partition.root': 'true',
   'skipped.operations': 'none',

@@ -46,7 +46,8 @@ const ENCODING_STATES = ['22021', '22P05'];
 const REMEDIES = {
   'too-large':
     'For this source, raise the topic\'s max.message.bytes up to 64 MiB, or add the large column to "column.exclude.list".',
-  invalid: 'A compacted topic rejects events without a key. For a truncate, add t to "skipped.operations".',
+  invalid:
+    'A compacted topic rejects events without a key. Give the table a primary key, or set the topic to cleanup.policy=delete and retention.ms=-1.',
   encoding: 'PostgreSQL cannot send a value as UTF-8. Correct the row, drop the slot and reset the offsets.',
 };
 

@@ -1,5 +1,6 @@
 // Reads the unchanged TOAST values of an updated row from its table, where a placeholder would lose them: if
-// the row's key has changed, if the type has no placeholder, or if the row may not have been copied yet.
+// the row's key has changed, if the type has no placeholder, if the row may not have been copied yet, or if
+// the topic is compacted.
 //
 // Invariant: the result is at least as new as the update. If it is newer, the event of that change follows.
 

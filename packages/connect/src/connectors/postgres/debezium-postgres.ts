@@ -243,7 +243,10 @@ function changeRules(config: DebeziumConfig): ChangeRules {
  * skips.
  */
 function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumConfig): Change | undefined {
-  const { value, valueSchema } = record;
+  const { value, valueSchema, deleteEvent } = record;
+  const restored = deleteEvent && { ...record, value: deleteEvent.value, valueSchema: deleteEvent.schema };
+  if (value === null && restored !== undefined && isEnvelope(restored))
+    return eventToChange(restored, rules, config);
   // Skip a tombstone if the table name depends on the `source` field, which a tombstone lacks. The preceding
   // delete event has already deleted the row.
   if (value === null)

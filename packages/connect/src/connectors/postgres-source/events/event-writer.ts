@@ -12,9 +12,10 @@
 import { ExactNumber } from '@moldau/schemas/data/exact-number';
 import { stringifyJson } from '@moldau/schemas/data/payload';
 import type { SourceRecord } from '../../../source/source-api.ts';
+import { DELETE_HEADER } from '../../../sink/convert-records.ts';
 import { COPY_HEADER, INSERT_HEADER } from '../../../sink/insert-journal.ts';
 import { TYPES_HEADER } from '../../../converters/field-types.ts';
-import { FORMER_KEY_HEADER, type FormerKeyKind } from '../../former-key-header.ts';
+import { FORMER_KEY_HEADER, type FormerKeyKind, KEY_VALUES_HEADER } from '../../former-key-header.ts';
 import { UNAVAILABLE_HEADER } from '../../unavailable-values.ts';
 import { type CaptureConfig, qualify } from '../capture-config.ts';
 import type { RawEvent, RejectedEvents } from '../outbox/rejected-events.ts';
@@ -71,6 +72,8 @@ export interface EventTime {
 /** A key of the topic that the source no longer writes. */
 export interface FormerKey {
   readonly kind: FormerKeyKind;
+  /** The text of KEY_VALUES_HEADER. */
+  readonly values: string;
   readonly bytes: Uint8Array;
   readonly partition: number;
   /** The TYPES_HEADER of its last record. */
@@ -84,6 +87,10 @@ type Header = readonly [string, string | Uint8Array];
  */
 export const BATCH_RECORDS = 500;
 
+/** Retention could delete an older outbox event before a consumer has seen it. */
+const MAX_EVENT_AGE_MS = 60 * 60 * 1000;
+/** The clock of the database can be ahead, but a broker rejects a timestamp far in the future. */
+const MAX_EVENT_LEAD_MS = 60_000;
 const PHYSICAL = {};
 const INSERT_MARK: Header = [INSERT_HEADER, Buffer.from('1')];
 const COPY_MARK: Header = [COPY_HEADER, Buffer.from('1')];
@@ -98,6 +105,7 @@ export class EventWriter {
   readonly #headers: readonly Header[];
   readonly #insertHeaders: readonly Header[];
   #now = toEventTime(0);
+  #latestRowMs = 0;
 
   /** @param runId identifies this run of the connector in the headers */
   constructor(config: CaptureConfig, database: string, runId: string, rejected: RejectedEvents) {
@@ -171,7 +179,7 @@ export class EventWriter {
     origin: Origin,
     isCopying: boolean,
   ): void {
-    const { skippedOperations, skipsUnchanged, emitsTombstones } = this.#config;
+    const { skippedOperations, skipsUnchanged } = this.#config;
     const op = kind === 'insert' ? 'c' : kind === 'update' ? 'u' : 'd';
     if (skippedOperations.includes(op)) return;
     const source = this.#toSource(format.table, origin, lsn, 'false');
@@ -189,7 +197,7 @@ export class EventWriter {
       stringifyJson(key, format.keySchema, PHYSICAL),
     ];
     this.#add(format, 'd', oldKey, before, NO_ROW, source, block(), newKey && keyHeader('newkey', newKey));
-    if (emitsTombstones && oldKey !== null) this.records.push({ ...this.records.at(-1)!, value: null });
+    if (oldKey !== null) this.#addTombstone(this.records.at(-1)!);
     if (row !== undefined)
       this.#add(format, 'c', newKey!, null, format.toRow(row), source, block(), keyHeader('oldkey', oldKey));
   }
@@ -198,13 +206,17 @@ export class EventWriter {
   addDelete(format: TableFormat, key: Row, origin: Origin, lsn: number): void {
     const source = this.#toSource(format.table, origin, lsn, 'incremental');
     this.#add(format, 'd', key, format.toDeletedRow(key), NO_ROW, source, null);
-    if (this.#config.emitsTombstones) this.records.push({ ...this.records.at(-1)!, value: null });
+    this.#addTombstone(this.records.at(-1)!);
   }
 
   /** The delete has no old row, because the key does not fit the table's columns. */
   addFormerKey(format: TableFormat, former: FormerKey, origin: Origin, lsn: number): void {
     const { kind, bytes: keyBytes, partition, types } = former;
-    const headers: Header[] = [...this.#headers, [FORMER_KEY_HEADER, kind]];
+    const headers: Header[] = [
+      ...this.#headers,
+      [FORMER_KEY_HEADER, kind],
+      [KEY_VALUES_HEADER, former.values],
+    ];
     if (types !== null) headers.push([TYPES_HEADER, types]);
     this.#add(
       format,
@@ -217,7 +229,13 @@ export class EventWriter {
     );
     const record = { ...this.records.pop()!, keyBytes, partition, headers };
     if (kind !== 'reencoded') this.records.push(record);
-    if (this.#config.emitsTombstones) this.records.push({ ...record, value: null });
+    this.#addTombstone(record);
+  }
+
+  #addTombstone(deletion: SourceRecord): void {
+    const { emitsTombstones, configs } = this.#config;
+    const previousValueHeader = configs['whole.table.topics'] ? DELETE_HEADER : undefined;
+    if (emitsTombstones) this.records.push({ ...deletion, value: null, previousValueHeader });
   }
 
   addTruncate(format: TableFormat, origin: Origin, lsn: number): void {
@@ -240,10 +258,15 @@ export class EventWriter {
     });
   }
 
-  /** Adds a record that an application has serialized. */
-  addOutboxRecord(record: SourceRecord, event: RawEvent): void {
+  /**
+   * Adds a record that an application has serialized. It has the time of its commit, so that a join finds the
+   * rows of its transaction. Commit times are not in order, and a join reads a topic's rows in their order.
+   */
+  addOutboxRecord(record: SourceRecord, event: RawEvent, { time }: Origin): void {
+    const earliestMs = Math.max(time.ms, this.#latestRowMs, this.#now.ms - MAX_EVENT_AGE_MS);
+    const timestamp = Math.min(earliestMs, this.#now.ms + MAX_EVENT_LEAD_MS);
     const fallback = (error: Error): SourceRecord[] => this.#rejected.setAside(event, error.message);
-    this.records.push({ ...record, isSerialized: true, fallback });
+    this.records.push({ ...record, timestamp, isSerialized: true, fallback });
   }
 
   addRejected(event: RawEvent, reason: string): void {
@@ -312,6 +335,8 @@ export class EventWriter {
     lsn: number,
     snapshot: SnapshotMarker,
   ): Row {
+    // A replicated transaction has the time of its origin, which can be any number.
+    if (replication === undefined) this.#latestRowMs = Math.max(this.#latestRowMs, time.ms);
     return {
       version: FORMAT_VERSION,
       connector: 'postgresql',

@@ -24,7 +24,7 @@ const TAKEN_KEYS = new InternalLimit('connect.repair-former-keys', 1000);
 const MAX_LAYOUTS = 100;
 const RETURNING = 'returning bytes, part as "partition", types, text';
 
-interface KeyRow extends Omit<FormerKey, 'kind'> {
+interface KeyRow extends Omit<FormerKey, 'kind' | 'values'> {
   readonly text: string;
 }
 
@@ -69,8 +69,13 @@ export class FormerKeys implements Disposable {
     return [...this.#layouts].flatMap(([layout, fields]) => {
       const values = fields.map(({ field }) => getField(key, field) ?? getField(row, field));
       const taken = this.#takeMatching.all(toMatch(layout, fields, values)) as unknown as KeyRow[];
+      const current = {
+        ...key,
+        ...Object.fromEntries(fields.map(({ field }, index) => [field, values[index]])),
+      };
       return taken.map(({ text, ...former }): FormerKey => ({
         ...former,
+        values: `[${text},${stringifyJson(current)}]`,
         kind: text === stringifyJson(key) ? 'reencoded' : 'replaced',
       }));
     });
@@ -81,7 +86,7 @@ export class FormerKeys implements Disposable {
     const taken = this.#database
       .prepare(`delete from keys where rowid in (select rowid from keys limit ?) ${RETURNING}`)
       .all(TAKEN_KEYS.value) as unknown as KeyRow[];
-    return taken.map(({ bytes, partition, types }) => ({ bytes, partition, types, kind: 'unmatched' }));
+    return taken.map(({ text, ...former }) => ({ ...former, values: `[${text}]`, kind: 'unmatched' }));
   }
 
   [Symbol.dispose](): void {

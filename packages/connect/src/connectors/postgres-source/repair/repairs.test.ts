@@ -258,6 +258,7 @@ async function open(raw: RawConfig, stored: Readonly<Record<string, SourceOffset
   const { transform } = planned!.conversion(clock as never);
   const topics = {
     findOrigin: () => undefined,
+    setLayout: () => {},
     findTransformEffect: (topic: string) => transform?.findEffect(topic) ?? 'keeps-keys',
   };
   const repairs = new Repairs({ config, plan, topics, clock, logger: recordInto([]) }, stored.repairs);

@@ -14,6 +14,7 @@ import type {
   SourceOffset,
   SourceTopics,
   TopicExtents,
+  TopicLayout,
   TransformEffect,
 } from '../../../source/source-api.ts';
 import { type CaptureConfig, qualify, type TableName } from '../capture-config.ts';
@@ -22,6 +23,7 @@ import type { CapturedTable } from '../server/publication.ts';
 import type { SnapshotPlan } from '../snapshot/snapshot-plan.ts';
 import type { StateName } from '../stored-states.ts';
 import type { RepeatedEvents } from './repeat-check.ts';
+import { chooseRetention, findTopicWarnings, type KnownTopic, observeTopic } from './table-topics.ts';
 import type { PartitionLoss } from './written-partitions.ts';
 
 /** The status keeps a warning for this long, also across restarts. */
@@ -36,6 +38,7 @@ const MISSING_DELETES = {
   denied: `the source may not read its topic. Allow that, and ${REQUEST}.`,
   foreign: `its topic had records before the source first started. If they are from this table, ${REQUEST}.`,
   expired: `its topic no longer has its oldest records. ${REBUILD}`,
+  moved: 'its keys have moved to added partitions, where their events have no order. Create the topic again.',
   transformed: `a transform changes its topic or its keys. ${REBUILD}`,
   unreadable: `its topic has keys in another format. ${REBUILD}`,
 };
@@ -43,7 +46,7 @@ const MISSING_DELETES = {
 export interface RepairsOptions {
   readonly config: CaptureConfig;
   readonly plan: SnapshotPlan;
-  readonly topics: Pick<SourceTopics, 'findTransformEffect'>;
+  readonly topics: Pick<SourceTopics, 'findTransformEffect' | 'setLayout'>;
   readonly clock: Pick<Clock, 'now'>;
   readonly logger: Logger;
 }
@@ -72,7 +75,7 @@ interface Warning {
   readonly timeMs: number;
 }
 
-type KnownTopic = readonly [id: string | null];
+type KeyedName = TableName & { readonly key: readonly unknown[] };
 
 interface StoredRepairs {
   readonly clusterId: string | null;
@@ -96,7 +99,7 @@ export class Repairs {
     try {
       const { clusterId, topics, warnings } = stored as unknown as StoredRepairs;
       this.#clusterId = clusterId;
-      this.#topics = new Map(Object.entries(topics).map(([name, [id]]) => [name, [id]]));
+      this.#topics = new Map(Object.entries(topics).map(([name, known]) => [name, [...known]]));
       this.#warnings = warnings.map(({ table, text, timeMs }) => ({ table, text, timeMs }));
     } catch (cause) {
       throw new ConnectorFailure('The stored state of the repairs is malformed. Reset the offsets.', {
@@ -112,6 +115,7 @@ export class Repairs {
       .filter(({ timeMs }) => clock.now() - timeMs < WARNING_MS)
       .map(({ text }) => text);
     if (texts.length === MAX_WARNINGS) texts.push('The log can have further warnings.');
+    texts.push(...this.topicWarnings);
     const [first, ...others] = plan.namesInRepair;
     if (first !== undefined)
       texts.push(
@@ -124,6 +128,16 @@ export class Repairs {
   findWarning(name: string): string | undefined {
     const nowMs = this.#options.clock.now();
     return this.#warnings.find(({ table, timeMs }) => table === name && nowMs - timeMs < WARNING_MS)?.text;
+  }
+
+  /** How the topics differed from what their tables need, at the last call of `checkTopics`. */
+  get topicWarnings(): string[] {
+    const warnings = this.#options.plan.tables.flatMap((table) => {
+      const topic = this.#options.config.topicOf(table);
+      const extent = this.#extents.get(topic);
+      return extent && this.#isWhole(table) ? findTopicWarnings(topic, extent, this.#layoutOf(table)) : [];
+    });
+    return warnings.slice(0, MAX_WARNINGS);
   }
 
   /** The cluster's id at the last call of `checkTopics`, which can be from an earlier session. */
@@ -291,7 +305,7 @@ export class Repairs {
     this.#reportRepeatedEvents(replayed, reason, { topic, offsets: places.join(', ') });
   }
 
-  /** Repairs the tables whose topics were deleted since the last check. */
+  /** Repairs the tables whose topics were deleted, or have become compacted, since the last check. */
   checkTopics({ clusterId, topics }: TopicExtents): void {
     const damaged = this.#readableTables.filter((table) => {
       const name = this.#options.config.topicOf(table);
@@ -305,32 +319,57 @@ export class Repairs {
     });
     this.repair(damaged, 'The topic was deleted.');
     const current = new Map<string, KnownTopic>();
-    for (const [name, { id = null }] of topics) current.set(name, [id]);
+    const deleted = new Set(damaged.map((table) => this.#options.config.topicOf(table)));
+    for (const [name, extent] of topics)
+      current.set(name, observeTopic(extent, deleted.has(name) ? undefined : this.#topics.get(name)));
+    const compacted = this.#readableTables.filter((table) => {
+      const name = this.#options.config.topicOf(table);
+      return this.#topics.get(name)?.[2] === false && current.get(name)?.[2] === true;
+    });
+    this.repair(compacted, 'The topic is now compacted, so the last event of each row must be complete.');
     if (clusterId !== this.#clusterId || [...current].join() !== [...this.#topics].join())
       this.isChanged = true;
     this.#clusterId = clusterId;
     this.#topics = current;
     this.#extents = topics;
+    for (const table of this.#readableTables) this.layOutTopic(table);
+  }
+
+  /** Call it before the topic of a table is created or written. */
+  layOutTopic(table: KeyedName): void {
+    const { config, topics } = this.#options;
+    if (this.#isWhole(table)) topics.setLayout(config.topicOf(table), this.#layoutOf(table));
+  }
+
+  /** Returns to how many partitions the source hashes the keys of a table, if that is known. */
+  countKeyPartitions(table: KeyedName): number | undefined {
+    if (this.#isWhole(table)) return this.#layoutOf(table).keyPartitions;
+    return this.#extents.get(this.#options.config.topicOf(table))?.partitions;
+  }
+
+  /** If the topic's configs are unknown, it assumes those with which the source creates the topic. */
+  isCompacted(table: KeyedName): boolean {
+    const cleanup = this.#extents.get(this.#options.config.topicOf(table))?.cleanup;
+    return cleanup?.compacts ?? (this.#isWhole(table) && this.#hasUniqueKey(table));
   }
 
   /**
    * Returns whether a repair removes the rows of a table from its topic, in place of a truncate event. That
-   * event is ordered only with partition 0, whereas a repair misses the keys that retention has removed.
+   * event is ordered only with partition 0, and a compacted topic rejects it. A repair, however, misses the
+   * keys that retention has removed.
    */
-  replacesTruncate(
-    table: TableName & { readonly key: readonly unknown[] },
-    cause: 'truncate' | 'new-key',
-  ): boolean {
+  replacesTruncate(table: KeyedName, cause: 'truncate' | 'new-key'): boolean {
     const { config } = this.#options;
     if (table.key.length === 0 || this.#effectOn(table) !== 'keeps-keys') return false;
     if (config.skippedOperations.includes('d')) return false;
     const extent = this.#extents.get(config.topicOf(table));
+    if (this.isCompacted(table) || (this.#isWhole(table) && extent?.startOffset === 0)) return true;
     if (cause === 'truncate') return extent?.partitions !== 1 && this.canResend(table);
     return extent?.partitions !== 1 || extent.startOffset === 0 || config.skippedOperations.includes('t');
   }
 
   /** Starts the repair of one table. Returns whether the keys of its topic decide which rows to delete. */
-  beginTable(table: TableName & { readonly key: readonly unknown[] }): boolean {
+  beginTable(table: KeyedName): boolean {
     this.#warnings = this.#warnings.filter((warning) => warning.table !== qualify(table));
     this.isChanged = true;
     // The copy of a table without a key starts with a truncate event.
@@ -364,6 +403,21 @@ export class Repairs {
     const { config, plan } = this.#options;
     if (config.outbox !== undefined || config.readsMessages) return true;
     return plan.tables.some((table) => this.#effectOn(table) === 'makes-events');
+  }
+
+  /** Returns whether the table's topic is meant to have all its rows. */
+  #isWhole(table: TableName): boolean {
+    const isWanted = this.#options.config.configs['whole.table.topics'];
+    return isWanted && this.#effectOn(table) === 'keeps-keys' && this.canResend(table);
+  }
+
+  #hasUniqueKey(table: KeyedName): boolean {
+    return table.key.length > 0 && !this.#options.config.overridesKey(table);
+  }
+
+  #layoutOf(table: KeyedName): TopicLayout {
+    const keyPartitions = this.#topics.get(this.#options.config.topicOf(table))?.[1];
+    return { retention: chooseRetention(this.#hasUniqueKey(table)), keyPartitions };
   }
 
   #effectOn(table: TableName): TransformEffect {

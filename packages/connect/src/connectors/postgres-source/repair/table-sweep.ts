@@ -5,6 +5,7 @@
 // keys that a migration has replaced are deleted during and after the copy.
 
 import { KafkaError } from '@moldau/client';
+import { partitionForKey } from '@moldau/client/service';
 import { isPlainObject } from '@moldau/schemas/data/schema';
 import type { StoredKey } from '../../../source/source-api.ts';
 import { qualify } from '../capture-config.ts';
@@ -28,6 +29,7 @@ export class TableSweep implements Disposable {
   readonly #topicKeys: AsyncIterator<readonly StoredKey[], void>;
   #deletedRows = 0;
   #isCopied = false;
+  #hasMovedKeys = false;
 
   /** Requires that the table has a key. */
   constructor(context: SnapshotContext, pending: PendingTable, format: TableFormat) {
@@ -101,11 +103,17 @@ export class TableSweep implements Disposable {
     this.#keys.addTexts(this.pending.extraKeys ?? []);
     this.#keys.endTopic();
     if (this.#keys.unreadableKeys > 0) repairs.reportMissingDeletes(table, 'unreadable');
+    if (this.#hasMovedKeys) repairs.reportMissingDeletes(table, 'moved');
     const extent = (await topics.describe([topic])).topics.get(topic);
     if (extent !== undefined && extent.startOffset > 0) repairs.reportMissingDeletes(table, 'expired');
   }
 
   async #addTopicKeys(keys: readonly StoredKey[]): Promise<void> {
+    const count = this.#context.repairs.countKeyPartitions(this.#format.table);
+    if (count !== undefined)
+      this.#hasMovedKeys ||= keys.some(
+        ({ bytes, partition }) => bytes !== null && partitionForKey(bytes, count) !== partition,
+      );
     for (const stored of keys)
       if (await this.#isFormerKey(stored)) this.#formerKeys.add(stored);
       else this.#keys.addTopicKeys([stored]);

@@ -216,6 +216,7 @@ export class IncrementalSnapshot implements Disposable {
     const { plan, repairs } = this.#context;
     const { pending, table, format } = target;
     if (pending.hasNewKey === true) plan.beginRemoval(pending, !repairs.replacesTruncate(table, 'new-key'));
+    if (pending.replaces === true && repairs.isCompacted(table)) plan.cancelTruncate(pending);
     // The truncate event waits for the watermark, so that it follows the changes of the topic's earlier
     // table.
     if (pending.replaces === true) return NO_ROWS;

@@ -304,6 +304,14 @@ export class SnapshotPlan {
     pending.repair = extent === 'values' ? (pending.repair ?? 'copying') : 'deleting';
   }
 
+  /** The stream can deliver a new table's changes before the next update has added it. */
+  requestAfterTruncate({ oid }: Pick<CapturedTable, 'oid'>): void {
+    if (this.#tables.has(oid)) return this.request((table) => table.oid === oid, 'repair');
+    this.pending = [...this.pending.filter((each) => each.oid !== oid), { oid, repair: 'deleting' }];
+    this.generation++;
+    this.isChanged = true;
+  }
+
   /** Returns whether a repair of the table has been requested, and has not copied a row yet. */
   isRepairDue(oid: number): boolean {
     return this.pending.some((each) => each.oid === oid && each.repair === 'deleting');
@@ -347,6 +355,12 @@ export class SnapshotPlan {
     table.repair = 'deleting';
     table.hasNewKey = table.cursor = table.rows = undefined;
     this.isChanged = true;
+  }
+
+  /** Removes the earlier rows with deletes alone, because all records of the topic have keys. */
+  cancelTruncate(table: PendingTable): void {
+    table.replaces = undefined;
+    this.beginRemoval(table, false);
   }
 
   /** Records that the truncate, or else the deletes, that precede a table's copy are among the events. */

@@ -1,0 +1,71 @@
+// Finds out what retention and compaction can have removed from a topic.
+
+import type { OffsetLookup } from '../admin/list-offsets.ts';
+import type { Kafka } from '../kafka.ts';
+
+interface TopicCleanup {
+  readonly compacts: boolean;
+  /** Whether retention deletes records by their age or by the size of the log. */
+  readonly expires: boolean;
+  /** Compaction keeps every record for this long. */
+  readonly compactionLagMs: number;
+  /** It then keeps a tombstone for this long. */
+  readonly deleteRetentionMs: number;
+}
+
+/**
+ * Omits the topics that do not exist, or whose configs the client may not describe.
+ *
+ * @throws KafkaError
+ */
+export async function describeCleanup(
+  kafka: Kafka,
+  topics: readonly string[],
+  signal: AbortSignal,
+): Promise<Map<string, TopicCleanup>> {
+  const found = new Map<string, TopicCleanup>();
+  if (topics.length === 0) return found;
+  const resources = topics.map((name) => ({ type: 'topic' as const, name }));
+  for (const { item, value, error } of await kafka.admin.configs.describe(resources, { signal })) {
+    if (error?.code === 'UNKNOWN_TOPIC_OR_PARTITION' || error?.code === 'TOPIC_AUTHORIZATION_FAILED')
+      continue;
+    if (error !== undefined) throw error;
+    const policy = value.get('cleanup.policy')?.value ?? '';
+    const read = (name: string): number => Number(value.get(name)?.value);
+    found.set(item.name, {
+      compacts: policy.includes('compact'),
+      expires: policy.includes('delete') && (read('retention.ms') >= 0 || read('retention.bytes') >= 0),
+      compactionLagMs: read('min.compaction.lag.ms'),
+      deleteRetentionMs: read('delete.retention.ms'),
+    });
+  }
+  return found;
+}
+
+/**
+ * Returns whether a reader that resumes at an offset has yet to read records that are so old that compaction
+ * can have removed tombstones among them. Its copy then keeps the deleted keys.
+ *
+ * @throws KafkaError
+ */
+export async function canMissTombstones(
+  kafka: Kafka,
+  {
+    topic,
+    partition,
+    offset,
+  }: { readonly topic: string; readonly partition: number; readonly offset: number },
+  { nowMs, signal }: { readonly nowMs: number; readonly signal: AbortSignal },
+): Promise<boolean> {
+  if (offset === 0) return false;
+  const cleanup = (await describeCleanup(kafka, [topic], signal)).get(topic);
+  if (cleanup?.compacts !== true) return false;
+  const completeSinceMs = nowMs - cleanup.compactionLagMs - cleanup.deleteRetentionMs;
+  if (completeSinceMs <= 0) return false;
+  const list = async (at: OffsetLookup): Promise<number> =>
+    (await kafka.admin.offsets.list([{ topic, partition, at }], { signal })).orThrow()[0]!.offset;
+  const end = await list('latest');
+  const firstRecent = await list({ time: completeSinceMs });
+  // A reader that has every record can still be before the marker of the last transaction.
+  return offset + 1 < (firstRecent < 0 ? end : firstRecent);
+}

@@ -1,0 +1,202 @@
+// A topic has its whole table, also after compaction, and its readers are right or say that they may not be.
+import assert from 'node:assert/strict';
+import { isDeepStrictEqual } from 'node:util';
+import { days, json, sendToOutbox, topic } from '@moldau/client';
+import { type RawConfig, startConnectors } from '@moldau/connect';
+import { type LoggedEvent, recordInto } from '@moldau/connect/test-support';
+import { SchemaRegistry } from '@moldau/registry';
+import { streams } from '@moldau/streams';
+import { brief, type CaseTable, dump, type Fixture, type Json, sinkConfig, WITH_SCHEMAS } from './fixture.ts';
+
+const TABLE =
+  'create table t (id int primary key, n int, doc text); alter table t alter doc set storage external';
+const insert = (from: number, to: number): string =>
+  `insert into t select i, 0, repeat(i::text, 3000) from generate_series(${from}, ${to}) i`;
+
+export const CASES: CaseTable = {
+  'old and new readers equal the table after compaction, with JSON': (f) => checkCompaction(f, 'json'),
+  'old and new readers equal the table after compaction, with Avro': (f) => checkCompaction(f, 'avro'),
+
+  async 'keys stay in their partitions when partitions are added to the topic or the table'(f) {
+    await f.sql(`create table t (id int primary key, n int, doc text) partition by range (id);
+      create table t1 partition of t for values from (0) to (100); ${insert(1, 20)}`);
+    await f.start({ 'table.include.list': 'public.t' });
+    await f.stopAndRelease();
+    (await f.kafka.admin.topics.addPartitions([{ topic: topicOf(f), total: 3 }])).orThrow();
+    await f.sql(`update t set n = 1; create table t2 (like t including all); insert into t2 values (100, 0, '');
+      alter table t attach partition t2 for values from (100) to (200)`);
+    await f.start({ 'table.include.list': 'public.t' });
+    await f.events('t', 61);
+    assert.match(f.status.warning!, /only 1 of the 3 partitions/);
+    await readTable(f, 'new');
+    await f.start({ 'whole.table.topics': false, 'snapshot.request.id': 'again' });
+    await f.until(() => /keys have moved/.test(f.status.warning ?? ''));
+  },
+
+  async 'cdcTable() follows a table that is created again with another type of key'(f) {
+    await f.sql(`${TABLE}; ${insert(1, 9)}`);
+    await f.start({ 'topic.creation.default.partitions': 3 });
+    await f.stopAndRelease();
+    await f.sql(`drop table t; ${TABLE.replace('id int', 'id text')}; ${insert(1, 5)}`);
+    await f.start();
+    await readTable(f, 'new');
+  },
+
+  async 'a truncate deletes the rows of a table that the source has seen only in the stream'(f) {
+    await f.sql(`create table other (id int primary key); create publication ${f.slot} for all tables`);
+    await f.start();
+    await f.sql(`${TABLE}; ${insert(1, 1)}; truncate t`);
+    assert.deepEqual((await f.events('t', 3)).map(brief), ['c1', 'd1', '-1']);
+  },
+
+  async 'a topic that expires rows is reported, and is filled again once it is compacted'(f) {
+    await f.sql(`${TABLE}; ${insert(1, 1)}`);
+    await f.start({ 'topic.creation.default.cleanup.policy': 'delete' });
+    assert.match(f.status.warning!, /expires rows.*cleanup.policy=compact/);
+    await configure(f, { 'cleanup.policy': 'compact' });
+    await f.events('t', 2);
+    await f.until(() => f.status.warning === undefined);
+  },
+
+  async "an event meets its transaction's row, or an older snapshot's, across a restart"(f) {
+    const events = topic(`${f.name}-events`, { key: json<number>(), value: json<string>() });
+    const config = { 'outbox.topics': events.name, 'topic.creation.default.partitions': 3 };
+    (await f.kafka.admin.topics.create([{ topic: events.name, partitions: 3 }])).orThrow();
+    await f.sql(`${TABLE}; ${insert(1, 2)}`);
+    const producer = f.cleanup.use(f.kafka.producer());
+    const timestamp = Date.now() - 5000;
+    const join = async (count: number): Promise<[results: string[], unsorted: number]> => {
+      await using app = streams(f.kafka, {
+        id: f.name,
+        stateDirectory: f.options.scratch(),
+        logger: recordInto([]),
+      });
+      const results: string[] = [];
+      const rows = app.cdcTable(topicOf(f), { key: (row: Json): number => row.id });
+      app
+        .stream(events)
+        .leftJoin(rows, (name, row) => `${name} ${row?.n}`)
+        .peek((text) => results.push(text));
+      await app.start();
+      await f.until(() => results.length >= count);
+      return [results.sort(), app.status.counters.unsorted];
+    };
+    await producer.send(events, { key: 1, value: 'early', timestamp });
+    await f.start(config);
+    assert.deepEqual(await join(1), [['early 0'], 0]);
+    // Nothing in the topic shows whether compaction has removed the row of this time.
+    await producer.send(events, { key: 1, value: 'old', timestamp: timestamp - days(8) });
+    assert.deepEqual(await join(1), [['old 0'], 1]);
+
+    await f.stopAndRelease();
+    await producer.send(events, { key: 2, value: 'early', timestamp });
+    const client = await f.connect();
+    for (const [value, statement] of [
+      ['inserted', insert(3, 3)],
+      ['updated', 'update t set n = 1'],
+    ] as const) {
+      await client.query('begin');
+      await sendToOutbox(client, events, { key: 3, value });
+      // Event time has milliseconds.
+      await client.query(`${statement}; commit; select pg_sleep(0.002)`);
+    }
+    await f.sql('delete from t where id = 3');
+    await f.start({ ...config, 'snapshot.request.id': 'again' });
+    await f.waitForLog('postgres.table_copied');
+    assert.deepEqual(await join(3), [['early 0', 'inserted 0', 'updated 1'], 0]);
+  },
+};
+
+async function checkCompaction(f: Fixture, format: 'json' | 'avro'): Promise<void> {
+  const converters = format === 'avro' ? f.avro : WITH_SCHEMAS;
+  const data = f.options.scratch();
+  await f.useBroker(await f.startBroker(data, ['--set', 'log.cleaner.backoff.ms=200']));
+  await f.sql(`${TABLE}; ${insert(1, 9)}`);
+  await f.start(converters);
+  for (const reader of ['old', 'away']) await readBoth(f, reader, format, converters);
+  await f.sql(`truncate t; ${insert(7, 30)}`);
+  await f.waitForLog('postgres.table_copied', 2);
+  await f.sql('update t set n = 1; delete from t where id = 7');
+  await readTable(f, 'live', format);
+  await configure(f, { 'min.compaction.lag.ms': 0, 'segment.ms': 1, 'min.cleanable.dirty.ratio': 0 });
+  await f.until(async () => {
+    await f.sql('update t set n = n + 1 where id > 10');
+    const firsts = [0, 1, 2].map((partition) => f.follow(topicOf(f), partition));
+    await f.until(() => firsts.every((records) => records.some(({ value }) => value !== null)));
+    return firsts.every((records) => records[0]!.offset > 0 && !hasDeleteEvent(records));
+  });
+  for (const reader of ['old', 'new']) assert.deepEqual(await readBoth(f, reader, format, converters), []);
+
+  // The tombstones already have their expiry, so this only makes the readers doubt.
+  await configure(f, { 'delete.retention.ms': 1, 'min.cleanable.dirty.ratio': 1 });
+  assert.deepEqual(await readBoth(f, 'away', format, converters), [
+    'streams.deletes_missed',
+    'sink.deletes_missed',
+  ]);
+}
+
+function hasDeleteEvent(records: ReturnType<Fixture['follow']>): boolean {
+  return records.some(
+    ({ value, key }, index) => value === null && isDeepStrictEqual(records[index - 1]?.key, key),
+  );
+}
+
+/** Runs `cdcTable()` and a sink until they equal the table. Returns their warnings about deletes. */
+async function readBoth(
+  f: Fixture,
+  reader: string,
+  format: 'json' | 'avro',
+  converters: RawConfig,
+): Promise<string[]> {
+  const logged = await readTable(f, reader, format);
+  const name = `${f.name}_${reader}`;
+  if ((await f.sql(`select from pg_database where datname = '${name}'`)).length === 0) {
+    await f.postgres.sql(`create database ${name}`);
+    await f.postgres.sql(TABLE, name);
+  }
+  const connectors = { [name]: sinkConfig(f.postgres.url(name), [topicOf(f)], converters) };
+  await using _sink = await startConnectors({ kafka: f.kafka, connectors, logger: recordInto(logged) });
+  const expected = await dump(f.postgres, f.name, 't');
+  await f.until(async () => isDeepStrictEqual(await dump(f.postgres, name, 't'), expected));
+  return [...new Set(logged.map(({ event }) => event))].filter((event) => event.endsWith('deletes_missed'));
+}
+
+/** Runs an application until its `cdcTable()` equals the table. Returns its log. */
+async function readTable(
+  f: Fixture,
+  reader: string,
+  format: 'json' | 'avro' = 'json',
+): Promise<LoggedEvent[]> {
+  const logged: LoggedEvent[] = [];
+  const options = {
+    id: `${f.name}-${reader}`,
+    stateDirectory: f.options.scratch(),
+    logger: recordInto(logged),
+  };
+  await using app = streams(f.kafka, options);
+  const value =
+    format === 'avro' ? new SchemaRegistry({ url: f.broker.schemaRegistryUrl }).avro<Json>() : json<Json>();
+  const typed = { name: topicOf(f), value };
+  const table = app.cdcTable(typed, { key: (row: Json): number | string => row.id });
+  await app.start();
+  const describe = (rows: Json[]): string =>
+    rows
+      .map(({ id, n, doc }) => JSON.stringify([id, n, doc]))
+      .sort()
+      .join();
+  const expected = describe(await f.sql('select * from t'));
+  await f.until(async () => {
+    const rows: Json[] = [];
+    for await (const row of table.range()) rows.push(row.value);
+    return describe(rows) === expected;
+  });
+  return logged;
+}
+
+async function configure(f: Fixture, set: Readonly<Record<string, string | number>>): Promise<void> {
+  await f.kafka.admin.configs.alter({ type: 'topic', name: topicOf(f), set });
+}
+
+function topicOf(f: Fixture): string {
+  return `${f.name}.public.t`;
+}
