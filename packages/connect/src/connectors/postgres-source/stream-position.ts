@@ -9,6 +9,7 @@
 //
 // Invariant: after a restart from `toOffset()`, `admit` is true exactly for the changes after that position.
 
+import { invariant } from '@moldau/primitives';
 import { ConnectorFailure } from '../../connector.ts';
 import type { SourceOffset } from '../../source/source-api.ts';
 
@@ -17,6 +18,12 @@ interface PartialTransaction {
   readonly lsn: number;
   readonly count: number;
 }
+
+type Progress =
+  | { readonly state: 'between-transactions' }
+  | { readonly state: 'begun'; readonly xid: number }
+  /** `count` changes at `lsn` have been processed, and all earlier ones. */
+  | { readonly state: 'changing'; readonly xid: number; lsn: number; count: number };
 
 /** Identifies the history of a database, which a restore or a promotion changes. */
 export interface Timeline {
@@ -46,9 +53,7 @@ export class StreamPosition {
   readonly #history: Timeline;
   /** The changes that were published before the restart. */
   #published: PartialTransaction | undefined;
-  #xid: number | undefined;
-  #changeLsn = 0;
-  #count = 0;
+  #progress: Progress = { state: 'between-transactions' };
 
   constructor(lsn: number, published: PartialTransaction | undefined, history: Timeline) {
     this.lsn = lsn;
@@ -57,40 +62,42 @@ export class StreamPosition {
   }
 
   get isInTransaction(): boolean {
-    return this.#xid !== undefined;
+    return this.#progress.state !== 'between-transactions';
   }
 
   begin(xid: number): void {
-    [this.#xid, this.#changeLsn, this.#count] = [xid, 0, 0];
+    invariant(!this.isInTransaction, 'a transaction begins within another');
+    this.#progress = { state: 'begun', xid };
   }
 
   /** Counts the next change of the transaction, and returns false if it was published before the restart. */
   admit(lsn: number): boolean {
-    this.#count = lsn === this.#changeLsn ? this.#count + 1 : 1;
-    this.#changeLsn = lsn;
+    invariant(this.#progress.state !== 'between-transactions', 'a change is outside a transaction');
+    if (this.#progress.state === 'begun')
+      this.#progress = { state: 'changing', xid: this.#progress.xid, lsn, count: 0 };
+    const progress = this.#progress;
+    progress.count = lsn === progress.lsn ? progress.count + 1 : 1;
+    progress.lsn = lsn;
     const published = this.#published;
-    if (published === undefined || published.xid !== this.#xid) return true;
-    if (lsn < published.lsn || (lsn === published.lsn && this.#count <= published.count)) return false;
+    if (published === undefined || published.xid !== progress.xid) return true;
+    if (lsn < published.lsn || (lsn === published.lsn && progress.count <= published.count)) return false;
     this.#published = undefined;
     return true;
   }
 
   commit(endLsn: number): void {
-    this.#xid = undefined;
+    this.#progress = { state: 'between-transactions' };
     if (endLsn > (this.#published?.lsn ?? 0)) this.#published = undefined;
     this.advance(endLsn);
   }
 
   /** Moves past WAL that has no transaction for the source. Does nothing within a transaction. */
   advance(lsn: number): void {
-    if (this.#xid === undefined && lsn > this.lsn) this.lsn = lsn;
+    if (!this.isInTransaction && lsn > this.lsn) this.lsn = lsn;
   }
 
   toOffset(): SourceOffset {
-    const current =
-      this.#xid === undefined || this.#count === 0
-        ? undefined
-        : { xid: this.#xid, lsn: this.#changeLsn, count: this.#count };
+    const current = this.#progress.state === 'changing' ? this.#progress : undefined;
     const partial = this.#published ?? current;
     const lsn = partial?.lsn ?? this.lsn;
     return {

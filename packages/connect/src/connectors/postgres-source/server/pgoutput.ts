@@ -148,7 +148,10 @@ function splitCutMessage(start: Buffer): Pick<LogicalMessage, 'prefix' | 'conten
 }
 
 function readRelation(reader: Reader): Relation {
-  const [oid, schema, name, identity] = [reader.uint32(), reader.string(), reader.string(), reader.tag()];
+  const oid = reader.uint32();
+  const schema = reader.string();
+  const name = reader.string();
+  const identity = reader.tag();
   const columns = Array.from({ length: reader.uint16() }, () => ({
     isIdentity: (reader.uint8() & 1) !== 0,
     name: reader.string(),

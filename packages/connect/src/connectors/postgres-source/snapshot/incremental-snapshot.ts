@@ -16,6 +16,7 @@
 // - A table is read only after the transactions have ended that were open when it entered the plan. The
 //   stream lacks what they wrote before the table was added to the publication.
 
+import { invariant } from '@moldau/primitives';
 import { qualify } from '../capture-config.ts';
 import { type Origin, wallClockEventTime } from '../events/event-writer.ts';
 import type { TableFormat } from '../events/table-format.ts';
@@ -37,6 +38,8 @@ const REPORTED_WAIT_MS = 60_000;
 /** A throttled copy can catch up by this much, because an idle stream wakes it only once per second. */
 const BURST_MS = 1000;
 const NO_ROWS: Chunk = { rows: [], isLast: false, cursor: undefined };
+
+type ReadResult = { readonly ok: true } | { readonly ok: false; readonly reason: string };
 
 interface HeldChunk extends Chunk {
   readonly pending: PendingTable;
@@ -99,16 +102,15 @@ export class IncrementalSnapshot implements Disposable {
       const connection = await database.openReader(LOCK_TIMEOUT_MS);
       this.#open = { connection, reader: new TableReader(connection) };
     }
-    const reason = await this.#read(pending).catch(async (error: unknown) => {
+    const result = await this.#read(pending).catch(async (error: unknown): Promise<ReadResult> => {
       if (!(error instanceof TableChangedError)) throw error;
       await this.#open!.connection.end();
-      return error.message;
+      return { ok: false, reason: error.message };
     });
     const now = clock.monotonic();
-    this.#wait =
-      reason === undefined
-        ? undefined
-        : { reason, sinceMs: this.#wait?.sinceMs ?? now, untilMs: now + RETRY_MS };
+    this.#wait = result.ok
+      ? undefined
+      : { reason: result.reason, sinceMs: this.#wait?.sinceMs ?? now, untilMs: now + RETRY_MS };
   }
 
   /** Called before the events of a change. A truncate has no `change`. */
@@ -134,6 +136,7 @@ export class IncrementalSnapshot implements Disposable {
   onPosition(): void {
     const { plan, position, onCopied } = this.#context;
     const held = this.#held;
+    invariant(!position.isInTransaction, 'a chunk is published within a transaction');
     plan.reach(position.lsn);
     if (held === undefined || position.lsn < held.watermarkLsn) return;
     this.#held = undefined;
@@ -174,8 +177,8 @@ export class IncrementalSnapshot implements Disposable {
     }
   }
 
-  /** Returns why the table cannot be read yet, if it cannot. */
-  async #read(pending: PendingTable): Promise<string | undefined> {
+  /** Reads a chunk and holds it, unless the table cannot be read yet. */
+  async #read(pending: PendingTable): Promise<ReadResult> {
     const { plan, catalog, clock, position } = this.#context;
     const { connection } = this.#open!;
     if (this.#barrier?.generation !== plan.generation)
@@ -186,7 +189,8 @@ export class IncrementalSnapshot implements Disposable {
     const open = [...this.#barrier.xids, ...this.#unseen].find((xid) => !visibility.includes(xid));
     if (open !== undefined) {
       await connection.end();
-      return `The transaction ${open} is still open. Find it in pg_stat_activity or pg_prepared_xacts.`;
+      const reason = `The transaction ${open} is still open. Find it in pg_stat_activity or pg_prepared_xacts.`;
+      return { ok: false, reason };
     }
     const table = await connection.describeTable(pending.oid);
     if (table === undefined) throw new TableChangedError('A table has been dropped.');
@@ -200,19 +204,20 @@ export class IncrementalSnapshot implements Disposable {
     const chunk = await this.#readChunk(target);
     await connection.end();
     const watermarkLsn = await catalog.emitWatermark();
-    if (chunk !== undefined) this.#held = { ...target, ...chunk, watermarkLsn };
+    invariant(watermarkLsn >= position.lsn, 'the stream has passed a new watermark');
+    if (chunk !== 'copied') this.#held = { ...target, ...chunk, watermarkLsn };
     else {
       plan.addOverlap({ oid: table.oid, visibility, untilLsn: watermarkLsn });
       plan.advance(pending, undefined);
       await this.#context.commit();
     }
-    return undefined;
+    return { ok: true };
   }
 
-  /** Returns undefined if it has copied the whole table. */
+  /** A table without a key has no chunks to hold, and is copied at once. */
   async #readChunk(
     target: Pick<HeldChunk, 'pending' | 'table' | 'format' | 'origin'>,
-  ): Promise<Chunk | undefined> {
+  ): Promise<Chunk | 'copied'> {
     const { plan, repairs } = this.#context;
     const { pending, table, format } = target;
     if (pending.hasNewKey === true) plan.beginRemoval(pending, !repairs.replacesTruncate(table, 'new-key'));
@@ -254,7 +259,7 @@ export class IncrementalSnapshot implements Disposable {
   }
 
   /** Leaves the last chunk uncommitted, so that a small table is replaced in one Kafka transaction. */
-  async #copyWithoutKey(target: Pick<HeldChunk, 'table' | 'format' | 'origin'>): Promise<undefined> {
+  async #copyWithoutKey(target: Pick<HeldChunk, 'table' | 'format' | 'origin'>): Promise<'copied'> {
     const { events, position, clock, signal, commit, onCopied } = this.#context;
     let isFirst = true;
     for await (const { rows, isLast } of this.#open!.reader.readAll(target.table)) {
@@ -266,7 +271,7 @@ export class IncrementalSnapshot implements Disposable {
       if (!isLast) await commit();
       onCopied(target.table, rows.length, isLast);
     }
-    return undefined;
+    return 'copied';
   }
 }
 

@@ -36,7 +36,9 @@ export async function initialSnapshot(context: SnapshotContext, name: string): P
   try {
     let previous: TableChunk | undefined;
     // The marker of a chunk's last row depends on the next chunk, and the one after that is read meanwhile.
-    for (let [chunk, reading] = [await read(), read()]; chunk !== undefined && !signal.aborted;) {
+    let chunk = await read();
+    let reading = read();
+    while (chunk !== undefined && !signal.aborted) {
       const next = await reading;
       reading = read();
       const { rows, pending, format, table } = chunk;
@@ -58,7 +60,8 @@ export async function initialSnapshot(context: SnapshotContext, name: string): P
         }
       });
       context.onCopied(table, rows.length, isLast);
-      [previous, chunk] = [chunk, next];
+      previous = chunk;
+      chunk = next;
     }
     if (plan.isChanged) await context.commit();
   } catch (error) {

@@ -88,6 +88,7 @@ export class SnapshotPlan {
   #formerNames: readonly string[] = [];
   #divergences = new Map<string, Divergence>();
   #overlaps: Overlap[] = [];
+  /** A table with a higher OID is newer than the source. No table is, until the first update. */
   #newestOid = Infinity;
   #requestId: string | undefined;
 
@@ -118,7 +119,8 @@ export class SnapshotPlan {
         ...rest,
         visibility: new Visibility(snapshot),
       }));
-      [this.#newestOid, this.#requestId] = [newestOid, requestId];
+      this.#newestOid = newestOid;
+      this.#requestId = requestId;
     } catch (cause) {
       throw new ConnectorFailure('The stored state of the snapshots is malformed. Reset the offsets.', {
         cause,

@@ -40,7 +40,8 @@ export function parseHstore(text: string): [string, string | null][] {
   const entries: [string, string | null][] = [];
   for (let at = 0; at < text.length; at += ', '.length) {
     const keyEnd = skipQuoted(text, at);
-    const [key, valueAt] = [unquote(text.slice(at, keyEnd)), keyEnd + '=>'.length];
+    const key = unquote(text.slice(at, keyEnd));
+    const valueAt = keyEnd + '=>'.length;
     const isNull = text[valueAt] !== '"';
     at = isNull ? valueAt + 'NULL'.length : skipQuoted(text, valueAt);
     entries.push([key, isNull ? null : unquote(text.slice(valueAt, at))]);

@@ -7,7 +7,9 @@
 import type { DataSchema } from '@moldau/schemas/data/schema';
 import { debeziumSchema, type ValueFormat } from './value-format.ts';
 
-const [WKB_POINT, WKB_LINE_STRING, WKB_POLYGON] = [1, 2, 3];
+const WKB_POINT = 1;
+const WKB_LINE_STRING = 2;
+const WKB_POLYGON = 3;
 const NUMBER = /-?(?:Infinity|NaN|\d+(?:\.\d+)?(?:e[+-]?\d+)?)/g;
 
 const doubles = (...names: string[]) => names.map((field) => ({ type: 'double', field }) as const);
