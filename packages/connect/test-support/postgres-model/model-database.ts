@@ -335,11 +335,11 @@ function describePublication({ tables, hasPublication }: PostgresModel): Publica
     hasAllTables: false,
     captured: tables
       .filter(({ isPublished }) => isPublished)
-      .map(({ oid, name, kind, shapes }) => ({
+      .map(({ oid, name, kind, shapes, entry }) => ({
         oid,
         schema: 'public',
         name,
-        entry: oid,
+        entry,
         key: kind === 'keyless' ? [] : [shapes.at(-1)!.columns[0]!.name],
       })),
     addable: tables.filter(({ isPublished }) => !isPublished).map(({ name }) => name),

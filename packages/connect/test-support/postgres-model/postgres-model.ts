@@ -43,6 +43,8 @@ export interface ModelTable {
     readonly row?: ModelRow | undefined;
   }[];
   isPublished: boolean;
+  /** Changes when the table is removed from the publication. */
+  entry: number;
 }
 
 export interface Transaction {
@@ -76,6 +78,7 @@ export class PostgresModel {
       shapes: [],
       versions: [],
       isPublished: false,
+      entry: 1,
     };
     this.tables.push(table);
     this.transact((writer) => {

@@ -75,9 +75,9 @@ export class SimulatedSource {
       clock,
       random,
       step: async (name, effect) => {
-        await new Promise<void>((resolve) =>
-          clock.setTimer(1 + random.integer(this.#options.maxLatencyMs), resolve),
-        );
+        const latencyMs = random.integer(this.#options.maxLatencyMs + 1);
+        await (latencyMs === 0 ? Promise.resolve() : sleep(clock, latencyMs));
+        if (this.#running?.task !== task) await new Promise<never>(() => {});
         const result = effect();
         const fault = this.#afterStep(name);
         if (fault === 'error') throw new RetriableError('The response was lost.');

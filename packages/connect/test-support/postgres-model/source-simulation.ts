@@ -11,6 +11,7 @@ import { type Fault, parseSourceConfigs, SimulatedSource } from './simulated-sou
 const OPERATIONS = [
   ...MIGRATIONS,
   'truncate',
+  'unpublish',
   'create-table',
   'create-outbox',
   'request-copy',
@@ -49,11 +50,11 @@ export async function runSourceSimulation(swarm: Swarm): Promise<void> {
       const operation = swarm.pick(choices, operations);
       if (!swarm.runs(`round-${round}`)) continue;
       writers.remaining += choices.integer(15);
-      let steps = 1 + choices.integer(40);
+      let steps = 1 + choices.integer(swarm.limit('steps-per-round', 15, 4, 40));
       source.onStep = () =>
         --steps === 0 && operation !== undefined ? apply(source, operation, choices) : undefined;
       const isApplied = (): boolean => steps <= 0;
-      while (!isApplied()) await source.runFor(50);
+      for (let waitMs = 5; !isApplied(); waitMs = Math.min(2 * waitMs, 2000)) await source.runFor(waitMs);
     }
     for (let pass = 0; pass < 2; pass++) {
       await source.runFor(QUIET_MS);
@@ -90,6 +91,10 @@ function apply(source: SimulatedSource, operation: Operation, random: SeededRand
       // An outbox that is older than the source is copied like any table.
       if (tables.length === model.tables.length && model.sender !== undefined)
         writers.fill(model.createTable('outbox', 'outbox'), random.integer(4));
+      break;
+    case 'unpublish':
+      table.isPublished = false;
+      table.entry++;
       break;
     case 'truncate':
       model.truncate(table);

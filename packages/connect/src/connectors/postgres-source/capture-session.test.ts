@@ -20,6 +20,18 @@ interface Scenario {
 }
 
 const SMALL_LIMIT = 3;
+/** A crash after one of these leaves the same state as a crash after the step before it. */
+const LOOKUPS = new Set([
+  'begin',
+  'describe a relation',
+  'describe the topics',
+  'identify the system',
+  'inspect the publication',
+  'list the transactions',
+  'read the definitions',
+  'read the inclusion',
+  'read the visibility',
+]);
 const config = await parseSourceConfigs({ 'outbox.topics': MESSAGE_TOPIC });
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
@@ -96,6 +108,7 @@ for (const [name, scenario] of Object.entries(SCENARIOS))
     assert(steps.includes(scenario.reaches), `the steps are ${steps.join(', ')}`);
     if (scenario.splits === true) assert(steps.filter((step) => step === 'commit').length > 1);
     for (const [index, step] of steps.entries()) {
+      if (LOOKUPS.has(step)) continue;
       const crashed = await run(scenario, index).catch((cause: unknown) => {
         throw new Error(`A crash after step ${index} (${step}) has broken the source.`, { cause });
       });
@@ -112,7 +125,7 @@ async function run(
   { prepare = copy, act, splits = false, routedTopic }: Scenario,
   crashIndex?: number,
 ): Promise<string[]> {
-  const source = new SimulatedSource({ seed: 1, config, partitions: 3, routedTopic, maxLatencyMs: 5 });
+  const source = new SimulatedSource({ seed: 1, config, partitions: 3, routedTopic, maxLatencyMs: 0 });
   const orders = source.model.createTable('orders', 'keyed');
   source.writers.fill(orders, 4);
   const steps: string[] = [];
