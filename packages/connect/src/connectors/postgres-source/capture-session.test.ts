@@ -120,6 +120,26 @@ for (const [name, scenario] of Object.entries(SCENARIOS))
     }
   });
 
+test('a source that crashes while it replaces an invalidated slot still repairs its topics', async () => {
+  const source = new SimulatedSource({
+    seed: 1,
+    config,
+    partitions: 3,
+    routedTopic: undefined,
+    maxLatencyMs: 0,
+  });
+  const orders = source.model.createTable('orders', 'keyed');
+  await source.run(async () => {
+    await copy(source);
+    source.writers.fill(orders, 2);
+    source.model.slot!.isInvalidated = true;
+    source.onStep = (name) => (name === 'drop the slot' ? 'crash' : undefined);
+    await copy(source);
+  });
+  checkTopics(source.model, source.kafka, { maySplit: false });
+  assert.match((await source.findProblem())!, /Outbox events may be lost/);
+});
+
 /** Returns the names of the steps. */
 async function run(
   { prepare = copy, act, splits = false, routedTopic }: Scenario,

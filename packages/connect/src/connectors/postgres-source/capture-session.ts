@@ -205,6 +205,7 @@ export class CaptureSession {
       slot,
       stored,
       hasKnownTables,
+      amendOffset: (fields) => this.#transactions.run((tx) => this.#states.amendPosition(tx, fields)),
     });
     const plan = start.isFresh ? new SnapshotPlan(config, undefined) : storedPlan!;
     this.#work = this.#createWork(server, start, plan);

@@ -36,11 +36,18 @@ test('the source resumes at its offset if the slot is not beyond it', async () =
 test('a slot that is ahead, missing or invalidated causes a repair', async () => {
   assert.equal(await start({ ...SLOT, confirmedLsn: 51 }, OFFSET), 'at 51, repair');
   assert.equal(await start(undefined, OFFSET), 'create, at 100, repair');
-  assert.equal(await start({ ...SLOT, invalidation: 'wal_removed' }, OFFSET), 'drop, create, at 100, repair');
+  assert.equal(
+    await start({ ...SLOT, invalidation: 'wal_removed' }, OFFSET),
+    'amend, drop, create, at 100, repair',
+  );
 });
 
-test('the missing slot of an outbox is not replaced', async () => {
-  await assert.rejects(start(undefined, OFFSET, { 'outbox.topics': 'events' }), /does not exist/);
+test('the missing slot of an outbox is replaced only if the source has dropped it', async () => {
+  const raw = { 'outbox.topics': 'events' };
+  const dropped = { ...OFFSET, moldau_replaced_slot: 'shop/moldau_shop' };
+  assert.equal(await start(undefined, dropped, raw), 'create, at 100, repair');
+  await assert.rejects(start(undefined, OFFSET, raw), /does not exist/);
+  await assert.rejects(start(undefined, dropped, { ...raw, 'slot.name': 'other' }), /does not exist/);
 });
 
 test('a promoted standby is accepted only if it has all published changes', async () => {
@@ -84,6 +91,7 @@ async function start(
     slot,
     stored: offset && parseOffset(offset),
     hasKnownTables: true,
+    amendOffset: () => record('amend'),
   });
   return [...commands, `at ${position.lsn}`, isFresh && 'fresh', exportedSnapshot, gap?.response]
     .filter(Boolean)

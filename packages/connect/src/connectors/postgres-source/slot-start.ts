@@ -11,6 +11,7 @@
 
 import type { Logger } from '@moldau/client';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
+import type { SourceOffset } from '../../source/source-api.ts';
 import type { CaptureConfig } from './capture-config.ts';
 import type { AcceptedGap } from './repair/repairs.ts';
 import { findSlotGap, type Gap, respondToGap } from './repair/slot-gap.ts';
@@ -49,6 +50,8 @@ export interface SlotStartOptions {
   readonly stored: StoredPosition | undefined;
   /** True if the publication still has a table that the source has captured through it. */
   readonly hasKnownTables: boolean;
+  /** Commits further fields of the stored offset. */
+  readonly amendOffset: (fields: SourceOffset) => Promise<void>;
 }
 
 /** @throws ConnectorFailure or RetriableError */
@@ -65,13 +68,17 @@ export async function slotStart(options: SlotStartOptions): Promise<SlotStart> {
       ? findSlotGap(config.slot, slot, stored)
       : { kind: 'other-history', reason: divergence };
   if (gap === undefined) return { ...(await openSlot(options, history, stored)), endLsn };
-  const response = respondToGap(gap, config, { isSlotUsable, hasKnownTables });
+  const slotId = `${options.server.database}/${config.slot}`;
+  const kind = gap.kind === 'slot-missing' && stored.replacedSlot === slotId ? 'slot-invalidated' : gap.kind;
+  const response = respondToGap({ kind }, config, { isSlotUsable, hasKnownTables });
   if (response === 'fail') {
     const accept = isSlotUsable
       ? ' If you know that no change is missing, set "offset.mismatch.strategy" to trust_slot once.'
       : '';
     throw new ConnectorFailure(`${gap.reason} ${REMEDY}${accept}`);
   }
+  // A new slot can take long. If the source stops meanwhile, the next session must know why it has none.
+  if (gap.kind === 'slot-invalidated') await options.amendOffset({ moldau_replaced_slot: slotId });
   const { position, highestLsn } = await openSlot(options, history, undefined);
   position.commitMicros = stored.commitMicros;
   const fromTimeMs = stored.commitMicros && stored.commitMicros / 1000;

@@ -72,6 +72,11 @@ export class StoredStates {
     }
   }
 
+  /** Adds fields to the stored position, until the next call of `store`. */
+  amendPosition(tx: Pick<SourceTransaction, 'setOffset'>, fields: SourceOffset): void {
+    tx.setOffset({ server: this.#server }, { ...this.position, ...fields });
+  }
+
   #readPages(state: StateName): (SourceOffset | undefined)[] {
     const length = Math.max(1, Math.min(Number(this.get(state)?.pages) || 1, MAX_PAGES));
     return Array.from({ length }, (_, page) => this.#committed.get(this.#keyOf(state, page)));

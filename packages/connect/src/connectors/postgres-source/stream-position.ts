@@ -43,6 +43,8 @@ export interface StoredPosition {
   readonly history: Timeline | undefined;
   /** True if Debezium was interrupted in its snapshot. */
   readonly isInSnapshot: boolean;
+  /** The invalidated slot that the source was about to replace, as database/slot. */
+  readonly replacedSlot: string | undefined;
 }
 
 export class StreamPosition {
@@ -133,7 +135,7 @@ export function parseOffset(offset: SourceOffset): StoredPosition {
   const timeline = read('moldau_timeline');
   if (lsn === undefined && processed === undefined)
     throw new ConnectorFailure('The stored offset has no LSN. Correct or reset the offsets.');
-  const { messageType, snapshot, moldau_system: system } = offset;
+  const { messageType, snapshot, moldau_system: system, moldau_replaced_slot: replacedSlot } = offset;
   const isPartial = ['INSERT', 'UPDATE', 'DELETE', 'TRUNCATE', 'MESSAGE'].includes(messageType as string);
   return {
     lsn,
@@ -145,6 +147,7 @@ export function parseOffset(offset: SourceOffset): StoredPosition {
         ? { xid: xid % 2 ** 32, lsn: processed, count: read('lsn_events_processed') ?? 1 }
         : undefined,
     history: typeof system === 'string' && timeline !== undefined ? { system, timeline } : undefined,
+    replacedSlot: typeof replacedSlot === 'string' ? replacedSlot : undefined,
     isInSnapshot:
       [true, 'true', 'INITIAL', 'BLOCKING'].includes(snapshot as string) &&
       offset['snapshot_completed'] !== true &&
