@@ -226,7 +226,7 @@ export const SIMULATIONS = {
   'postgres-source': {
     description: 'The PostgreSQL source on a model of the database, with writers, migrations and crashes',
     weight: 0.5,
-    regressions: recordedWithout([], [1_001_020, 1_001_557]),
+    regressions: [],
     sample: 1_000_001,
     run: async (swarm) => {
       await (await import('@moldau/connect/test-support/source-simulation')).runSourceSimulation(swarm);

@@ -40,6 +40,7 @@ export async function runSourceSimulation(swarm: Swarm): Promise<void> {
   const { model, kafka, writers } = source;
   // A lost slot loses the events of an outbox by design.
   const operations = OPERATIONS.filter((name) => name !== (hasOutbox ? 'invalidate-slot' : 'create-outbox'));
+  writers.maxPause = swarm.limit('pauses', 40, 0, 150);
   writers.sendsMessages = hasOutbox;
   writers.fill(model.createTable('orders', 'keyed'), random.integer(8));
   if (swarm.enables('keyless')) writers.fill(model.createTable('log', 'keyless'), random.integer(8));
@@ -49,7 +50,7 @@ export async function runSourceSimulation(swarm: Swarm): Promise<void> {
       const choices = random.fork();
       const operation = swarm.pick(choices, operations);
       if (!swarm.runs(`round-${round}`)) continue;
-      writers.remaining += choices.integer(15);
+      writers.remaining += choices.integer(swarm.limit('writes-per-round', 15, 3, 40));
       let steps = 1 + choices.integer(swarm.limit('steps-per-round', 15, 4, 40));
       source.onStep = () =>
         --steps === 0 && operation !== undefined ? apply(source, operation, choices) : undefined;

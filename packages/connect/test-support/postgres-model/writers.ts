@@ -12,6 +12,9 @@ export class Writers {
   /** The number of statements that are still to run. */
   remaining = 0;
   sendsMessages = false;
+  /** Some transactions skip up to this many of their turns, while they are open or logged. */
+  maxPause = 0;
+  readonly #pauses = new Map<Transaction, number>();
   readonly #model: PostgresModel;
   readonly #random: SeededRandom;
   readonly #note: (text: string) => void;
@@ -35,12 +38,26 @@ export class Writers {
     });
   }
 
+  /** Inserts or updates a row that no transaction has locked. The commit is invisible for `pause` turns. */
+  upsert(table: ModelTable, id: string, pause = 0): void {
+    const model = this.#model;
+    const writer = model.begin();
+    model.write(writer, table, model.lock(writer, table, id)!.row, this.#createRow(id));
+    model.log(writer);
+    if (pause === 0) model.end(writer);
+    else this.#pauses.set(writer, pause);
+  }
+
   /** Runs one statement of one transaction, or one half of its commit. */
   step(): void {
     if (this.isDone) return;
     const model = this.#model;
     const slots = this.remaining > 0 ? MAX_TRANSACTIONS : model.running.size;
     const writer = [...model.running][this.#random.integer(slots)] ?? model.begin();
+    const pause = this.#pauses.get(writer) ?? 0;
+    if (pause > 0) return void this.#pauses.set(writer, pause - 1);
+    if (this.maxPause > 0 && this.#random.chance(0.2))
+      this.#pauses.set(writer, this.#random.integer(this.maxPause));
     if (
       writer.state === 'open' &&
       this.remaining > 0 &&

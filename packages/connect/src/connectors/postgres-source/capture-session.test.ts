@@ -13,6 +13,8 @@ interface Scenario {
   readonly prepare?: (source: SimulatedSource, orders: ModelTable) => Promise<void> | void;
   /** Starts the work that is interrupted. */
   readonly act: (source: SimulatedSource, orders: ModelTable) => void;
+  /** Runs after each step. */
+  readonly interfere?: (source: SimulatedSource, step: string) => void;
   /** A step that shows that the scenario does what its name says. */
   readonly reaches: string;
   readonly splits?: boolean;
@@ -71,9 +73,14 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'an incremental snapshot beside writers': {
     act(source) {
-      source.writers.fill(source.model.createTable('items', 'keyed'), 4);
-      source.writers.remaining = 14;
+      const items = source.model.createTable('items', 'keyed');
+      source.writers.fill(items, 4);
+      // The stream lacks this change, so the snapshot must wait for it.
+      source.writers.upsert(items, '1', 22);
       source.start();
+    },
+    interfere({ writers, model }, step) {
+      if (step === 'begin' || step === 'read a chunk') writers.upsert(model.tables[1]!, '0');
     },
     reaches: 'emit a watermark',
   },
@@ -142,7 +149,7 @@ test('a source that crashes while it replaces an invalidated slot still repairs 
 
 /** Returns the names of the steps. */
 async function run(
-  { prepare = copy, act, splits = false, routedTopic }: Scenario,
+  { prepare = copy, act, interfere, splits = false, routedTopic }: Scenario,
   crashIndex?: number,
 ): Promise<string[]> {
   const source = new SimulatedSource({ seed: 1, config, partitions: 3, routedTopic, maxLatencyMs: 0 });
@@ -151,7 +158,10 @@ async function run(
   const steps: string[] = [];
   await source.run(async () => {
     await prepare(source, orders);
-    source.onStep = (name) => (steps.push(name) - 1 === crashIndex ? 'crash' : undefined);
+    source.onStep = (name) => {
+      interfere?.(source, name);
+      return steps.push(name) - 1 === crashIndex ? 'crash' : undefined;
+    };
     act(source, orders);
     await source.settle();
   });
