@@ -105,6 +105,7 @@ export type { Job, JobContext, ShareRunOptions } from './share/run/share-run-opt
 export type { ShareRecord } from './share/share-record.ts';
 
 export { queue, type AddedJob, type Queue, type QueueOptions } from './queue/queue.ts';
+export type { JobCounts, RateLimit } from './queue/queue-controls.ts';
 export type { JobInfo, WaitOptions } from './queue/job-lookup.ts';
 export type { JobHandler, QueueJob, QueueJobContext, WorkOptions } from './queue/queue-worker.ts';
 export type { JobOptions, Priority } from './queue/job-record.ts';

@@ -207,7 +207,7 @@ void describe('@moldau/client', () => {
   });
 
   void it('rejects an unknown option of a queue', async () => {
-    await assertRejects<Pick<client.Queue, 'add' | 'addMany' | 'wait' | 'cancel' | 'work'>>(
+    await assertRejects<Pick<client.Queue, 'add' | 'addMany' | 'wait' | 'cancel' | 'work' | 'setRateLimit'>>(
       client.queue(kafka, 'jobs'),
       {
         add: [
@@ -215,6 +215,7 @@ void describe('@moldau/client', () => {
           [1, { retry: BAD }],
         ],
         addMany: [[[BAD]]],
+        setRateLimit: [[BAD]],
         wait: [['id', BAD]],
         cancel: [['id', BAD]],
         work: [[noop, BAD]],

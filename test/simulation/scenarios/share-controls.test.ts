@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Kafka } from '@moldau/client';
+import { type Kafka, queue } from '@moldau/client';
 import { DAY, HOUR, MINUTE, SECOND, simulate, type World } from '../world.ts';
 
 const PARTITIONS = [0, 1, 2];
@@ -146,3 +146,36 @@ for (const engine of ['local', 'cluster'] as const) {
       await world.within(SECOND, worker.close());
     }));
 }
+
+test('a queue keeps, counts, purges, pauses, limits and deletes its jobs without an admin call', () =>
+  simulate({ brokers: 2 }, async (world) => {
+    const kafka = world.connect();
+    const mails = queue<string>(kafka, 'mails');
+    await mails.add('purged', { id: 'a', priority: 'low' });
+    await mails.add('purged', { delay: 9 * DAY + HOUR });
+    await world.skip(9 * DAY, 3 * DAY);
+    const { waiting, oldestWaitingMs } = await mails.counts();
+    assert.deepEqual([waiting, Math.round(oldestWaitingMs! / DAY)], [1, 9]);
+    assert.equal(await mails.purge(), 2);
+    await mails.pause();
+    await assert.rejects(mails.setRateLimit({ max: 0, duration: 1 }), { code: 'INVALID_ARGUMENT' });
+    await mails.setRateLimit({ max: 1, duration: MINUTE });
+    await mails.add('first', { id: 'a' });
+    await mails.add('second');
+    const ran: string[] = [];
+    void mails.work(({ value }) => void ran.push(value));
+    await world.sleep(10 * SECOND);
+    assert.deepEqual([await mails.isPaused(), ran], [true, []]);
+    await mails.resume();
+    await world.sleep(10 * SECOND);
+    assert.deepEqual([await mails.isPaused(), ran], [false, ['first']]);
+    await mails.setRateLimit(null);
+    await world.sleep(3 * SECOND);
+    assert.equal(ran.length, 2);
+    await world.skip(3 * HOUR, HOUR);
+    assert.deepEqual(ran, ['first', 'second']);
+    assert.equal(
+      (await kafka.admin.offsets.list({ topic: 'mails', partition: 0, at: 'earliest' })).offset,
+      2,
+    );
+  }));

@@ -10,6 +10,7 @@ import { CREATE_TOPIC_TIMEOUT_MS } from '../consumer/run/failure-writer.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { Kafka } from '../kafka.ts';
 import { StateTopic } from '../service/state-topic.ts';
+import { hasQueueExtensions, queueRetention } from '../share/queue-retention.ts';
 import { idsTopic, jobTopic, type Priority } from './job-record.ts';
 
 export const UPDATE_JOBS = { request: updateJobsRequest, response: updateJobsResponse };
@@ -39,7 +40,7 @@ export class QueueTopics {
   prepare(): Promise<void> {
     return this.#once('jobs', async () => {
       const isMoldau = await this.#isMoldau();
-      const configs = { ...BROKER_TIME, 'retention.ms': '-1' };
+      const configs = { ...BROKER_TIME, 'retention.ms': '-1', ...(isMoldau && queueRetention(this.#queue)) };
       const replicas = await this.#prepareTopic(this.#queue, configs);
       // A broker can order only the topics that it leads.
       const prepare = (priority: Priority, level: string) =>
@@ -77,7 +78,7 @@ export class QueueTopics {
   #isMoldau(): Promise<boolean> {
     const { cluster } = this.#kafka;
     const topic = new StateTopic(cluster, this.#queue, { signal: cluster.closed });
-    const ask = async (): Promise<boolean> => (await cluster.version('any', UPDATE_JOBS)) !== undefined;
+    const ask = (): Promise<boolean> => hasQueueExtensions(cluster);
     return this.#once('version', () => topic.retry(cluster.clock.monotonic() + CREATE_TOPIC_TIMEOUT_MS, ask));
   }
 

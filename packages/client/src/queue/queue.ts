@@ -26,6 +26,7 @@ import {
   type Priority,
   withToken,
 } from './job-record.ts';
+import { type JobCounts, QueueControls, type RateLimit } from './queue-controls.ts';
 import { QueueTopics } from './queue-topics.ts';
 import { type JobHandler, startQueueWorker, type WorkOptions } from './queue-worker.ts';
 
@@ -77,6 +78,7 @@ export class Queue<V = unknown, R = unknown> {
   readonly #producer: Producer;
   readonly #setup: QueueTopics;
   readonly #ids: JobIds;
+  readonly #controls: QueueControls;
 
   constructor(kafka: Kafka, name: string, { value = json<V>() }: QueueOptions<V>) {
     this.name = name;
@@ -85,6 +87,7 @@ export class Queue<V = unknown, R = unknown> {
     this.#topics = new Map(names.map((each) => [each, topic(each, { value })]));
     this.#producer = kafka.producer({ autoCreateTopics: false });
     this.#setup = new QueueTopics(kafka, name);
+    this.#controls = new QueueControls(kafka, name, this.#setup);
     this.#ids = new JobIds(kafka.cluster, this.#setup);
   }
 
@@ -185,6 +188,63 @@ export class Queue<V = unknown, R = unknown> {
     const record = await findDeadJob(this.#kafka.cluster, this.name, id);
     const job = newJob(this.name, id, { priority: dead.priority }, this.#ids.newToken());
     return await this.#register({ type: 'revive', ...job }, topic(job.topic), record);
+  }
+
+  /**
+   * Counts the waiting and running jobs of all priorities. Delayed jobs count once they are due.
+   *
+   * @throws KafkaError
+   */
+  counts(): Promise<JobCounts> {
+    return this.#controls.counts();
+  }
+
+  /**
+   * Stops the delivery of jobs to all workers until `resume()`. Workers finish the jobs that they hold.
+   *
+   * @throws KafkaError
+   */
+  pause(): Promise<void> {
+    return this.#controls.setPaused(true);
+  }
+
+  /**
+   * Ends a pause.
+   *
+   * @throws KafkaError
+   */
+  resume(): Promise<void> {
+    return this.#controls.setPaused(false);
+  }
+
+  /**
+   * Returns whether any process has paused the queue.
+   *
+   * @throws KafkaError
+   */
+  isPaused(): Promise<boolean> {
+    return this.#controls.isPaused();
+  }
+
+  /**
+   * Limits the rate of all workers together. The brokers store the limit until `null` removes it.
+   *
+   * @throws KafkaError
+   */
+  setRateLimit(limit: RateLimit | null): Promise<void> {
+    return this.#controls.setRateLimit(limit);
+  }
+
+  /**
+   * Discards the waiting and delayed jobs, including retries, and returns their number. Running jobs, dead
+   * jobs and repeats remain. If the call fails, repeat it.
+   *
+   * @throws KafkaError
+   */
+  async purge(): Promise<number> {
+    const purged = await this.#controls.purge();
+    await this.#ids.purge();
+    return purged;
   }
 
   /** Runs jobs until the run is stopped. Returning completes a job, and throwing retries it. */

@@ -11,14 +11,8 @@ import type { Cluster } from '../cluster/cluster.ts';
 const SEGMENT_BYTES = 64 * 1024 * 1024;
 const BACKLOG_API = { request: describeShareBacklogRequest, response: describeShareBacklogResponse };
 
-/**
- * Returns the topic configs for the jobs of `group`. There are none for Apache Kafka, which cannot delete
- * finished jobs in any other way than by their age.
- *
- * @throws KafkaError
- */
-export async function queueRetention(cluster: Cluster, group: string): Promise<Record<string, string>> {
-  if (!(await hasQueueExtensions(cluster))) return {};
+/** Returns the topic configs for the jobs of `group`. Apache Kafka rejects them. */
+export function queueRetention(group: string): Record<string, string> {
   return {
     'retention.ms': '-1',
     'retention.bytes': '-1',

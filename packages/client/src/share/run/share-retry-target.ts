@@ -16,7 +16,7 @@ import {
   type RetryTarget,
 } from '../../consumer/run/failure-writer.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import { queueRetention } from '../queue-retention.ts';
+import { hasQueueExtensions, queueRetention } from '../queue-retention.ts';
 
 const PROBE_INTERVAL_MS = 500;
 const MAX_PROBES = 20;
@@ -52,7 +52,7 @@ export class ShareRetryTarget implements RetryTarget {
   }
 
   async create(): Promise<void> {
-    const configs = { ...FAILURE_TOPIC_CONFIGS, ...(await queueRetention(this.#cluster, this.#group)) };
+    const configs = { ...FAILURE_TOPIC_CONFIGS, ...((await hasQueueExtensions(this.#cluster)) && queueRetention(this.#group)) };
     await ensureTopic(this.#cluster, this.topic, configs, CREATE_TOPIC_TIMEOUT_MS);
   }
 
