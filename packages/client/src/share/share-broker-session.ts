@@ -30,6 +30,7 @@ import {
 import type { BrokerResponse, Cluster, DedicatedConnectionKey } from '../cluster/cluster.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import { Acknowledgements, type AcknowledgeType } from './acknowledgements.ts';
+import { alignedDelay } from './aligned-delay.ts';
 import type { ShareConsumerConfig } from './share-options.ts';
 import { sharePartitionKey, ShareSession, type SharePartition } from './share-session.ts';
 
@@ -165,7 +166,10 @@ export class ShareBrokerSession {
     const request = this.#session.fetch(requested, acknowledged);
     const topics = buildRequestTopics([...request.added, ...acknowledged], sent);
     if (holdsRecords || sent.length > 0 || this.#session.isNew) this.#emptyFetches = 0;
-    const maxIdleWaitMs = this.#emptyFetches < EMPTY_FETCHES_UNTIL_IDLE ? 0 : this.#config.maxIdleWait;
+    const maxIdleWaitMs =
+      this.#emptyFetches < EMPTY_FETCHES_UNTIL_IDLE
+        ? 0
+        : alignedDelay(this.#cluster.clock.monotonic(), this.#config.maxIdleWait);
     if (maxIdleWaitMs > 0) this.#idlePartitions = requested;
     const message = newShareFetchRequest({
       groupId: group,

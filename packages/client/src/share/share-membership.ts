@@ -19,6 +19,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { GroupRequests } from '../consumer/group/group-requests.ts';
 import { HeartbeatSchedule } from '../consumer/group/heartbeat-schedule.ts';
 import { KafkaError, brokerError, clientError } from '../errors/kafka-error.ts';
+import { alignedDelay } from './aligned-delay.ts';
 import type { SharePartition } from './share-session.ts';
 
 export interface ShareMembershipEvents {
@@ -137,7 +138,9 @@ export class ShareMembership {
           ),
         );
       }
-      return this.#schedule.next(response.heartbeatIntervalMs);
+      const delayMs = this.#schedule.next(response.heartbeatIntervalMs);
+      const isSettled = delayMs === response.heartbeatIntervalMs;
+      return isSettled ? alignedDelay(this.#cluster.clock.monotonic(), delayMs) : delayMs;
     }
     const createError = (fatal: boolean): KafkaError =>
       brokerError(errorCode, { message: response.errorMessage, group: this.#group, fatal });

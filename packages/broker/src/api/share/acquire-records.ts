@@ -99,7 +99,10 @@ export async function acquireRecords(
         const results = [...pass.failed, ...(await acquireWithinRate(broker, pass, session, limits))];
         if (results.length > 0) {
           context.onSent(() => releaseReads(pass, []));
-          return limits.trimsBatches ? await trimResults(broker, context, results) : results;
+          return countTraffic(
+            broker,
+            limits.trimsBatches ? await trimResults(broker, context, results) : results,
+          );
         }
         // Other members acquired the records that were read, or none of those records were deliverable.
         // Either way, the next read starts at a later offset.
@@ -172,6 +175,17 @@ function countDelivered({ acquired, records }: AcquiredPartitionRecords): number
   for (const buffer of records)
     for (const at of batchPositions(buffer)) if (batchIsControl(buffer, at)) count -= 1;
   return count;
+}
+
+function countTraffic(
+  { partitions }: BrokerContext,
+  results: AcquiredPartitionRecords[],
+): AcquiredPartitionRecords[] {
+  for (const { partition, error, records } of results) {
+    const bytes = records.reduce((total, { length }) => total + length, 0);
+    if (error === ErrorCode.NONE) partitions.traffic(partition.topicId)?.recordFetch(error, bytes);
+  }
+  return results;
 }
 
 function trimResults(
@@ -269,8 +283,6 @@ function acquireFromPass(
     if (acquired.length === 0) continue;
     for (const { firstOffset, lastOffset } of acquired) remainingRecords -= lastOffset - firstOffset + 1;
     const records = selectBatchBytes(slice.buffers, acquired);
-    const bytes = records.reduce((total, { length }) => total + length, 0);
-    share.partition.traffic.recordFetch(ErrorCode.NONE, bytes);
     results.push({ partition, error: ErrorCode.NONE, image, acquired, records });
     session.rotate(partition);
   }

@@ -52,7 +52,10 @@ export class ShareRetryTarget implements RetryTarget {
   }
 
   async create(): Promise<void> {
-    const configs = { ...FAILURE_TOPIC_CONFIGS, ...((await hasQueueExtensions(this.#cluster)) && queueRetention(this.#group)) };
+    const configs = {
+      ...FAILURE_TOPIC_CONFIGS,
+      ...((await hasQueueExtensions(this.#cluster)) && queueRetention(this.#group)),
+    };
     await ensureTopic(this.#cluster, this.topic, configs, CREATE_TOPIC_TIMEOUT_MS);
   }
 
