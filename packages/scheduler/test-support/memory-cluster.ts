@@ -242,6 +242,7 @@ export class MemoryCluster {
       clock: this.clock,
       random: this.simulation.random,
       closed: this.signal,
+      image: { topics: new Map() },
       refreshMetadata: async () => {},
       request: (_leader: number, _api: unknown, request: FetchRequest, options: object) =>
         this.#fetch(request, options),

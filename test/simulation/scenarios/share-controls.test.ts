@@ -179,3 +179,20 @@ test('a queue keeps, counts, purges, pauses, limits and deletes its jobs without
       2,
     );
   }));
+
+test('the scheduler notices a delayed job promptly in each of many quiet topics', () =>
+  simulate({}, async (world) => {
+    const kafka = world.connect();
+    const producer = kafka.producer();
+    const topics = Array.from({ length: 20 }, (_, index) => `quiet-${index}`);
+    (await kafka.admin.topics.create(topics.map((topic) => ({ topic, partitions: 1 })))).orThrow();
+    await Promise.all(topics.map((topic) => producer.send(topic, { value: 'job', delay: 100 })));
+    await world.sleep(20 * SECOND);
+    for (const topic of topics) {
+      const end = async () => (await kafka.admin.offsets.list({ topic, partition: 0, at: 'latest' })).offset;
+      const before = await end();
+      await producer.send(topic, { value: 'job', delay: 100 });
+      await world.sleep(SECOND);
+      assert.ok((await end()) > before, topic);
+    }
+  }));

@@ -58,3 +58,4 @@ export { LazyHeaders, NO_HEADERS } from '../consumer/fetch/fetched-record.ts';
 export type { RawRecord } from '../consumer/record-source.ts';
 export { partitionForKey } from '../producer/partitioner.ts';
 export { serializeHeaders } from '../producer/record-serialization.ts';
+export { waitForRecords } from '../service/wait-for-records.ts';

@@ -2,17 +2,20 @@
 //
 //   a reader with a backlog     fetches in one of a few lanes per broker
 //   a reader at the end         has its own long poll, or shares one periodic ListOffsets with the others
+//   the readers of quiet topics share one long poll per broker, which replaces that ListOffsets
 //
-// Invariant: a client has at most MAX_LONG_POLLS + LANES fetch connections to a broker, and holds at most
-// LANES decompressed batches.
+// Invariant: a client has at most MAX_LONG_POLLS + LANES + 1 fetch connections to a broker, and holds at
+// most LANES decompressed batches.
 
 import { type Kafka, murmur2 } from '@moldau/client';
+import { waitForRecords } from '@moldau/client/service';
 import { InternalLimit, invariant, KeyedMutex, sleep } from '@moldau/primitives';
 
 const MAX_LONG_POLLS = new InternalLimit('scheduler.long-polls', 16, [0, 1]);
 const LANES = new InternalLimit('scheduler.lanes', 4, [1]);
 const WATCH_INTERVAL_MS = 250;
 const WATCH_TIMEOUT_MS = 2000;
+const SHARED_POLL_MS = 15_000;
 
 interface Watch {
   readonly topic: string;
@@ -27,6 +30,8 @@ export class FetchLimits {
   readonly #kafka: Kafka;
   readonly #lanes = new KeyedMutex<string>();
   readonly #watches = new Set<Watch>();
+  /** By broker, the position of each topic in its shared long poll. */
+  readonly #sharedPolls = new Map<number, ReadonlyMap<string, number>>();
   #longPolls = 0;
   #isWatching = false;
 
@@ -69,13 +74,36 @@ export class FetchLimits {
     const { clock, closed } = this.#kafka.cluster;
     this.#isWatching = true;
     while (this.#watches.size > 0 && !closed.aborted) {
-      const watches = [...this.#watches];
-      const ends = await this.#readEnds(new Set(watches.map(({ topic }) => topic)));
-      // After an error, the reader's own fetch reports the cause.
-      for (const { topic, position, found } of watches) if (ends.get(topic) !== position) found.abort();
+      const unpolled = [...this.#watches].filter((watch) => !this.#isPolled(watch));
+      if (unpolled.length > 0) await this.#check(unpolled);
       await sleep(clock, WATCH_INTERVAL_MS, closed);
     }
     this.#isWatching = false;
+  }
+
+  async #check(watches: readonly Watch[]): Promise<void> {
+    const ends = await this.#readEnds(new Set(watches.map(({ topic }) => topic)));
+    // After an error, the reader's own fetch reports the cause.
+    for (const { topic, position, found } of watches) if (ends.get(topic) !== position) found.abort();
+    // With busy topics, each poll would end at once.
+    if (watches.some(({ found }) => found.signal.aborted)) return;
+    for (const [leader, led] of Map.groupBy(watches, ({ topic }) => this.#findLeader(topic))) {
+      if (leader === undefined || this.#sharedPolls.has(leader)) continue;
+      const positions = new Map(led.map(({ topic, position }) => [topic, position]));
+      this.#sharedPolls.set(leader, positions);
+      // However the poll ends, the next check covers its topics again.
+      const end = (): void => void this.#sharedPolls.delete(leader);
+      void waitForRecords(this.#kafka.cluster, leader, positions, SHARED_POLL_MS).then(end, end);
+    }
+  }
+
+  #isPolled({ topic, position }: Watch): boolean {
+    const leader = this.#findLeader(topic);
+    return leader !== undefined && this.#sharedPolls.get(leader)?.get(topic) === position;
+  }
+
+  #findLeader(topic: string): number | undefined {
+    return this.#kafka.cluster.image.topics.get(topic)?.partitions[0]?.leader;
   }
 
   /** Returns the last stable offset of each topic for which the request succeeds. */
