@@ -11,9 +11,10 @@ import { createDeadLetterTopic, ensureInternalTopic } from '../api/auto-create-t
 import type { BaseBrokerContext, BrokerContext } from '../api/context.ts';
 import { TARGET_BYTES } from '../api/fetch/fetch-targets.ts';
 import { SHARE_STATE_TOPIC } from '../config/internal-topics.ts';
-import { SHARE_GROUP_CONFIGS } from '../config/definitions/group-configs.ts';
+import { SHARE_GROUP_CONFIGS, WORKER_GROUP_CONFIGS } from '../config/definitions/group-configs.ts';
 import { GroupConfigs } from '../config/group-config.ts';
 import { errorOutcome, type Outcome } from '../config/outcome.ts';
+import { TOPIC_CONFIGS } from '../config/definitions/topic-configs.ts';
 import { getTopicConfig } from '../config/topic-config.ts';
 import { coordinatorPartition } from '../coordinator/runtime/coordinator-partition.ts';
 import { DEFAULT_SHARE_COORDINATOR_CONFIG } from '../coordinator/share/share-coordinator-shard.ts';
@@ -53,7 +54,9 @@ export function createShareServices(
   const statePartitionCount = (): number =>
     metadata.image.topics.get(SHARE_STATE_TOPIC)?.partitions.length ?? config.share.topicNumPartitions;
   const configs = new GroupConfigs(() => metadata.image, config, brokerId, SHARE_GROUP_CONFIGS);
-  const getGroupConfig: ShareGroupServices['getConfig'] = (groupId) => configs.get(groupId);
+  const workerConfigs = new GroupConfigs(() => metadata.image, config, brokerId, WORKER_GROUP_CONFIGS);
+  const getGroupConfig: ShareGroupServices['getConfig'] = (groupId) =>
+    (isQueue(base, groupId) ? workerConfigs : configs).get(groupId);
   const pace = createPacer(scheduler);
   const findLeader = async (key: string): Promise<number | undefined> => {
     const { topics, brokers } = metadata.image;
@@ -200,6 +203,11 @@ async function fetchEndOffset(
     if (error instanceof PeerError) return undefined;
     throw error;
   }
+}
+
+/** The group of a `queue()` has the defaults of workers even before the first one joins. */
+function isQueue({ metadata }: BaseBrokerContext, groupId: string): boolean {
+  return metadata.image.topicConfigs.get(groupId)?.get(TOPIC_CONFIGS.queue.group.name) === groupId;
 }
 
 /** The maximum number of offset ranges in a log line. */

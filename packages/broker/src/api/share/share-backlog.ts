@@ -165,8 +165,9 @@ async function countBacklog(broker: BrokerContext, target: Target): Promise<Part
   const { id, partition } = target;
   const state = shares.partitions.find(id)?.state ?? (await shares.partitions.readStored(id, partition));
   if (typeof state === 'number') return { errorCode: state };
+  const limitOffset = readsCommitted(broker, target) ? partition.lastStableOffset : partition.highWatermark;
   const [waiting, running] = await Promise.all([
-    countRecords(broker, target, state.waitingRanges(fetchLimitOffset(broker, target))),
+    countRecords(broker, target, state.waitingRanges(limitOffset)),
     countRecords(broker, target, state.acquiredRanges()),
   ]);
   const counts = {
@@ -201,8 +202,8 @@ async function purge(broker: BrokerContext, target: Target): Promise<Partial<Pur
   return { purged: (await countRecords(broker, target, purged.ranges)).records, endOffset: purged.endOffset };
 }
 
-function fetchLimitOffset({ shares }: BrokerContext, { id, partition }: Target): number {
-  return shares.getConfig(id.groupId).readCommitted ? partition.lastStableOffset : partition.highWatermark;
+function readsCommitted({ shares }: BrokerContext, { id }: Target): boolean {
+  return shares.partitions.find(id)?.readsCommitted ?? shares.getConfig(id.groupId).readCommitted;
 }
 
 function countRecords(
@@ -210,7 +211,7 @@ function countRecords(
   target: Target,
   ranges: readonly OffsetRange[],
 ): Promise<RecordCount> {
-  const { id, partition, leaderEpoch } = target;
+  const { partition, leaderEpoch } = target;
   const { logStartOffset, log } = partition;
   const isMirrored = broker.metadata.image.mirroredTopics.has(partition.id.topic);
   const logVersion = `${leaderEpoch} ${log.compactionPasses} ${isMirrored}`;
@@ -219,7 +220,7 @@ function countRecords(
     counters = { logVersion, committed: new RecordCounter(), uncommitted: new RecordCounter() };
     COUNTERS.set(partition, counters);
   }
-  const { readCommitted } = broker.shares.getConfig(id.groupId);
+  const readCommitted = readsCommitted(broker, target);
   return counters[readCommitted ? 'committed' : 'uncommitted'].count(
     ranges.map(({ firstOffset, lastOffset }) => ({
       firstOffset: Math.max(firstOffset, logStartOffset),

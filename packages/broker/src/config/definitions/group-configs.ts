@@ -159,6 +159,13 @@ export const SHARE_GROUP_CONFIGS = {
   }),
 };
 
+/** The configs of a share group as its workers see them. A worker skips no job, and runs no aborted one. */
+export const WORKER_GROUP_CONFIGS = {
+  ...SHARE_GROUP_CONFIGS,
+  autoOffsetReset: withDefault(SHARE_GROUP_CONFIGS.autoOffsetReset, 'earliest'),
+  readCommitted: withDefault(SHARE_GROUP_CONFIGS.readCommitted, 'read_committed'),
+};
+
 export type ShareGroupConfig = ConfigOf<typeof SHARE_GROUP_CONFIGS>;
 
 /** The configs of streams groups (KIP-1071). */
@@ -259,3 +266,8 @@ export const OTHER_GROUP_CONFIGS = {
     max: { name: 'group.streams.max.warmup.replicas', default: 20, supported: true },
   }),
 };
+
+function withDefault<Value>(key: ConfigKey<Value>, value: string): ConfigKey<Value> {
+  const definition = { ...key.definition, default: value };
+  return new ConfigKey(definition, (lookup) => key.read(() => lookup(definition)));
+}
