@@ -17,7 +17,7 @@ async function setUp(world: World) {
   return { kafka, jobs: queue<string>(kafka, 'jobs'), ran, open, work };
 }
 
-test('one job runs for each id, whoever adds it, until it has finished and its window has ended', () =>
+test('one job runs for each id, from any client, until it has finished and its window has ended', () =>
   simulate({}, async (world) => {
     const { kafka, jobs, ran, open, work } = await setUp(world);
     assert.equal(await jobs.get('a'), undefined);

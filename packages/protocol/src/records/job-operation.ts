@@ -1,5 +1,5 @@
 // The operations on job ids, on which clients and the broker agree. The leader of the compacted topic `Q.ids`
-// applies them. A client sends an operation in an UpdateJobs request, or as a command record in a transaction.
+// applies them. A client sends an operation in an UpdateJobs request, or as a command in a transaction.
 //
 //   key             value (JSON)             written by
 //   job:ID          StoredJob                the leader

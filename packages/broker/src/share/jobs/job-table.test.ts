@@ -14,7 +14,7 @@ function setUp() {
   return { table, apply, reserve, claim };
 }
 
-test('a caller that has crashed after reserving an id blocks nobody, and only one record runs', () => {
+test('a caller that has crashed after reserving an id blocks no other, and only one record runs', () => {
   const { apply, reserve, claim } = setUp();
   reserve('a');
   assert.deepEqual(reserve('a', 'other'), { outcome: 'unconfirmed', token: 't' });
