@@ -1,5 +1,5 @@
 // The replication slot, the retained WAL and the tables of a PostgreSQL source.
-import { Badge } from '@mantine/core';
+import { Badge, Text } from '@mantine/core';
 import type { Capture } from '../../../src/api/connectors/connector-contract.ts';
 import { type Column, DataTable } from '../../components/data-table.tsx';
 import { Section, Stats } from '../../components/page.tsx';
@@ -60,7 +60,14 @@ const COLORS: Readonly<Record<string, string>> = {
 };
 
 const COLUMNS: readonly Column<Capture['tables'][number]>[] = [
-  { title: t.table, cell: ({ name }) => <span className="name">{name}</span> },
+  {
+    title: t.table,
+    cell: ({ name }) => (
+      <Text size="sm" miw={160} className="name">
+        {name}
+      </Text>
+    ),
+  },
   {
     title: t.state,
     cell: ({ state }) => <Badge color={COLORS[state] ?? 'gray'}>{LABELS[state] ?? state}</Badge>,
