@@ -7,10 +7,8 @@ import { PermanentError, queue } from '@moldau/client';
 import { redriveDeadJobs } from '@moldau/scheduler/admin';
 import { DAY, MINUTE, SECOND, simulate, type World } from '../world.ts';
 
-async function setUp(world: World) {
+function setUp(world: World) {
   const kafka = world.connect();
-  const set = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' };
-  await kafka.admin.configs.alter({ type: 'group', name: 'jobs', set });
   const ran: string[] = [];
   const open = () => queue<string>(world.connect(), 'jobs');
   const work = () => void open().work(({ value }) => ran.push(value));
@@ -19,7 +17,7 @@ async function setUp(world: World) {
 
 test('one job runs for each id, from any client, until it has finished and its window has ended', () =>
   simulate({}, async (world) => {
-    const { kafka, jobs, ran, open, work } = await setUp(world);
+    const { kafka, jobs, ran, open, work } = setUp(world);
     assert.equal(await jobs.get('a'), undefined);
     const added = await Promise.all([open(), jobs, jobs].map((each) => each.add('a', { id: 'a' })));
     assert.equal(added.filter(({ isDuplicate }) => !isDuplicate).length, 1);
@@ -42,7 +40,7 @@ test('one job runs for each id, from any client, until it has finished and its w
 
 test('a job reports its progress and errors, follows its own retry options, and can be retried when dead', () =>
   simulate({}, async (world) => {
-    const { jobs } = await setUp(world);
+    const { jobs } = setUp(world);
     let isBroken = true;
     void jobs.work(
       ({ value }, { attempt, progress }) => {
@@ -72,7 +70,7 @@ test('a job reports its progress and errors, follows its own retry options, and 
 
 test('a canceled job does not run, and a job that could not be sent does not keep its id', () =>
   simulate({}, async (world) => {
-    const { kafka, jobs, ran, work } = await setUp(world);
+    const { kafka, jobs, ran, work } = setUp(world);
     await jobs.addMany([
       { value: 'old', id: 'a' },
       { value: 'b', id: 'b', delay: SECOND },
@@ -106,7 +104,7 @@ test('a canceled job does not run, and a job that could not be sent does not kee
 
 test('jobs run in the order of their priorities on several brokers', () =>
   simulate({ engine: 'cluster' }, async (world) => {
-    const { jobs, ran, work } = await setUp(world);
+    const { jobs, ran, work } = setUp(world);
     const expected = (['high', 'normal', 'low'] as const).flatMap((each) =>
       Array.from({ length: 10 }, () => each),
     );
@@ -118,7 +116,7 @@ test('jobs run in the order of their priorities on several brokers', () =>
 
 test('a redriven job runs, whether or not the broker remembers its id', () =>
   simulate({}, async (world) => {
-    const { kafka, jobs, open } = await setUp(world);
+    const { kafka, jobs, open } = setUp(world);
     const observer = open();
     assert.equal(await observer.get('a'), undefined);
     let calls = 0;
@@ -137,7 +135,7 @@ test('a redriven job runs, whether or not the broker remembers its id', () =>
 for (const engine of ['local', 'cluster'] as const)
   test(`one record runs for each id while callers and ${engine} brokers crash`, () =>
     simulate({ engine }, async (world) => {
-      const { jobs, open } = await setUp(world);
+      const { jobs, open } = setUp(world);
       const ran = new Set<string>();
       for (const each of [open(), open()])
         void each.work(({ id, offset }) => void ran.add(`${id}@${offset}`), { concurrency: 4 });
@@ -166,3 +164,40 @@ for (const engine of ['local', 'cluster'] as const)
       await world.sleep(5 * SECOND);
       assert.deepEqual(Array.from(ran, (each) => each.split('@')[0]).toSorted(), ids.toSorted());
     }));
+
+test('a caller that may only write adds jobs, but cannot look them up', () => {
+  const config = [
+    'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'allow.everyone.if.no.acl.found=true',
+  ];
+  return simulate({ config }, async (world) => {
+    const { kafka, jobs } = setUp(world);
+    const acl = {
+      principal: 'User:ANONYMOUS',
+      resourceType: 'topic',
+      resourceName: '*',
+      permission: 'allow',
+    } as const;
+    await kafka.admin.acls.create((['write', 'create'] as const).map((operation) => ({ ...acl, operation })));
+    await jobs.add('a', { id: 'a', priority: 'high', delay: MINUTE });
+    await assert.rejects(jobs.get('a'), { code: 'TOPIC_AUTHORIZATION_FAILED' });
+    assert.equal(await jobs.cancel('a'), true);
+  });
+});
+
+test('a job runs if a worker receives it before its command is visible', () =>
+  simulate({}, async (world) => {
+    const { kafka, jobs, ran, work } = setUp(world);
+    await jobs.add('a', { id: 'a' });
+    work();
+    await jobs.wait('a');
+    await kafka.producer({ transactionalId: 'outbox' }).transaction(async (transaction) => {
+      const value = JSON.stringify({ type: 'add', id: 'b', token: 't', topic: 'jobs' });
+      await transaction.send('jobs.ids', { key: 'command:t', value });
+      const headers = { 'moldau.job.id': 'b', 'moldau.job.token': 't' };
+      await kafka.producer().send(jobs.topic(), { value: 'b', headers });
+      await world.sleep(SECOND);
+    });
+    await world.sleep(SECOND);
+    assert.deepEqual(ran, ['a', 'b']);
+  }));
