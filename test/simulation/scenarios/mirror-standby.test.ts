@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { queue } from '@moldau/client';
 import type { Acl } from '@moldau/client/admin';
 import { alterMirrorRequest } from '@moldau/protocol/messages/alter-mirror';
 import {
@@ -322,4 +323,36 @@ test('audits a new standby, and ignores the impossible time of its point', () =>
     for (let i = 0; i < 2; i++) await source.cluster.request('any', api, newFetchPointRequest(held));
     assert.deepEqual(mirrors.standbys.listAges(), [undefined]);
     assert.equal(audit.recent.filter(({ action }) => action === 'standby.register').length, 1);
+  }));
+
+test('a queue is controlled with the documented ACLs, and stays paused and purged on the standby', () =>
+  simulateSecureStandby(async ({ source, target, world }) => {
+    const grant = async (type: 'group' | 'topic', ...operations: Acl['operation'][]): Promise<void> => {
+      const names =
+        type === 'group' ? ['mails'] : ['mails', 'mails.high', 'mails.low', 'mails.ids', '_retries.mails'];
+      const acls = names.flatMap((resourceName) =>
+        operations.map((operation) => ({ ...allow('guest', operation, type), resourceName })),
+      );
+      (await source.kafka.admin.acls.create(acls)).orThrow();
+    };
+    await queue(source.kafka, 'mails').addMany([{ value: 1 }, { value: 2, delay: 60 * MINUTE }]);
+    const { kafka } = new Side(world, 'guest', source.brokers, logIn('guest'));
+    const mails = queue(kafka, 'mails');
+    const purge = () => kafka.admin.shareGroups.purge('mails', ['mails']);
+    await grant('topic', 'describe');
+    await assert.rejects(mails.counts(), { code: 'GROUP_AUTHORIZATION_FAILED' });
+    await grant('group', 'describe');
+    assert.equal((await mails.counts()).waiting, 1);
+    await assert.rejects(purge(), { code: 'GROUP_AUTHORIZATION_FAILED' });
+    await grant('group', 'read', 'alter-configs');
+    await assert.rejects(purge(), { code: 'TOPIC_AUTHORIZATION_FAILED' });
+    await grant('topic', 'read', 'write', 'describe-configs');
+    assert.equal(await mails.purge(), 2);
+    await mails.pause();
+    await mails.add(3);
+    await world.sleep(MINUTE);
+    source.brokers.crash(0);
+    assert.equal((await target.alter('failover')).isApplied, true);
+    const copy = queue(target.kafka, 'mails');
+    assert.deepEqual([await copy.isPaused(), (await copy.counts()).waiting], [true, 1]);
   }));
