@@ -154,10 +154,11 @@ for (const engine of ['local', 'cluster'] as const)
         world.brokers.crash(process);
         void world.sleep(3 * SECOND).then(() => world.brokers.start(process));
       };
-      const leader = async () =>
-        (await world.connect().cluster.topics(['jobs.ids'])).get('jobs.ids')!.partitions[0]!.leader;
       await jobs.cancel('none');
-      const process = ((await leader()) - 1) % world.brokers.hosts.length;
+      const { cluster } = world.connect();
+      const { leader } = (await cluster.topics(['jobs.ids'])).get('jobs.ids')!.partitions[0]!;
+      const process = world.brokers.hosts.indexOf(cluster.image.brokers.get(leader)!.host);
+      assert.notEqual(process, -1);
       await Promise.all([addAll(open()), addAll(jobs, (id) => id === '15' && soon(() => crash(process)))]);
       await addAll(jobs);
       await Promise.all(ids.map((id) => jobs.wait(id, { timeout: 2 * MINUTE })));
