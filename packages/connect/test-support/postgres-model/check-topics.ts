@@ -1,6 +1,7 @@
 // Compares the topics with the model's tables and its WAL.
 //
 // - A consumer that applies a topic's events ends with the table, also if it reads partition 0 last.
+// - In a compacted topic, the last event of each key is enough for that.
 // - No event has an older version of a row than an earlier event.
 // - Each insert and update after the slot's creation has exactly one event, in the order of the commits.
 // - The same holds for the messages and the rows of an outbox.
@@ -27,7 +28,7 @@ interface ChangeEvent extends CommittedRecord {
 export function checkTopics(
   model: PostgresModel,
   kafka: KafkaModel,
-  { maySplit }: { readonly maySplit: boolean },
+  { maySplit, isCompacted = true }: { readonly maySplit: boolean; readonly isCompacted?: boolean },
 ): void {
   const commits = model.wal.filter(({ endLsn }) => endLsn > model.slot!.createdLsn);
   const xids = new Set<number | null>(commits.map(({ xid }) => xid));
@@ -48,6 +49,8 @@ export function checkTopics(
       table,
       events.toSorted((a, b) => b.partition - a.partition),
     );
+    if (isCompacted && table.kind === 'keyed')
+      checkRows(model, table, [...new Map(events.map((event) => [event.key, event])).values()]);
     const streamed = events.filter(({ source }) => xids.has(source.txId));
     // The copy of a table without a key replaces the changes that it includes.
     if (table.kind === 'keyed')
@@ -72,7 +75,7 @@ export function checkTopics(
 export function readEvents(kafka: KafkaModel, { name }: ModelTable): ChangeEvent[] {
   return kafka
     .read(`shop.public.${name}`)
-    .flatMap((record) => (record.value === null ? [] : { ...record, ...(record.value as ChangeEvent) }));
+    .flatMap((record) => (record.value === null ? [] : { ...(record.value as ChangeEvent), ...record }));
 }
 
 function checkRows(model: PostgresModel, table: ModelTable, events: readonly ChangeEvent[]): void {

@@ -29,9 +29,13 @@ type Operation = (typeof OPERATIONS)[number];
 export async function runSourceSimulation(swarm: Swarm): Promise<void> {
   const random = new SeededRandom(swarm.seed);
   const hasOutbox = swarm.enables('outbox');
+  const isCompacted = swarm.enables('compaction');
   const source = new SimulatedSource({
     seed: swarm.seed,
-    config: await parseSourceConfigs(hasOutbox ? { 'outbox.topics': MESSAGE_TOPIC } : {}),
+    config: await parseSourceConfigs({
+      'whole.table.topics': String(isCompacted),
+      ...(hasOutbox && { 'outbox.topics': MESSAGE_TOPIC }),
+    }),
     partitions: swarm.limit('partitions', 3, 1),
     routedTopic: hasOutbox ? 'shop.public.outbox' : undefined,
     maxLatencyMs: swarm.limit('latency', 5, 100, 600),
@@ -65,7 +69,7 @@ export async function runSourceSimulation(swarm: Swarm): Promise<void> {
   for (const table of model.tables)
     for (const { op, key, after, transaction } of readEvents(kafka, table))
       source.note(`commit ${transaction} has ${table.name} ${op} ${key} ${JSON.stringify(after)}`);
-  checkTopics(model, kafka, { maySplit: swarm.choices.has('connect.atomic-changes') });
+  checkTopics(model, kafka, { isCompacted, maySplit: swarm.choices.has('connect.atomic-changes') });
   assert.equal(await source.findProblem(), undefined);
 }
 

@@ -113,7 +113,6 @@ for (const [name, scenario] of Object.entries(SCENARIOS))
     );
     const steps = await run(scenario);
     assert(steps.includes(scenario.reaches), `the steps are ${steps.join(', ')}`);
-    if (scenario.splits === true) assert(steps.filter((step) => step === 'commit').length > 1);
     for (const [index, step] of steps.entries()) {
       if (LOOKUPS.has(step)) continue;
       const crashed = await run(scenario, index).catch((cause: unknown) => {
@@ -166,6 +165,8 @@ async function run(
     await source.settle();
   });
   checkTopics(source.model, source.kafka, { maySplit: splits });
+  if (splits && crashIndex === undefined)
+    assert.throws(() => checkTopics(source.model, source.kafka, { maySplit: false }), /is split/);
   assert.equal(await source.findProblem(), undefined);
   return steps;
 }
