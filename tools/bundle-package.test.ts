@@ -60,6 +60,14 @@ test('a local broker loads no cluster-only dependencies', () => {
   assert.ok(files < 70, `startup loads ${files} files, and each one adds latency`);
 });
 
+test('the cron library is only imported dynamically', () => {
+  const code = readdirSync(directory)
+    .filter((file) => file.endsWith('.js'))
+    .map(read)
+    .join('');
+  assert.deepEqual(code.match(/(?:from |import\()"croner"/g), ['import("croner"']);
+});
+
 test("the program of the broker's worker threads runs on its own", async () => {
   const { port1, port2 } = new MessageChannel();
   const worker = new Worker(join(directory, 'batch-worker.js'), { workerData: port2, transferList: [port2] });

@@ -47,6 +47,7 @@ export class Scheduler extends BaseService<CloseOptions> {
   readonly #stopping = new Set<Promise<void>>();
   readonly #lateness = new Histogram(LATENESS_BUCKETS_SECONDS);
   readonly #largeDeliveries = new Mutex();
+  readonly #cronEvaluations = new Mutex();
   /** The memory that all tasks have reported. */
   #usedBytes = 0;
   #refresh = { atMs: -Infinity, done: Promise.resolve() };
@@ -118,6 +119,7 @@ export class Scheduler extends BaseService<CloseOptions> {
       logger,
       refreshMetadata: () => this.#refreshMetadata(),
       largeDeliveries: this.#largeDeliveries,
+      cronEvaluations: this.#cronEvaluations,
       // A task may use what the others leave, and always an equal part.
       maxBytes: () => {
         const equalPart = maxBytes / Math.max(1, this.#tasks.size);

@@ -137,6 +137,7 @@ export class MemoryCluster {
       clock: this.clock,
       logger: { info: log, warn: log, error: log },
       largeDeliveries: new Mutex(),
+      cronEvaluations: new Mutex(),
       refreshMetadata: async () => {},
       maxBytes: () => 1_000_000,
       onUsage: () => {},
@@ -211,7 +212,7 @@ export class MemoryCluster {
       const headers = (record.headers ?? []).map(([key, value]) => ({ key, value: toBytes(value) }));
       this.append([{ key: toBytes(record.key), value: record.value, headers }], options);
     };
-    const transaction = async (body: (tx: object) => unknown): Promise<void> => {
+    const transaction = async (body: (tx: object) => unknown): Promise<unknown> => {
       const producerId = 1000 + this.#producerIds++;
       const pending: SentRecord[] = [];
       const send = async (topic: string, record: SentRecord) => {
@@ -221,14 +222,16 @@ export class MemoryCluster {
         return { topic, offset: this.endOffset - 1, timestamp: this.clock.now() - this.brokerLagMs };
       };
       await sleep(this.clock, 1);
+      let result;
       try {
-        await body({ send });
+        result = await body({ send });
       } catch (error) {
         this.endTransaction(producerId, 'abort');
         throw error;
       }
       this.endTransaction(producerId, 'commit');
       if (pending.length > 0) this.deliveries.push(pending);
+      return result;
     };
     const close = async (): Promise<void> => void (state.isClosed = true);
     const send = async (_: string, record: SentRecord): Promise<void> => write(record);

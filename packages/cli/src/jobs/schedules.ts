@@ -1,6 +1,7 @@
 // `moldau schedules list`, `moldau schedules cancel` and `moldau schedules deliver`.
 
 import { toJsonBytes } from '@moldau/client/record-lines';
+import type { RepeatRule } from '@moldau/client';
 import type { Command } from 'commander';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { notFound } from '../command/command-failure.ts';
@@ -89,6 +90,7 @@ async function showSchedules(context: CommandContext, topic: string, limit: numb
   const preview = (bytes: Uint8Array | null): string | null =>
     bytes &&
     Buffer.from(bytes.subarray(0, PREVIEW_BYTES)).toString() + (bytes.length > PREVIEW_BYTES ? '…' : '');
+  const hasRepeats = schedules.some(({ repeat }) => repeat !== null);
   const hasFailed = schedules.some(({ error }) => error !== null);
   await context.output.show({
     data: schedules.map((each) => ({ ...each, key: toJsonBytes(each.key), value: toJsonBytes(each.value) })),
@@ -98,14 +100,16 @@ async function showSchedules(context: CommandContext, topic: string, limit: numb
           'id',
           'due',
           '',
+          ...(hasRepeats ? ['repeats'] : []),
           { head: 'key', shrinkTo: 8 },
           { head: 'value', shrinkTo: 12 },
           ...(hasFailed ? ['error'] : []),
         ],
-        rows: schedules.map(({ id, dueMs, key, value, error }) => [
+        rows: schedules.map(({ id, dueMs, repeat, key, value, error }) => [
           id,
           formatTimestamp(dueMs),
           error === null ? formatDue(dueMs) : 'failed',
+          ...(hasRepeats ? [repeat && formatRepeat(repeat)] : []),
           preview(key),
           preview(value),
           ...(hasFailed ? [error] : []),
@@ -114,6 +118,10 @@ async function showSchedules(context: CommandContext, topic: string, limit: numb
       },
     ],
   });
+}
+
+function formatRepeat({ cron, timeZone = 'UTC', every }: RepeatRule): string {
+  return every === undefined ? `${cron} (${timeZone})` : `every ${formatDuration(every)}`;
 }
 
 function formatDue(dueMs: number): string {

@@ -59,3 +59,6 @@ export type { RawRecord } from '../consumer/record-source.ts';
 export { partitionForKey } from '../producer/partitioner.ts';
 export { serializeHeaders } from '../producer/record-serialization.ts';
 export { waitForRecords } from '../service/wait-for-records.ts';
+
+// The times of repeating schedules.
+export { nextOccurrence } from '../service/next-occurrence.ts';

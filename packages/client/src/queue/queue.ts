@@ -5,6 +5,7 @@
 
 import { inspect } from 'node:util';
 import type { NewJob } from '@moldau/protocol/records/job';
+import type { RepeatRule } from '@moldau/protocol/records/schedule';
 import type { Run } from '../consumer/run/run.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
@@ -29,6 +30,7 @@ import {
 import { type JobCounts, QueueControls, type RateLimit } from './queue-controls.ts';
 import { QueueTopics } from './queue-topics.ts';
 import { type JobHandler, startQueueWorker, type WorkOptions } from './queue-worker.ts';
+import { type RepeatingJob, RepeatingJobs, type RepeatOptions } from './repeating-jobs.ts';
 
 const MAX_CONCURRENT_ADDS = 2000;
 const ADDED: AddedJob = Object.freeze({ isDuplicate: false });
@@ -79,6 +81,7 @@ export class Queue<V = unknown, R = unknown> {
   readonly #setup: QueueTopics;
   readonly #ids: JobIds;
   readonly #controls: QueueControls;
+  readonly #repeats: RepeatingJobs;
 
   constructor(kafka: Kafka, name: string, { value = json<V>() }: QueueOptions<V>) {
     this.name = name;
@@ -89,6 +92,12 @@ export class Queue<V = unknown, R = unknown> {
     this.#setup = new QueueTopics(kafka, name);
     this.#controls = new QueueControls(kafka, name, this.#setup);
     this.#ids = new JobIds(kafka.cluster, this.#setup);
+    this.#repeats = new RepeatingJobs({
+      cluster: kafka.cluster,
+      producer: this.#producer,
+      topic: (priority) => this.topic(priority),
+      prepare: () => this.#prepare(),
+    });
   }
 
   /** Returns the topic of a priority. A record that any producer sends to it is a job. */
@@ -252,6 +261,35 @@ export class Queue<V = unknown, R = unknown> {
     const jobTopics = [...this.#topics.values()];
     const parts = { kafka: this.#kafka, name: this.name, jobTopics, topics: this.#setup, ids: this.#ids };
     return startQueueWorker(parts, handler, options);
+  }
+
+  /**
+   * Adds a job at each time of a cron expression or an interval, until `removeRepeat()`. Call it at every
+   * startup: the same arguments change nothing, and others replace the repeating job with this name. The
+   * occurrences that the brokers have missed become one job.
+   *
+   * @throws KafkaError, with code TIMED_OUT if the cluster has no scheduler
+   */
+  repeat(name: string, rule: RepeatRule, value: V, options: RepeatOptions = {}): Promise<void> {
+    return this.#repeats.declare(name, rule, value, options);
+  }
+
+  /**
+   * Lists the repeating jobs, sorted by name.
+   *
+   * @throws KafkaError
+   */
+  repeats(): Promise<RepeatingJob[]> {
+    return this.#repeats.list();
+  }
+
+  /**
+   * Ends a repeating job, and resolves to false if there is none. The jobs that it has added remain.
+   *
+   * @throws KafkaError
+   */
+  removeRepeat(name: string): Promise<boolean> {
+    return this.#repeats.remove(name);
   }
 
   #prepare(): Promise<void> {

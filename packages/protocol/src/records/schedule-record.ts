@@ -11,6 +11,10 @@
 //     moldau.schedule.partition    Default: the partition of the key, at the time of the delivery.
 //     moldau.schedule.timestamp    Default: the time of the delivery.
 //     moldau.schedule.null.value   if present, the record's value is null
+//     moldau.schedule.cron         repeats the record at the times of this expression, after the due time
+//     moldau.schedule.time.zone    the IANA time zone of `cron`. Default: UTC.
+//     moldau.schedule.every        instead of `cron`: at each multiple of this many ms since the Unix epoch
+//     moldau.schedule.started      if present, the due time itself is an occurrence. The scheduler adds it.
 //     moldau.schedule.error        why the record could not be delivered. The scheduler ignores the schedule.
 //
 // Numbers are decimal text, so that a console producer can write them. See docs/guides/scheduled-delivery.md.
@@ -27,6 +31,8 @@ export const SCHEDULE_TOPIC_PREFIX = '_schedules.';
 export const SCHEDULER_GROUP = 'moldau-scheduler';
 export const SCHEDULE_HEADER_PREFIX = 'moldau.schedule.';
 export const SCHEDULE_ERROR_HEADER = `${SCHEDULE_HEADER_PREFIX}error`;
+/** Added to each record of a repeating schedule: when it was due, in ms since the Unix epoch. */
+export const OCCURRENCE_HEADER = 'moldau.occurrence';
 export const MAX_SCHEDULE_ID_BYTES = 512;
 /** Includes the schedule's own headers. The broker and its scheduler decode each header on the event loop. */
 export const MAX_SCHEDULE_HEADERS = 1000;
@@ -48,6 +54,22 @@ export const SCHEDULE_TOPIC_CONFIGS: Readonly<Record<string, string>> = {
   'unclean.leader.election.enable': 'false',
 };
 
+/** When a record repeats. */
+export type RepeatRule =
+  | {
+      /** Five fields, or six with the seconds first, or a name such as `@daily`. */
+      readonly cron: string;
+      /** An IANA name, such as `Asia/Seoul`. Default: `UTC`. */
+      readonly timeZone?: string | undefined;
+      readonly every?: undefined;
+    }
+  | {
+      /** An interval of at least 100 ms. The occurrences are its multiples since the Unix epoch. */
+      readonly every: number;
+      readonly cron?: undefined;
+      readonly timeZone?: undefined;
+    };
+
 /** A record, and when it is due. */
 export interface ScheduleRecord {
   /** Either a time in ms since the Unix epoch, or a delay in ms. */
@@ -57,6 +79,8 @@ export interface ScheduleRecord {
   readonly headers: readonly RecordHeader[];
   readonly partition?: number | undefined;
   readonly timestamp?: number | undefined;
+  /** Until the schedule is started, its due time is only the time after which the occurrences begin. */
+  readonly repeat?: { readonly rule: RepeatRule; readonly isStarted: boolean } | undefined;
 }
 
 /** Why a record is not a valid schedule. */
@@ -67,13 +91,21 @@ interface InvalidSchedule {
     | 'REPEATED_HEADER'
     | 'INVALID_NUMBER'
     | 'INVALID_DUE_TIME'
+    | 'INVALID_REPEAT'
     | 'UNEXPECTED_VALUE';
   readonly message: string;
 }
 
 export type DecodedSchedule = { readonly ok: true; readonly schedule: ScheduleRecord } | InvalidSchedule;
 
+const MIN_INTERVAL_MS = 100;
+const MAX_CRON_LENGTH = 256;
+const CRON_SYNTAX = /^(?:@[a-z]+|[\w*?,/#+-]+(?: +[\w*?,/#+-]+){4,5})$/;
+const TIME_ZONE_SYNTAX = /^[\w/+-]{1,64}$/;
+const REPEAT_HEADERS = ['cron', 'time.zone', 'every', 'started'];
+
 const encoder = new TextEncoder();
+const decoder = new TextDecoder();
 const EMPTY = new Uint8Array(0);
 const AT = encoder.encode(`${SCHEDULE_HEADER_PREFIX}at`);
 const DELAY = encoder.encode(`${SCHEDULE_HEADER_PREFIX}delay`);
@@ -86,15 +118,16 @@ const NUMERIC_HEADERS: ReadonlyMap<string, number> = new Map([
   ['delay', MAX_SCHEDULE_MS],
   ['timestamp', 2 ** 52],
   ['partition', MAX_INT32],
+  ['every', MAX_SCHEDULE_MS],
 ]);
-const OTHER_HEADERS: ReadonlySet<string> = new Set(['key', 'null.value', 'error']);
+const OTHER_HEADERS: ReadonlySet<string> = new Set(['key', 'null.value', 'error', ...REPEAT_HEADERS]);
 
 /** Returns the value and the headers of the record in the schedule topic. */
 export function encodeSchedule(schedule: ScheduleRecord): { value: Uint8Array; headers: RecordHeader[] } {
-  const { due, key, value, partition, timestamp } = schedule;
+  const { due, key, value, partition, timestamp, repeat } = schedule;
   const headers = [...schedule.headers];
-  const add = (name: string, content: Uint8Array | number): void => {
-    const bytes = typeof content === 'number' ? encoder.encode(String(content)) : content;
+  const add = (name: string, content: Uint8Array | number | string): void => {
+    const bytes = typeof content !== 'object' ? encoder.encode(String(content)) : content;
     headers.push({ key: SCHEDULE_HEADER_PREFIX + name, value: bytes });
   };
   if ('atMs' in due) add('at', due.atMs);
@@ -103,6 +136,13 @@ export function encodeSchedule(schedule: ScheduleRecord): { value: Uint8Array; h
   if (partition !== undefined) add('partition', partition);
   if (timestamp !== undefined) add('timestamp', timestamp);
   if (value === null) add('null.value', EMPTY);
+  if (repeat !== undefined) {
+    const { cron, timeZone, every } = repeat.rule;
+    if (cron !== undefined) add('cron', cron);
+    if (timeZone !== undefined) add('time.zone', timeZone);
+    if (every !== undefined) add('every', every);
+    if (repeat.isStarted) add('started', EMPTY);
+  }
   return { value: value ?? EMPTY, headers };
 }
 
@@ -151,7 +191,35 @@ export function decodeSchedule(value: Uint8Array, all: readonly RecordHeader[]):
     partition: numbers.get('partition'),
     timestamp: numbers.get('timestamp'),
   };
-  return { ok: true, schedule };
+  if (!REPEAT_HEADERS.some((name) => fields.has(name))) return { ok: true, schedule };
+  const text = (name: string): string => decoder.decode(fields.get(name) ?? EMPTY);
+  const rule = {
+    ...(fields.has('cron') && { cron: text('cron') }),
+    ...(fields.has('time.zone') && { timeZone: text('time.zone') }),
+    ...(fields.has('every') && { every: numbers.get('every') }),
+  };
+  const error = findRepeatError(rule);
+  if (error !== undefined) return invalid('INVALID_REPEAT', error);
+  const repeat = { rule: rule as RepeatRule, isStarted: fields.has('started') };
+  return { ok: true, schedule: { ...schedule, repeat } };
+}
+
+/** Returns a sentence that says why a rule is malformed. It does not evaluate a cron expression. */
+export function findRepeatError(rule: Partial<Record<keyof RepeatRule, unknown>>): string | undefined {
+  const { cron, timeZone, every } = rule;
+  const quote = (value: unknown): string => `the ${typeof value} "${String(value).slice(0, 100)}"`;
+  if ((cron === undefined) === (every === undefined)) return 'A repeat needs either `cron` or `every`.';
+  if (every !== undefined) {
+    if (timeZone !== undefined) return 'An interval has no time zone. Use `cron` for local times.';
+    return Number.isInteger(every) && Number(every) >= MIN_INTERVAL_MS && Number(every) <= MAX_SCHEDULE_MS
+      ? undefined
+      : `An interval must be an integer from ${MIN_INTERVAL_MS} to ${MAX_SCHEDULE_MS} ms, got ${quote(every)}.`;
+  }
+  if (typeof cron !== 'string' || cron.length > MAX_CRON_LENGTH || !CRON_SYNTAX.test(cron.trim()))
+    return `A cron expression needs five or six fields in at most ${MAX_CRON_LENGTH} characters, got ${quote(cron)}.`;
+  return timeZone === undefined || (typeof timeZone === 'string' && TIME_ZONE_SYNTAX.test(timeZone))
+    ? undefined
+    : `A time zone must be an IANA name such as Asia/Seoul, got ${quote(timeZone)}.`;
 }
 
 /**

@@ -71,7 +71,7 @@ test('lists the failed schedules and then the earliest ones, up to the limit of 
   cluster.schedule('canceled', 10);
   await cancelSchedule(cluster.kafka, TARGET, 'canceled', CALL);
   assert.deepEqual([await listIds(cluster), await listIds(cluster, 1)], ['x,y,retried,late', 'retried']);
-  const content = { key: Buffer.from('k'), value: Buffer.from('x'), isTruncated: false };
+  const content = { key: Buffer.from('k'), value: Buffer.from('x'), repeat: null, isTruncated: false };
   assert.deepEqual((await list(cluster))[0], { id: 'x', dueMs: nowMs + 1, ...content, error: 'too large' });
 });
 

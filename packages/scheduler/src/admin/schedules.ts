@@ -9,6 +9,7 @@ import { invariant } from '@moldau/primitives';
 import type { RecordCursor } from '@moldau/protocol/records';
 import {
   encodeSchedule,
+  type RepeatRule,
   SCHEDULE_ERROR_HEADER,
   SCHEDULER_GROUP,
   scheduleTargetOf,
@@ -72,7 +73,9 @@ export interface ListedSchedule {
   readonly dueMs: number;
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
-  /** True for a large record, which is listed with the start of its value and without its key. */
+  /** Null if the record is delivered once. */
+  readonly repeat: RepeatRule | null;
+  /** True for a large record, which is listed with the start of its value, and without `key` and `repeat`. */
   readonly isTruncated: boolean;
   /** Why the schedule could not be delivered, or null if it is pending. */
   readonly error: string | null;
@@ -209,7 +212,8 @@ export async function deliverNow(
   if (found === undefined) return false;
   const decoded = decodeStored(found);
   if (!decoded.ok) throw new KafkaError('INVALID_RECORD', { message: decoded.message, topic });
-  const { value, headers } = encodeSchedule({ ...decoded.schedule, due: { delayMs: 0 } });
+  const repeat = decoded.schedule.repeat && { ...decoded.schedule.repeat, isStarted: true };
+  const { value, headers } = encodeSchedule({ ...decoded.schedule, repeat, due: { delayMs: 0 } });
   await using producer = kafka.producer({
     transactionalId: `${SCHEDULER_GROUP}-admin.${target}`,
     autoCreateTopics: false,
@@ -315,6 +319,7 @@ function toListed(schedule: Schedule, error: string | null): ListedSchedule {
     dueMs: schedule.dueMs,
     key,
     value,
+    repeat: (decoded.ok ? decoded.schedule.repeat?.rule : undefined) ?? null,
     isTruncated: schedule.isStub,
     error,
   };

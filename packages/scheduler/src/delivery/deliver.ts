@@ -7,7 +7,7 @@
 //                                                                      ^ 3. write
 //
 // Without step 2, a tombstone could follow a replacement that the scheduler has not read, and compaction
-// would then delete the replacement.
+// would then delete the replacement. The claim of a repeating schedule is its successor (see repeats.ts).
 //
 // Invariants:
 // - A schedule is delivered only if no committed record with its id lies between it and its tombstone. That
@@ -20,13 +20,17 @@ import { partitionForKey } from '@moldau/client/service';
 import { invariant } from '@moldau/primitives';
 import { MAX_RECORD_HEADERS, type RecordHeader } from '@moldau/protocol/records';
 import {
+  encodeSchedule,
+  OCCURRENCE_HEADER,
   SCHEDULE_ERROR_HEADER,
   SCHEDULE_HEADER_PREFIX,
+  type ScheduleRecord,
   scheduleTopicOf,
 } from '@moldau/protocol/records/schedule';
 import { ReloadError } from '../log/reload-error.ts';
 import type { Schedule } from '../log/schedule-store.ts';
 import { decodeStored, headersOf } from '../log/schedule-window.ts';
+import type { Repeats } from './repeats.ts';
 import type { TargetState } from './target-monitor.ts';
 
 /** A producer must accept the largest record that a schedule topic does. It allocates on demand. */
@@ -47,6 +51,7 @@ export interface DeliveryContext {
   readonly producer: TransactionalProducer;
   readonly target: string;
   readonly signal: AbortSignal;
+  readonly repeats: Repeats;
   /** Resolves with the reader's position once it has reached `offset`. Rejects if that takes too long. */
   reach(offset: number): Promise<number>;
   /** Returns whether the schedule is pending after the records that the reader has read. */
@@ -54,7 +59,7 @@ export interface DeliveryContext {
 }
 
 export type DeliveryOutcome =
-  | { readonly kind: 'committed' }
+  | { readonly kind: 'committed'; readonly delivered: readonly Schedule[] }
   /** One of the schedules was replaced, canceled or delivered. */
   | { readonly kind: 'conflict' }
   /** The tombstones did not form one batch, so the check could have missed a record between them. */
@@ -79,7 +84,7 @@ interface TargetRecord {
 }
 
 type RecordResult =
-  | { readonly ok: true; readonly record: TargetRecord }
+  | { readonly ok: true; readonly record: TargetRecord; readonly decoded: ScheduleRecord }
   | ({ readonly ok: false } & Rejection);
 
 /**
@@ -92,35 +97,49 @@ export async function deliver(
   target: TargetState,
 ): Promise<DeliveryOutcome> {
   invariant(!batch.some(({ isStub }) => isStub), 'a stub is delivered instead of its record');
-  const records: TargetRecord[] = [];
-  for (const schedule of batch) {
+  const claimRecords: TargetRecord[] = [];
+  /** Undefined for a repeating schedule that only starts. */
+  const records: (TargetRecord | undefined)[] = [];
+  for (const [index, schedule] of batch.entries()) {
     const result = toRecord(schedule, target);
     if (!result.ok) return { kind: 'rejected', cause: result, accepted: [] };
-    records.push(result.record);
+    const { record, decoded } = result;
+    records.push(decoded.repeat?.isStarted === false ? undefined : record);
+    if (decoded.repeat === undefined) {
+      claimRecords.push({ key: schedule.id, value: null, headers: [] });
+      continue;
+    }
+    const next = await context.repeats.findSuccessor(decoded, schedule.dueMs);
+    context.signal.throwIfAborted();
+    if (!next.ok) return { kind: 'rejected', cause: next, accepted: batch.slice(0, index) };
+    const { value, headers } = encodeSchedule(next.schedule);
+    claimRecords.push({ key: schedule.id, value, headers: toPairs(headers) });
   }
   const topic = scheduleTopicOf(context.target);
   return await transact(context, async (tx) => {
-    const claims = await Promise.all(batch.map(({ id }) => tx.send(topic, { key: id, value: null })));
+    const onBrokerTime = context.repeats.compareClocks();
+    // The broker validates a successor as a send to the target, so it can reject a claim.
+    const claims = await settleSends(
+      batch,
+      claimRecords.map((record) => tx.send(topic, record)),
+    );
     await checkClaims(context, batch, claims);
     // The claim has the broker's time, which is also the default timestamp of the records.
     const { timestamp } = claims[0]!;
+    onBrokerTime(timestamp);
     const byMs = batch.at(-1)!.dueMs - timestamp;
     if (byMs > 0) throw new Abort({ kind: 'early', byMs });
     invariant(
       batch.every(({ dueMs }) => dueMs <= timestamp),
       'a record is delivered before it is due',
     );
-    const results = await Promise.allSettled(
-      records.map((record) => tx.send(context.target, { timestamp, ...record })),
+    await settleSends<unknown>(
+      batch,
+      records.map((record) =>
+        record === undefined ? Promise.resolve() : tx.send(context.target, { timestamp, ...record }),
+      ),
     );
-    const errors = results.flatMap((result): unknown[] =>
-      result.status === 'rejected' ? [result.reason] : [],
-    );
-    if (errors.length === 0) return;
-    const cause = errors.find(isRecordError);
-    if (cause === undefined) throw errors[0];
-    const accepted = batch.filter((_, index) => results[index]!.status === 'fulfilled');
-    throw new Abort({ kind: 'rejected', cause, accepted });
+    return batch.filter((_, index) => records[index] !== undefined);
   });
 }
 
@@ -147,6 +166,7 @@ export function markAsFailed(
   return transact(context, async (tx) => {
     const claim = await tx.send(scheduleTopicOf(context.target), record);
     await checkClaims(context, [schedule], [claim]);
+    return [];
   });
 }
 
@@ -173,17 +193,35 @@ class Abort extends Error {
   }
 }
 
+/** @param body returns the schedules whose records it has sent to the target */
 async function transact(
   { producer, signal }: DeliveryContext,
-  body: (tx: Transaction) => Promise<void>,
+  body: (tx: Transaction) => Promise<readonly Schedule[]>,
 ): Promise<DeliveryOutcome> {
   try {
-    await producer.transaction(body, { retries: 0, signal, startTimeout: START_TIMEOUT_MS });
-    return { kind: 'committed' };
+    const delivered = await producer.transaction(body, {
+      retries: 0,
+      signal,
+      startTimeout: START_TIMEOUT_MS,
+    });
+    return { kind: 'committed', delivered };
   } catch (error) {
     if (error instanceof Abort) return error.outcome;
     throw error;
   }
+}
+
+/** Waits for one send per schedule. It aborts the transaction if a record is rejected. */
+async function settleSends<T>(batch: readonly Schedule[], sends: readonly Promise<T>[]): Promise<T[]> {
+  const results = await Promise.allSettled(sends);
+  if (results.every((result) => result.status === 'fulfilled')) return results.map(({ value }) => value);
+  const errors = results.flatMap((result): unknown[] =>
+    result.status === 'rejected' ? [result.reason] : [],
+  );
+  const cause = errors.find(isRecordError);
+  if (cause === undefined) throw errors[0];
+  const accepted = batch.filter((_, index) => results[index]!.status === 'fulfilled');
+  throw new Abort({ kind: 'rejected', cause, accepted });
 }
 
 /** Step 2. It aborts the transaction unless each claim directly follows the version in `batch`. */
@@ -212,7 +250,7 @@ function isRecordError(error: unknown): error is KafkaError {
 function toRecord(schedule: Schedule, target: TargetState): RecordResult {
   const decoded = decodeStored(schedule);
   if (!decoded.ok) return decoded;
-  const { key, value, headers, timestamp } = decoded.schedule;
+  const { key, value, headers, timestamp, repeat } = decoded.schedule;
   const partition = decoded.schedule.partition ?? (key === null ? choosePartition(target) : undefined);
   if (partition !== undefined && partition >= target.partitions)
     return { ok: false, code: 'UNKNOWN_PARTITION', message: `The topic has no partition ${partition}.` };
@@ -223,7 +261,8 @@ function toRecord(schedule: Schedule, target: TargetState): RecordResult {
     ...(partition !== undefined && { partition }),
     ...(timestamp !== undefined && { timestamp }),
   };
-  return { ok: true, record };
+  if (repeat !== undefined) record.headers.push([OCCURRENCE_HEADER, Buffer.from(String(schedule.dueMs))]);
+  return { ok: true, record, decoded: decoded.schedule };
 }
 
 /** Chooses a partition for a record without a key. Returns undefined if the producer may choose any. */

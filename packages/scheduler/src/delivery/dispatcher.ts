@@ -27,6 +27,7 @@ import {
   START_TIMEOUT_MS,
 } from './deliver.ts';
 import { DeliveryProducer } from './delivery-producer.ts';
+import { Repeats } from './repeats.ts';
 import type { ScheduleReader } from './schedule-reader.ts';
 import { TargetMonitor, type TargetState } from './target-monitor.ts';
 import { MAX_SLEEP_MS, type Watchers } from './watchers.ts';
@@ -46,6 +47,8 @@ export interface DispatcherContext {
   readonly logger: Logger;
   /** Held while a schedule is in memory that is too large for the window. */
   readonly largeDeliveries: Mutex;
+  /** Held for one turn of the event loop by each evaluation of a cron expression. */
+  readonly cronEvaluations: Mutex;
   /** Resolves when the client's metadata is recent, or has been awaited for long enough. */
   refreshMetadata(): Promise<void>;
   /** Called for each delivered record, with the time in ms since it was due. */
@@ -68,6 +71,7 @@ export class Dispatcher {
   readonly #watchers: Watchers;
   readonly #monitor: TargetMonitor;
   readonly #producer: DeliveryProducer;
+  readonly #repeats: Repeats;
   #batchRecords = MAX_BATCH_RECORDS.value;
 
   /** @param watchers notified whenever the reader has advanced */
@@ -77,6 +81,7 @@ export class Dispatcher {
     this.#watchers = watchers;
     this.#monitor = new TargetMonitor(context.kafka, target);
     this.#producer = new DeliveryProducer(context.kafka, target, this.#monitor);
+    this.#repeats = new Repeats(context.clock, context.kafka.cluster.clock, context.cronEvaluations);
   }
 
   /** Aborts the open transaction of a scheduler that has crashed, which would block the reader. */
@@ -143,7 +148,7 @@ export class Dispatcher {
       case 'conflict':
         return batch;
       case 'committed':
-        this.#onCommitted(session, batch);
+        this.#onCommitted(session, batch, outcome.delivered);
         break;
       case 'early':
         await sleep(clock, Math.min(outcome.byMs, MAX_SLEEP_MS), session.signal);
@@ -162,12 +167,10 @@ export class Dispatcher {
     return [];
   }
 
-  #onCommitted({ reader }: Session, batch: readonly Schedule[]): void {
-    for (const schedule of batch) {
-      reader.window.remove(schedule);
-      this.#context.onDelivered(this.#context.clock.now() - schedule.dueMs);
-    }
-    this.delivered += batch.length;
+  #onCommitted({ reader }: Session, batch: readonly Schedule[], delivered: readonly Schedule[]): void {
+    for (const schedule of batch) reader.window.remove(schedule);
+    for (const { dueMs } of delivered) this.#context.onDelivered(this.#context.clock.now() - dueMs);
+    this.delivered += delivered.length;
     this.#batchRecords = Math.min(MAX_BATCH_RECORDS.value, this.#batchRecords * 2);
   }
 
@@ -202,6 +205,7 @@ export class Dispatcher {
         producer,
         target: this.#target,
         signal,
+        repeats: this.#repeats,
         reach: (offset) => this.#reach(session, offset),
         isPending: (schedule) => reader.window.holds(schedule),
       }),

@@ -51,6 +51,10 @@ export const Schedule = z
   .object({
     id: z.string(),
     dueMs: z.number().describe('Milliseconds since the Unix epoch.'),
+    repeat: z
+      .object({ cron: z.string().optional(), timeZone: z.string().optional(), every: z.number().optional() })
+      .nullable()
+      .describe('A cron expression, or an interval in ms. Null if the record is delivered once.'),
     key: z.string().nullable().describe('The first 200 bytes, as UTF-8.'),
     value: z.string().nullable().describe('The first 200 bytes, as UTF-8.'),
     error: z.string().nullable().describe('Why the record was not delivered. Null if it is pending.'),

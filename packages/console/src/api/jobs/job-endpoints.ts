@@ -104,9 +104,10 @@ function scheduleEndpoints(limiter: ReadLimiter): Endpoints {
       const preview = (bytes: Uint8Array | null) =>
         bytes && Buffer.from(bytes.subarray(0, PREVIEW_BYTES)).toString();
       return c.json(
-        schedules.map(({ id, dueMs, key, value, error }) => ({
+        schedules.map(({ id, dueMs, repeat, key, value, error }) => ({
           id,
           dueMs,
+          repeat,
           key: preview(key),
           value: preview(value),
           error,

@@ -20,6 +20,8 @@ const t = defineMessages({
     reload: 'Reload',
     id: 'ID',
     due: 'Due',
+    repeats: 'Repeats',
+    every: (seconds: number) => `Every ${seconds} s`,
     key: 'Key',
     value: 'Value',
     failed: (error: string) => `Failed: ${error}`,
@@ -34,6 +36,8 @@ const t = defineMessages({
     reload: '새로 고침',
     id: 'ID',
     due: '전달 시각',
+    repeats: '반복',
+    every: (seconds) => `${seconds}초마다`,
     key: '키',
     value: '값',
     failed: (error) => `실패: ${error}`,
@@ -62,6 +66,7 @@ export function TopicSchedules({ topic, parent }: TopicSchedulesProps) {
   const columns: readonly Column<Schedule>[] = [
     { title: t.id, cell: ({ id }) => text(id) },
     { title: t.due, cell: ({ dueMs, error }) => (error === null ? formatTime(dueMs) : t.failed(error)) },
+    { title: t.repeats, cell: ({ repeat }) => text(repeat && formatRepeat(repeat)) },
     { title: t.key, secondary: true, cell: ({ key }) => text(key) },
     { title: t.value, secondary: true, cell: ({ value }) => text(value) },
     {
@@ -99,6 +104,10 @@ export function TopicSchedules({ topic, parent }: TopicSchedulesProps) {
       </Section>
     </Page>
   );
+}
+
+function formatRepeat({ cron, timeZone = 'UTC', every }: NonNullable<Schedule['repeat']>): string {
+  return every === undefined ? `${cron} (${timeZone})` : t.every(every / 1000);
 }
 
 interface ScheduleActionProps {
