@@ -5,8 +5,13 @@
 // A key or value is an object if the application could not get the id of its schema. The source adds the id.
 //
 //     {"subject":"orders-value","schemaType":"AVRO","schema":"...","body":"AmE=",...}
+//
+// A scheduled record also has `"schedule":{"id":"cart-1","due":{"delayMs":1000}}`, or `atMs` instead of
+// `delayMs`.
 
 import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
+import { MAX_SCHEDULE_MS, type ScheduleRecord, scheduleTopicOf } from '@moldau/protocol/records/schedule';
+import { resolveScheduleId, type ScheduleRequest, toScheduleRecord } from '../producer/scheduled-records.ts';
 import type { BytesWithoutId } from '../serde/serde.ts';
 
 /** The prefix of the logical messages that hold such a record. */
@@ -24,9 +29,14 @@ export interface OutboxMessage {
   readonly key: OutboxPart;
   readonly value: OutboxPart;
   readonly headers: readonly (readonly [name: string, value: Bytes])[];
+  readonly schedule?: ScheduleRequest | undefined;
 }
 
-export function formatOutboxMessage({ topic, key, value, headers }: OutboxMessage): string {
+/** A message whose key and value have their schema ids. */
+export interface CompleteMessage extends OutboxMessage {
+ readonly key: Bytes; readonly value: Bytes }
+
+export function formatOutboxMessage({ topic, key, value, headers, schedule }: OutboxMessage): string {
   const encode = (bytes: Bytes): string | null => bytes && Buffer.from(bytes).toString('base64');
   const encodePart = (part: OutboxPart): unknown =>
     lacksId(part) ? { ...part, body: encode(part.body) } : encode(part);
@@ -35,6 +45,7 @@ export function formatOutboxMessage({ topic, key, value, headers }: OutboxMessag
     key: encodePart(key),
     value: encodePart(value),
     headers: headers.map(([name, bytes]) => [name, encode(bytes)]),
+    schedule: schedule && { id: Buffer.from(schedule.id).toString(), due: schedule.due },
   });
 }
 
@@ -47,6 +58,7 @@ export function parseOutboxMessage(content: Uint8Array): OutboxMessage | undefin
       key = null,
       value,
       headers = [],
+      schedule,
     } = JSON.parse(Buffer.from(content).toString()) as Record<string, unknown>;
     if (typeof topic !== 'string' || !/^(?!\.\.?$)[\w.-]{1,249}$/.test(topic)) return undefined;
     if (!Array.isArray(headers)) return undefined;
@@ -55,14 +67,40 @@ export function parseOutboxMessage(content: Uint8Array): OutboxMessage | undefin
     );
     if (pairs.length > MAX_RECORD_HEADERS || pairs.some(([name]) => typeof name !== 'string'))
       return undefined;
-    return { topic, key: decodePart(key), value: decodePart(value), headers: pairs };
+    const message = { topic, key: decodePart(key), value: decodePart(value), headers: pairs };
+    return schedule === undefined ? message : { ...message, schedule: parseSchedule(topic, schedule) };
   } catch {
     return undefined;
   }
 }
 
+/** Returns the record that the source writes. That of a scheduled message is for the schedule topic. */
+export function toPublishedRecord({ schedule, ...record }: CompleteMessage): Omit<CompleteMessage, 'schedule'> {
+  if (schedule === undefined) return record;
+  const { keyBytes, valueBytes, headers = [] } = toScheduleRecord(schedule, {
+    keyBytes: record.key,
+    valueBytes: record.value,
+    headers: record.headers.map(([key, value]) => ({ key, value })),
+    partition: -1,
+    timestamp: -1,
+  });
+  const pairs = headers.map(({ key, value }) => [key, value] as const);
+  return { topic: scheduleTopicOf(record.topic), key: keyBytes, value: valueBytes, headers: pairs };
+}
+
 export function lacksId(part: OutboxPart): part is BytesWithoutId {
   return part !== null && !(part instanceof Uint8Array);
+}
+
+function parseSchedule(topic: string, schedule: unknown): ScheduleRequest {
+  const { id, due } = schedule as { id: string; due: Record<string, unknown> };
+  return { id: resolveScheduleId(topic, id), due: parseDue(due) };
+}
+
+function parseDue({ atMs, delayMs }: Record<string, unknown>): ScheduleRecord['due'] {
+  const ms = atMs ?? delayMs;
+  if (typeof ms !== 'number' || !Number.isInteger(ms) || ms < 0 || ms > MAX_SCHEDULE_MS) throw new TypeError('invalid time');
+  return ms === atMs ? { atMs: ms } : { delayMs: ms };
 }
 
 function decodePart(part: unknown): OutboxPart {

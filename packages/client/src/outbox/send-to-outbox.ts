@@ -3,6 +3,7 @@
 //
 // Invariant: the record is serialized before the first statement, so an invalid one changes nothing.
 
+import { NodeClientRandom } from '@moldau/runtime/node';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { Sendable } from '../producer/producer-api.ts';
@@ -12,6 +13,7 @@ import {
   serializeValue,
   topicName,
 } from '../producer/record-serialization.ts';
+import { resolveSchedule } from '../producer/scheduled-records.ts';
 import type { AnyTopic } from '../topic.ts';
 import { formatOutboxMessage, MAX_OUTBOX_BYTES, OUTBOX_PREFIX } from './outbox-message.ts';
 import { resolvePart } from './resolve-part.ts';
@@ -29,10 +31,10 @@ export interface OutboxOptions {
   readonly table?: string;
 }
 
-/** The key, the value and the headers of a record. */
+/** The key, value, headers and schedule of a record. A `delay` counts from when the source publishes it. */
 export type OutboxRecord<T extends AnyTopic | string> = Omit<
   Sendable<T>,
-  'partition' | 'timestamp' | 'deliverAt' | 'delay' | 'scheduleId'
+  'partition' | 'timestamp'
 >;
 
 /** The WAL keeps a record only for the slots that exist. Without one, it would be lost without an error. */
@@ -58,25 +60,31 @@ export async function sendToOutbox<T extends AnyTopic | string>(
   options: OutboxOptions = {},
 ): Promise<void> {
   checkOptions('sendToOutbox()', options, { table: true });
-  const message = await toOutboxMessage(topic, record);
+  await writeToOutbox(connection, topicName(topic), [await toOutboxMessage(topic, record)], options);
+}
+
+/** Writes the messages in order with one statement, so they commit together even without a transaction. */
+export async function writeToOutbox(connection: OutboxConnection, topic: string, messages: string[], options: OutboxOptions): Promise<void> {
+  const values = messages.map((_, index) => `($${index + 1}::text)`).join(', ');
+  const source = `from (values ${values}) as messages (message) where ${HAS_SLOT}`;
   const table = options.table
     ?.split('.')
     .map((part) => `"${part.replaceAll('"', '""')}"`)
     .join('.');
   const { rows } = await connection.query(
     table === undefined
-      ? `select pg_catalog.pg_logical_emit_message(true, '${OUTBOX_PREFIX}', $1::text) where ${HAS_SLOT}`
-      : `insert into ${table} (message) select $1::text where ${HAS_SLOT} returning id::text`,
-    [message],
+      ? `select pg_catalog.pg_logical_emit_message(true, '${OUTBOX_PREFIX}', message) ${source}`
+      : `insert into ${table} (message) select message ${source} returning id::text`,
+    messages,
   );
   if (rows.length === 0)
     throw clientError('INVALID_STATE', 'the database has no replication slot, so the record would be lost', {
-      topic: topicName(topic),
+      topic,
       hint: 'Start "moldau cdc --outbox" once before the application.',
     });
   // The insert is in the WAL now, so the table can stay empty.
-  if (table !== undefined)
-    await connection.query(`delete from ${table} where id = $1`, [(rows[0] as { id: string }).id]);
+  if (table === undefined) return;
+  for (const { id } of rows as { id: string }[]) await connection.query(`delete from ${table} where id = $1`, [id]);
 }
 
 /**
@@ -94,17 +102,22 @@ export async function toOutboxMessage<T extends AnyTopic | string>(
     key: true,
     value: true,
     headers: 'opaque',
+    delay: true,
+    deliverAt: true,
+    scheduleId: true,
   });
   const sendable = record as Sendable<string>;
   const key = serializeKey(topic, sendable);
   const value = serializeValue(topic, sendable);
   const headers =
-    serializeHeaders(topic, sendable.headers)?.map((header) => [header.key, header.value] as const) ?? [];
+    serializeHeaders(topic, sendable.headers) ?? [];
+  const schedule = resolveSchedule(name, sendable, headers, new NodeClientRandom());
   const message = formatOutboxMessage({
     topic: name,
     key: await resolvePart(name, 'key', key),
     value: await resolvePart(name, 'value', value),
-    headers,
+    headers: headers.map((header) => [header.key, header.value]),
+    schedule,
   });
   const size = Buffer.byteLength(message);
   if (size <= MAX_OUTBOX_BYTES) return message;

@@ -20,6 +20,7 @@ import {
 } from '@moldau/client';
 import { createTopicIfMissing, partitionForKey } from '@moldau/client/service';
 import { partitionKey } from '@moldau/primitives';
+import { SCHEDULE_TOPIC_CONFIGS, scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import { DataError } from '@moldau/schemas/data/data-error';
 import { toTopicRecord } from '../compacted-topic.ts';
 import { RetriableError } from '../connector.ts';
@@ -361,7 +362,13 @@ export class SourceProducer {
   /** Creates a missing topic, if the source is configured to (KIP-158). */
   async #createTopic(topic: string): Promise<void> {
     const { kafka, config } = this.#options;
-    const spec = specifyTopic(config, topic, this.#layouts.get(topic)?.retention);
+    const target = scheduleTargetOf(topic);
+    if (target !== undefined) {
+      // The broker rejects a schedule for a missing topic.
+      await this.#createTopic(target);
+      await kafka.cluster.topics([target], { autoCreate: true });
+    }
+    const spec = target === undefined ? specifyTopic(config, topic, this.#layouts.get(topic)?.retention) : { topic, partitions: 1, configs: SCHEDULE_TOPIC_CONFIGS };
     if (spec !== undefined) await createTopicIfMissing(kafka, spec);
     if (this.#knownTopics.size === MAX_KNOWN_TOPICS) this.#knownTopics.clear();
     this.#knownTopics.add(topic);

@@ -6,7 +6,7 @@
 // - Every change is counted before it is filtered, so a position stays valid when the config changes.
 // - A change that was published before the restart adds no event.
 
-import { lacksId, OUTBOX_PREFIX, parseOutboxMessage } from '@moldau/client/outbox-message';
+import { lacksId, OUTBOX_PREFIX, parseOutboxMessage, toPublishedRecord } from '@moldau/client/outbox-message';
 import { getField, isPlainObject } from '@moldau/schemas/data/schema';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
 import { MAX_MESSAGE_BYTES } from '../postgres/bounded-client.ts';
@@ -283,13 +283,13 @@ export class ChangeProcessor {
       );
     if (!config.allowsOutboxTopic(record.topic))
       return events.addRejected(event, `"outbox.topics" does not allow the topic ${record.topic}.`);
-    if (!lacksId(record.key) && !lacksId(record.value))
-      return events.addOutboxRecord(record, event, transaction);
+    const { key, value } = record;
+    if (!lacksId(key) && !lacksId(value)) return events.addOutboxRecord(toPublishedRecord({ ...record, key, value }), event, transaction);
     return this.#outboxSchemas
       .complete(record)
       .then((completed) =>
         completed.ok
-          ? events.addOutboxRecord(completed.record, event, transaction)
+          ? events.addOutboxRecord(toPublishedRecord(completed.record), event, transaction)
           : events.addRejected(event, completed.reason),
       );
   }

@@ -7,7 +7,7 @@
 // - An event never fails the source, and delays it for a limited time.
 // - A schema is registered only under a subject that is named after the event's topic, and at a limited rate.
 
-import { lacksId, type OutboxMessage, type OutboxPart } from '@moldau/client/outbox-message';
+import { type CompleteMessage, lacksId, type OutboxMessage, type OutboxPart } from '@moldau/client/outbox-message';
 import type { BytesWithoutId } from '@moldau/client/serde';
 import type { Clock } from '@moldau/runtime';
 import { RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
@@ -15,7 +15,7 @@ import { writeFrame } from '@moldau/schemas/client/wire-format';
 import { hash } from 'node:crypto';
 import { RetriableError } from '../../../connector.ts';
 import { LOOPBACK_HOST } from '../../../source/cluster-registry.ts';
-import type { SourceRecord, SourceTransactions } from '../../../source/source-api.ts';
+import type { SourceTransactions } from '../../../source/source-api.ts';
 
 const MAX_CACHED_IDS = 1000;
 /** Only Moldau's built-in registry has this path by default. */
@@ -33,7 +33,7 @@ const ADVICE =
   'Set "outbox.schema.registry.url" to the registry of the application, with any user and password.';
 
 export type CompletedEvent =
-  | { readonly ok: true; readonly record: SourceRecord }
+  | { readonly ok: true; readonly record: CompleteMessage }
   | { readonly ok: false; readonly reason: string };
 
 type KnownAddresses = Pick<SourceTransactions, 'findClusterRegistry' | 'registries'>;
