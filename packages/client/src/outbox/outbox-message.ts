@@ -34,7 +34,9 @@ export interface OutboxMessage {
 
 /** A message whose key and value have their schema ids. */
 export interface CompleteMessage extends OutboxMessage {
- readonly key: Bytes; readonly value: Bytes }
+  readonly key: Bytes;
+  readonly value: Bytes;
+}
 
 export function formatOutboxMessage({ topic, key, value, headers, schedule }: OutboxMessage): string {
   const encode = (bytes: Bytes): string | null => bytes && Buffer.from(bytes).toString('base64');
@@ -75,9 +77,16 @@ export function parseOutboxMessage(content: Uint8Array): OutboxMessage | undefin
 }
 
 /** Returns the record that the source writes. That of a scheduled message is for the schedule topic. */
-export function toPublishedRecord({ schedule, ...record }: CompleteMessage): Omit<CompleteMessage, 'schedule'> {
+export function toPublishedRecord({
+  schedule,
+  ...record
+}: CompleteMessage): Omit<CompleteMessage, 'schedule'> {
   if (schedule === undefined) return record;
-  const { keyBytes, valueBytes, headers = [] } = toScheduleRecord(schedule, {
+  const {
+    keyBytes,
+    valueBytes,
+    headers = [],
+  } = toScheduleRecord(schedule, {
     keyBytes: record.key,
     valueBytes: record.value,
     headers: record.headers.map(([key, value]) => ({ key, value })),
@@ -99,7 +108,8 @@ function parseSchedule(topic: string, schedule: unknown): ScheduleRequest {
 
 function parseDue({ atMs, delayMs }: Record<string, unknown>): ScheduleRecord['due'] {
   const ms = atMs ?? delayMs;
-  if (typeof ms !== 'number' || !Number.isInteger(ms) || ms < 0 || ms > MAX_SCHEDULE_MS) throw new TypeError('invalid time');
+  if (typeof ms !== 'number' || !Number.isInteger(ms) || ms < 0 || ms > MAX_SCHEDULE_MS)
+    throw new TypeError('invalid time');
   return ms === atMs ? { atMs: ms } : { delayMs: ms };
 }
 

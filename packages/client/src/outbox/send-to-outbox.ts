@@ -32,10 +32,7 @@ export interface OutboxOptions {
 }
 
 /** The key, value, headers and schedule of a record. A `delay` counts from when the source publishes it. */
-export type OutboxRecord<T extends AnyTopic | string> = Omit<
-  Sendable<T>,
-  'partition' | 'timestamp'
->;
+export type OutboxRecord<T extends AnyTopic | string> = Omit<Sendable<T>, 'partition' | 'timestamp'>;
 
 /** The WAL keeps a record only for the slots that exist. Without one, it would be lost without an error. */
 const HAS_SLOT = 'exists (select from pg_catalog.pg_replication_slots where database = current_database())';
@@ -64,7 +61,12 @@ export async function sendToOutbox<T extends AnyTopic | string>(
 }
 
 /** Writes the messages in order with one statement, so they commit together even without a transaction. */
-export async function writeToOutbox(connection: OutboxConnection, topic: string, messages: string[], options: OutboxOptions): Promise<void> {
+export async function writeToOutbox(
+  connection: OutboxConnection,
+  topic: string,
+  messages: string[],
+  options: OutboxOptions,
+): Promise<void> {
   const values = messages.map((_, index) => `($${index + 1}::text)`).join(', ');
   const source = `from (values ${values}) as messages (message) where ${HAS_SLOT}`;
   const table = options.table
@@ -84,7 +86,8 @@ export async function writeToOutbox(connection: OutboxConnection, topic: string,
     });
   // The insert is in the WAL now, so the table can stay empty.
   if (table === undefined) return;
-  for (const { id } of rows as { id: string }[]) await connection.query(`delete from ${table} where id = $1`, [id]);
+  for (const { id } of rows as { id: string }[])
+    await connection.query(`delete from ${table} where id = $1`, [id]);
 }
 
 /**
@@ -109,8 +112,7 @@ export async function toOutboxMessage<T extends AnyTopic | string>(
   const sendable = record as Sendable<string>;
   const key = serializeKey(topic, sendable);
   const value = serializeValue(topic, sendable);
-  const headers =
-    serializeHeaders(topic, sendable.headers) ?? [];
+  const headers = serializeHeaders(topic, sendable.headers) ?? [];
   const schedule = resolveSchedule(name, sendable, headers, new NodeClientRandom());
   const message = formatOutboxMessage({
     topic: name,

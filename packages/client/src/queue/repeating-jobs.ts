@@ -5,7 +5,6 @@
 // - An unchanged declaration writes nothing. A write would replace an occurrence that is due.
 // - Calls take effect in order, and each reads only what was appended since the previous one.
 
-import { createHash } from 'node:crypto';
 import { inspect } from 'node:util';
 import { Mutex } from '@moldau/primitives';
 import { uuidToString } from '@moldau/protocol';
@@ -257,6 +256,8 @@ function digestOf(schedule: ScheduleRecord): string {
   const repeat = { rule: schedule.repeat!.rule, isStarted: false };
   const { value, headers } = encodeSchedule({ ...schedule, due: { delayMs: 0 }, repeat });
   const pairs = headers.map((each) => [each.key, each.value && Buffer.from(each.value).toString('base64')]);
+  // Importing the client must not load node:crypto.
+  const { createHash } = process.getBuiltinModule('node:crypto');
   return createHash('sha256').update(JSON.stringify(pairs)).update(value).digest('base64');
 }
 

@@ -368,7 +368,10 @@ export class SourceProducer {
       await this.#createTopic(target);
       await kafka.cluster.topics([target], { autoCreate: true });
     }
-    const spec = target === undefined ? specifyTopic(config, topic, this.#layouts.get(topic)?.retention) : { topic, partitions: 1, configs: SCHEDULE_TOPIC_CONFIGS };
+    const spec =
+      target === undefined
+        ? specifyTopic(config, topic, this.#layouts.get(topic)?.retention)
+        : { topic, partitions: 1, configs: SCHEDULE_TOPIC_CONFIGS };
     if (spec !== undefined) await createTopicIfMissing(kafka, spec);
     if (this.#knownTopics.size === MAX_KNOWN_TOPICS) this.#knownTopics.clear();
     this.#knownTopics.add(topic);

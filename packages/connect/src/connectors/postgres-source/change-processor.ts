@@ -284,7 +284,8 @@ export class ChangeProcessor {
     if (!config.allowsOutboxTopic(record.topic))
       return events.addRejected(event, `"outbox.topics" does not allow the topic ${record.topic}.`);
     const { key, value } = record;
-    if (!lacksId(key) && !lacksId(value)) return events.addOutboxRecord(toPublishedRecord({ ...record, key, value }), event, transaction);
+    if (!lacksId(key) && !lacksId(value))
+      return events.addOutboxRecord(toPublishedRecord({ ...record, key, value }), event, transaction);
     return this.#outboxSchemas
       .complete(record)
       .then((completed) =>

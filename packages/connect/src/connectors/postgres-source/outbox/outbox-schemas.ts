@@ -7,7 +7,12 @@
 // - An event never fails the source, and delays it for a limited time.
 // - A schema is registered only under a subject that is named after the event's topic, and at a limited rate.
 
-import { type CompleteMessage, lacksId, type OutboxMessage, type OutboxPart } from '@moldau/client/outbox-message';
+import {
+  type CompleteMessage,
+  lacksId,
+  type OutboxMessage,
+  type OutboxPart,
+} from '@moldau/client/outbox-message';
 import type { BytesWithoutId } from '@moldau/client/serde';
 import type { Clock } from '@moldau/runtime';
 import { RegistryClient, RegistryError } from '@moldau/schemas/client/registry-client';
