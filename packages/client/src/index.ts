@@ -108,6 +108,7 @@ export { queue, type AddedJob, type Queue, type QueueOptions } from './queue/que
 export type { JobCounts, RateLimit } from './queue/queue-controls.ts';
 export type { JobInfo, WaitOptions } from './queue/job-lookup.ts';
 export type { JobHandler, QueueJob, QueueJobContext, WorkOptions } from './queue/queue-worker.ts';
+export type { OutboxJobs } from './queue/queue-outbox.ts';
 export type { RepeatingJob, RepeatOptions } from './queue/repeating-jobs.ts';
 export type { RepeatRule } from '@moldau/protocol/records/schedule';
 export type { JobOptions, Priority } from './queue/job-record.ts';

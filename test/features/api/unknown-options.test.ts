@@ -221,6 +221,21 @@ void describe('@moldau/client', () => {
         work: [[noop, BAD]],
       },
     );
+    await assertRejects(client.queue(kafka, 'jobs'), {
+      add: [
+        [1, BAD],
+        [1, { retry: BAD }],
+      ],
+      addMany: [[[BAD]]],
+      repeat: [
+        ['name', BAD, 1],
+        ['name', { every: 1000 }, 1, BAD],
+      ],
+      outbox: [[{}, BAD]],
+      wait: [['id', BAD]],
+      cancel: [['id', BAD]],
+      work: [[noop, BAD]],
+    });
   });
 
   void it('rejects an unknown option of a share consumer', async () => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { connect } from '@moldau/client';
+import { connect, queue } from '@moldau/client';
 import { ProgramProcess } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
 import { root } from '../../harness/install-cache.ts';
@@ -25,13 +25,14 @@ export const CASES: CaseTable = {
     const guide = readGuide(f, 'outbox.md');
     await f.sql(`${guide('sql')[0]}
       create table outbox_events (id text primary key, aggregatetype text, aggregateid text, payload text)`);
-    await f.start({ 'outbox.topics': 'orders', 'table.exclude.list': '.*' });
+    await f.start({ 'outbox.topics': 'orders,mails.*', 'table.exclude.list': '.*' });
     for (const program of guide('ts skip'))
       await runCommand(process.execPath, ['--input-type=module-typescript', '-e', program], { cwd: root });
     await startConnector(f, guide('yaml')[0]!);
     await f.sql("insert into outbox_events values ('e', 'guide', '1', '{}')");
     const [orders, routed] = [f.follow('orders'), f.follow('outbox.event.guide')];
     await f.until(() => orders.length === 2 && routed.length === 1);
+    await f.until(async () => (await queue(f.kafka, 'mails').get('review-ada'))?.state === 'delayed');
     assert.deepEqual(
       orders.map(toEvent).map(({ value }) => value),
       [
@@ -80,6 +81,7 @@ export const CASES: CaseTable = {
 /** Returns a function that lists the page's code blocks of one language, with the fixture's database. */
 function readGuide(f: Fixture, page: string): (language: string) => string[] {
   const text = readFileSync(join(root, 'docs/guides/connect', page), 'utf8')
+    .replaceAll('localhost:9092', f.broker.brokers[0]!)
     .replaceAll('//localhost/shop', '//postgres@localhost/shop')
     .replaceAll('localhost/shop', `127.0.0.1:${f.postgres.port}/${f.name}`)
     .replaceAll(/(?<=topic\.prefix: |moldau_)shop/g, f.name);

@@ -1,6 +1,6 @@
 // Events that an application publishes within its own transactions.
 import assert from 'node:assert/strict';
-import { json, sendToOutbox, string, topic } from '@moldau/client';
+import { connect, json, queue, sendToOutbox, string, topic } from '@moldau/client';
 import { brief, type CaseTable, type Fixture } from './fixture.ts';
 
 const text = (bytes: Uint8Array | null): string | null => bytes && Buffer.from(bytes).toString();
@@ -21,6 +21,12 @@ const ROUTER = {
 export const CASES: CaseTable = {
   'logical messages publish the records of committed transactions': (f) => checkOutbox(f, undefined),
   'an outbox table publishes the records of committed transactions': (f) => checkOutbox(f, 'public.outbox'),
+  'jobs are added, delayed and canceled with their transaction': (f) => checkJobs(f, f.kafka, undefined),
+
+  async 'jobs pass through an outbox table, from an application that cannot reach the brokers'(f) {
+    await using offline = connect({ brokers: ['127.0.0.1:1'] });
+    await checkJobs(f, offline, 'public.outbox');
+  },
 
   async 'an outbox table with a new key is not published again'(f) {
     await f.sql(ROUTED_TABLE + insertEvents(f, 1));
@@ -215,6 +221,59 @@ async function checkRejected(f: Fixture, config: Record<string, string>): Promis
     assert.match(reason + content.slice(0, 1000), expected);
   }
   await assertEvents(f, Object.keys(cases));
+}
+
+async function checkJobs(
+  f: Fixture,
+  application: Fixture['kafka'],
+  table: string | undefined,
+): Promise<void> {
+  const name = `${f.name}-mails`;
+  await f.sql(
+    'create table outbox (id bigint generated always as identity primary key, message text not null)',
+  );
+  const config = {
+    'outbox.topics': `${name}.*`,
+    'table.exclude.list': '.*',
+    'topic.creation.default.partitions': 3,
+    ...(table && { 'outbox.table': table }),
+  };
+  await f.start(config);
+  const client = await f.connect();
+  const jobs = queue<string>(application, name).outbox(client, table === undefined ? {} : { table });
+  await client.query('begin');
+  await jobs.add('plain');
+  await jobs.add('urgent', { id: 'a', priority: 'high' });
+  await jobs.add('duplicate', { id: 'a' });
+  await jobs.add('canceled', { id: 'b', delay: 1 });
+  await jobs.add('next year', { id: 'c', delay: 365 * 86_400_000 });
+  await client.query('commit; begin');
+  await jobs.add('rolled back', { id: 'd' });
+  await jobs.cancel('a');
+  await client.query('rollback');
+  await f.start(config);
+  await client.query('begin');
+  await jobs.cancel('b');
+  await jobs.add('replacement', { id: 'b', deliverAt: new Date(0), priority: 'low' });
+  await client.query('commit');
+  const mails = queue<string>(f.kafka, name);
+  await f.until(async () => (await mails.get('b'))?.priority === 'low');
+  const ran: string[] = [];
+  const stop = new AbortController();
+  const run = mails.work((job) => void ran.push(job.value + job.topic.slice(name.length)), {
+    signal: stop.signal,
+  });
+  await Promise.all([mails.wait('a'), mails.wait('b')]);
+  await f.until(async () =>
+    (await f.kafka.admin.shareGroups.backlog(name, [name])).every(
+      ({ waiting, running }) => waiting + running === 0,
+    ),
+  );
+  stop.abort();
+  await run;
+  assert.deepEqual(ran.sort(), ['plain', 'replacement.low', 'urgent.high']);
+  assert.deepEqual([(await mails.get('c'))?.state, await mails.get('d')], ['delayed', undefined]);
+  assert.deepEqual(await f.sql('select from outbox'), []);
 }
 
 async function checkOutbox(f: Fixture, table: string | undefined): Promise<void> {

@@ -26,6 +26,8 @@ export type OutboxPart = Bytes | BytesWithoutId;
 
 export interface OutboxMessage {
   readonly topic: string;
+  /** Any other partition could be missing, which would stall the source. */
+  readonly partition?: 0;
   readonly key: OutboxPart;
   readonly value: OutboxPart;
   readonly headers: readonly (readonly [name: string, value: Bytes])[];
@@ -38,12 +40,20 @@ export interface CompleteMessage extends OutboxMessage {
   readonly value: Bytes;
 }
 
-export function formatOutboxMessage({ topic, key, value, headers, schedule }: OutboxMessage): string {
+export function formatOutboxMessage({
+  topic,
+  partition,
+  key,
+  value,
+  headers,
+  schedule,
+}: OutboxMessage): string {
   const encode = (bytes: Bytes): string | null => bytes && Buffer.from(bytes).toString('base64');
   const encodePart = (part: OutboxPart): unknown =>
     lacksId(part) ? { ...part, body: encode(part.body) } : encode(part);
   return JSON.stringify({
     topic,
+    partition,
     key: encodePart(key),
     value: encodePart(value),
     headers: headers.map(([name, bytes]) => [name, encode(bytes)]),
@@ -57,19 +67,26 @@ export function parseOutboxMessage(content: Uint8Array): OutboxMessage | undefin
   try {
     const {
       topic,
+      partition,
       key = null,
       value,
       headers = [],
       schedule,
     } = JSON.parse(Buffer.from(content).toString()) as Record<string, unknown>;
     if (typeof topic !== 'string' || !/^(?!\.\.?$)[\w.-]{1,249}$/.test(topic)) return undefined;
-    if (!Array.isArray(headers)) return undefined;
+    if (!Array.isArray(headers) || (partition !== undefined && partition !== 0)) return undefined;
     const pairs = (headers as [unknown, unknown][]).map(
       ([name, bytes]) => [name as string, decode(bytes)] as const,
     );
     if (pairs.length > MAX_RECORD_HEADERS || pairs.some(([name]) => typeof name !== 'string'))
       return undefined;
-    const message = { topic, key: decodePart(key), value: decodePart(value), headers: pairs };
+    const message: OutboxMessage = {
+      topic,
+      ...(partition === 0 && { partition }),
+      key: decodePart(key),
+      value: decodePart(value),
+      headers: pairs,
+    };
     return schedule === undefined ? message : { ...message, schedule: parseSchedule(topic, schedule) };
   } catch {
     return undefined;
@@ -90,7 +107,7 @@ export function toPublishedRecord({
     keyBytes: record.key,
     valueBytes: record.value,
     headers: record.headers.map(([key, value]) => ({ key, value })),
-    partition: -1,
+    partition: record.partition ?? -1,
     timestamp: -1,
   });
   const pairs = headers.map(({ key, value }) => [key, value] as const);

@@ -12,6 +12,7 @@ import type { Kafka } from '../kafka.ts';
 import { StateTopic } from '../service/state-topic.ts';
 import { hasQueueExtensions, queueRetention } from '../share/queue-retention.ts';
 import { idsTopic, jobTopic, type Priority } from './job-record.ts';
+import { idsTopic, type JobOptions, jobTopic, type Priority } from './job-record.ts';
 
 export const UPDATE_JOBS = { request: updateJobsRequest, response: updateJobsResponse };
 /** Deduplication compares the times of records with the broker's clock. */
@@ -58,6 +59,13 @@ export class QueueTopics {
       await this.requireMoldau('job ids');
       await this.#prepareTopic(this.ids, IDS_CONFIGS);
     });
+  }
+
+  /** Prepares everything that a job with these options needs. */
+  async prepareFor({ id, priority = 'normal' }: JobOptions): Promise<void> {
+    await this.prepare();
+    if (priority !== 'normal') await this.requireMoldau('priorities');
+    if (id !== undefined) await this.prepareIds();
   }
 
   async hasIds(): Promise<boolean> {

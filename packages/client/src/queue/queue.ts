@@ -10,6 +10,7 @@ import type { Run } from '../consumer/run/run.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { Kafka } from '../kafka.ts';
+import type { OutboxConnection, OutboxOptions } from '../outbox/send-to-outbox.ts';
 import type { Producer } from '../producer/producer.ts';
 import { json } from '../serde/json.ts';
 import type { Serde } from '../serde/serde.ts';
@@ -28,6 +29,7 @@ import {
   withToken,
 } from './job-record.ts';
 import { type JobCounts, QueueControls, type RateLimit } from './queue-controls.ts';
+import { type OutboxJobs, QueueOutbox } from './queue-outbox.ts';
 import { QueueTopics } from './queue-topics.ts';
 import { type JobHandler, startQueueWorker, type WorkOptions } from './queue-worker.ts';
 import { type RepeatingJob, RepeatingJobs, type RepeatOptions } from './repeating-jobs.ts';
@@ -82,6 +84,7 @@ export class Queue<V = unknown, R = unknown> {
   readonly #ids: JobIds;
   readonly #controls: QueueControls;
   readonly #repeats: RepeatingJobs;
+  readonly #outbox: QueueOutbox<V>;
 
   constructor(kafka: Kafka, name: string, { value = json<V>() }: QueueOptions<V>) {
     this.name = name;
@@ -96,7 +99,14 @@ export class Queue<V = unknown, R = unknown> {
       cluster: kafka.cluster,
       producer: this.#producer,
       topic: (priority) => this.topic(priority),
-      prepare: () => this.#prepare(),
+      prepare: (options) => this.#setup.prepareFor(options),
+    });
+    this.#outbox = new QueueOutbox({
+      cluster: kafka.cluster,
+      name,
+      setup: this.#setup,
+      ids: this.#ids,
+      topic: (priority) => this.topic(priority),
     });
   }
 
@@ -290,6 +300,18 @@ export class Queue<V = unknown, R = unknown> {
    */
   removeRepeat(name: string): Promise<boolean> {
     return this.#repeats.remove(name);
+  }
+
+  /**
+   * Adds and cancels jobs within the PostgreSQL transaction of `connection`. It needs a running
+   * `moldau cdc --outbox 'NAME,NAME.*'`.
+   *
+   *     await mails.outbox(client).add(mail, { id: `welcome-${user}` });
+   *
+   * @throws KafkaError INVALID_ARGUMENT
+   */
+  outbox(connection: OutboxConnection, options: OutboxOptions = {}): OutboxJobs<V> {
+    return this.#outbox.bind(connection, options);
   }
 
   #prepare(): Promise<void> {

@@ -62,7 +62,7 @@ interface QueueParts {
   readonly cluster: Cluster;
   readonly producer: Producer;
   topic(priority: Priority): AnyTopic;
-  prepare(): Promise<unknown>;
+  prepare(options: RepeatOptions): Promise<void>;
 }
 
 /** The repeating jobs of one priority, by name. */
@@ -88,7 +88,7 @@ export class RepeatingJobs {
       const id = toScheduleId(name);
       const schedule = await this.#toSchedule(rule, value, options);
       const { priority = 'normal' } = options;
-      await this.#queue.prepare();
+      await this.#queue.prepare(options);
       await this.#removeFrom(
         PRIORITIES.filter((each) => each !== priority),
         name,

@@ -45,6 +45,15 @@ for (const [limit, value, sizes] of [
     assert.deepEqual([cluster.delivered.join(''), batchSizes(cluster)], ['abcde', sizes]);
   });
 
+test("skips no occurrence of a repeat while its clock is ahead of the broker's", async () => {
+  const cluster = new MemoryCluster();
+  cluster.brokerLagMs = 3000;
+  cluster.schedule('a', 0, { repeat: { rule: { every: 1000 }, isStarted: false } });
+  const task = cluster.startTask();
+  await cluster.runFor(8500);
+  assert.deepEqual([cluster.delivered.length, task.delivered], [5, 5]);
+});
+
 test('delivers a large record whole and alone', async () => {
   const cluster = new MemoryCluster();
   const values = ['a', 'b', 'x'.repeat(2000), 'c'];
