@@ -14,7 +14,7 @@ import {
 } from '@moldau/protocol/records/job';
 import type { Cluster } from '../cluster/cluster.ts';
 import { acquireConnectionKey } from '../cluster/connection-keys.ts';
-import { brokerError, clientError } from '../errors/kafka-error.ts';
+import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import { StateTopic } from '../service/state-topic.ts';
 import { type QueueTopics, UPDATE_JOBS } from './queue-topics.ts';
 
@@ -108,11 +108,23 @@ export class JobIds {
   }
 
   async #send(operations: Pending[]): Promise<JobResult[]> {
+    const { isLookup } = operations[0]!;
+    if (!isLookup) await this.#topics.prepareIds();
+    else if (!(await this.#topics.hasIds())) return operations.map(() => ({ outcome: 'ignored' }));
+    try {
+      return await this.#request(operations);
+    } catch (error) {
+      if (!(isLookup && error instanceof KafkaError && error.code === 'INVALID_CONFIG')) throw error;
+      // The outbox's source has created the topic. Other lookups need no permission for its configs.
+      await this.#topics.prepareIds();
+      return await this.#request(operations);
+    }
+  }
+
+  async #request(operations: Pending[]): Promise<JobResult[]> {
     const cluster = this.#cluster;
     const topic = this.#topics.ids;
     const { isLookup, deadline } = operations[0]!;
-    if (!isLookup) await this.#topics.prepareIds();
-    else if (!(await this.#topics.hasIds())) return operations.map(() => ({ outcome: 'ignored' }));
     return await new StateTopic(cluster, topic, { signal: cluster.closed }).withLeader(
       0,
       deadline,
