@@ -207,21 +207,12 @@ void describe('@moldau/client', () => {
   });
 
   void it('rejects an unknown option of a queue', async () => {
-    await assertRejects<Pick<client.Queue, 'add' | 'addMany' | 'wait' | 'cancel' | 'work' | 'setRateLimit'>>(
-      client.queue(kafka, 'jobs'),
-      {
-        add: [
-          [1, BAD],
-          [1, { retry: BAD }],
-        ],
-        addMany: [[[BAD]]],
-        setRateLimit: [[BAD]],
-        wait: [['id', BAD]],
-        cancel: [['id', BAD]],
-        work: [[noop, BAD]],
-      },
-    );
-    await assertRejects(client.queue(kafka, 'jobs'), {
+    await assertRejects<
+      Pick<
+        client.Queue,
+        'add' | 'addMany' | 'repeat' | 'outbox' | 'wait' | 'cancel' | 'work' | 'setRateLimit'
+      >
+    >(client.queue(kafka, 'jobs'), {
       add: [
         [1, BAD],
         [1, { retry: BAD }],
@@ -231,6 +222,7 @@ void describe('@moldau/client', () => {
         ['name', BAD, 1],
         ['name', { every: 1000 }, 1, BAD],
       ],
+      setRateLimit: [[BAD]],
       outbox: [[{}, BAD]],
       wait: [['id', BAD]],
       cancel: [['id', BAD]],

@@ -11,7 +11,6 @@ import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { Kafka } from '../kafka.ts';
 import { StateTopic } from '../service/state-topic.ts';
 import { hasQueueExtensions, queueRetention } from '../share/queue-retention.ts';
-import { idsTopic, jobTopic, type Priority } from './job-record.ts';
 import { idsTopic, type JobOptions, jobTopic, type Priority } from './job-record.ts';
 
 export const UPDATE_JOBS = { request: updateJobsRequest, response: updateJobsResponse };
