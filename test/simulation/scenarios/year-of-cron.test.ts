@@ -56,7 +56,7 @@ for (const engine of ENGINES)
       let faults = 0;
       for (const atMs of [...new Set(JOBS.flatMap(({ times }) => times))].sort((a, b) => a - b)) {
         await world.skip(atMs - world.clock.now());
-        if (changes.includes(atMs) || world.random.next() < FAULT_PROBABILITY) {
+        if (changes.includes(atMs) || world.random.chance(FAULT_PROBABILITY)) {
           await interruptDelivery(world);
           faults++;
         }
@@ -84,9 +84,9 @@ async function declareAll(world: World): Promise<void> {
 /** On the cluster engine, the other broker takes over. */
 async function interruptDelivery(world: World): Promise<void> {
   const { brokers, random } = world;
-  await world.sleep(random.next() ** 3 * 200);
-  const process = Math.floor(random.next() * brokers.hosts.length);
-  if (random.next() < 0.75) brokers.crash(process);
+  await world.sleep(random.integer(2 ** random.integer(9)));
+  const process = random.integer(brokers.hosts.length);
+  if (random.chance(0.75)) brokers.crash(process);
   else await brokers.stop(process);
   await world.sleep(30 * SECOND);
   await brokers.start(process);
