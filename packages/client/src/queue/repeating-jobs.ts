@@ -1,5 +1,5 @@
-// Declares, lists and removes the repeating jobs of a queue. Each is a schedule with the id `repeat:NAME`, for
-// the topic of its priority. The scheduler computes its times, so the application's clock does not matter.
+// Declares, lists and removes the repeating jobs of a queue. Each is a schedule with the id `repeat:NAME`,
+// for the topic of its priority. The scheduler computes its times, so the client's clock does not matter.
 //
 // Invariants:
 // - An unchanged declaration writes nothing. A write would replace an occurrence that is due.
