@@ -13,6 +13,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { asKafkaError } from '../consumer/group/group-requests.ts';
 import { missingTopicError } from '../consumer/subscription.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
+import { alignedDelay } from './aligned-delay.ts';
 import type { NamedPartition } from './share-fetcher.ts';
 import { type SharePartition, sharePartitionKey } from './share-session.ts';
 
@@ -94,7 +95,10 @@ export class AssignmentResolver {
       if (!this.lastError.retriable) return this.#events.failed(this.lastError);
     }
     if (lookupId !== this.#lookupCount || (complete && !this.#includesAll)) return;
-    const delay = complete ? REFRESH_INTERVAL_MS : RETRY_INTERVAL_MS;
+    // The workers of a client then share one refresh.
+    const delay = complete
+      ? alignedDelay(this.#cluster.clock.monotonic(), REFRESH_INTERVAL_MS)
+      : RETRY_INTERVAL_MS;
     this.#timer = this.#cluster.clock.setTimer(delay, () => void this.#resolve(partitions));
   }
 }

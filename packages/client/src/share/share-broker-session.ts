@@ -131,10 +131,7 @@ export class ShareBrokerSession {
   /** Ends the wait of an idle fetch, unless it waits for exactly the `wanted` partitions. */
   interruptUnless(wanted: readonly SharePartition[]): void {
     const idle = this.#idlePartitions;
-    if (
-      idle === undefined ||
-      (idle.length === wanted.length && idle.every((each, at) => each === wanted[at]))
-    )
+    if (idle === undefined || idle.map(sharePartitionKey).join() === wanted.map(sharePartitionKey).join())
       return;
     this.#idlePartitions = undefined;
     const { connectionKey } = this.#config;
