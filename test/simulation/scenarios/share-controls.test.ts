@@ -156,7 +156,9 @@ test('a queue keeps, counts, purges, pauses, limits and deletes its jobs without
     await world.skip(9 * DAY, 3 * DAY);
     const { waiting, oldestWaitingMs } = await mails.counts();
     assert.deepEqual([waiting, Math.round(oldestWaitingMs! / DAY)], [1, 9]);
+    await mails.repeat('digest', { every: 1000 * DAY }, 'digest');
     assert.equal(await mails.purge(), 2);
+    assert.equal((await mails.repeats()).length, 1);
     await mails.pause();
     await assert.rejects(mails.setRateLimit({ max: 0, duration: 1 }), { code: 'INVALID_ARGUMENT' });
     await mails.setRateLimit({ max: 1, duration: MINUTE });
