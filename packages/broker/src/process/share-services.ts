@@ -55,8 +55,8 @@ export function createShareServices(
     metadata.image.topics.get(SHARE_STATE_TOPIC)?.partitions.length ?? config.share.topicNumPartitions;
   const configs = new GroupConfigs(() => metadata.image, config, brokerId, SHARE_GROUP_CONFIGS);
   const workerConfigs = new GroupConfigs(() => metadata.image, config, brokerId, WORKER_GROUP_CONFIGS);
-  const getGroupConfig: ShareGroupServices['getConfig'] = (groupId) =>
-    (isQueue(base, groupId) ? workerConfigs : configs).get(groupId);
+  const getGroupConfig: ShareGroupServices['getConfig'] = (groupId, isWorker = false) =>
+    (isWorker || isQueue(base, groupId) ? workerConfigs : configs).get(groupId);
   const pace = createPacer(scheduler);
   const findLeader = async (key: string): Promise<number | undefined> => {
     const { topics, brokers } = metadata.image;
@@ -75,20 +75,10 @@ export function createShareServices(
     },
   });
   const { partitions, deadLetters, lost } = createSharePartitions(base, getBroker, getGroupConfig, store);
-  const sessions: ShareSessionCache = new ShareSessionCache(
+  const sessions = new ShareSessionCache(
     { maxSessions: config.share.maxSessions, maxPartitions: memoryBudget.fetches / 4 / TARGET_BYTES },
-    (session) => void (session.released = release(session)),
+    (session) => void (session.released = releaseRecords(getBroker(), session)),
   );
-  const release = async (session: ShareSession): Promise<void> => {
-    const { groupId, memberId } = session;
-    const released: Promise<void>[] = [];
-    await scheduler.forEach(session, session.partitions.values(), (id) => {
-      const sharePartition = partitions.find({ groupId, ...id });
-      if (sharePartition !== undefined) released.push(sharePartition.release(memberId));
-    });
-    await Promise.all(released);
-    if (!sessions.hasGroup(groupId)) partitions.closeGroup(groupId);
-  };
   return {
     getConfig: getGroupConfig,
     partitions,
@@ -133,6 +123,19 @@ export function createShareServices(
         ),
     }),
   };
+}
+
+/** Releases the records of a session that has ended. A worker that may reconnect keeps them. */
+async function releaseRecords({ scheduler, shares }: BrokerContext, session: ShareSession): Promise<void> {
+  const { groupId, memberId, isWorker, isClosing } = session;
+  const released: Promise<void>[] = [];
+  await scheduler.forEach(session, session.partitions.values(), (id) => {
+    const share = shares.partitions.find({ groupId, ...id });
+    if (share === undefined || (isWorker && !isClosing)) return;
+    released.push(isWorker ? share.returnRecords(memberId) : share.release(memberId));
+  });
+  await Promise.all(released);
+  shares.partitions.closeUnused(groupId, () => shares.sessions.hasGroup(groupId));
 }
 
 function createSharePartitions(

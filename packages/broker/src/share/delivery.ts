@@ -2,8 +2,11 @@
 import type { ErrorCode } from '@moldau/protocol';
 import type { StateBatch } from '../coordinator/share/state-batches.ts';
 
-/** The acknowledgement types, with their values on the wire. */
-export const AcknowledgeType = { GAP: 0, ACCEPT: 1, RELEASE: 2, REJECT: 3, RENEW: 4 } as const;
+/**
+ * The acknowledgement types, with their values on the wire. RETURN is a release that does not count as a
+ * delivery. Only a worker's session may use it.
+ */
+export const AcknowledgeType = { GAP: 0, ACCEPT: 1, RELEASE: 2, REJECT: 3, RENEW: 4, RETURN: 64 } as const;
 
 export interface AcknowledgedBatch {
   readonly firstOffset: number;
@@ -50,6 +53,16 @@ export interface Acquisition {
   readonly batches: Iterable<ReadBatch>;
 }
 
+/** A record that a worker acquired before it lost its session or the partition's leader. */
+export interface Claim {
+  readonly offset: number;
+  /** The leader epoch of the record's batch. */
+  readonly leaderEpoch: number;
+  readonly deliveryCount: number;
+  /** Whether the worker has the job's result. It then also takes the record from another member. */
+  readonly isFinished: boolean;
+}
+
 /** Returns when the backoff after a delivery ends, in monotonic time. Returns 0 if there is no backoff. */
 export type BackoffEnd = (deliveryCount: number) => number;
 
@@ -59,6 +72,8 @@ export interface DeliveryLimits {
   readonly maxRecordLocks: number;
   /** A record is archived if it has been delivered this many times without being accepted. */
   readonly deliveryCountLimit: number;
+  /** If false, a claim confirms a lock, but neither extends nor restores it. */
+  readonly renewsLocks?: boolean;
   /** If not empty, a record is archived only after its dead letter has been written. */
   readonly deadLetterTopic?: string;
 }

@@ -3,6 +3,8 @@
 //   available ------ acquire (delivery count + 1) ------> acquired ------ accept, reject ------> done
 //   acquired ------- release or lock expiry, below the delivery limit -------------------------> available
 //   acquired ------- release or lock expiry, at the delivery limit ----------------------------> done
+//   acquired ------- return by a worker (delivery count - 1) ----------------------------------> available
+//   available ------ claim by the worker that had acquired it ---------------------------------> acquired
 //
 // A record that its member releases explicitly can be acquired only after its backoff has ended (KIP-1395).
 // It counts as in flight meanwhile.
@@ -34,6 +36,7 @@ import {
   type Acquisition,
   type ArchivedRange,
   type BackoffEnd,
+  type Claim,
   type DeliveryLimits,
   type OffsetRange,
   type StateChange,
@@ -41,6 +44,9 @@ import {
 import { rangeLength, type SettledState, type Span, SpanList } from './span-list.ts';
 
 const IDLE = { memberId: '', lockedUntilMs: 0, change: undefined } as const;
+
+/** The holder of a lock that was loaded from the stored state, until its worker claims it. */
+const UNKNOWN_MEMBER = '';
 
 const available = (deliveryCount: number) => ({ ...IDLE, state: 'available', deliveryCount }) as const;
 /** The fields of a done span. The delivery count is reset to 0, so that adjacent done spans always merge. */
@@ -77,12 +83,13 @@ export class InFlightRecords {
    * @param stored the persisted state batches, sorted by offset. Offsets between the batches become available
    *   with delivery count 0.
    * @param backoffEnd restarts the backoff of the released records, because its end is not persisted
+   * @param storedLocksEndMs when the stored locks expire unless their workers claim them
    */
   constructor(
     startOffset: number,
     stored: readonly StateBatch[] = [],
     deliveryCountLimit = Infinity,
-    backoffEnd = NO_BACKOFF,
+    { backoffEnd = NO_BACKOFF, storedLocksEndMs = 0 } = {},
   ) {
     this.#start = startOffset;
     for (const batch of stored) {
@@ -96,6 +103,11 @@ export class InFlightRecords {
         firstDeliverySize,
         ...state,
         lockedUntilMs,
+        ...(batch.deliveryState === StoredDeliveryState.ACQUIRED && {
+          state: 'acquired',
+          memberId: UNKNOWN_MEMBER,
+          lockedUntilMs: storedLocksEndMs,
+        }),
         firstOffset: this.endOffset,
         lastOffset,
       });
@@ -239,7 +251,7 @@ export class InFlightRecords {
       this.#spans.update(run, (span) =>
         run.type === AcknowledgeType.RENEW
           ? { ...span, lockedUntilMs: renewedUntilMs }
-          : changes.acknowledge(span, run.type, span.deliveryCount),
+          : changes.acknowledge(span, run.type),
       );
     }
     return changes;
@@ -253,11 +265,41 @@ export class InFlightRecords {
     const changes = new StateChangeBuilder(writeId, limits);
     for (const span of this.#spans.all()) {
       if (span.memberId !== memberId || span.change !== undefined) continue;
-      this.#spans.update(span, (part) =>
-        changes.acknowledge(part, AcknowledgeType.RELEASE, part.deliveryCount),
-      );
+      this.#spans.update(span, (part) => changes.acknowledge(part, AcknowledgeType.RELEASE));
     }
     return changes;
+  }
+
+  /** Returns the records that these members hold and have not acknowledged. */
+  heldBy(memberIds: ReadonlySet<string>): AcquiredRange[] {
+    return this.#spans
+      .all()
+      .filter(({ memberId, change }) => memberIds.has(memberId) && change === undefined)
+      .map(({ firstOffset, lastOffset, deliveryCount }) => ({ firstOffset, lastOffset, deliveryCount }));
+  }
+
+  /**
+   * Locks a record again for the worker that had acquired it, without counting a delivery. Returns false if
+   * the record is finished or belongs to another member.
+   */
+  claim(
+    { offset, deliveryCount, isFinished }: Claim,
+    lock: Pick<Acquisition, 'memberId' | 'lockedUntilMs'>,
+    limits: DeliveryLimits,
+  ): boolean {
+    const hasRoom = this.size <= 2 * limits.maxRecordLocks;
+    if (hasRoom) this.#extendTo(offset);
+    const [span] = this.#spans.within(offset, offset);
+    if (span === undefined || span.change !== undefined) return false;
+    const isOwn =
+      span.memberId === lock.memberId ||
+      (span.memberId === UNKNOWN_MEMBER && span.deliveryCount <= deliveryCount);
+    const isGranted = span.state === 'acquired' ? isOwn || isFinished : span.state === 'available' && hasRoom;
+    if (!isGranted) return false;
+    if (limits.renewsLocks === false && !isFinished) return span.memberId === lock.memberId;
+    const count = Math.max(1, span.deliveryCount, Math.min(deliveryCount, limits.deliveryCountLimit));
+    this.#spans.update(span, (part) => ({ ...part, ...lock, state: 'acquired', deliveryCount: count }));
+    return true;
   }
 
   /** Returns the records whose dead letters have not been written, in offset order. */
@@ -461,7 +503,9 @@ class StateChangeBuilder implements StateChange {
   }
 
   /** Records the acknowledgement and returns the span with its pending change. */
-  acknowledge(span: Span, type: number, deliveryCount: number): Span {
+  acknowledge(span: Span, type: number): Span {
+    const isReturned = type === AcknowledgeType.RETURN;
+    const deliveryCount = isReturned ? span.deliveryCount - 1 : span.deliveryCount;
     const { firstOffset, lastOffset } = span;
     const isExhausted = type === AcknowledgeType.RELEASE && deliveryCount >= this.#limits.deliveryCountLimit;
     const reason = isExhausted ? 'exhausted' : type === AcknowledgeType.REJECT ? 'rejected' : undefined;
@@ -475,13 +519,13 @@ class StateChangeBuilder implements StateChange {
     )
       this.stored[this.stored.length - 1] = { ...last, lastOffset };
     else this.stored.push({ firstOffset, lastOffset, deliveryState, deliveryCount });
-    const lockedUntilMs = to === 'available' ? this.#backoffEnd(deliveryCount) : 0;
+    const lockedUntilMs = to === 'available' && !isReturned ? this.#backoffEnd(deliveryCount) : 0;
     return { ...span, change: { writeId: this.#writeId, to, deliveryCount, lockedUntilMs } };
   }
 }
 
 function outcomeOf(type: number): { readonly to: SettledState; readonly deliveryState: StoredDeliveryState } {
-  if (type === AcknowledgeType.RELEASE)
+  if (type === AcknowledgeType.RELEASE || type === AcknowledgeType.RETURN)
     return { to: 'available', deliveryState: StoredDeliveryState.AVAILABLE };
   const isAccepted = type === AcknowledgeType.ACCEPT;
   return { to: 'done', deliveryState: StoredDeliveryState[isAccepted ? 'ACKNOWLEDGED' : 'ARCHIVED'] };
@@ -489,7 +533,8 @@ function outcomeOf(type: number): { readonly to: SettledState; readonly delivery
 
 /** The reason for archiving is not stored, so it is inferred from the delivery count. */
 function loadedState({ deliveryState, deliveryCount }: StateBatch, deliveryCountLimit: number): SettledState {
-  if (deliveryState === StoredDeliveryState.AVAILABLE) return 'available';
+  if (deliveryState === StoredDeliveryState.AVAILABLE || deliveryState === StoredDeliveryState.ACQUIRED)
+    return 'available';
   if (deliveryState !== StoredDeliveryState.ARCHIVING) return 'done';
   return deliveryCount >= deliveryCountLimit ? 'exhausted' : 'rejected';
 }

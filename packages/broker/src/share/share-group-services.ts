@@ -29,5 +29,6 @@ export interface ShareGroupServices {
     leader: LeaderPartition,
     use: (share: SharePartition) => Result | Promise<Result>,
   ): Promise<Result | ErrorCode>;
-  getConfig(groupId: string): ShareGroupConfig;
+  /** For a worker, the defaults are `earliest` and `read_committed`. */
+  getConfig(groupId: string, isWorker?: boolean): ShareGroupConfig;
 }

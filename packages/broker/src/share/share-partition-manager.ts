@@ -22,7 +22,7 @@ export interface SharePartitionManagerOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly store: ShareStateStore;
-  readonly getConfig: (groupId: string) => ShareGroupConfig;
+  readonly getConfig: (groupId: string, isWorker?: boolean) => ShareGroupConfig;
   readonly deadLetters: SharePartitionOptions['deadLetters'];
   readonly onExhausted: SharePartitionOptions['onExhausted'];
   readonly onLost: SharePartitionOptions['onLost'];
@@ -34,6 +34,10 @@ export interface SharePartitionManagerOptions {
 export interface LeaderPartition {
   readonly partition: Partition;
   readonly leaderEpoch: number;
+  /** Whether a worker asks. A new group then has the defaults of workers. */
+  readonly isWorker?: boolean;
+  /** Whether a new group starts at the earliest record, whatever its config. */
+  readonly startsAtEarliest?: boolean;
 }
 
 const BY_DURATION = 'by_duration:';
@@ -101,9 +105,17 @@ export class SharePartitionManager {
     );
   }
 
-  /** Closes the share partitions of a group that has no more sessions on this broker. */
-  closeGroup(groupId: string): void {
-    for (const key of this.#groups.get(groupId) ?? []) this.#drop(groupId, key);
+  /**
+   * Closes the share partitions of a group while it has no session on this broker. A share partition stays
+   * open until the locks of disconnected workers have expired.
+   */
+  closeUnused(groupId: string, hasSession: () => boolean): void {
+    if (hasSession()) return;
+    for (const key of this.#groups.get(groupId) ?? []) {
+      const open = this.#open.get(key)!;
+      if (open.closed || !open.servesWorkers || open.state.acquiredCount === 0) this.#drop(groupId, key);
+      else open.onUnlocked = () => this.closeUnused(groupId, hasSession);
+    }
   }
 
   closePartition(id: SharePartitionId): void {
@@ -112,7 +124,7 @@ export class SharePartitionManager {
 
   close(): void {
     this.#closed = true;
-    for (const groupId of this.#groups.keys()) this.closeGroup(groupId);
+    for (const [key, { groupId }] of this.#open) this.#drop(groupId, key);
     for (const closing of this.#closing.values()) closing.stopDeadLetters();
   }
 
@@ -131,7 +143,7 @@ export class SharePartitionManager {
 
   async #load(
     id: SharePartitionId,
-    { partition, leaderEpoch }: LeaderPartition,
+    { partition, leaderEpoch, isWorker, startsAtEarliest = false }: LeaderPartition,
   ): Promise<SharePartition | ErrorCode> {
     const { clock, random, store, getConfig, deadLetters, onExhausted, onLost } = this.#options;
     // If this share partition was open before, wait until its remaining writes have completed.
@@ -142,10 +154,13 @@ export class SharePartitionManager {
     if (state.errorCode !== ErrorCode.NONE) return toMemberError(state.errorCode);
     const needsStartOffset = state.startOffset < 0;
     const startOffset = needsStartOffset
-      ? await this.#resolveStartOffset(partition, getConfig(id.groupId))
+      ? await this.#resolveStartOffset(partition, {
+          ...getConfig(id.groupId, isWorker),
+          ...(startsAtEarliest && { autoOffsetReset: 'earliest' }),
+        })
       : state.startOffset;
     if (this.#closed) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
-    const config = (): ShareGroupConfig => getConfig(id.groupId);
+    const config = (forWorker?: boolean): ShareGroupConfig => getConfig(id.groupId, forWorker);
     const opened = new SharePartition(
       { id, partition, leaderEpoch, clock, random, store, config, deadLetters, onExhausted, onLost },
       { ...state, startOffset },

@@ -1,6 +1,6 @@
 // One share group's view of a partition, held by the partition leader. Tracks acquired records, persists
 // state changes and wakes waiting fetches.
-//   fetch --> nextOffset --> read the log --> acquire            not persisted
+//   fetch --> nextOffset --> read the log --> acquire            persisted later, and only for workers
 //   acknowledge, release, lock expiry --> InFlightRecords --> write to the share coordinator
 //                                               ^                  |
 //                                               +-- completeWrite -+--> respond, wake fetches
@@ -28,6 +28,7 @@ import {
   type Acquisition,
   type ArchivedRange,
   type BackoffEnd,
+  type Claim,
   type DeliveryLimits,
   type OffsetRange,
   type AcknowledgeError,
@@ -45,7 +46,7 @@ export interface SharePartitionOptions {
   readonly random: Random;
   readonly store: ShareStateStore;
   /** Returns the group's current config. */
-  config(): ShareGroupConfig;
+  config(isWorker?: boolean): ShareGroupConfig;
   readonly deadLetters: Pick<DeadLetterWriter, 'write'>;
   /** Called when records reach the delivery count limit without being accepted. */
   readonly onExhausted: (id: SharePartitionId, ranges: readonly OffsetRange[]) => void;
@@ -73,14 +74,24 @@ const FATAL_WRITE_ERRORS: ReadonlySet<ErrorCode> = new Set([
 const DEAD_LETTER_RETRY_MS = 1000;
 const MAX_DEAD_LETTER_RETRY_MS = 10_000;
 
+/** How long after an acquisition a worker's locks are stored. Quick jobs are done by then, and cost no write. */
+const STORE_LOCKS_MS = 100;
+
 export class SharePartition implements PartitionWaiter {
   readonly partition: Partition;
   readonly leaderEpoch: number;
+  /** Whether a worker has used this share partition since it was loaded. */
+  servesWorkers = false;
+  /** Called when an expiry has ended the last lock. */
+  onUnlocked: (() => void) | undefined;
   readonly #options: SharePartitionOptions;
   readonly #stateEpoch: number;
   readonly #state: InFlightRecords;
   readonly #waiters = new Set<PartitionWaiter>();
   readonly #lockExpiryTimer: EarliestTimer;
+  readonly #storeLocksTimer: EarliestTimer;
+  /** The workers that have acquired records since the locks were last stored. */
+  readonly #unstoredHolders = new Set<string>();
   /** The ID of the next write. */
   #nextWriteId = 1;
   #pending = emptyWrite();
@@ -104,7 +115,11 @@ export class SharePartition implements PartitionWaiter {
     this.leaderEpoch = options.leaderEpoch;
     this.#stateEpoch = stateEpoch;
     const { deliveryCountLimit } = options.config();
-    this.#state = new InFlightRecords(startOffset, stateBatches, deliveryCountLimit, this.#backoffEnd);
+    this.#state = new InFlightRecords(startOffset, stateBatches, deliveryCountLimit, {
+      backoffEnd: this.#backoffEnd,
+      storedLocksEndMs: this.#lockedUntilMs,
+    });
+    this.#storeLocksTimer = new EarliestTimer(options.clock, () => this.#storeLocks());
     this.#lockExpiryTimer = new EarliestTimer(options.clock, () => this.#expire());
     this.#lockExpiryTimer.setTo(this.#state.nextExpiryMs);
     this.partition.addWaiter(this);
@@ -130,7 +145,7 @@ export class SharePartition implements PartitionWaiter {
 
   /** Whether the group uses the read_committed isolation level. */
   get readsCommitted(): boolean {
-    return this.#options.config().readCommitted;
+    return this.#options.config(this.servesWorkers).readCommitted;
   }
 
   /** Only records before this offset can be delivered. */
@@ -168,6 +183,36 @@ export class SharePartition implements PartitionWaiter {
     if (acquired.length > 0) this.#lockExpiryTimer.setTo(lockedUntilMs);
     void this.#persist(this.#state.takeSkipped());
     return acquired;
+  }
+
+  /** Stores a worker's locks soon, so that the next leader does not give its running jobs to other members. */
+  storeLocksOf(memberId: string): void {
+    this.#unstoredHolders.add(memberId);
+    this.#storeLocksTimer.setTo(this.#options.clock.monotonic() + STORE_LOCKS_MS);
+  }
+
+  /** Returns whether the claim is granted. */
+  claim(memberId: string, claim: Claim): boolean {
+    const lock = { memberId, lockedUntilMs: this.#lockedUntilMs };
+    if (this.closed || !this.#isInLog(claim) || !this.#state.claim(claim, lock, this.#limits)) return false;
+    this.#lockExpiryTimer.setTo(lock.lockedUntilMs);
+    this.storeLocksOf(memberId);
+    return true;
+  }
+
+  /** After a restore or a failover to a standby, the offset can belong to another record. */
+  #isInLog({ offset, leaderEpoch }: Claim): boolean {
+    const end = this.partition.log.endOffsetForEpoch(leaderEpoch);
+    return end?.epoch === leaderEpoch && offset < Math.min(end.endOffset, this.partition.highWatermark);
+  }
+
+  /** Makes a worker's records available without counting their deliveries, except for the offsets in `kept`. */
+  async returnRecords(memberId: string, kept: readonly number[] = []): Promise<void> {
+    const held = withoutOffsets(this.#state.heldBy(new Set([memberId])), kept);
+    await this.acknowledge(
+      memberId,
+      held.map((range) => ({ ...range, acknowledgeTypes: [AcknowledgeType.RETURN] })),
+    );
   }
 
   /** Resolves with undefined once the acknowledgement is persisted, or with an error. */
@@ -290,15 +335,24 @@ export class SharePartition implements PartitionWaiter {
     this.#closed = true;
     this.#lockExpiryTimer.cancel();
     this.#throttleTimer?.cancel();
+    this.#storeLocksTimer.cancel();
     this.partition.removeWaiter(this);
     this.wake();
   }
 
   #expire(): void {
-    if (this.closed) return;
+    if (this.closed) return this.onUnlocked?.();
     void this.#store(this.#state.expire(this.#options.clock.monotonic(), this.#limits));
     this.#lockExpiryTimer.setTo(this.#state.nextExpiryMs);
     this.wake();
+    if (this.#state.acquiredCount === 0) this.onUnlocked?.();
+  }
+
+  #storeLocks(): void {
+    const held = this.#state.heldBy(this.#unstoredHolders);
+    this.#unstoredHolders.clear();
+    if (!this.closed)
+      void this.#persist(held.map((range) => ({ ...range, deliveryState: StoredDeliveryState.ACQUIRED })));
   }
 
   async #store({ stored, archived }: StateChange): Promise<ErrorCode> {
@@ -387,6 +441,22 @@ export class SharePartition implements PartitionWaiter {
     }
     this.#writing = false;
   }
+}
+
+/** Removes offsets from sorted ranges. */
+function withoutOffsets(ranges: readonly OffsetRange[], offsets: readonly number[]): OffsetRange[] {
+  const descending = offsets.toSorted((a, b) => b - a);
+  const rest: OffsetRange[] = [];
+  for (const range of ranges) {
+    let { firstOffset } = range;
+    while ((descending.at(-1) ?? Infinity) <= range.lastOffset) {
+      const offset = descending.pop()!;
+      if (offset > firstOffset) rest.push({ firstOffset, lastOffset: offset - 1 });
+      firstOffset = Math.max(firstOffset, offset + 1);
+    }
+    if (firstOffset <= range.lastOffset) rest.push({ firstOffset, lastOffset: range.lastOffset });
+  }
+  return rest;
 }
 
 const emptyWrite = (): PendingWrite => ({ stored: [], done: [] });

@@ -2,7 +2,7 @@
 // carry only changes.
 //
 // Epoch 0 creates a session, and each later request increments the epoch. Epoch -1 or a disconnect closes the
-// session and releases the member's records.
+// session and releases the member's records. A worker that disconnects keeps them until their locks expire.
 //
 // Invariants:
 // - A member has at most one session on this broker, and a session never outlives its connection.
@@ -83,7 +83,8 @@ export class ShareSessionCache {
   advance(groupId: string, memberId: string, epoch: number): ShareSession | ErrorCode {
     const session = this.#sessions.get(groupId)?.get(memberId);
     if (session === undefined) return ErrorCode.SHARE_SESSION_NOT_FOUND;
-    if (epoch === FINAL_EPOCH) return session;
+    session.isClosing = epoch === FINAL_EPOCH;
+    if (session.isClosing) return session;
     if (epoch !== session.epoch) return ErrorCode.INVALID_SHARE_SESSION_EPOCH;
     session.epoch = nextInt32(session.epoch);
     return session;
@@ -156,6 +157,10 @@ export class ShareSession {
   readonly partitions = new Map<string, SessionPartition>();
   /** The epoch expected in the next request. */
   epoch = 1;
+  /** Whether the member has opted into the extensions for workers (docs/decisions/worker-sessions.md). */
+  isWorker = false;
+  /** Whether the member has sent the final epoch. */
+  isClosing = false;
   /** True once the session has been closed, replaced or evicted, or its connection has closed. */
   ended = false;
   /**

@@ -89,7 +89,7 @@ export class ShareMember {
     const { groupId, memberId, topicId } = this;
     const includesPartition = this.epoch === 0 || acknowledgementBatches.length > 0;
     const topics = includesPartition
-      ? [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }]
+      ? [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches, claims: [] }] }]
       : [];
     const shareSessionEpoch = this.epoch++;
     const defaults = { maxWaitMs: 0, minBytes: 1, maxRecords: 500, batchSize: 500 };

@@ -17,6 +17,8 @@ export const ACKNOWLEDGE_TYPES = {
   release: 2,
   reject: 3,
   renew: 4,
+  /** A release that does not count as a delivery. Only Moldau has it, and only for workers. */
+  return: 64,
 } as const;
 
 export type AcknowledgeType = keyof typeof ACKNOWLEDGE_TYPES;
@@ -27,6 +29,10 @@ export class Acknowledgements {
 
   get hasRenewals(): boolean {
     return this.#types.values().some((type) => type === ACKNOWLEDGE_TYPES.renew);
+  }
+
+  has(offset: number): boolean {
+    return this.#types.has(offset);
   }
 
   get offsets(): readonly number[] {

@@ -8,7 +8,8 @@
 //   buffered, first delivery                      released, so that another member can process it
 //   buffered, later delivery                      renewed while a loop is processing a record
 //
-// A worker releases a buffered first delivery sooner, and limits the processing time itself.
+// A worker releases a buffered first delivery sooner, and limits the processing time itself. In a worker
+// session, giving a record back is free, so every delivery is treated like the first.
 //
 // Invariants:
 // - A buffered record is dropped only on its first delivery. On a later delivery it reaches the application
@@ -29,6 +30,7 @@ import { scanCompleteBatches } from '../consumer/fetch/batch-scan.ts';
 import { LazyHeaders, NO_HEADERS } from '../consumer/fetch/fetched-record.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { Headers } from '../record.ts';
+import type { AcknowledgeType } from './acknowledgements.ts';
 import type { ShareBrokerSession } from './share-broker-session.ts';
 import { type SharePartition, sharePartitionKey } from './share-session.ts';
 
@@ -52,7 +54,8 @@ const MAX_ACQUIRED = 1_000_000;
 export interface HeldRecord {
   readonly topic: string;
   readonly partition: SharePartition;
-  readonly broker: ShareBrokerSession;
+  /** The session that holds the lock. A claim can move it to a new leader. */
+  broker: ShareBrokerSession;
   readonly raw: RawAcquiredRecord;
   /** Monotonic time at which the acquisition lock expires, in ms. */
   lockedUntil: number;
@@ -60,6 +63,8 @@ export interface HeldRecord {
   state: 'buffered' | 'processing' | 'delivered' | 'dropped';
   /** Monotonic time at which the record was handed to the application, in ms. */
   deliveredAt: number;
+  /** The record's final acknowledgement, once the application has given it. */
+  acknowledgement?: AcknowledgeType | undefined;
   /** Called if the lock ends before the record is acknowledged. */
   onLost?: (() => void) | undefined;
 }
@@ -77,6 +82,10 @@ export interface LockLimits {
  * client received the record.
  */
 const LOCK_MARGIN = 0.05;
+/** A worker session renews a lock when this fraction remains, which is the outage that a job survives. */
+const WORKER_RENEWAL_FRACTION = 0.8;
+/** A worker session returns its buffered records if it has started none for this long. */
+const MAX_BUSY_MS = 400;
 
 export class HeldRecords {
   readonly #held = new Map<string, HeldRecord>();
@@ -85,6 +94,9 @@ export class HeldRecords {
   #overdue: HeldRecord | undefined;
   /** The lock duration that a broker reported last, in ms. */
   lockMs = Infinity;
+  /** Whether the brokers let this member return and claim records (docs/decisions/worker-sessions.md). */
+  hasWorkerSessions = false;
+  #polledAt = 0;
 
   /** Number of acquired, unacknowledged records. */
   get size(): number {
@@ -117,7 +129,8 @@ export class HeldRecords {
     while (this.#next < this.#undelivered.length) {
       const held = this.#undelivered[this.#next++]!;
       if (held.state === 'dropped') continue;
-      if (held.lockedUntil > now || held.raw.deliveryCount > 1) {
+      if (held.lockedUntil > now || !this.#mayDrop(held)) {
+        this.#polledAt = now;
         held.state = 'processing';
         held.deliveredAt = now;
         this.#overdue = undefined;
@@ -126,6 +139,21 @@ export class HeldRecords {
       this.remove(held);
     }
     return undefined;
+  }
+
+  #mayDrop(held: HeldRecord): boolean {
+    return this.hasWorkerSessions || held.raw.deliveryCount === 1;
+  }
+
+  has(held: HeldRecord): boolean {
+    return this.#held.get(recordKey(held.partition, held.raw.offset)) === held;
+  }
+
+  lockedBy(broker: ShareBrokerSession): HeldRecord[] {
+    return this.#held
+      .values()
+      .filter((held) => held.broker === broker)
+      .toArray();
   }
 
   /** Undoes the last `poll()`, which must have returned a record. */
@@ -156,16 +184,19 @@ export class HeldRecords {
     const isActive = ({ state, deliveredAt }: HeldRecord): boolean =>
       state === 'processing' && now - deliveredAt < maxProcessingTime;
     const isLoopActive = this.#held.values().some(isActive);
+    const renewalMs = this.lockMs * (this.hasWorkerSessions ? WORKER_RENEWAL_FRACTION : 1 / 2);
+    const isBusy = this.hasWorkerSessions && now - this.#polledAt >= MAX_BUSY_MS;
     const renew: HeldRecord[] = [];
     const release: HeldRecord[] = [];
     for (const held of this.#held.values()) {
       if (held.lockedUntil <= now) continue;
       const remaining = held.lockedUntil - now;
-      const isExpiring = remaining <= this.lockMs / 2;
+      const isExpiring = remaining <= renewalMs;
       if (held.state !== 'buffered') {
         if (isExpiring && isActive(held)) renew.push(held);
-      } else if (!keepBuffered && held.raw.deliveryCount === 1) {
-        if (isExpiring || this.lockMs * (1 - LOCK_MARGIN) - remaining >= maxBufferedTime) release.push(held);
+      } else if (!keepBuffered && this.#mayDrop(held)) {
+        if (isBusy || isExpiring || this.lockMs * (1 - LOCK_MARGIN) - remaining >= maxBufferedTime)
+          release.push(held);
       } else if (isExpiring && (keepBuffered || isLoopActive)) renew.push(held);
     }
     return { renew, release };
@@ -180,11 +211,12 @@ export class HeldRecords {
 
   /** Ends the locks from a broker whose share session was lost, because the broker releases those records. */
   sessionLost(broker: ShareBrokerSession): void {
-    for (const held of this.#held.values()) {
-      if (held.broker !== broker) continue;
-      held.lockedUntil = -Infinity;
-      held.onLost?.();
-    }
+    for (const held of this.lockedBy(broker)) this.lose(held);
+  }
+
+  lose(held: HeldRecord): void {
+    held.lockedUntil = -Infinity;
+    held.onLost?.();
   }
 
   /** Stops counting the records whose locks have expired, unless they are still buffered. */

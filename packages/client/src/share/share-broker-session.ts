@@ -26,11 +26,13 @@ import {
   shareFetchResponse,
   type FetchTopic,
   type PartitionData,
+  type RecordClaim,
 } from '@moldau/protocol/messages/share-fetch';
 import type { BrokerResponse, Cluster, DedicatedConnectionKey } from '../cluster/cluster.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import { Acknowledgements, type AcknowledgeType } from './acknowledgements.ts';
 import { alignedDelay } from './aligned-delay.ts';
+import type { HeldRecord } from './held-records.ts';
 import type { ShareConsumerConfig } from './share-options.ts';
 import { sharePartitionKey, ShareSession, type SharePartition } from './share-session.ts';
 
@@ -44,6 +46,8 @@ export interface ShareFetchResult extends SharePartition {
 /** The result of one partition's acknowledgements. */
 export interface ShareAcknowledgeOutcome extends SharePartition {
   readonly offsets: readonly number[];
+  /** The records of the final acknowledgements and of the automatic renewals. */
+  readonly records: readonly HeldRecord[];
   /** Duration of renewed locks, in ms. */
   readonly lockMs: number;
   readonly error: KafkaError | undefined;
@@ -55,6 +59,8 @@ export interface ShareFetchLimit {
   readonly maxRecords: number;
   /** Whether the broker must not round `maxRecords` up to whole batches (KIP-1206). */
   readonly strict: boolean;
+  /** The records whose locks a worker wants back. `maxRecords` must then be 0. */
+  readonly claimed?: readonly HeldRecord[];
 }
 
 const RENEW_VERSION = 2;
@@ -66,6 +72,7 @@ const acknowledgeApi = { request: shareAcknowledgeRequest, response: shareAcknow
 interface PendingAcknowledgements {
   readonly partition: SharePartition;
   readonly acknowledgements: Acknowledgements;
+  readonly records: HeldRecord[];
   readonly automatic?: boolean;
 }
 
@@ -75,6 +82,7 @@ interface PendingAcknowledgements {
  */
 export interface ShareBrokerConfig extends ShareConsumerConfig {
   readonly connectionKey: DedicatedConnectionKey;
+  readonly isWorker: boolean;
 }
 
 export class ShareBrokerSession {
@@ -142,7 +150,16 @@ export class ShareBrokerSession {
   }
 
   add(partition: SharePartition, offset: number, acknowledgement: AcknowledgeType): void {
-    acknowledgementsOf(this.#pending, partition).add(offset, acknowledgement);
+    pendingOf(this.#pending, partition).acknowledgements.add(offset, acknowledgement);
+  }
+
+  /** Like `add()`, but the outcome names the record, so that a failed acknowledgement can be sent again. */
+  addRecord(held: HeldRecord, acknowledgement: AcknowledgeType): void {
+    addRecord(this.#pending, held, acknowledgement);
+  }
+
+  isPending(partition: SharePartition, offset: number): boolean {
+    return this.#pending.get(sharePartitionKey(partition))?.acknowledgements.has(offset) === true;
   }
 
   /**
@@ -153,15 +170,15 @@ export class ShareBrokerSession {
    */
   async fetch(
     requested: readonly SharePartition[],
-    { maxRecords, strict }: ShareFetchLimit,
+    { maxRecords, strict, claimed = [] }: ShareFetchLimit,
     holdsRecords: boolean,
   ): Promise<readonly ShareFetchResult[]> {
     this.#failPendingIfSessionEnded();
     const { maxBytes, maxWait, group, connectionKey } = this.#config;
     const sent = this.#takePending();
-    const acknowledged = sent.map(({ partition }) => partition);
+    const acknowledged = [...sent, ...claimed].map(({ partition }) => partition);
     const request = this.#session.fetch(requested, acknowledged);
-    const topics = buildRequestTopics([...request.added, ...acknowledged], sent);
+    const topics = buildRequestTopics([...request.added, ...acknowledged], sent, claimed);
     if (holdsRecords || sent.length > 0 || this.#session.isNew) this.#emptyFetches = 0;
     const maxIdleWaitMs =
       this.#emptyFetches < EMPTY_FETCHES_UNTIL_IDLE
@@ -181,6 +198,7 @@ export class ShareBrokerSession {
       shareAcquireMode: strict ? 1 : 0,
       trimsBatches: true,
       topics,
+      isWorker: this.#config.isWorker,
       forgottenTopicsData: byTopic(request.forgotten, ({ partition }) => partition),
     });
     const { message: response } = await this.#send(sent, () =>
@@ -229,13 +247,10 @@ export class ShareBrokerSession {
    *
    * @throws KafkaError only if the request itself fails
    */
-  async renew(
-    records: readonly { readonly partition: SharePartition; readonly raw: { readonly offset: number } }[],
-  ): Promise<void> {
+  async renew(records: readonly HeldRecord[]): Promise<void> {
     if (this.#session.isNew || records.length === 0) return;
     const renewals = new Map<string, PendingAcknowledgements>();
-    for (const { partition, raw } of records)
-      acknowledgementsOf(renewals, partition).add(raw.offset, 'renew');
+    for (const held of records) addRecord(renewals, held, 'renew');
     await this.#acknowledge(
       Array.from(renewals.values(), (renewal) => ({ ...renewal, automatic: true })),
       false,
@@ -340,9 +355,10 @@ export class ShareBrokerSession {
   #fail(sent: readonly PendingAcknowledgements[], error: KafkaError): void {
     if (sent.length === 0) return;
     this.#onAcknowledged(
-      sent.map(({ partition, acknowledgements, automatic = false }) => ({
+      sent.map(({ partition, acknowledgements, records, automatic = false }) => ({
         ...partition,
         offsets: acknowledgements.offsets,
+        records,
         lockMs: 0,
         automatic,
         error,
@@ -357,31 +373,39 @@ export class ShareBrokerSession {
   ): void {
     if (sent.length === 0) return;
     this.#onAcknowledged(
-      sent.map(({ partition, acknowledgements, automatic = false }) => {
+      sent.map(({ partition, acknowledgements, records, automatic = false }) => {
         const { errorCode, message } = findError(partition);
         const error =
           errorCode === 0 ? undefined : brokerError(errorCode, { message, broker: String(this.id) });
-        return { ...partition, offsets: acknowledgements.offsets, lockMs, error, automatic };
+        return { ...partition, offsets: acknowledgements.offsets, records, lockMs, error, automatic };
       }),
     );
   }
 }
 
-function acknowledgementsOf(
+function addRecord(all: Map<string, PendingAcknowledgements>, held: HeldRecord, type: AcknowledgeType): void {
+  const { acknowledgements, records } = pendingOf(all, held.partition);
+  acknowledgements.add(held.raw.offset, type);
+  records.push(held);
+}
+
+function pendingOf(
   all: Map<string, PendingAcknowledgements>,
   partition: SharePartition,
-): Acknowledgements {
+): PendingAcknowledgements {
   const key = sharePartitionKey(partition);
   let pending = all.get(key);
   if (pending === undefined)
-    all.set(key, (pending = { partition, acknowledgements: new Acknowledgements() }));
-  return pending.acknowledgements;
+    all.set(key, (pending = { partition, acknowledgements: new Acknowledgements(), records: [] }));
+  return pending;
 }
 
 function buildRequestTopics(
   partitions: readonly SharePartition[],
   sent: readonly PendingAcknowledgements[],
+  claimed: readonly HeldRecord[] = [],
 ): FetchTopic[] {
+  const claims = Map.groupBy(claimed, ({ partition }) => sharePartitionKey(partition));
   const batches = new Map(
     sent.map(({ partition, acknowledgements }) => [sharePartitionKey(partition), acknowledgements.batches()]),
   );
@@ -389,7 +413,17 @@ function buildRequestTopics(
   return byTopic([...distinct.values()], (partition) => ({
     partitionIndex: partition.partition,
     acknowledgementBatches: batches.get(sharePartitionKey(partition)) ?? [],
+    claims: claims.get(sharePartitionKey(partition))?.map(toClaim) ?? [],
   }));
+}
+
+function toClaim({ raw: { offset, leaderEpoch, deliveryCount }, acknowledgement }: HeldRecord): RecordClaim {
+  return {
+    offset,
+    leaderEpoch,
+    deliveryCount,
+    isFinished: acknowledgement === 'accept' || acknowledgement === 'reject',
+  };
 }
 
 function byTopic<T>(

@@ -22,13 +22,13 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { loadSerde } from '../cluster/load-serde.ts';
 import { isInHandler } from '../consumer/handler-scope.ts';
 import { DeserializationError } from '../consumer/record-source.ts';
+import { retryTopic } from '../consumer/retry-topic.ts';
 import type { DeadLetterProducer } from '../consumer/run/dead-letter.ts';
-import { isScheduledRetry } from '../consumer/run/retry-policy.ts';
 import { type Run, startRun } from '../consumer/run/run.ts';
 import { Subscription } from '../consumer/subscription.ts';
 import { watchStalls } from '../consumer/watch-stalls.ts';
 import type { FailureHooks } from '../consumer/run/failure-handler.ts';
-import { processChannel, type ProcessContext } from '../diagnostics/channels.ts';
+import { processChannel } from '../diagnostics/channels.ts';
 import { failedStatus, type Status } from '../diagnostics/status.ts';
 import { checkOptions } from '../errors/check-options.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
@@ -38,14 +38,15 @@ import { type Serde, SerdeNotReadyError } from '../serde/serde.ts';
 import type { AnyTopic } from '../topic.ts';
 import { AssignmentResolver } from './assignment-resolver.ts';
 import { type HeldRecord, HeldRecords } from './held-records.ts';
-import { ShareRetryTarget } from './run/share-retry-target.ts';
+import { RecordTracer } from './record-tracer.ts';
+import { prepareWorker } from './run/prepare-worker.ts';
 import {
   type Job,
   QUEUE_HOOKS,
   resolveShareRunLimits,
   type ShareRunOptions,
 } from './run/share-run-options.ts';
-import { type AcquiredJob, type JobSource, ShareRun } from './run/share-run.ts';
+import { type AcquiredJob, type JobSource, ShareRun, type ShareRunContext } from './run/share-run.ts';
 import { type NamedPartition, ShareFetcher } from './share-fetcher.ts';
 import { ShareMembership } from './share-membership.ts';
 import {
@@ -102,6 +103,8 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
 const ACKNOWLEDGE_TIMEOUT_FRACTION = 3 / 4;
 /** Fraction of the close timeout that a worker's running jobs may use. */
 const DRAIN_TIMEOUT_FRACTION = 2 / 3;
+/** Fraction of the close timeout after which a worker stops repeating its acknowledgements. */
+const FLUSH_TIMEOUT_FRACTION = 0.72;
 /** A worker releases a job that it could not start in this time, because another worker may be idle. */
 const MAX_BUFFERED_JOB_MS = 2000;
 
@@ -149,38 +152,6 @@ function deserializeHeld(
   const value = decode('value', serdes.value);
   const { offset, timestamp, headers, leaderEpoch, deliveryCount } = raw;
   return { topic, partition, offset, timestamp, key, value, headers, leaderEpoch, deliveryCount };
-}
-
-/**
- * Publishes `moldau.process` spans for share records. A span lasts from delivery until the record is
- * acknowledged or the consumer closes.
- */
-class RecordTracer {
-  readonly #identity: { readonly clientId: string; readonly group: string };
-  readonly #open = new Set<ProcessContext>();
-
-  constructor(identity: { readonly clientId: string; readonly group: string }) {
-    this.#identity = identity;
-  }
-
-  /** Starts a record's span. Returns a function that ends it. */
-  begin({ topic, partition, offset, key, value, headers }: AcquiredRecord): () => void {
-    const context = { ...this.#identity, topic, partition, offset, key, tombstone: value === null, headers };
-    this.#open.add(context);
-    processChannel.start.publish(context);
-    processChannel.end.publish(context);
-    return () => this.#end(context);
-  }
-
-  endAll(): void {
-    for (const context of this.#open) this.#end(context);
-  }
-
-  #end(context: ProcessContext): void {
-    if (!this.#open.delete(context)) return;
-    processChannel.asyncStart.publish(context);
-    processChannel.asyncEnd.publish(context);
-  }
 }
 
 /** The result of a poll. Both arrays have one entry for each record. */
@@ -323,10 +294,22 @@ class ShareGroupConsumer {
       throw clientError('INVALID_STATE', 'this share consumer has already been read from', {
         hint: 'Create another share consumer for run().',
       });
-    const retries = isScheduledRetry(options.retry)
-      ? new ShareRetryTarget(cluster, group, deadLetters, (topic) => this.#subscription.reads(topic))
-      : undefined;
     const { clientId, clock, logger } = cluster;
+    const prepare: ShareRunContext['prepare'] = async (stopping) => {
+      const support = await this.#membership.findWorkerSupport(retryTopic(group));
+      this.#held.hasWorkerSessions = support.supportsWorkers;
+      const reads = (topic: string): boolean => this.#subscription.reads(topic);
+      const retries = await prepareWorker(
+        { cluster, group, support, deadLetters, reads },
+        options.retry,
+        stopping,
+      );
+      if (retries === undefined) return undefined;
+      this.#subscription.addRetryTopic(retries.topic);
+      this.#membership.resubscribe();
+      this.#resolver.includeAll();
+      return retries;
+    };
     const context = {
       deadLetters,
       cluster,
@@ -334,16 +317,15 @@ class ShareGroupConsumer {
       clock,
       logger,
       group,
-      retries,
+      prepare,
       owners: [this, cluster],
       hooks: (options as { [QUEUE_HOOKS]?: FailureHooks })[QUEUE_HOOKS],
     };
     const run = new ShareRun(this.#createJobSource(), { ...options, signal }, limits, context);
-    if (retries !== undefined) this.#subscription.addRetryTopic(retries.topic);
     this.#fetcher.lockLimits = { maxProcessingTime: Infinity, maxBufferedTime: MAX_BUFFERED_JOB_MS };
     this.#resolver.includeAll();
-    this.#start();
     this.#worker = { run, ended: run.run() };
+    this.#start();
     try {
       await this.#worker.ended;
     } finally {
@@ -362,6 +344,12 @@ class ShareGroupConsumer {
       },
       finished: (startedAt) => fetcher.window.finished(1, startedAt, clock.monotonic()),
       acknowledge: (held, type) => fetcher.acknowledge(held, type),
+      hasWorkerSessions: () => this.#held.hasWorkerSessions,
+      shed: () => {
+        fetcher.window.reset();
+        if (this.#held.hasWorkerSessions) this.#releaseBuffered();
+      },
+      flush: () => fetcher.commit(),
       stop: () => {
         this.#serdeLoad?.cancel.abort();
         fetcher.setPaused(true);
@@ -388,7 +376,7 @@ class ShareGroupConsumer {
   #releaseBuffered(): void {
     const now = this.#cluster.clock.monotonic();
     for (let held = this.#held.poll(now); held !== undefined; held = this.#held.poll(now)) {
-      if (held.lockedUntil > now) this.#fetcher.acknowledge(held, 'release');
+      if (held.lockedUntil > now) this.#fetcher.acknowledge(held, 'return');
       else this.#held.remove(held);
     }
   }
@@ -431,6 +419,9 @@ class ShareGroupConsumer {
     if (this.#worker !== undefined) {
       await within(DRAIN_TIMEOUT_FRACTION, this.#worker.ended);
       this.#worker.run.abandon();
+      // Unlike the request that closes a session, this one is repeated on a new connection.
+      if (this.#held.hasWorkerSessions && this.#state.state !== 'failed')
+        await within(FLUSH_TIMEOUT_FRACTION, this.#fetcher.commit());
     }
     await within(ACKNOWLEDGE_TIMEOUT_FRACTION, this.#fetcher.close());
     if (!started) return;

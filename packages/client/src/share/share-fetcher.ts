@@ -7,7 +7,6 @@
 //   requested count up to whole batches.
 // - Records are acquired only as far as the ShareFetchWindow allows.
 
-import { backoff } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import { concatRecords } from '@moldau/protocol/records';
 import type { Timer } from '@moldau/runtime';
@@ -16,7 +15,9 @@ import { acquireConnectionKey, type ConnectionKeyLease } from '../cluster/connec
 import { fetchChannel } from '../diagnostics/channels.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { AcknowledgeType } from './acknowledgements.ts';
+import { BackoffTracker } from './backoff-tracker.ts';
 import { type HeldRecord, type HeldRecords, type LockLimits, readAcquiredRecords } from './held-records.ts';
+import { CLAIM_INTERVAL_MS, LockRecovery, RECONNECT_GRACE_MS } from './lock-recovery.ts';
 import {
   type ShareAcknowledgeOutcome,
   ShareBrokerSession,
@@ -26,9 +27,6 @@ import {
 import { ShareFetchWindow } from './share-fetch-window.ts';
 import type { AcknowledgeResult, ShareConsumerConfig } from './share-options.ts';
 import { type SharePartition, sharePartitionKey } from './share-session.ts';
-
-/** Consecutive failures after which the consumer is `stalled`. */
-const STALL_THRESHOLD = 3;
 
 export interface ShareFetcherEvents {
   /** Called when new records may be available. */
@@ -77,6 +75,7 @@ export class ShareFetcher {
   readonly #config: ShareConsumerConfig;
   readonly #memberId: string;
   readonly #held: HeldRecords;
+  readonly #recovery: LockRecovery;
   readonly #events: ShareFetcherEvents;
   readonly #brokers = new Map<number, ShareBrokerSession>();
   readonly #topics = new Map<string, string>();
@@ -111,6 +110,7 @@ export class ShareFetcher {
     this.lockLimits = { maxProcessingTime: config.maxProcessingTime, maxBufferedTime: Infinity };
     this.#memberId = memberId;
     this.#held = held;
+    this.#recovery = new LockRecovery(held);
     this.#events = events;
     this.#brokerBackoff = new BackoffTracker(cluster);
     this.#partitionBackoff = new BackoffTracker(cluster);
@@ -142,16 +142,24 @@ export class ShareFetcher {
     if (this.#closed || this.#allBusy()) return;
     const now = this.#cluster.clock.monotonic();
     const byLeader = this.#byLeader(now);
-    for (const id of byLeader.keys()) this.#getOrCreateSession(id);
+    const claims = this.#claimsByLeader(now);
+    for (const id of [...byLeader.keys(), ...claims.keys()]) this.#getOrCreateSession(id);
     for (const broker of this.#brokers.values()) {
       if (broker.isIdle)
-        broker.interruptUnless(this.#wantsOnlyRecords(broker, now) ? (byLeader.get(broker.id) ?? []) : []);
+        broker.interruptUnless(this.#wantsOnlyRecords(broker, now) && !claims.has(broker.id) ? (byLeader.get(broker.id) ?? []) : []);
       if (broker.busy || this.#brokerBackoff.isBackingOff(broker.id, now)) continue;
       const requested = byLeader.get(broker.id) ?? [];
-      const limit = requested.length === 0 ? undefined : this.#fetchLimit(now, byLeader.size);
-      // A renewal cannot be combined with a fetch.
-      if (this.#renewalsDue.delete(broker)) {
-        const records = this.#expiring(now).renew.filter((held) => held.broker === broker);
+      const claimed = claims.get(broker.id) ?? [];
+      const mustClaim = claimed.length > 0 || (requested.length > 0 && this.#recovery.hasLostSession(broker));
+      const mayAcquire = requested.length > 0 && !mustClaim && this.#recovery.mayAcquire(broker, now);
+      const limit = mayAcquire ? this.#fetchLimit(now, byLeader.size) : undefined;
+      if (mustClaim && this.#recovery.mayClaim(broker, now)) {
+        void this.#run(broker, () => this.#claim(broker, requested, claimed));
+      } else if (this.#renewalsDue.delete(broker)) {
+        // A renewal cannot be combined with a fetch.
+        const records = this.#expiring(now).renew.filter(
+          (held) => held.broker === broker && !this.#recovery.has(held),
+        );
         void this.#run(broker, () => broker.renew(records));
       } else if (broker.hasPending && (broker.hasRenewals || (limit === undefined && now >= this.#flushAt))) {
         void this.#run(broker, () => broker.acknowledge());
@@ -176,13 +184,16 @@ export class ShareFetcher {
     if (this.#fetchLimit(now, 1) !== undefined) this.sendRequests();
   }
 
-  acknowledge(held: HeldRecord, acknowledgement: AcknowledgeType): void {
-    held.broker.add(held.partition, held.raw.offset, acknowledgement);
-    if (acknowledgement === 'renew') this.sendRequests();
-    else {
-      this.#held.remove(held);
-      this.#flushSoon();
+  /** Without worker sessions, `return` is an ordinary release. */
+  acknowledge(held: HeldRecord, type: AcknowledgeType): void {
+    if (type === 'renew') {
+      held.broker.add(held.partition, held.raw.offset, type);
+      return this.sendRequests();
     }
+    held.acknowledgement = type === 'return' && !this.#held.hasWorkerSessions ? 'release' : type;
+    if (!this.#recovery.has(held)) held.broker.addRecord(held, held.acknowledgement);
+    this.#held.remove(held);
+    this.#flushSoon();
   }
 
   /** Stops or resumes acquiring records. Acknowledgements are still sent, and all locks are renewed. */
@@ -198,7 +209,8 @@ export class ShareFetcher {
     try {
       while (
         !this.#closed &&
-        [...this.#brokers.values()].some((broker) => broker.hasPending || broker.acknowledging)
+        (this.#recovery.unsent.length > 0 ||
+          [...this.#brokers.values()].some((broker) => broker.hasPending || broker.acknowledging))
       ) {
         this.#flushAt = 0;
         this.sendRequests();
@@ -231,6 +243,7 @@ export class ShareFetcher {
         broker.abandon(clientError('CLOSED', 'the share consumer was closed'));
       }),
     );
+    this.#reportRecords(this.#recovery.unsent, clientError('CLOSED', 'the share consumer was closed'));
     this.#connectionLease.release();
     this.#wakeIdle();
   }
@@ -261,6 +274,33 @@ export class ShareFetcher {
     return byLeader;
   }
 
+  #claimsByLeader(now: number): Map<number, HeldRecord[]> {
+    const due = this.#recovery
+      .pruneAndList(now)
+      .filter(
+        (held) =>
+          this.#leader(held) >= 0 &&
+          !this.#partitionBackoff.isBackingOff(sharePartitionKey(held.partition), now),
+      );
+    return Map.groupBy(due, (held) => this.#leader(held));
+  }
+
+  async #claim(
+    broker: ShareBrokerSession,
+    requested: readonly SharePartition[],
+    claimed: readonly HeldRecord[],
+  ): Promise<void> {
+    const results = await broker.fetch(requested, { maxRecords: 0, strict: true, claimed }, true);
+    this.#reportRecords(this.#recovery.resolve(broker, claimed, results, this.#cluster.clock.monotonic()));
+    this.#wakeAfter(CLAIM_INTERVAL_MS);
+    this.#wakeAfter(RECONNECT_GRACE_MS);
+    this.#handleFetchResults(
+      broker,
+      requested,
+      results.filter(({ data }) => data.errorCode !== ErrorCode.NONE),
+    );
+  }
+
   #leader({ topic, partition }: NamedPartition): number {
     return this.#cluster.image.topics.get(topic)?.partitions[partition.partition]?.leader ?? -1;
   }
@@ -275,7 +315,11 @@ export class ShareFetcher {
   #getOrCreateSession(id: number): ShareBrokerSession {
     let broker = this.#brokers.get(id);
     if (broker === undefined) {
-      const config = { ...this.#config, connectionKey: this.#connectionLease.key };
+      const config = {
+        ...this.#config,
+        connectionKey: this.#connectionLease.key,
+        isWorker: this.#held.hasWorkerSessions,
+      };
       broker = new ShareBrokerSession(id, this.#cluster, config, this.#memberId, (results) =>
         this.#reportResults(results),
       );
@@ -323,7 +367,10 @@ export class ShareFetcher {
       this.#events.failed(failure);
       return;
     }
-    this.#held.sessionLost(broker);
+    if (this.#held.hasWorkerSessions) {
+      this.#recovery.sessionLost(broker, this.#cluster.clock.monotonic());
+      broker.abandon(error);
+    } else this.#held.sessionLost(broker);
     this.#wakeAfter(this.#brokerBackoff.recordFailure(broker.id, error));
     void this.#refresh();
   }
@@ -358,6 +405,10 @@ export class ShareFetcher {
       }
       const records = readAcquiredRecords(concatRecords(data.records), data.acquiredRecords, (offset) =>
         broker.add(partition, offset, 'gap'),
+      ).filter(
+        // A worker can finish a job after its lock has expired, and the fetch in flight then acquires it again.
+        ({ offset, deliveryCount }) =>
+          deliveryCount === 1 || !this.#held.hasWorkerSessions || !broker.isPending(partition, offset),
       );
       this.#held.add(
         records.map((raw) => ({
@@ -368,6 +419,7 @@ export class ShareFetcher {
           lockedUntil: 0,
           state: 'buffered',
           deliveredAt: 0,
+          acknowledgement: undefined,
           onLost: undefined,
         })),
         now,
@@ -400,12 +452,32 @@ export class ShareFetcher {
 
   #reportResults(results: readonly ShareAcknowledgeOutcome[]): void {
     const now = this.#cluster.clock.monotonic();
-    const named = results.flatMap(({ topicId, partition, offsets, error, lockMs, automatic }) => {
+    const named = results.flatMap(({ topicId, partition, offsets, records, error, lockMs, automatic }) => {
+      if (error !== undefined && this.#held.hasWorkerSessions && !this.#closed) {
+        this.#recovery.add(records, now);
+        return [];
+      }
       if (error === undefined && lockMs > 0) this.#held.renewed({ topicId, partition }, offsets, now, lockMs);
       if (automatic) return [];
       const topic = this.#topics.get(sharePartitionKey({ topicId, partition })) ?? uuidToString(topicId);
       return { topic, partition, offsets, error };
     });
+    this.#report(named);
+  }
+
+  #reportRecords(records: readonly HeldRecord[], error?: KafkaError): void {
+    const groups = Map.groupBy(records, ({ partition }) => sharePartitionKey(partition)).values();
+    this.#report(
+      Array.from(groups, (all) => ({
+        topic: all[0]!.topic,
+        partition: all[0]!.partition.partition,
+        offsets: all.map(({ raw }) => raw.offset),
+        error,
+      })),
+    );
+  }
+
+  #report(named: readonly AcknowledgeResult[]): void {
     if (named.length === 0) return;
     for (const collector of this.#collectors) collector.push(...named);
     this.#events.acknowledged(named);
@@ -436,7 +508,7 @@ export class ShareFetcher {
       const now = this.#cluster.clock.monotonic();
       const { renew, release } = this.#expiring(now);
       if (release.length > 0) this.window.reset();
-      for (const held of release) this.acknowledge(held, 'release');
+      for (const held of release) this.acknowledge(held, 'return');
       for (const { broker } of renew) this.#renewalsDue.add(broker);
       this.#held.expire(now);
       this.#scheduleLockCheck();
@@ -479,50 +551,5 @@ export class ShareFetcher {
     const idleWaiters = this.#idleWaiters;
     this.#idleWaiters = [];
     for (const wake of idleWaiters) wake();
-  }
-}
-
-interface BackoffState {
-  readonly count: number;
-  readonly error: KafkaError;
-  /** Monotonic time at which the backoff ends, in ms. */
-  readonly until: number;
-}
-
-/** Tracks a separate retry backoff for each failing broker or partition. */
-export class BackoffTracker<Key> {
-  readonly #cluster: Pick<Cluster, 'clock' | 'random' | 'retryBackoff'>;
-  readonly #states = new Map<Key, BackoffState>();
-
-  constructor(cluster: Pick<Cluster, 'clock' | 'random' | 'retryBackoff'>) {
-    this.#cluster = cluster;
-  }
-
-  /** Records a failure. Returns the backoff in ms. */
-  recordFailure(key: Key, error: KafkaError): number {
-    const { clock, random, retryBackoff } = this.#cluster;
-    const count = (this.#states.get(key)?.count ?? 0) + 1;
-    const delayMs = backoff(retryBackoff, count, random);
-    this.#states.set(key, { count, error, until: clock.monotonic() + delayMs });
-    return delayMs;
-  }
-
-  recordSuccess(key: Key): void {
-    this.#states.delete(key);
-  }
-
-  /** Forgets the failures of brokers or partitions that are no longer in use. */
-  retain(isUsed: (key: Key) => boolean): void {
-    for (const key of this.#states.keys()) if (!isUsed(key)) this.#states.delete(key);
-  }
-
-  isBackingOff(key: Key, now: number): boolean {
-    const state = this.#states.get(key);
-    return state !== undefined && now < state.until;
-  }
-
-  /** The error of a broker or partition that keeps failing, or undefined if there is none. */
-  get stallError(): KafkaError | undefined {
-    return this.#states.values().find(({ count }) => count >= STALL_THRESHOLD)?.error;
   }
 }

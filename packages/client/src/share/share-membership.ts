@@ -28,6 +28,12 @@ export interface ShareMembershipEvents {
   failed(error: KafkaError): void;
 }
 
+/** What the brokers offer a worker. On Apache Kafka, all are false. */
+export type WorkerSupport = Pick<
+  ShareGroupHeartbeatResponse,
+  'supportsWorkers' | 'hasScheduler' | 'allowsRetryTopic'
+>;
+
 const JOIN_EPOCH = 0;
 const LEAVE_EPOCH = -1;
 const DEFAULT_INTERVAL = 5_000;
@@ -50,6 +56,9 @@ export class ShareMembership {
   #failure: KafkaError | undefined;
   #timer: Timer | undefined;
   #stopped = false;
+  #worker: { readonly retryTopic: string; resolve(support: WorkerSupport): void } | undefined;
+  /** How many of the topics the coordinator knows. Topics are only added. */
+  #subscribedCount = 0;
 
   constructor(
     cluster: Cluster,
@@ -78,6 +87,18 @@ export class ShareMembership {
     void this.#heartbeat();
   }
 
+  /** Resolves when the member has joined. Must be called before `start()`. */
+  findWorkerSupport(retryTopic: string): Promise<WorkerSupport> {
+    return new Promise((resolve) => (this.#worker = { retryTopic, resolve }));
+  }
+
+  /** Called after a topic was added. Sends the next heartbeat now, unless one is in flight. */
+  resubscribe(): void {
+    if (this.#timer === undefined || this.#stopped) return;
+    this.#timer.cancel();
+    void this.#heartbeat();
+  }
+
   /** Leaves the group and stops. Never throws. */
   async leave(): Promise<void> {
     if (this.#stopped) return;
@@ -92,6 +113,7 @@ export class ShareMembership {
   }
 
   async #heartbeat(): Promise<void> {
+    this.#timer = undefined;
     let delayMs: number;
     try {
       delayMs = this.#handleResponse(await this.#send());
@@ -108,6 +130,7 @@ export class ShareMembership {
 
   async #send(): Promise<ShareGroupHeartbeatResponse> {
     const joining = this.#epoch === JOIN_EPOCH;
+    const topics = [...this.#topics];
     const response = await this.#cluster.request(
       { coordinator: 'group', key: this.#group },
       api,
@@ -116,10 +139,12 @@ export class ShareMembership {
         memberId: this.memberId,
         memberEpoch: this.#epoch,
         rackId: joining ? this.#rack : null,
-        subscribedTopicNames: joining ? [...this.#topics] : null,
+        subscribedTopicNames: joining || topics.length > this.#subscribedCount ? topics : null,
+        workerRetryTopic: joining ? (this.#worker?.retryTopic ?? '') : '',
       }),
       { timeout: this.#cluster.requestTimeout, connectionKey: 'group' },
     );
+    if (response.message.errorCode === ErrorCode.NONE) this.#subscribedCount = topics.length;
     return response.message;
   }
 
@@ -129,6 +154,7 @@ export class ShareMembership {
     if (this.#stopped) return 0;
     if (errorCode === 0) {
       this.#failures = 0;
+      this.#worker?.resolve(response);
       if (response.memberEpoch !== this.#epoch || response.assignment !== null) this.#schedule.reset();
       this.#epoch = response.memberEpoch;
       if (response.assignment !== null) {

@@ -27,6 +27,8 @@ export interface SessionRequest {
 
 const INITIAL_EPOCH = 0;
 const FINAL_EPOCH = -1;
+/** Each record needs the key of its partition several times. */
+const topicIdNames = new WeakMap<Uint8Array, string>();
 
 export class ShareSession {
   #epoch = INITIAL_EPOCH;
@@ -84,7 +86,9 @@ export class ShareSession {
 }
 
 export function sharePartitionKey({ topicId, partition }: SharePartition): string {
-  return `${uuidToString(topicId)}-${partition}`;
+  let name = topicIdNames.get(topicId);
+  if (name === undefined) topicIdNames.set(topicId, (name = uuidToString(topicId)));
+  return `${name}-${partition}`;
 }
 
 function byKey(partitions: readonly SharePartition[]): Map<string, SharePartition> {

@@ -27,7 +27,8 @@ import { type GroupScope, readTargetEnds } from './group-offsets.ts';
 const READ_STATE = { request: readShareGroupStateRequest, response: readShareGroupStateResponse };
 const WRITE_STATE = { request: writeShareGroupStateRequest, response: writeShareGroupStateResponse };
 /** The delivery state of a record that still has to be delivered. */
-const AVAILABLE = 0;
+/** The delivery states AVAILABLE and ACQUIRED. */
+const UNFINISHED_STATES: ReadonlySet<number> = new Set([0, 1]);
 /** This leader epoch accesses the state without fencing the partition's leader. */
 const ANY_EPOCH = -1;
 const CONCURRENT_GROUPS = new InternalLimit('mirror.concurrent-share-groups', 8, [1]);
@@ -222,7 +223,7 @@ async function writeBatches(context: TargetContext, state: ShareState): Promise<
   let deliveryCompleteCount = 0;
   for (const { firstOffset, lastOffset, deliveryState } of batches) {
     const countFromStart = lastOffset - Math.max(firstOffset, startOffset) + 1;
-    if (deliveryState !== AVAILABLE && countFromStart > 0) deliveryCompleteCount += countFromStart;
+    if (!UNFINISHED_STATES.has(deliveryState) && countFromStart > 0) deliveryCompleteCount += countFromStart;
   }
   const partitions = [
     {

@@ -39,6 +39,7 @@ export interface ShareFetchRequest extends Flexible {
   trimsBatches: boolean;
   /** Versions 2+; omitted in other versions. */
   maxIdleWaitMs: number;
+  isWorker: boolean;
 }
 
 export interface AcknowledgementBatch extends Flexible {
@@ -47,9 +48,17 @@ export interface AcknowledgementBatch extends Flexible {
   acknowledgeTypes: number[];
 }
 
+export interface RecordClaim extends Flexible {
+  offset: number;
+  leaderEpoch: number;
+  deliveryCount: number;
+  isFinished: boolean;
+}
+
 export interface FetchPartition extends Flexible {
   partitionIndex: number;
   acknowledgementBatches: AcknowledgementBatch[];
+  claims: RecordClaim[];
 }
 
 export interface FetchTopic extends Flexible {
@@ -79,6 +88,7 @@ export function newShareFetchRequest(init: Partial<ShareFetchRequest> = {}): Sha
     forgottenTopicsData: init.forgottenTopicsData ?? [],
     trimsBatches: init.trimsBatches ?? false,
     maxIdleWaitMs: init.maxIdleWaitMs ?? 0,
+    isWorker: init.isWorker ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -96,10 +106,23 @@ export function newAcknowledgementBatch(init: Partial<AcknowledgementBatch> = {}
 }
 
 /** Omitted fields get their schema defaults. */
+export function newRecordClaim(init: Partial<RecordClaim> = {}): RecordClaim {
+  const m: RecordClaim = {
+    offset: init.offset ?? 0,
+    leaderEpoch: init.leaderEpoch ?? 0,
+    deliveryCount: init.deliveryCount ?? 0,
+    isFinished: init.isFinished ?? false,
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
+/** Omitted fields get their schema defaults. */
 export function newFetchPartition(init: Partial<FetchPartition> = {}): FetchPartition {
   const m: FetchPartition = {
     partitionIndex: init.partitionIndex ?? 0,
     acknowledgementBatches: init.acknowledgementBatches ?? [],
+    claims: init.claims ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -157,6 +180,7 @@ function readShareFetchRequest(r: Reader, v: number): ShareFetchRequest {
     ),
     trimsBatches: false,
     maxIdleWaitMs: 0,
+    isWorker: false,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -171,6 +195,10 @@ function readShareFetchRequest(r: Reader, v: number): ShareFetchRequest {
         if (!(v >= 2)) throw r.misplacedTag('maxIdleWaitMs', v);
         m.maxIdleWaitMs = r.int32('maxIdleWaitMs');
         r.expectTagEnd(end, 'maxIdleWaitMs');
+        break;
+      case 12:
+        m.isWorker = r.bool('isWorker');
+        r.expectTagEnd(end, 'isWorker');
         break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
@@ -198,11 +226,13 @@ function writeShareFetchRequest(w: Writer, m: ShareFetchRequest, v: number): voi
   w.compactArrayLength(m.forgottenTopicsData, 'forgottenTopicsData');
   writeArray(w, v, writeForgottenTopic, m.forgottenTopicsData, 'forgottenTopicsData');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 11]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [10, 11, 12]);
   const has10 = v >= 2 && m.trimsBatches;
   if (has10) count++;
   const has11 = v >= 2 && m.maxIdleWaitMs !== 0;
   if (has11) count++;
+  const has12 = m.isWorker;
+  if (has12) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 10);
   if (has10) {
@@ -216,7 +246,13 @@ function writeShareFetchRequest(w: Writer, m: ShareFetchRequest, v: number): voi
     w.int32(m.maxIdleWaitMs, 'maxIdleWaitMs');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 11, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 11, 12);
+  if (has12) {
+    const tag = w.beginTag(12);
+    w.bool(m.isWorker, 'isWorker');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 12, Infinity);
 }
 
 function readAcknowledgementBatch(r: Reader, _v: number): AcknowledgementBatch {
@@ -237,6 +273,25 @@ function writeAcknowledgementBatch(w: Writer, m: AcknowledgementBatch, _v: numbe
   w.unknownTags(m.unknownTaggedFields);
 }
 
+function readRecordClaim(r: Reader, _v: number): RecordClaim {
+  const m: RecordClaim = {
+    offset: r.int64('offset'),
+    leaderEpoch: r.int32('leaderEpoch'),
+    deliveryCount: r.int16('deliveryCount'),
+    isFinished: r.bool('isFinished'),
+  };
+  readUnknownTags(r, m);
+  return m;
+}
+
+function writeRecordClaim(w: Writer, m: RecordClaim, _v: number): void {
+  w.int64(m.offset, 'offset');
+  w.int32(m.leaderEpoch, 'leaderEpoch');
+  w.int16(m.deliveryCount, 'deliveryCount');
+  w.bool(m.isFinished, 'isFinished');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
 function readFetchPartition(r: Reader, v: number): FetchPartition {
   const m: FetchPartition = {
     partitionIndex: r.int32('partitionIndex'),
@@ -247,8 +302,20 @@ function readFetchPartition(r: Reader, v: number): FetchPartition {
       r.compactArrayLength('acknowledgementBatches', 18),
       'acknowledgementBatches',
     ),
+    claims: [],
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 12:
+        m.claims = readArray(r, v, readRecordClaim, r.compactArrayLength('claims', 16), 'claims');
+        r.expectTagEnd(end, 'claims');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -256,7 +323,19 @@ function writeFetchPartition(w: Writer, m: FetchPartition, v: number): void {
   w.int32(m.partitionIndex, 'partitionIndex');
   w.compactArrayLength(m.acknowledgementBatches, 'acknowledgementBatches');
   writeArray(w, v, writeAcknowledgementBatch, m.acknowledgementBatches, 'acknowledgementBatches');
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [12]);
+  const has12 = m.claims.length > 0;
+  if (has12) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 12);
+  if (has12) {
+    const tag = w.beginTag(12);
+    w.compactArrayLength(m.claims, 'claims');
+    writeArray(w, v, writeRecordClaim, m.claims, 'claims');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 12, Infinity);
 }
 
 function readFetchTopic(r: Reader, v: number): FetchTopic {
@@ -603,4 +682,10 @@ function writeNodeEndpoint(w: Writer, m: NodeEndpoint, _v: number): void {
 }
 
 // For the incremental codec.
-export { readForgottenTopic, writeLeaderIdAndEpochField, writeAcquiredRecords, writeNodeEndpoint };
+export {
+  readRecordClaim,
+  readForgottenTopic,
+  writeLeaderIdAndEpochField,
+  writeAcquiredRecords,
+  writeNodeEndpoint,
+};

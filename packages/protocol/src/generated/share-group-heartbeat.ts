@@ -7,7 +7,7 @@
 import type { Codec, Flexible } from '../codec.ts';
 import type { Reader } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec, readUnknownTags, readArray, writeArray } from '../codec.ts';
+import { countUnknownTags, defineCodec, readUnknownTags, readArray, writeArray } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 import { ZERO_UUID } from '../uuid.ts';
 
@@ -18,6 +18,7 @@ export interface ShareGroupHeartbeatRequest extends Flexible {
   memberEpoch: number;
   rackId: string | null;
   subscribedTopicNames: string[] | null;
+  workerRetryTopic: string;
 }
 
 /** Omitted fields get their schema defaults. */
@@ -30,6 +31,7 @@ export function newShareGroupHeartbeatRequest(
     memberEpoch: init.memberEpoch ?? 0,
     rackId: init.rackId ?? null,
     subscribedTopicNames: init.subscribedTopicNames ?? null,
+    workerRetryTopic: init.workerRetryTopic ?? '',
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -56,8 +58,20 @@ function readShareGroupHeartbeatRequest(r: Reader, _v: number): ShareGroupHeartb
       'subscribedTopicNames',
       true,
     ),
+    workerRetryTopic: '',
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 12:
+        m.workerRetryTopic = r.compactString('workerRetryTopic');
+        r.expectTagEnd(end, 'workerRetryTopic');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -68,7 +82,18 @@ function writeShareGroupHeartbeatRequest(w: Writer, m: ShareGroupHeartbeatReques
   w.compactNullableString(m.rackId, 'rackId');
   w.compactNullableArrayLength(m.subscribedTopicNames, 'subscribedTopicNames');
   if (m.subscribedTopicNames !== null) w.stringArray(m.subscribedTopicNames, 'subscribedTopicNames', true);
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [12]);
+  const has12 = m.workerRetryTopic !== '';
+  if (has12) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 12);
+  if (has12) {
+    const tag = w.beginTag(12);
+    w.compactString(m.workerRetryTopic, 'workerRetryTopic');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 12, Infinity);
 }
 
 /** ShareGroupHeartbeatResponse, version 1. */
@@ -80,6 +105,9 @@ export interface ShareGroupHeartbeatResponse extends Flexible {
   memberEpoch: number;
   heartbeatIntervalMs: number;
   assignment: Assignment | null;
+  supportsWorkers: boolean;
+  hasScheduler: boolean;
+  allowsRetryTopic: boolean;
 }
 
 export interface Assignment extends Flexible {
@@ -103,6 +131,9 @@ export function newShareGroupHeartbeatResponse(
     memberEpoch: init.memberEpoch ?? 0,
     heartbeatIntervalMs: init.heartbeatIntervalMs ?? 0,
     assignment: init.assignment ?? null,
+    supportsWorkers: init.supportsWorkers ?? false,
+    hasScheduler: init.hasScheduler ?? false,
+    allowsRetryTopic: init.allowsRetryTopic ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -146,8 +177,30 @@ function readShareGroupHeartbeatResponse(r: Reader, v: number): ShareGroupHeartb
     memberEpoch: r.int32('memberEpoch'),
     heartbeatIntervalMs: r.int32('heartbeatIntervalMs'),
     assignment: r.present('assignment') ? readAssignmentField(r, v, 'assignment') : null,
+    supportsWorkers: false,
+    hasScheduler: false,
+    allowsRetryTopic: false,
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 12:
+        m.supportsWorkers = r.bool('supportsWorkers');
+        r.expectTagEnd(end, 'supportsWorkers');
+        break;
+      case 13:
+        m.hasScheduler = r.bool('hasScheduler');
+        r.expectTagEnd(end, 'hasScheduler');
+        break;
+      case 14:
+        m.allowsRetryTopic = r.bool('allowsRetryTopic');
+        r.expectTagEnd(end, 'allowsRetryTopic');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -164,7 +217,34 @@ function writeShareGroupHeartbeatResponse(w: Writer, m: ShareGroupHeartbeatRespo
     w.int8(1, 'assignment');
     writeAssignmentField(w, m.assignment, v, 'assignment');
   }
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [12, 13, 14]);
+  const has12 = m.supportsWorkers;
+  if (has12) count++;
+  const has13 = m.hasScheduler;
+  if (has13) count++;
+  const has14 = m.allowsRetryTopic;
+  if (has14) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 12);
+  if (has12) {
+    const tag = w.beginTag(12);
+    w.bool(m.supportsWorkers, 'supportsWorkers');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 12, 13);
+  if (has13) {
+    const tag = w.beginTag(13);
+    w.bool(m.hasScheduler, 'hasScheduler');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, 14);
+  if (has14) {
+    const tag = w.beginTag(14);
+    w.bool(m.allowsRetryTopic, 'allowsRetryTopic');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 14, Infinity);
 }
 
 function readAssignment(r: Reader, v: number): Assignment {

@@ -148,7 +148,7 @@ function shareFetch(
           : [
               {
                 topicId: m.shareTopicId,
-                partitions: [{ partitionIndex: 0, acknowledgementBatches: acknowledgements(acks) }],
+                partitions: [{ partitionIndex: 0, acknowledgementBatches: acknowledgements(acks), claims: [] }],
               },
             ],
       ...fields,

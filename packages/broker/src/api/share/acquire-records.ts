@@ -30,7 +30,7 @@ import type { LogSlice } from '../../storage/partition-log.ts';
 import { didNotFit, MAX_OVERSIZED_READS, readSlice } from '../fetch/read-targets.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { requestPermits } from './acquire-share-permits.ts';
-import { findAuthorizedPartition } from './share-session-request.ts';
+import { findAuthorizedPartition, openSharePartition } from './share-session-request.ts';
 
 export interface AcquireLimits {
   readonly maxWaitMs: number;
@@ -224,17 +224,14 @@ async function readSessionPartitions(
       fail(resolved.error);
       continue;
     }
-    const id = { groupId: session.groupId, ...partition };
-    const opened = broker.shares.partitions.get(id, {
-      partition: resolved.partition,
-      leaderEpoch: resolved.image.leaderEpoch,
-    });
+    const opened = openSharePartition(broker, session, partition, resolved);
     const share = opened instanceof Promise ? await opened : opened;
     if (typeof share === 'number') {
       fail(share);
       continue;
     }
     sharePartitions.add(share);
+    share.servesWorkers ||= session.isWorker;
     if (broker.fence.pausesAcquisition) continue;
     const fromOffset = share.nextOffset;
     const remainingBytes = maxBytes - byteLength;
@@ -281,6 +278,7 @@ function acquireFromPass(
       batches: iterateBatches(slice.buffers, aborted),
     });
     if (acquired.length === 0) continue;
+    if (session.isWorker) share.storeLocksOf(session.memberId);
     for (const { firstOffset, lastOffset } of acquired) remainingRecords -= lastOffset - firstOffset + 1;
     const records = selectBatchBytes(slice.buffers, acquired);
     results.push({ partition, error: ErrorCode.NONE, image, acquired, records });

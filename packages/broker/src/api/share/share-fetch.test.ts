@@ -145,7 +145,7 @@ test('the last entry wins if a partition is listed twice', () =>
     await first.fetchSummary();
     const topic = (type: number) => ({
       topicId: first.topicId,
-      partitions: [{ partitionIndex: 0, acknowledgementBatches: parseAcks(`0 1 ${type}`) }],
+      partitions: [{ partitionIndex: 0, acknowledgementBatches: parseAcks(`0 1 ${type}`), claims: [] }],
     });
     const response = await first.fetch([], { topics: [topic(1), topic(2)] });
     assert.equal(response.responses[0]?.partitions[0]?.acknowledgeErrorCode, ErrorCode.NONE);
@@ -193,7 +193,7 @@ test('lists a partition without records only in the response that adds it to the
         partitions.map(({ errorCode }) => errorCode),
       );
     const topics = [
-      { topicId: first.topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] },
+      { topicId: first.topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [], claims: [] }] },
     ];
     assert.deepEqual(await listed(), [ErrorCode.NONE]);
     assert.deepEqual(await listed({ topics }), []);

@@ -22,6 +22,7 @@ import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import { addCurrentLeader } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { type AcquiredPartitionRecords, acquireRecords } from './acquire-records.ts';
+import { claimRecords } from './claim-records.ts';
 import {
   acknowledge,
   type AcknowledgeResult,
@@ -67,6 +68,7 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
       true,
     );
     if (typeof session === 'number') return failed(session);
+    session.isWorker ||= request.isWorker;
     const added = await updateSessionPartitions(broker, context, session, request, requested);
     if (added === undefined) {
       broker.shares.sessions.end(session);
@@ -77,7 +79,10 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
     const acknowledged = await acknowledge(broker, context, session, requested, request.isRenewAck);
     if (epoch === FINAL_EPOCH) broker.shares.sessions.end(session);
     await session.released;
-    const fetched = await acquireForRequest(broker, context, session, request, acknowledged);
+    const fetched =
+      session.isWorker && maxRecords === 0
+        ? await claimRecords(broker, context, session, requested, epoch === INITIAL_EPOCH)
+        : await acquireForRequest(broker, context, session, request, acknowledged);
     const response = await buildShareFetchResponse(broker, context, config.recordLockDurationMs, {
       added: epoch === FINAL_EPOCH || maxRecords <= 0 ? [] : added,
       fetched,
@@ -127,6 +132,8 @@ async function acquireForRequest(
 ): Promise<readonly AcquiredPartitionRecords[]> {
   const fetchesNothing = request.isRenewAck || request.maxRecords <= 0 || request.maxBytes <= 0;
   if (request.shareSessionEpoch === FINAL_EPOCH || fetchesNothing) return [];
+  // The worker must first claim those records. Otherwise it could receive jobs that it has finished.
+  if (session.isWorker && acknowledged.some(({ failure }) => failure !== undefined)) return [];
   return acquireRecords(broker, context, session, {
     // Do not wait for records if an acknowledgement failed, so that the client learns of the failure
     // promptly.

@@ -16,7 +16,8 @@ import {
   shareGroupHeartbeatResponse,
   type ShareGroupHeartbeatResponse,
 } from '@moldau/protocol/messages/share-group-heartbeat';
-import { AclOperation } from '@moldau/protocol/acls';
+import { AclOperation, ResourceType } from '@moldau/protocol/acls';
+import type { BrokerContext, RequestContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
 import { createGroupDescribeGuard } from '../groups/describe-guard.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
@@ -36,10 +37,18 @@ export const shareGroupHeartbeat = defineApi<ShareGroupHeartbeatRequest, ShareGr
       ? { allowed: request }
       : { denied: newShareGroupHeartbeatResponse({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }) };
   },
-  handle: (broker, context, request) =>
-    isGroupProtocolEnabled(broker, 'share')
-      ? broker.groups.shareGroupHeartbeat(request, context)
-      : newShareGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION }),
+  async handle(broker, context, request) {
+    if (!isGroupProtocolEnabled(broker, 'share'))
+      return newShareGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
+    const response = await broker.groups.shareGroupHeartbeat(request, context);
+    if (request.workerRetryTopic === '') return response;
+    return {
+      ...response,
+      supportsWorkers: true,
+      hasScheduler: broker.config.schedulerEnabled,
+      allowsRetryTopic: allowsReadAndWrite(broker, context, request.workerRetryTopic),
+    };
+  },
 });
 
 export const shareGroupDescribe = defineApi<ShareGroupDescribeRequest, ShareGroupDescribeResponse>({
@@ -66,3 +75,9 @@ export const shareGroupDescribe = defineApi<ShareGroupDescribeRequest, ShareGrou
     return response;
   },
 });
+
+function allowsReadAndWrite({ access }: BrokerContext, context: RequestContext, topic: string): boolean {
+  return [AclOperation.READ, AclOperation.WRITE].every((operation) =>
+    access.isAllowed(context, operation, ResourceType.TOPIC, topic),
+  );
+}

@@ -2,15 +2,25 @@
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import { AclOperation, ResourceType } from '@moldau/protocol/acls';
 import type { PartitionImage } from '../../metadata-image/image.ts';
-import { AcknowledgeType, type AcknowledgedBatch, type AcknowledgeError } from '../../share/delivery.ts';
+import {
+  AcknowledgeType,
+  type AcknowledgedBatch,
+  type AcknowledgeError,
+  type Claim,
+} from '../../share/delivery.ts';
+import type { SharePartition } from '../../share/share-partition.ts';
 import { INITIAL_EPOCH, type SessionPartition, type ShareSession } from '../../share/share-session-cache.ts';
 import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
+
+/** A group's retries must never be skipped. */
+const RETRY_TOPIC_PREFIX = '_retries.';
 
 /** One partition of a request, with its acknowledgements. */
 export interface RequestedPartition {
   readonly partition: SessionPartition;
   readonly batches: readonly AcknowledgedBatch[];
+  readonly claims?: readonly Claim[];
 }
 
 export interface RequestedTopic {
@@ -18,6 +28,7 @@ export interface RequestedTopic {
   readonly partitions: readonly {
     readonly partitionIndex: number;
     readonly acknowledgementBatches: readonly AcknowledgedBatch[];
+    readonly claims?: readonly Claim[];
   }[];
 }
 
@@ -48,8 +59,12 @@ export async function listRequestedPartitions(
 function* iteratePartitions(topics: readonly RequestedTopic[]): Generator<RequestedPartition> {
   for (const { topicId, partitions } of topics) {
     const id = uuidToString(topicId);
-    for (const { partitionIndex, acknowledgementBatches } of partitions)
-      yield { partition: { topicId: id, partition: partitionIndex }, batches: acknowledgementBatches };
+    for (const { partitionIndex, acknowledgementBatches, claims } of partitions)
+      yield {
+        partition: { topicId: id, partition: partitionIndex },
+        batches: acknowledgementBatches,
+        ...(claims && { claims }),
+      };
   }
 }
 
@@ -81,6 +96,20 @@ export function findAuthorizedPartition(
   if (!broker.access.isAllowed(context, AclOperation.READ, ResourceType.TOPIC, name))
     return failedLookup(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
   return findLeaderPartition(broker, name, partition);
+}
+
+/** Returns the share partition of a partition that this broker leads, and loads it if necessary. */
+export function openSharePartition(
+  { shares }: BrokerContext,
+  { groupId, isWorker }: ShareSession,
+  id: SessionPartition,
+  { partition, image, topic }: Exclude<LeaderLookup, { partition: undefined }>,
+): SharePartition | Promise<SharePartition | ErrorCode> {
+  const startsAtEarliest = isWorker && topic.name.startsWith(RETRY_TOPIC_PREFIX);
+  return shares.partitions.get(
+    { groupId, ...id },
+    { partition, leaderEpoch: image.leaderEpoch, isWorker, startsAtEarliest },
+  );
 }
 
 const failedLookup = (error: ErrorCode): LeaderLookup => ({
@@ -127,11 +156,11 @@ export async function acknowledge(
 async function acknowledgePartition(
   broker: BrokerContext,
   context: RequestContext,
-  { groupId, memberId }: ShareSession,
+  { groupId, memberId, isWorker }: ShareSession,
   { partition, batches }: RequestedPartition,
   allowsRenew: boolean,
 ): Promise<AcknowledgeResult> {
-  const invalid = validateAcknowledgements(batches, allowsRenew);
+  const invalid = validateAcknowledgements(batches, allowsRenew, isWorker);
   if (invalid !== undefined) return { partition, failure: invalid, image: undefined };
   const resolved = findAuthorizedPartition(broker, context, partition);
   if (resolved.partition === undefined)
@@ -148,9 +177,12 @@ async function acknowledgePartition(
 function validateAcknowledgements(
   batches: readonly AcknowledgedBatch[],
   allowsRenew: boolean,
+  allowsReturn: boolean,
 ): AcknowledgeError | undefined {
   const invalid = (message: string): AcknowledgeError => ({ error: ErrorCode.INVALID_REQUEST, message });
   const maxType = allowsRenew ? AcknowledgeType.RENEW : AcknowledgeType.REJECT;
+  const isValid = (type: number): boolean =>
+    type === AcknowledgeType.RETURN ? allowsReturn : type >= AcknowledgeType.GAP && type <= maxType;
   let previousLastOffset = -1;
   for (const { firstOffset, lastOffset, acknowledgeTypes } of batches) {
     if (firstOffset > lastOffset)
@@ -160,8 +192,7 @@ function validateAcknowledgements(
     const typeCount = acknowledgeTypes.length;
     if (typeCount === 0 || (typeCount > 1 && typeCount !== lastOffset - firstOffset + 1))
       return invalid('An acknowledgement must have either one type or one type per offset.');
-    if (acknowledgeTypes.some((type) => type < AcknowledgeType.GAP || type > maxType))
-      return invalid('Invalid acknowledgement type.');
+    if (!acknowledgeTypes.every(isValid)) return invalid('Invalid acknowledgement type.');
   }
   return undefined;
 }

@@ -5,8 +5,14 @@
 //   write          [5-14 acknowledged          ]               start offset 2
 //   result    [2-4 available x1][5-19 acknowledged         ]
 
-/** The delivery states that are stored, with their wire values. */
-export const StoredDeliveryState = { AVAILABLE: 0, ACKNOWLEDGED: 2, ARCHIVING: 3, ARCHIVED: 4 } as const;
+/** The delivery states that are stored, with their wire values. Only workers' locks are stored. */
+export const StoredDeliveryState = {
+  AVAILABLE: 0,
+  ACQUIRED: 1,
+  ACKNOWLEDGED: 2,
+  ARCHIVING: 3,
+  ARCHIVED: 4,
+} as const;
 export type StoredDeliveryState = (typeof StoredDeliveryState)[keyof typeof StoredDeliveryState];
 
 export interface StateBatch {

@@ -95,7 +95,7 @@ export class FailureHandler {
     const { record, attempts } = original;
     const { hooks } = this.#context;
     const delay =
-      isSerdeLoadError(error) || failed.attempts === 0
+      this.#context.retries === undefined || isSerdeLoadError(error) || failed.attempts === 0
         ? undefined
         : this.#retryPolicy.with(hooks?.retryOf(original.raw().headers)).scheduledDelay(error, attempts);
     if (delay !== undefined) {

@@ -187,6 +187,11 @@ export class HandlerCall implements ProcessingContext {
     return this.#signal.wasAccessedAndAborted || this.#stopSignal.wasAccessedAndAborted;
   }
 
+  /** Whether the handler has accessed `signal`, and that signal is now aborted. */
+  get sawAbort(): boolean {
+    return this.#signal.wasAccessedAndAborted;
+  }
+
   requestStop(reason: unknown): void {
     this.#stopSignal.abort(reason);
   }

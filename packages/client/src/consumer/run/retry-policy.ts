@@ -110,7 +110,8 @@ export class RetryPolicy {
 
   /** Returns the delay in ms of a scheduled retry, or undefined if there must be none. */
   scheduledDelay(error: unknown, attempt: number): number | undefined {
-    if (this.#delays.length === 0 || !this.#allows(error, attempt)) return undefined;
+    if (!this.#allows(error, attempt)) return undefined;
+    if (this.#delays.length === 0) return Math.min(MAX_SCHEDULE_MS, this.backoffMs(attempt));
     return this.#delays[Math.min(attempt, this.#delays.length) - 1];
   }
 

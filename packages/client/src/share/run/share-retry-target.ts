@@ -1,8 +1,8 @@
-// The retry topic of a share group. A share group starts at the end of a new partition by default, and only
-// an administrator can change that. A retry that became due before the group's first fetch would be skipped.
-// The worker therefore sends empty probe records until the group has a stored start offset.
+// The retry topic of a share group. Moldau starts a worker at the beginning of that topic. Apache Kafka can
+// start at its end, and would skip a retry that became due before the group's first fetch. There, the worker
+// sends empty probe records until the group has a stored start offset.
 //
-// Invariant: `prepare` resolves only after the share coordinator has reported that start offset.
+// Invariant: on Apache Kafka, `prepare` resolves only after the share coordinator has reported that offset.
 
 import { createAdmin } from '../../admin/admin.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
@@ -17,11 +17,19 @@ import {
 } from '../../consumer/run/failure-writer.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import { hasQueueExtensions, queueRetention } from '../queue-retention.ts';
+import type { WorkerSupport } from '../share-membership.ts';
 
 const PROBE_INTERVAL_MS = 500;
 const MAX_PROBES = 20;
 /** How long a start offset is trusted. An administrator can delete the group's offsets, or the topic. */
 const CONFIRMED_MS = 60_000;
+
+export interface WorkerContext extends Pick<RetryTarget, 'reads'> {
+  readonly cluster: Cluster;
+  readonly group: string;
+  readonly support: WorkerSupport;
+  readonly deadLetters: () => DeadLetterProducer;
+}
 
 export class ShareRetryTarget implements RetryTarget {
   readonly topic: string;
@@ -29,21 +37,18 @@ export class ShareRetryTarget implements RetryTarget {
   readonly #cluster: Cluster;
   readonly #group: string;
   readonly #getProducer: () => DeadLetterProducer;
+  readonly #needsProbes: boolean;
   #isStopped = false;
   #preparing: Promise<void> | undefined;
   #confirmedUntil = -Infinity;
 
-  constructor(
-    cluster: Cluster,
-    group: string,
-    getProducer: () => DeadLetterProducer,
-    reads: RetryTarget['reads'],
-  ) {
+  constructor({ cluster, group, support, deadLetters, reads }: WorkerContext) {
+    this.#needsProbes = !support.supportsWorkers;
     this.reads = reads;
     this.topic = retryTopic(group);
     this.#cluster = cluster;
     this.#group = group;
-    this.#getProducer = getProducer;
+    this.#getProducer = deadLetters;
   }
 
   /** Called when the worker stops fetching. Its probes would then have no effect. */
@@ -67,6 +72,7 @@ export class ShareRetryTarget implements RetryTarget {
   async #confirm(): Promise<void> {
     const [cluster, topic] = [this.#cluster, this.topic];
     await this.create();
+    if (!this.#needsProbes) return void (this.#confirmedUntil = cluster.clock.monotonic() + CONFIRMED_MS);
     const { partitions } = (await cluster.topics([topic])).get(topic)!;
     for (let probes = 0; probes < MAX_PROBES; probes++) {
       const offsets = await createAdmin(cluster).shareGroups.offsets(this.#group);

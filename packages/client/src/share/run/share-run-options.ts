@@ -31,9 +31,18 @@ export interface JobContext extends ProcessingContext {
   readonly signal: AbortSignal;
   /**
    * Aborted when the worker starts to shut down. The handler is still allowed to finish. If it has accessed
-   * this signal and then throws, the job is released to another worker. That counts as a delivery.
+   * this signal and then throws, the job goes to another worker without using an attempt.
    */
   readonly stopSignal: AbortSignal;
+}
+
+/** A job that will not run again. */
+export interface DeadJob<R = ShareRecord> {
+  /** Undefined if the job cannot be deserialized. `error` is then a `DeserializationError` with its bytes. */
+  readonly job: Job<R> | undefined;
+  readonly error: unknown;
+  /** The number of attempts that have failed. */
+  readonly attempts: number;
 }
 
 export interface ShareRunOptions<R = ShareRecord> {
@@ -46,13 +55,16 @@ export interface ShareRunOptions<R = ShareRecord> {
   readonly concurrency?: number;
   /**
    * By default, a job has 10 attempts with a backoff from 1 s to 60 s, which spans about four minutes. It
-   * waits in this worker and keeps its lock, but other jobs run meanwhile. With a list of delays as
-   * `backoff`, it waits in the scheduler instead, and survives a restart with its attempt count.
+   * waits in the scheduler, and keeps its attempt count across restarts. If the brokers run no scheduler, as
+   * with Apache Kafka, it waits in this worker. A list of delays as `backoff` always uses a scheduler.
    */
   readonly retry?: RetryOptions | ScheduledRetryOptions;
   /**
    * Maximum duration of one handler call. The call then counts as failed, and its `signal` is aborted.
    * `Infinity` disables the limit. Default: the consumer's `maxProcessingTime`, which is 30 minutes.
+   *
+   * Up to `concurrency` calls that ignore the signal can continue beside the others. Further ones keep their
+   * slots. A retry waits for its job's earlier call, and fails if that takes another `timeout`.
    */
   readonly timeout?: number;
   /**
@@ -64,6 +76,11 @@ export interface ShareRunOptions<R = ShareRecord> {
    * (KIP-1191), unless the group has one. It receives the jobs whose workers die during their last delivery.
    */
   readonly onFailure?: OnFailure;
+  /**
+   * Called when a job has become a dead letter or was skipped, before it is acknowledged. An error is logged.
+   * The worker also logs a warning for each such job.
+   */
+  readonly onDead?: (dead: DeadJob<R>) => unknown;
   /** Stops the run gracefully: running jobs finish, and the others are released. */
   readonly signal?: AbortSignal;
   /** Maximum time that a stopping run waits for handlers. Default: 30,000. */
@@ -87,6 +104,7 @@ const RULES: OptionRules<ShareRunOptions> = {
   retry: RETRY_RULES,
   timeout: 'duration',
   onFailure: 'opaque',
+  onDead: true,
   signal: true,
   drainTimeout: 'duration',
 };
@@ -100,6 +118,8 @@ export function resolveShareRunLimits(options: ShareRunOptions, config: ShareCon
   const invalid = (message: string): Error => clientError('INVALID_ARGUMENT', message);
   checkOptions('run()', options, RULES);
   if (typeof options?.handler !== 'function') throw invalid('run() requires a `handler` function');
+  if (options.onDead !== undefined && typeof options.onDead !== 'function')
+    throw invalid(`onDead must be a function, got ${inspect(options.onDead)}`);
   const { concurrency = 1, timeout = config.maxProcessingTime, drainTimeout = 30_000 } = options;
   if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > config.maxRecords)
     throw invalid(

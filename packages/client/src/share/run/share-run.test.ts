@@ -49,13 +49,16 @@ function setUp(t: TestContext, { handler = () => {}, retry = BACKOFF, onFailure,
     owners: [],
     logger,
     deadLetters: () => ({ send }),
-    retries: Array.isArray(retry.backoff) ? retries : undefined,
+    prepare: async () => (Array.isArray(retry.backoff) ? retries : undefined),
   };
   const run = new ShareRun(
     {
       take: () => buffered.shift(),
       demand: (count) => (state.demand = count),
       finished: () => {},
+      hasWorkerSessions: () => false,
+      shed: () => {},
+      flush: async () => {},
       acknowledge: ({ raw }, type) => note(`${type} ${raw.offset}`),
       stop: () => {},
     },
@@ -90,7 +93,7 @@ function setUp(t: TestContext, { handler = () => {}, retry = BACKOFF, onFailure,
     await simulation.runFor(ms);
     return events.splice(0).join(', ');
   };
-  return { run, state, acquire, observe };
+  return { run, clock, state, acquire, observe };
 }
 
 const fail = (): never => {
@@ -184,7 +187,7 @@ test('a stop releases the jobs that wait, and gives the running ones until the d
   run.stop();
   assert.equal(
     await observe(9000),
-    '10 release 5, 10 release 1, 50 accept 2, 50 release 4, 1010 release 3, 1010 ended',
+    '10 return 5, 10 return 1, 50 accept 2, 50 return 4, 1010 return 3, 1010 ended',
   );
 });
 
@@ -195,7 +198,7 @@ test('a stopping run ends with its last job, and does not retry it', async (t) =
   });
   acquire(1);
   run.stop();
-  assert.equal(await observe(1000), '0 call 1.1, 50 release 1, 50 ended');
+  assert.equal(await observe(1000), '0 call 1.1, 50 return 1, 50 ended');
 });
 
 test('a suspect first job runs alone, and a last delivery becomes a dead letter even during a stop', async (t) => {
@@ -209,11 +212,12 @@ test('a suspect first job runs alone, and a last delivery becomes a dead letter 
   acquire(2, { deliveryCount: DELIVERY_LIMIT });
   acquire(3, { deliveryCount: 3 });
   run.stop();
-  assert.equal(await observe(10), '10 release 3, 10 dlq.g, 10 accept 2, 10 ended');
+  assert.equal(await observe(10), '10 return 3, 10 dlq.g, 10 accept 2, 10 ended');
 });
 
 test('schedules a retry with the delay of its attempt, passes on a foreign one, and skips a probe', async (t) => {
   const { acquire, observe } = setUp(t, { retry: { backoff: [1000, 2000] }, handler: fail });
+  await observe(0);
   const retry = (topic: string, attempts: number) => ({
     topic: RETRIES,
     headers: retryHeaders({ topic, partition: 0, offset: 7, timestamp: 0 }, attempts, 'failed'),
@@ -239,7 +243,7 @@ test('is stalled while a dead letter fails transiently, and stops at a permanent
   assert.deepEqual([await observe(50), run.stallReason], ['100 dlq.g, 100 accept 1', undefined]);
   state.sendErrors.push(new KafkaError('TOPIC_AUTHORIZATION_FAILED'));
   acquire(2);
-  assert.match(await observe(50), /100 release 2, 100 threw TOPIC_AUTHORIZATION_FAILED/);
+  assert.match(await observe(50), /100 return 2, 100 threw TOPIC_AUTHORIZATION_FAILED/);
 });
 
 test('is stalled once all the jobs that it may acquire wait for a retry', async (t) => {
@@ -251,4 +255,41 @@ test('is stalled once all the jobs that it may acquire wait for a retry', async 
     reasons.push(run.stallReason);
   }
   assert.deepEqual(reasons, [undefined, 'all 2 acquired jobs have failed and wait for a retry: failed']);
+});
+
+test('a running job takes over its redelivery instead of running twice', async (t) => {
+  const { acquire, observe } = setUp(t, { concurrency: 2, handler: (_offset, _call, wait) => wait(50) });
+  const held = acquire(1);
+  await observe(10);
+  held.onLost!();
+  acquire(1, { deliveryCount: 2 });
+  assert.equal(await observe(1000), '50 accept 1');
+});
+
+test('a retry waits for the call that has timed out, and fails if that call does not end', async (t) => {
+  const { acquire, observe } = setUp(t, { timeout: 50, handler: (_offset, { attempt }, wait) => attempt === 1 && wait(320) });
+  acquire(1);
+  assert.equal(await observe(1000), '0 call 1.1, 320 call 1.3, 320 accept 1');
+});
+
+test('lets the event loop turn between handlers that block it', async (t) => {
+  const order: string[] = [];
+  let blockedMs = 0;
+  const { clock, acquire, observe } = setUp(t, {
+    concurrency: 2,
+    handler(offset) {
+      blockedMs += 250;
+      order.push(`job ${offset}`);
+    },
+  });
+  t.mock.method(clock, 'monotonic', () => blockedMs);
+  const turns: (() => void)[] = [];
+  t.mock.method(clock, 'defer', (callback: () => void) => void turns.push(callback));
+  for (const offset of [1, 2, 3]) acquire(offset);
+  for (let turn = 0; turn < 3; turn++) {
+    await observe(0);
+    order.push('turn');
+    turns.shift()?.();
+  }
+  assert.equal(order.join(', '), 'job 1, turn, job 2, turn, job 3, turn');
 });

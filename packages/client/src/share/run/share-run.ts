@@ -1,23 +1,28 @@
 // Implements `shareConsumer.run()`: calls the handler for each acquired record, and acknowledges the result.
 //
-//                 ┌── returned ──────────────────────────────────────────────> accept
-//   acquired ──> running ── threw, timed out ──> waiting ── backoff ──> running again
-//                 │                 └─ no retry here ──> recovering ── retry or dead letter stored ──> accept
-//                 └── lock lost: no acknowledgement                 └─ skipped ──> reject
+//   acquired ──> ready ──> running ──┬── returned ──> accept
+//                 ^  │               ├── interrupted by a stop ──> return, which uses no attempt
+//                 │  v               └── threw, timed out ──┬──> recovering: a retry or a dead letter is stored
+//          blocked by its earlier call                      └──> waiting ──> ready, if there is no scheduler
 //
-// When the run stops, it releases the waiting and the buffered jobs, and waits for the others.
+// When the run stops, it returns the jobs that are neither running nor recovering, and waits for the others.
 //
 // Invariants:
 // - A job is accepted only after its handler has returned, or its retry or dead letter was acknowledged.
 // - A job at its last delivery does not run, and goes to `onFailure`. The broker would archive it unseen.
-// - At most `concurrency` calls count as running. A call that has timed out no longer counts.
-// - A job whose lock was lost is never acknowledged. The broker would reject the acknowledgement, and with it
-//   the others of that partition.
+// - A job has at most one unfinished call, even after a timeout or a lost lock.
+// - At most `concurrency` jobs are running. With those that have timed out, there are at most twice as many
+//   unfinished calls.
+// - A job that was in two crashes runs alone, so that a third crash counts against no other job.
+// - On Apache Kafka, a job whose lock was lost is never acknowledged. The broker would reject the
+//   acknowledgement, and with it the others of that partition.
 
+import assert from 'node:assert/strict';
 import { Fifo } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { waitAtMost } from '../../cluster/close-options.ts';
+import { isSerdeLoadError } from '../../cluster/load-serde.ts';
 import { runInHandlerScope } from '../../consumer/handler-scope.ts';
 import type { DeserializationError } from '../../consumer/record-source.ts';
 import { restoreRetry, RETRY_TOPIC_HEADER } from '../../consumer/retry-topic.ts';
@@ -32,6 +37,7 @@ import { SUSPECT_DELIVERY_COUNT } from '../share-fetch-window.ts';
 import { LastDelivery } from './last-delivery.ts';
 import type { ShareRetryTarget } from './share-retry-target.ts';
 import type { Job, ShareRunLimits, ShareRunOptions } from './share-run-options.ts';
+import { TimeSlice } from './time-slice.ts';
 
 const RETRY_DEFAULTS = { attempts: 10, initial: 1000, max: 60_000 };
 
@@ -41,6 +47,9 @@ export type AcquiredJob = { readonly held: HeldRecord } & (
   | { readonly record?: undefined; readonly error: DeserializationError }
 );
 
+/** `release` counts as a delivery, and `return` does not. */
+type JobAcknowledgement = 'accept' | 'reject' | 'release' | 'return';
+
 /** What a run needs from its consumer. */
 export interface JobSource {
   /** Returns the next buffered record, if any. */
@@ -49,30 +58,43 @@ export interface JobSource {
   demand(count: number): void;
   /** Reports a finished handler call, from which the consumer estimates how much to acquire ahead. */
   finished(startedAt: number): void;
-  acknowledge(held: HeldRecord, type: 'accept' | 'release' | 'reject'): void;
+  acknowledge(held: HeldRecord, type: JobAcknowledgement): void;
+  /** Whether returning a job is free, and a result counts even after the job's lock was lost. */
+  hasWorkerSessions(): boolean;
+  /** Stops acquiring ahead, and returns the buffered records if that is free. */
+  shed(): void;
+  /** Resolves when the acknowledgements have their results. */
+  flush(): Promise<unknown>;
   /** Stops acquiring, and releases the buffered records. */
   stop(): void;
 }
 
-export interface ShareRunContext extends FailureContext {
+export interface ShareRunContext extends Omit<FailureContext, 'retries'> {
   readonly cluster: Cluster;
   readonly group: string;
-  readonly retries: ShareRetryTarget | undefined;
+  /** Resolves once jobs may be acquired, with the retry topic if retries wait in the scheduler. */
+  readonly prepare: (stopping: AbortSignal) => Promise<ShareRetryTarget | undefined>;
   /** The objects whose `close()` must not wait for a handler that calls it. */
   readonly owners: readonly object[];
 }
 
+type JobPhase =
+  | { readonly state: 'ready' | 'blocked' | 'recovering' | 'finished' }
+  /** A suspect job, until the delivery limit is known, and then until it is alone. */
+  | { readonly state: 'checking' | 'isolating' | 'flushing' }
+  | { readonly state: 'running'; readonly call: HandlerCall }
+  | { readonly state: 'waiting'; readonly timer: Timer };
+
 interface ActiveJob {
-  readonly held: HeldRecord;
+  /** Where the job was first read. Its retries have the same origin. */
+  readonly origin: string;
+  held: HeldRecord;
   readonly record: Job | undefined;
   /** The attempts before this delivery, which only a scheduled retry has. */
   readonly earlierAttempts: number;
   attempts: number;
   lastError: string | undefined;
-  /** Set while the job is running. */
-  call: HandlerCall | undefined;
-  /** Set while the job is waiting. */
-  timer: Timer | undefined;
+  phase: JobPhase;
   isLost: boolean;
 }
 
@@ -80,24 +102,26 @@ export class ShareRun {
   readonly #source: JobSource;
   readonly #options: ShareRunOptions;
   readonly #limits: ShareRunLimits;
-  readonly #context: ShareRunContext;
+  readonly #context: ShareRunContext & { retries?: ShareRetryTarget | undefined };
   readonly #retryPolicy: RetryPolicy;
   readonly #failureHandler: FailureHandler;
   readonly #watchdog: ProcessingWatchdog<ActiveJob>;
   readonly #jobs = new Set<ActiveJob>();
-  /** The jobs whose backoff has ended. They start before new jobs. */
+  /** The job of each unfinished call, by origin. */
+  readonly #calls = new Map<string, ActiveJob>();
+  readonly #blocked = new Set<ActiveJob>();
+  readonly #timeSlice: TimeSlice;
+  /** The jobs that have waited. They start before new jobs. */
   readonly #ready = new Fifo<ActiveJob>();
   readonly #stalls = new Map<ActiveJob, string>();
   readonly #stopping = new AbortController();
   readonly #stopped = Promise.withResolvers<void>();
   readonly #drained = Promise.withResolvers<void>();
   readonly #lastDelivery: LastDelivery;
-  #isPrepared = false;
-  /**
-   * The first job is acquired alone, and a suspect one also runs alone. A job that crashes each new process
-   * then does not use up the deliveries of other jobs.
-   */
-  #first: ActiveJob | 'awaited' | 'passed' = 'awaited';
+  /** The first job is acquired alone, because it may be the one that has crashed the previous process. */
+  #acquires: 'nothing' | 'first' | 'all' = 'nothing';
+  /** The job that runs alone. No other job is admitted until its call ends. */
+  #suspect: ActiveJob | undefined;
   #running = 0;
   #failure: { readonly error: unknown } | undefined;
 
@@ -106,20 +130,28 @@ export class ShareRun {
     this.#source = source;
     this.#options = options;
     this.#limits = limits;
-    this.#context = context;
+    this.#context = { ...context };
+    this.#timeSlice = new TimeSlice(context.clock);
     this.#lastDelivery = new LastDelivery(context.cluster, context.group, options.onFailure !== 'skip');
     this.#retryPolicy = new RetryPolicy(options.retry ?? {}, context.cluster.random, RETRY_DEFAULTS);
     const onFailure = options.onFailure ?? defaultDeadLetter(this.#lastDelivery, context);
-    this.#failureHandler = new FailureHandler(onFailure, this.#retryPolicy, context);
+    this.#failureHandler = new FailureHandler(onFailure, this.#retryPolicy, this.#context);
     this.#watchdog = new ProcessingWatchdog(context.clock, limits.timeout, (job) => this.#timeOut(job));
   }
 
   /** Why the worker makes no progress, if it does not. */
   get stallReason(): string | undefined {
+    if (this.#running === 0 && this.#freeSlots === 0)
+      return `${this.#calls.size} handler calls have timed out and not ended. Make the handler obey its signal, or restart the worker.`;
     const [reason] = this.#stalls.values();
     if (reason !== undefined || this.#jobs.size - this.#running < this.#limits.maxJobs) return reason;
     const lastError = this.#jobs.values().next().value?.lastError;
     return `all ${this.#jobs.size} acquired jobs have failed and wait for a retry: ${lastError}`;
+  }
+
+  get #freeSlots(): number {
+    const { concurrency } = this.#limits;
+    return Math.min(concurrency - this.#running, 2 * concurrency - this.#calls.size);
   }
 
   /**
@@ -132,14 +164,8 @@ export class ShareRun {
     const stop = (): void => this.stop();
     signal?.addEventListener('abort', stop);
     if (signal?.aborted === true) stop();
-    this.#failureHandler.writer
-      .createRetryTopic(this.#stopping.signal)
-      .catch((error: unknown) => this.stop({ error }));
     this.startJobs();
-    void this.#lastDelivery.prepare().then(() => {
-      this.#isPrepared = true;
-      if (!this.#stopping.signal.aborted) this.startJobs();
-    });
+    this.#prepare().catch((error: unknown) => this.#stopping.signal.aborted || this.stop({ error }));
     await this.#stopped.promise;
     signal?.removeEventListener('abort', stop);
     const { drainTimeout } = this.#limits;
@@ -150,13 +176,20 @@ export class ShareRun {
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
+  async #prepare(): Promise<void> {
+    const { signal } = this.#stopping;
+    const [retries] = await Promise.all([this.#context.prepare(signal), this.#lastDelivery.prepare()]);
+    this.#context.retries = retries;
+    if (this.#acquires === 'nothing') this.#acquires = 'first';
+    if (!signal.aborted) this.startJobs();
+  }
+
   /** Starts as many jobs as the concurrency allows. The consumer calls it when records have arrived. */
   startJobs(): void {
-    const { concurrency } = this.#limits;
-    while (this.#running < concurrency && !this.#stopping.signal.aborted) {
+    while (this.#freeSlots > 0 && this.#suspect === undefined && !this.#stopping.signal.aborted) {
       const ready = this.#ready.shift();
       if (ready !== undefined) {
-        if (this.#jobs.has(ready)) this.#start(ready);
+        if (ready.phase.state === 'ready') this.#start(ready);
         continue;
       }
       const acquired = this.#source.take();
@@ -164,15 +197,16 @@ export class ShareRun {
       this.#admit(acquired);
     }
     // A fetch that was in flight can still bring records after the stop.
-    if (this.#stopping.signal.aborted) this.#stopSource();
-    else if (this.#first === 'passed') this.#source.demand(concurrency - this.#running);
-    else this.#source.demand(Number(this.#first === 'awaited' && this.#isPrepared));
+    if (this.#stopping.signal.aborted) return this.#stopSource();
+    if (this.#suspect !== undefined) return this.#isolate(this.#suspect);
+    this.#source.demand(this.#acquires === 'all' ? this.#freeSlots : Number(this.#acquires === 'first'));
   }
 
   #stopSource(): void {
     for (let acquired = this.#source.take(); acquired !== undefined; acquired = this.#source.take()) {
-      if (acquired.held.raw.deliveryCount >= SUSPECT_DELIVERY_COUNT) this.#admit(acquired);
-      else this.#source.acknowledge(acquired.held, 'release');
+      const mayBeLast = acquired.held.raw.deliveryCount >= SUSPECT_DELIVERY_COUNT;
+      if (mayBeLast && !this.#source.hasWorkerSessions()) this.#admit(acquired);
+      else this.#source.acknowledge(acquired.held, 'return');
     }
     this.#source.stop();
   }
@@ -187,21 +221,23 @@ export class ShareRun {
     this.#stopping.abort(reason);
     this.#context.retries?.stop();
     this.#stopSource();
-    for (const job of this.#ready.drain()) this.#finish(job, 'release');
     for (const job of this.#jobs) {
-      if (job.timer !== undefined) this.#finish(job, 'release');
-      else job.call?.requestStop(reason);
+      const { phase } = job;
+      if (phase.state === 'running') phase.call.requestStop(reason);
+      else if (phase.state !== 'recovering' && phase.state !== 'checking') this.#finish(job, 'return');
     }
     if (this.#jobs.size === 0) this.#drained.resolve();
     this.#stopped.resolve();
   }
 
-  /** Aborts the remaining handler calls, and releases their jobs. */
+  /** Aborts the remaining handler calls, and returns their jobs. */
   abandon(): void {
     this.stop();
     for (const job of this.#jobs) {
-      this.#endCall(job)?.abort(clientError('TIMED_OUT', 'the handler did not finish before the shutdown'));
-      this.#finish(job, 'release');
+      this.#leavePhase(job)?.abort(
+        clientError('TIMED_OUT', 'the handler did not finish before the shutdown'),
+      );
+      this.#finish(job, 'return');
     }
     this.#watchdog.close();
   }
@@ -211,65 +247,114 @@ export class ShareRun {
     // A probe of the retry topic.
     if (isRetry && !held.raw.headers.has(RETRY_TOPIC_HEADER)) return this.#source.acknowledge(held, 'accept');
     const retried = isRetry && record !== undefined ? restoreRetry(record) : undefined;
+    const first = retried?.record ?? record;
+    const origin = `${first?.topic}-${first?.partition}@${first?.offset}`;
+    if (this.#adopt(origin, held)) return;
     const job: ActiveJob = {
+      origin,
       held,
-      record: retried?.record ?? record,
+      record: first,
       earlierAttempts: retried?.attempts ?? 0,
       attempts: 0,
       lastError: retried?.lastError,
-      call: undefined,
-      timer: undefined,
+      phase: { state: 'ready' },
       isLost: false,
     };
     this.#jobs.add(job);
     held.onLost = () => this.#lose(job);
-    const isSuspect = held.raw.deliveryCount >= SUSPECT_DELIVERY_COUNT;
-    if (this.#first === 'awaited') {
-      this.#first = isSuspect && error === undefined ? job : 'passed';
+    if (this.#acquires !== 'all') {
+      this.#acquires = 'all';
       // The setup has failed if the brokers were unreachable when the run started.
       void this.#lastDelivery.prepare();
     }
     if (error !== undefined) void this.#recover(job, error);
-    else if (isSuspect) void this.#admitSuspect(job);
+    else if (held.raw.deliveryCount >= SUSPECT_DELIVERY_COUNT) void this.#admitSuspect(job);
     else this.#start(job);
+  }
+
+  /** Gives a new lock to the running job that has lost it. Returns false if there is no such job. */
+  #adopt(origin: string, held: HeldRecord): boolean {
+    const job = this.#calls.get(origin);
+    if (job?.phase.state !== 'running' || !job.isLost) return false;
+    const { raw, topic } = job.held;
+    // After a restore, the offset can belong to another record.
+    if (topic !== held.topic || raw.offset !== held.raw.offset || raw.timestamp !== held.raw.timestamp)
+      return false;
+    job.held.onLost = undefined;
+    job.held = held;
+    job.isLost = false;
+    held.onLost = () => this.#lose(job);
+    return true;
   }
 
   async #admitSuspect(job: ActiveJob): Promise<void> {
     const { deliveryCount } = job.held.raw;
+    job.phase = { state: 'checking' };
+    this.#suspect = job;
     const isLast = deliveryCount >= (await this.#lastDelivery.prepare());
     if (!this.#jobs.has(job)) return this.startJobs();
     if (isLast) {
-      const message = `the job has no result after ${deliveryCount - 1} deliveries, because its workers crashed, stopped or lost its lock`;
-      await this.#recover(job, clientError('ABORTED', message));
-    } else if (this.#stopping.signal.aborted) this.#finish(job, 'release');
-    else this.#ready.push(job);
+      const message = `the job has no result after ${deliveryCount - 1} deliveries, because its workers crashed or lost its lock`;
+      void this.#recover(job, clientError('ABORTED', message));
+    } else if (this.#stopping.signal.aborted) this.#finish(job, 'return');
+    else job.phase = { state: 'isolating' };
     this.startJobs();
   }
 
+  /** Starts the suspect job once the other calls have ended and the broker has their results. */
+  #isolate(job: ActiveJob): void {
+    this.#source.shed();
+    this.#source.demand(0);
+    if (job.phase.state !== 'isolating' || this.#running > 0 || this.#freeSlots === 0) return;
+    job.phase = { state: 'flushing' };
+    void this.#source.flush().then(() => job.phase.state === 'flushing' && this.#start(job));
+  }
+
   #start(job: ActiveJob): void {
+    if (this.#calls.has(job.origin)) {
+      job.phase = { state: 'blocked' };
+      this.#blocked.add(job);
+      return this.#watchdog.begin(job);
+    }
+    assert(this.#freeSlots > 0, 'a job starts without a free slot');
     this.#running++;
     job.attempts++;
-    job.call = new HandlerCall(job.earlierAttempts + job.attempts, job.lastError);
-    this.#watchdog.begin(job);
-    void this.#process(job, job.call);
+    const call = new HandlerCall(job.earlierAttempts + job.attempts, job.lastError);
+    job.phase = { state: 'running', call };
+    this.#calls.set(job.origin, job);
+    void this.#process(job, call);
   }
 
   async #process(job: ActiveJob, call: HandlerCall): Promise<void> {
     // Yield first, so that a handler never runs synchronously inside `startJobs()`.
-    await Promise.resolve();
+    let turn: Promise<void> | undefined = Promise.resolve();
+    for (; turn !== undefined; turn = this.#timeSlice.yieldIfNeeded()) await turn;
     const startedAt = this.#context.clock.monotonic();
+    const isCalled = job.phase.state === 'running' && !job.isLost;
     let failure: { readonly error: unknown } | undefined;
     try {
-      await this.#invoke(job.record!, call);
+      if (isCalled) {
+        this.#watchdog.begin(job);
+        await this.#invoke(job.record!, call);
+      }
     } catch (error) {
       failure = { error };
     }
-    if (job.call !== call) return;
-    this.#endCall(job);
-    this.#source.finished(startedAt);
-    if (failure === undefined) this.#finish(job, 'accept');
-    else if (call.interrupted) this.#finish(job, 'release');
-    else this.#fail(job, failure.error);
+    this.#calls.delete(job.origin);
+    if (job.phase.state === 'running') {
+      this.#leavePhase(job);
+      this.#source.finished(startedAt);
+      // A handler that has seen its signal can have returned before it was done.
+      if (!isCalled || call.sawAbort) this.#finish(job, 'return');
+      else if (failure === undefined) this.#finish(job, 'accept');
+      else if (call.interrupted) this.#finish(job, 'return');
+      else this.#fail(job, failure.error);
+    }
+    for (const blocked of this.#blocked) {
+      if (blocked.origin !== job.origin) continue;
+      this.#leavePhase(blocked);
+      this.#ready.push(blocked);
+    }
     this.startJobs();
   }
 
@@ -282,24 +367,28 @@ export class ShareRun {
     return runInHandlerScope(owners, () => processChannel.tracePromise(invoke, trace));
   }
 
-  /** Returns the job's call, if it was running. Its result is ignored from now on. */
-  #endCall(job: ActiveJob): HandlerCall | undefined {
-    const { call } = job;
-    if (call === undefined) return undefined;
-    job.call = undefined;
-    if (this.#first === job) this.#first = 'passed';
-    this.#running--;
+  /** Makes the job `ready`. Returns its call, if it was running. That call's result is ignored from now on. */
+  #leavePhase(job: ActiveJob): HandlerCall | undefined {
+    const { phase } = job;
+    job.phase = { state: 'ready' };
+    if (this.#suspect === job) this.#suspect = undefined;
     this.#watchdog.end(job);
-    return call;
+    if (phase.state === 'blocked') this.#blocked.delete(job);
+    if (phase.state === 'waiting') phase.timer.cancel();
+    if (phase.state !== 'running') return undefined;
+    this.#running--;
+    return phase.call;
   }
 
   #timeOut(job: ActiveJob): void {
-    const call = this.#endCall(job);
-    if (call === undefined) return;
+    if (job.phase.state !== 'running' && job.phase.state !== 'blocked') return;
+    const call = this.#leavePhase(job);
+    if (call === undefined) job.attempts++;
     const { topic, partition, offset } = job.record!;
-    const message = `the handler did not finish within ${this.#limits.timeout} ms`;
+    const subject = call === undefined ? "the job's earlier call" : 'the handler';
+    const message = `${subject} did not finish within ${this.#limits.timeout} ms`;
     const error = clientError('TIMED_OUT', message, { topic, partition, offset });
-    call.abort(error);
+    call?.abort(error);
     this.#fail(job, error);
     this.startJobs();
   }
@@ -309,33 +398,50 @@ export class ShareRun {
     job.isLost = true;
     const { topic, partition, raw } = job.held;
     const details = { topic, partition: partition.partition, offset: raw.offset };
-    // A running call keeps its slot until it ends.
-    if (job.call === undefined) this.#finish(job, 'release');
-    else
-      job.call.abort(clientError('ABORTED', "the job's lock was lost, so it will be redelivered", details));
+    if (job.phase.state !== 'running') {
+      this.#finish(job, 'return');
+      // The consumer is in the middle of updating its records.
+      return queueMicrotask(() => this.startJobs());
+    }
+    const { logger, group } = this.#context;
+    logger.warn(
+      { event: 'consumer.job_lock_lost', group, ...details },
+      'running job has lost its lock, so it can run twice',
+    );
+    // The call keeps its slot until it ends.
+    job.phase.call.abort(
+      clientError('ABORTED', "the job's lock was lost, so it will be redelivered", details),
+    );
   }
 
   #fail(job: ActiveJob, error: unknown): void {
-    if (job.isLost) return this.#finish(job, 'release');
+    if (job.isLost) return this.#finish(job, 'return');
+    if (this.#context.retries !== undefined && !isSerdeLoadError(error))
+      return void this.#recover(job, error);
     job.lastError = describeError(error).message;
     let delay: number | undefined;
     try {
-      delay = this.#retryPolicy.nextDelay(error, job.attempts);
+      const policy = this.#retryPolicy.with(this.#context.hooks?.retryOf(job.held.raw.headers));
+      // Without a scheduler, a job's own list of delays also waits here.
+      delay = isSerdeLoadError(error) ? policy.nextDelay(error, job.attempts) : policy.scheduledDelay(error, job.attempts);
     } catch (thrown) {
-      this.#finish(job, 'release');
+      this.#finish(job, 'return');
       return this.stop({ error: thrown });
     }
     if (delay === undefined) return void this.#recover(job, error);
-    if (this.#stopping.signal.aborted) return this.#finish(job, 'release');
+    if (this.#stopping.signal.aborted) return this.#finish(job, 'return');
     this.#failureHandler.publish('retry', job.record!, job.earlierAttempts + job.attempts, { delay, error });
-    job.timer = this.#context.clock.setTimer(delay, () => {
-      job.timer = undefined;
+    const timer = this.#context.clock.setTimer(delay, () => {
+      job.phase = { state: 'ready' };
       this.#ready.push(job);
       this.startJobs();
     });
+    job.phase = { state: 'waiting', timer };
   }
 
   async #recover(job: ActiveJob, error: unknown): Promise<void> {
+    this.#leavePhase(job);
+    job.phase = { state: 'recovering' };
     const { topic, partition, raw } = job.held;
     const bytes = { ...raw, topic, partition: partition.partition };
     try {
@@ -349,21 +455,36 @@ export class ShareRun {
           void (reason === undefined ? this.#stalls.delete(job) : this.#stalls.set(job, reason)),
       });
       if (outcome === 'stopped') throw error;
+      if (outcome === 'dead-lettered' || outcome === 'skipped') await this.#reportDead(job, error);
       this.#finish(job, outcome === 'skipped' ? 'reject' : 'accept');
     } catch (failure) {
-      this.#finish(job, 'release');
+      this.#finish(job, failure === error ? 'release' : 'return');
       const isCanceled = failure !== error && failure instanceof KafkaError && failure.code === 'CLOSED';
       this.stop(isCanceled && this.#stopping.signal.aborted ? undefined : { error: failure });
     }
   }
 
+  async #reportDead({ record, earlierAttempts, attempts }: ActiveJob, error: unknown): Promise<void> {
+    const { logger, group, owners } = this.#context;
+    try {
+      await runInHandlerScope(
+        owners,
+        async () =>
+          void (await this.#options.onDead?.({ job: record, error, attempts: earlierAttempts + attempts })),
+      );
+    } catch (err) {
+      logger.warn({ event: 'consumer.on_dead_failed', group, err }, 'callback for a dead job failed');
+    }
+  }
+
   /** Does nothing if the job has already finished. */
-  #finish(job: ActiveJob, type: 'accept' | 'release' | 'reject'): void {
+  #finish(job: ActiveJob, type: JobAcknowledgement): void {
     if (!this.#jobs.delete(job)) return;
-    if (this.#first === job) this.#first = 'passed';
-    job.timer?.cancel();
+    this.#leavePhase(job);
+    job.phase = { state: 'finished' };
     job.held.onLost = undefined;
-    if (!job.isLost) this.#source.acknowledge(job.held, type);
+    if (!job.isLost || (type === 'accept' && this.#source.hasWorkerSessions()))
+      this.#source.acknowledge(job.held, type);
     if (this.#jobs.size === 0 && this.#stopping.signal.aborted) this.#drained.resolve();
   }
 }

@@ -12,6 +12,7 @@ import {
   type ShareFetchResponse,
   type PartitionData,
   type ShareFetchableTopicResponse,
+  readRecordClaim,
   readForgottenTopic,
   writeLeaderIdAndEpochField,
   writeAcquiredRecords,
@@ -50,6 +51,7 @@ function* readShareFetchRequest(r: Reader, v: number): Generator<undefined, Shar
     ),
     trimsBatches: false,
     maxIdleWaitMs: 0,
+    isWorker: false,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -64,6 +66,10 @@ function* readShareFetchRequest(r: Reader, v: number): Generator<undefined, Shar
         if (!(v >= 2)) throw r.misplacedTag('maxIdleWaitMs', v);
         m.maxIdleWaitMs = r.int32('maxIdleWaitMs');
         r.expectTagEnd(end, 'maxIdleWaitMs');
+        break;
+      case 12:
+        m.isWorker = r.bool('isWorker');
+        r.expectTagEnd(end, 'isWorker');
         break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
@@ -94,8 +100,20 @@ function* readFetchPartition(r: Reader, v: number): Generator<undefined, FetchPa
       r.compactArrayLength('acknowledgementBatches', 18),
       'acknowledgementBatches',
     ),
+    claims: [],
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 12:
+        m.claims = yield* readArray(r, v, readRecordClaim, r.compactArrayLength('claims', 16), 'claims');
+        r.expectTagEnd(end, 'claims');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 

@@ -12,7 +12,7 @@ import {
 } from '../share-group-heartbeat.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
-import { readUnknownTags } from '../../codec.ts';
+import { countUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { IncrementalCodec } from '../../incremental.ts';
 import { readElementsOrNull, writeArray } from '../../incremental.ts';
@@ -35,8 +35,20 @@ function* readShareGroupHeartbeatRequest(
       r.compactNullableArrayLength('subscribedTopicNames', 1),
       (n) => r.stringArray(n, 'subscribedTopicNames', true),
     ),
+    workerRetryTopic: '',
   };
-  readUnknownTags(r, m);
+  for (let count = r.tagCount(); count > 0; count--) {
+    const tag = r.uvarint('tag');
+    const end = r.tagEnd('tag');
+    switch (tag) {
+      case 12:
+        m.workerRetryTopic = r.compactString('workerRetryTopic');
+        r.expectTagEnd(end, 'workerRetryTopic');
+        break;
+      default:
+        m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
+    }
+  }
   return m;
 }
 
@@ -57,7 +69,34 @@ function* writeShareGroupHeartbeatResponse(
     w.int8(1, 'assignment');
     yield* writeAssignmentField(w, m.assignment, v, 'assignment');
   }
-  w.unknownTags(m.unknownTaggedFields);
+  const unknown = m.unknownTaggedFields;
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [12, 13, 14]);
+  const has12 = m.supportsWorkers;
+  if (has12) count++;
+  const has13 = m.hasScheduler;
+  if (has13) count++;
+  const has14 = m.allowsRetryTopic;
+  if (has14) count++;
+  w.uvarint(count);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 12);
+  if (has12) {
+    const tag = w.beginTag(12);
+    w.bool(m.supportsWorkers, 'supportsWorkers');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 12, 13);
+  if (has13) {
+    const tag = w.beginTag(13);
+    w.bool(m.hasScheduler, 'hasScheduler');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 13, 14);
+  if (has14) {
+    const tag = w.beginTag(14);
+    w.bool(m.allowsRetryTopic, 'allowsRetryTopic');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 14, Infinity);
 }
 
 function* writeAssignment(w: Writer, m: Assignment, v: number): Generator<undefined, void> {
