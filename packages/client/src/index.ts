@@ -102,6 +102,7 @@ export type { ProcessingContext, RunOptions, WatchdogOptions } from './consumer/
 export type { ShareConsumer } from './share/share-consumer.ts';
 export type { ShareConsumerOptions } from './share/share-options.ts';
 export type { DeadJob, Job, JobContext, ShareRunOptions } from './share/run/share-run-options.ts';
+export { threadHandler } from './share/run/thread-handler.ts';
 export type { ShareRecord } from './share/share-record.ts';
 
 export { queue, type AddedJob, type Queue, type QueueOptions } from './queue/queue.ts';

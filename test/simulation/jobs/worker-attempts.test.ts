@@ -9,7 +9,8 @@ import { createQueue, fail, jobs, range, startWorker } from './worker-fixture.ts
 type Worker = ReturnType<typeof startWorker>;
 
 const sorted = (values: Iterable<number>): number[] => [...values].toSorted((a, b) => a - b);
-const started = (workers: readonly Worker[]): number[] => sorted(workers.flatMap((worker) => worker.values()));
+const started = (workers: readonly Worker[]): number[] =>
+  sorted(workers.flatMap((worker) => worker.values()));
 
 test('a new group runs earlier jobs and no aborted one, unless its configs say otherwise', () =>
   simulate({}, async (world) => {
@@ -25,7 +26,10 @@ test('a new group runs earlier jobs and no aborted one, unless its configs say o
     });
     await assert.rejects(aborted, /rolled back/);
     await world.sleep(3 * SECOND);
-    assert.deepEqual(workers.map((worker) => worker.values()), [[0, 1], [2]]);
+    assert.deepEqual(
+      workers.map((worker) => worker.values()),
+      [[0, 1], [2]],
+    );
   }));
 
 for (const [kind, config] of [
@@ -48,7 +52,10 @@ for (const [kind, config] of [
       }
       const { calls } = startWorker(world, () => {});
       await world.until(MINUTE, () => calls.length > 0);
-      assert.deepEqual(calls.map(({ job, context }) => [job.deliveryCount, context.attempt]), [[1, failures + 1]]);
+      assert.deepEqual(
+        calls.map(({ job, context }) => [job.deliveryCount, context.attempt]),
+        [[1, failures + 1]],
+      );
     }));
 
 async function restartBrokers(world: World): Promise<void> {
@@ -129,11 +136,16 @@ test('a healthy job does not wait for the retries of 600 failing ones', () =>
 test('slow jobs that follow quick ones spread evenly', () =>
   simulate({}, async (world) => {
     const queue = await createQueue(world, []);
-    const workers = range(3).map(() => startWorker(world, ({ job }, sleep) => job.value >= 600 && sleep(10 * SECOND)));
+    const workers = range(3).map(() =>
+      startWorker(world, ({ job }, sleep) => job.value >= 600 && sleep(10 * SECOND)),
+    );
     await world.sleep(3 * SECOND);
     await queue.send(range(609));
     await world.sleep(28 * SECOND);
-    assert.deepEqual(workers.map((worker) => worker.values().filter((value) => value >= 600).length), [3, 3, 3]);
+    assert.deepEqual(
+      workers.map((worker) => worker.values().filter((value) => value >= 600).length),
+      [3, 3, 3],
+    );
   }));
 
 test('a job that kills busy workers dies alone', () =>
@@ -184,5 +196,8 @@ test('a dead job causes a callback and a warning, even if the callback throws', 
     });
     await world.sleep(10 * SECOND);
     assert.deepEqual([dead, await queue.lag()], [[[7, 'Error: typo', 2]], 0]);
-    assert.match(emitWarning.mock.calls.map((call) => String(call.arguments[0])).join(), /dead-letter topic.*typo.*pager is down/);
+    assert.match(
+      emitWarning.mock.calls.map((call) => String(call.arguments[0])).join(),
+      /dead-letter topic.*typo.*pager is down/,
+    );
   }));

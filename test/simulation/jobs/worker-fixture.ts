@@ -1,6 +1,13 @@
 // A topic of numbered jobs and its workers, for the scenarios of `shareConsumer.run()`.
 
-import { type Job, type JobContext, json, type ShareRecord, type ShareRunOptions, topic } from '@moldau/client';
+import {
+  type Job,
+  type JobContext,
+  json,
+  type ShareRecord,
+  type ShareRunOptions,
+  topic,
+} from '@moldau/client';
 import type { World } from '../world.ts';
 
 export const jobs = topic('jobs', { value: json<number>() });
@@ -64,4 +71,3 @@ export const range = (length: number): number[] => Array.from({ length }, (_, in
 export const fail = (message: string): never => {
   throw new Error(message);
 };
-

@@ -93,7 +93,9 @@ test('idle workers get the jobs of a partition that is assigned to a busy worker
     const queue = await createQueue(world, [], 8);
     const workers = range(4).map(() => startWorker(world, (_, sleep) => sleep(MINUTE)));
     await world.sleep(20 * SECOND);
-    assert.ok(workers.every(({ consumer }) => consumer.assignment.filter((each) => each.topic === 'jobs').length < 4));
+    assert.ok(
+      workers.every(({ consumer }) => consumer.assignment.filter((each) => each.topic === 'jobs').length < 4),
+    );
     await queue.send(range(8));
     await world.sleep(5 * SECOND);
     assert.deepEqual(

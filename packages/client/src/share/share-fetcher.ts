@@ -146,7 +146,11 @@ export class ShareFetcher {
     for (const id of [...byLeader.keys(), ...claims.keys()]) this.#getOrCreateSession(id);
     for (const broker of this.#brokers.values()) {
       if (broker.isIdle)
-        broker.interruptUnless(this.#wantsOnlyRecords(broker, now) && !claims.has(broker.id) ? (byLeader.get(broker.id) ?? []) : []);
+        broker.interruptUnless(
+          this.#wantsOnlyRecords(broker, now) && !claims.has(broker.id)
+            ? (byLeader.get(broker.id) ?? [])
+            : [],
+        );
       if (broker.busy || this.#brokerBackoff.isBackingOff(broker.id, now)) continue;
       const requested = byLeader.get(broker.id) ?? [];
       const claimed = claims.get(broker.id) ?? [];

@@ -148,7 +148,9 @@ function shareFetch(
           : [
               {
                 topicId: m.shareTopicId,
-                partitions: [{ partitionIndex: 0, acknowledgementBatches: acknowledgements(acks), claims: [] }],
+                partitions: [
+                  { partitionIndex: 0, acknowledgementBatches: acknowledgements(acks), claims: [] },
+                ],
               },
             ],
       ...fields,

@@ -267,7 +267,10 @@ test('a running job takes over its redelivery instead of running twice', async (
 });
 
 test('a retry waits for the call that has timed out, and fails if that call does not end', async (t) => {
-  const { acquire, observe } = setUp(t, { timeout: 50, handler: (_offset, { attempt }, wait) => attempt === 1 && wait(320) });
+  const { acquire, observe } = setUp(t, {
+    timeout: 50,
+    handler: (_offset, { attempt }, wait) => attempt === 1 && wait(320),
+  });
   acquire(1);
   assert.equal(await observe(1000), '0 call 1.1, 320 call 1.3, 320 accept 1');
 });

@@ -423,7 +423,9 @@ export class ShareRun {
     try {
       const policy = this.#retryPolicy.with(this.#context.hooks?.retryOf(job.held.raw.headers));
       // Without a scheduler, a job's own list of delays also waits here.
-      delay = isSerdeLoadError(error) ? policy.nextDelay(error, job.attempts) : policy.scheduledDelay(error, job.attempts);
+      delay = isSerdeLoadError(error)
+        ? policy.nextDelay(error, job.attempts)
+        : policy.scheduledDelay(error, job.attempts);
     } catch (thrown) {
       this.#finish(job, 'return');
       return this.stop({ error: thrown });
