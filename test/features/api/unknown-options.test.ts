@@ -108,6 +108,7 @@ void describe('@moldau/client', () => {
         'uuid',
       ),
       custom: [[BAD]],
+      threadHandler: NO_OPTIONS,
       ...withoutOptions('nullable', 'murmur2', 'seconds', 'minutes', 'hours', 'days', 'Results'),
       ...withoutOptions('MoldauError', 'KafkaError', 'PermanentError', 'SerdeNotReadyError'),
       ...withoutOptions('formatLogEvent', 'DeserializationError', 'ItemErrors', 'UnacknowledgedRecords'),
