@@ -74,7 +74,7 @@ const FATAL_WRITE_ERRORS: ReadonlySet<ErrorCode> = new Set([
 const DEAD_LETTER_RETRY_MS = 1000;
 const MAX_DEAD_LETTER_RETRY_MS = 10_000;
 
-/** How long after an acquisition a worker's locks are stored. Quick jobs are done by then, and cost no write. */
+/** How long after an acquisition a worker's locks are stored. Quick jobs are done by then. */
 const STORE_LOCKS_MS = 100;
 
 export class SharePartition implements PartitionWaiter {
@@ -185,7 +185,7 @@ export class SharePartition implements PartitionWaiter {
     return acquired;
   }
 
-  /** Stores a worker's locks soon, so that the next leader does not give its running jobs to other members. */
+  /** Stores a worker's locks soon, so that the next leader gives its jobs to no other member. */
   storeLocksOf(memberId: string): void {
     this.#unstoredHolders.add(memberId);
     this.#storeLocksTimer.setTo(this.#options.clock.monotonic() + STORE_LOCKS_MS);
@@ -206,7 +206,7 @@ export class SharePartition implements PartitionWaiter {
     return end?.epoch === leaderEpoch && offset < Math.min(end.endOffset, this.partition.highWatermark);
   }
 
-  /** Makes a worker's records available without counting their deliveries, except for the offsets in `kept`. */
+  /** Makes a worker's records available without counting a delivery, except for the `kept` offsets. */
   async returnRecords(memberId: string, kept: readonly number[] = []): Promise<void> {
     const held = withoutOffsets(this.#state.heldBy(new Set([memberId])), kept);
     await this.acknowledge(

@@ -29,45 +29,16 @@ import {
 import { scanCompleteBatches } from '../consumer/fetch/batch-scan.ts';
 import { LazyHeaders, NO_HEADERS } from '../consumer/fetch/fetched-record.ts';
 import { clientError } from '../errors/kafka-error.ts';
-import type { Headers } from '../record.ts';
-import type { AcknowledgeType } from './acknowledgements.ts';
-import type { ShareBrokerSession } from './share-broker-session.ts';
+import type { HeldRecord, RawAcquiredRecord, ShareBrokerSession } from './share-broker-session.ts';
 import { type SharePartition, sharePartitionKey } from './share-session.ts';
 
-/** An acquired record before deserialization. */
-export interface RawAcquiredRecord {
-  readonly offset: number;
-  readonly timestamp: number;
-  readonly key: Uint8Array | null;
-  readonly value: Uint8Array | null;
-  readonly headers: Headers;
-  readonly leaderEpoch: number;
-  readonly deliveryCount: number;
-}
+export type { HeldRecord };
 
 /**
  * Maximum plausible number of acquired records in one partition's response. A broker locks at most a few
  * thousand records per partition.
  */
 const MAX_ACQUIRED = 1_000_000;
-
-export interface HeldRecord {
-  readonly topic: string;
-  readonly partition: SharePartition;
-  /** The session that holds the lock. A claim can move it to a new leader. */
-  broker: ShareBrokerSession;
-  readonly raw: RawAcquiredRecord;
-  /** Monotonic time at which the acquisition lock expires, in ms. */
-  lockedUntil: number;
-  /** `processing` lasts until the loop that received the record acknowledges it or asks for more. */
-  state: 'buffered' | 'processing' | 'delivered' | 'dropped';
-  /** Monotonic time at which the record was handed to the application, in ms. */
-  deliveredAt: number;
-  /** The record's final acknowledgement, once the application has given it. */
-  acknowledgement?: AcknowledgeType | undefined;
-  /** Called if the lock ends before the record is acknowledged. */
-  onLost?: (() => void) | undefined;
-}
 
 /** How long a consumer keeps the locks of its records. */
 export interface LockLimits {

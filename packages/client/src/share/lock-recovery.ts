@@ -76,7 +76,7 @@ export class LockRecovery {
     return [...this.#inDoubt.keys()];
   }
 
-  /** Applies the response to a claim. Returns the acknowledged records that need no acknowledgement any more. */
+  /** Applies the response to a claim. Returns the acknowledged records that were not granted. */
   resolve(
     broker: ShareBrokerSession,
     claimed: readonly HeldRecord[],

@@ -30,11 +30,40 @@ import {
 } from '@moldau/protocol/messages/share-fetch';
 import type { BrokerResponse, Cluster, DedicatedConnectionKey } from '../cluster/cluster.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
+import type { Headers } from '../record.ts';
 import { Acknowledgements, type AcknowledgeType } from './acknowledgements.ts';
 import { alignedDelay } from './aligned-delay.ts';
-import type { HeldRecord } from './held-records.ts';
 import type { ShareConsumerConfig } from './share-options.ts';
 import { sharePartitionKey, ShareSession, type SharePartition } from './share-session.ts';
+
+/** An acquired record before deserialization. */
+export interface RawAcquiredRecord {
+  readonly offset: number;
+  readonly timestamp: number;
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers: Headers;
+  readonly leaderEpoch: number;
+  readonly deliveryCount: number;
+}
+
+export interface HeldRecord {
+  readonly topic: string;
+  readonly partition: SharePartition;
+  /** The session that holds the lock. A claim can move it to a new leader. */
+  broker: ShareBrokerSession;
+  readonly raw: RawAcquiredRecord;
+  /** Monotonic time at which the acquisition lock expires, in ms. */
+  lockedUntil: number;
+  /** `processing` lasts until the loop that received the record acknowledges it or asks for more. */
+  state: 'buffered' | 'processing' | 'delivered' | 'dropped';
+  /** Monotonic time at which the record was handed to the application, in ms. */
+  deliveredAt: number;
+  /** The record's final acknowledgement, once the application has given it. */
+  acknowledgement?: AcknowledgeType | undefined;
+  /** Called if the lock ends before the record is acknowledged. */
+  onLost?: (() => void) | undefined;
+}
 
 /** One partition's data from a ShareFetch response. */
 export interface ShareFetchResult extends SharePartition {

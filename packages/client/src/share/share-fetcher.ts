@@ -410,7 +410,7 @@ export class ShareFetcher {
       const records = readAcquiredRecords(concatRecords(data.records), data.acquiredRecords, (offset) =>
         broker.add(partition, offset, 'gap'),
       ).filter(
-        // A worker can finish a job after its lock has expired, and the fetch in flight then acquires it again.
+        // The fetch in flight can acquire a job again that has finished after its lock expired.
         ({ offset, deliveryCount }) =>
           deliveryCount === 1 || !this.#held.hasWorkerSessions || !broker.isPending(partition, offset),
       );

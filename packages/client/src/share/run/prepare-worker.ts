@@ -1,7 +1,7 @@
 // Prepares a worker that has joined its group, before it acquires a job.
 //
 //                  a new group's defaults                retries wait
-//   Moldau         come with the worker's session        in the scheduler, if the worker may use its retry topic
+//   Moldau         come with the worker's session        in the scheduler, if the ACLs allow it
 //   Apache Kafka   are set as group configs, if allowed  in the worker, unless `backoff` is a list
 //
 // Invariant: a retry is scheduled only if the broker runs a scheduler, or the application has asked for it.

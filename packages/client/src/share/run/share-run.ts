@@ -2,7 +2,7 @@
 //
 //   acquired ──> ready ──> running ──┬── returned ──> accept
 //                 ^  │               ├── interrupted by a stop ──> return, which uses no attempt
-//                 │  v               └── threw, timed out ──┬──> recovering: a retry or a dead letter is stored
+//                 │  v               └── threw, timed out ──┬──> recovering: stores a retry or dead letter
 //          blocked by its earlier call                      └──> waiting ──> ready, if there is no scheduler
 //
 // When the run stops, it returns the jobs that are neither running nor recovering, and waits for the others.
@@ -367,7 +367,7 @@ export class ShareRun {
     return runInHandlerScope(owners, () => processChannel.tracePromise(invoke, trace));
   }
 
-  /** Makes the job `ready`. Returns its call, if it was running. That call's result is ignored from now on. */
+  /** Makes the job `ready`. Returns its call, if it was running. That call's result is then ignored. */
   #leavePhase(job: ActiveJob): HandlerCall | undefined {
     const { phase } = job;
     job.phase = { state: 'ready' };
