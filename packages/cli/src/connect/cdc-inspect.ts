@@ -64,10 +64,10 @@ export function addCdcInspect(cdc: Command): void {
     .summary('print TypeScript types for the rows of the tables')
     .description('Print TypeScript types for the rows of cdcTable(). It needs only the database.')
     .addOption(
-      new Option('--longs <type>', "the type of Avro's 64-bit integers (default: bigint)").choices([
-        'bigint',
-        'number',
-      ]),
+      new Option(
+        '--longs <type>',
+        'the type of 64-bit integers; with JSON, only of those beyond 2^53 (default: bigint)',
+      ).choices(['bigint', 'number']),
     )
     .addHelpText('after', '\nExample:\n  moldau cdc types postgres://localhost/shop > rows.ts')
     .action(commandAction(runTypes));

@@ -14,6 +14,7 @@ import { backdateByHeader, backdateTimeZero } from '../time/backdating.ts';
 import { toMermaid } from '../topology/mermaid.ts';
 import { type Node, PROCESSOR_STORE_KIND, type Source } from '../topology/node.ts';
 import { isAmbiguousFormat } from '../topology/topology.ts';
+import { changeEventJson } from './change-event-json.ts';
 import {
   backdateEvent,
   backdateTimedEvent,
@@ -98,8 +99,10 @@ export class Builder implements TopologyBuilder {
     checkFunction('`key`', options.key);
     const graph = this.#graph;
     const typed = typeof topic === 'string' ? { name: topic, value: json() } : topic;
+    const { value: serde } = typed as AnyTopic;
+    const value = serde === json() ? changeEventJson : serde;
     // The connector's keys are structs whose bytes depend on its converter, so the rows are repartitioned.
-    const events = { ...typed, key: nullable(bytes()) } as AnyTopic;
+    const events = { ...typed, key: nullable(bytes()), value } as AnyTopic;
     const keyOf = options.key as (row: object) => unknown;
     const timestamp = readChangeTime(keyOf, readEventTime('table', options.timestamp));
     const backdate = options.timestamp === undefined ? backdateEvent : backdateTimedEvent;

@@ -54,6 +54,49 @@ it('fails on a truncation and on a value that is not a change event', async () =
   await assert.rejects(createDriver().send({ id: 1 }), /not a change event/);
 });
 
+const texts = topic(events.name, { key: string(), value: string() });
+
+it('keeps the digits of integers beyond 2^53 in rows, deletes, tombstones and former keys', async () => {
+  for (const input of [events.name, events]) {
+    const driver = testDriver();
+    const rows = driver.cdcTable(input, { key: (row: { id: bigint }) => row.id });
+    const send = (id: bigint, value: string | null, headers = {}) =>
+      driver.send(texts, { key: `{"id":${id}}`, value, headers });
+    const kept = 2n ** 60n;
+    for (let id = kept; id < kept + 4n; id++)
+      await send(id, `{"op":"c","after":{"id":${id},"list":[1,-9007199254740993],"float":1e+20}}`);
+    await send(kept + 1n, `{"payload":{"op":"d","before":{"id":${kept + 1n}}}}`);
+    await send(kept + 2n, null);
+    await send(kept + 3n, null, { '__moldau.keyvalues': `[{"id":${kept + 3n}}]` });
+    const stored: object[] = [];
+    for await (const { value } of rows.range()) stored.push(value);
+    assert.deepEqual(stored, [{ id: kept, list: [1, -9_007_199_254_740_993n], float: 1e20 }]);
+  }
+});
+
+it('fails on a key that would merge rows, or keep a deleted one', async () => {
+  const send = (key: (row: Record<string, unknown>) => unknown, value: string) => {
+    const driver = testDriver();
+    driver.cdcTable(texts.name, { key });
+    return driver.send(texts, { key: '{"id":0}', value });
+  };
+  const insert = '{"op":"c","after":{"id":9007199254740993,"code":"a"}}';
+  const deletion = '{"op":"d","before":{"id":0,"code":""}}';
+  await assert.rejects(
+    send((row) => Number(row.id), insert),
+    /can be rounded/,
+  );
+  await assert.rejects(
+    send((row) => [row.code, row.renamed], insert),
+    /with the columns id, code/,
+  );
+  await assert.rejects(
+    send((row) => row.code, deletion),
+    /only the columns id,/,
+  );
+  await send((row) => row.id, deletion);
+});
+
 const clicks = topic('clicks', { key: json<number>(), value: json<number>() });
 
 function createJoin(options: { timestamp?: () => number }) {

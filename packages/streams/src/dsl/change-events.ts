@@ -6,6 +6,7 @@ import type { Combine, TableNode } from '../operators/tables.ts';
 import type { RowMapping } from '../state/omitted-fields.ts';
 import { backdateTimeZero, readBackdating, withBackdating } from '../time/backdating.ts';
 import type { Backdate, Backdating, Forward, Source, TaskContext } from '../topology/node.ts';
+import { hasLargeNumber, parseExactJson } from './change-event-json.ts';
 
 /** PostgreSQL omits a large (TOASTed) value from an update that has not changed it. */
 const UNAVAILABLE = '__debezium_unavailable_value';
@@ -15,7 +16,8 @@ const UNAVAILABLE_BASE64 = UNAVAILABLE_BYTES.toString('base64');
 const DELETE_HEADER = '__moldau.delete';
 /** On the delete of a key that a migration has replaced: that key and the row's new one, as a JSON array. */
 const KEY_VALUES_HEADER = '__moldau.keyvalues';
-const TEXT = new TextDecoder();
+/** In a delete event, the values of the required columns that PostgreSQL has not sent. */
+const STAND_INS = new Set<unknown>([0, '', '00000000-0000-0000-0000-000000000000']);
 
 interface ChangeEvent {
   readonly op?: unknown;
@@ -36,28 +38,32 @@ export function readChangeEvents(
 ): Forward {
   /** The record key of the previous event, if that was a deletion. */
   let deletedKey: unknown;
-  const applyEvent = (event: ChangeEvent, timestamp: number): void => {
+  const applyEvent = (recordKey: unknown, event: ChangeEvent, timestamp: number): void => {
     if (event.op === 't')
       throw new TypeError('the table was truncated, and the event does not name the deleted rows');
     const row = rowOf(event);
     if (typeof row !== 'object' || row === null)
       throw new TypeError('the value is not a change event with `op`, `before` and `after`');
-    const key = keyOf(row) ?? null;
-    if (key === null)
-      throw new TypeError('`key` returned nothing; it must return the primary key of the row');
+    const key = keyOf(row);
+    checkKey(key, row);
+    if (event.op === 'd') checkDeletedKey(key, recordKey, keyOf);
     forward(key, event.op === 'd' ? null : row, timestamp);
   };
   const deleteFormerKey = (values: Uint8Array, timestamp: number): void => {
-    const [former = null, current] = (JSON.parse(TEXT.decode(values)) as object[]).map((row) => keyOf(row));
+    const [former = null, current] = (parseExactJson(values) as object[]).map((row) => keyOf(row));
     // The row can already have arrived from the partition of its new key.
     if (former !== null && !isDeepStrictEqual(former, current)) forward(former, null, timestamp);
   };
   const applyTombstone = (recordKey: unknown, deletion: Uint8Array | undefined, timestamp: number): void => {
     if (deletion !== undefined)
-      return applyEvent(unwrap(source.value.deserialize(deletion, source.topic, 'value'))!, timestamp);
+      return applyEvent(
+        recordKey,
+        unwrap(source.value.deserialize(deletion, source.topic, 'value'))!,
+        timestamp,
+      );
     const columns = parseJsonKey(recordKey);
     const key = columns && keyOf(columns);
-    if (key === undefined || key === null) context.count('dropped');
+    if (isIncomplete(key)) context.count('dropped');
     else forward(key, null, timestamp);
   };
   return (recordKey, value, timestamp) => {
@@ -69,7 +75,7 @@ export function readChangeEvents(
     const keyValues = isDeletion ? takeHeader(context, KEY_VALUES_HEADER) : undefined;
     if (keyValues !== undefined) deleteFormerKey(keyValues, timestamp);
     else if (event === null) applyTombstone(recordKey, deletion, timestamp);
-    else applyEvent(event, timestamp);
+    else applyEvent(recordKey, event, timestamp);
     deletedKey = isDeletion ? recordKey : undefined;
   };
 }
@@ -162,6 +168,38 @@ export const keepUnavailableColumns: Combine = (old, row) => {
   );
 };
 
+/** @throws TypeError if different rows could get this key */
+function checkKey(key: unknown, row: object): void {
+  if (isIncomplete(key))
+    throw new TypeError(
+      `\`key\` returned no complete primary key for a row with the columns ${Object.keys(row).join(', ')}. ` +
+        'If a migration has changed the key, accept both versions, as in `row.id ?? row.former_id`',
+    );
+  if (hasLargeNumber(key))
+    throw new TypeError(
+      '`key` returned a number beyond 2^53, which can be rounded. Return a bigint or a string, ' +
+        "and pass the topic's name instead of a json() serde with a schema",
+    );
+}
+
+/** @throws TypeError if the key comes from a column that the delete event lacks, so that the row would stay */
+function checkDeletedKey(key: unknown, recordKey: unknown, keyOf: (row: object) => unknown): void {
+  const columns = partsOf(key).some((part) => STAND_INS.has(part)) ? parseJsonKey(recordKey) : undefined;
+  if (columns === undefined || !isIncomplete(keyOf(columns))) return;
+  throw new TypeError(
+    `a delete event has only the columns ${Object.keys(columns).join(', ')}, but \`key\` reads another. ` +
+      'If a migration has changed the key since, delete the topic, so that the source copies the table again',
+  );
+}
+
+function isIncomplete(key: unknown): boolean {
+  return key === null || partsOf(key).includes(undefined);
+}
+
+function partsOf(key: unknown): unknown[] {
+  return typeof key === 'object' && key !== null && !ArrayBuffer.isView(key) ? Object.values(key) : [key];
+}
+
 function backdateUpdate(event: ChangeEvent | null, time: number, sentAt: number): Backdating | undefined {
   if (event === null) return { kind: 'assumed', since: time, timestamp: Math.max(time, sentAt) };
   return event.op === 'u' || event.op === 'd' ? { kind: 'update', since: time, timestamp: time } : undefined;
@@ -178,7 +216,7 @@ function takeHeader(context: TaskContext, header: string): Uint8Array | undefine
 /** Returns the columns of a record's key, or undefined if it has another format. */
 function parseJsonKey(bytes: unknown): object | undefined {
   try {
-    const key: unknown = JSON.parse(TEXT.decode(bytes as Uint8Array));
+    const key = parseExactJson(bytes as Uint8Array);
     if (typeof key !== 'object' || key === null) return undefined;
     return 'schema' in key ? (unwrap(key) ?? undefined) : key;
   } catch {

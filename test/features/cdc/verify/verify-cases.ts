@@ -63,7 +63,10 @@ export const CASES: CaseTable = {
       return (stdout + stderr).replaceAll(/\s+/g, ' ');
     };
     const json = await print({});
-    assert.match(json, /OrderItemsRow \{ id: number; at: string; photo\?: string \| null; pin: string;/);
+    assert.match(
+      json,
+      /OrderItemsRow \{ id: number \| bigint; at: string; photo\?: string \| null; pin: string;/,
+    );
     assert.match(
       await print(f.avro),
       /OrderItemsRow \{ id: bigint; at: number; photo: Uint8Array \| null; pin: string;/,

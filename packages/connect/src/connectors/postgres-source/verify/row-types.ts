@@ -26,6 +26,8 @@ import { ColumnFilter } from '../column-filter.ts';
 import { describeSelectedTables } from '../server/describe-selected-tables.ts';
 import { openInspectedSource } from './inspected-source.ts';
 
+type RowStyle = PayloadStyle & Pick<TypeOptions, 'longs'>;
+
 /**
  * Returns the text of a module that has one interface for each table of a source's config.
  *
@@ -39,8 +41,6 @@ export async function rowTypes(raw: RawConfig, { longs }: Pick<TypeOptions, 'lon
     throw new ConnectorFailure(
       'The database gives the types only for JSON and Avro without transforms. Run "moldau schemas types" with the subject of the topic.',
     );
-  if (converter === 'json' && longs === 'bigint')
-    throw new ConnectorFailure('JSON has no bigint. Omit --longs, or use Avro.');
   const filter = new ColumnFilter(config.columnRules);
   const unmatched = filter.check(await catalog.readAttributes());
   if (unmatched.length > 0) throw new ConnectorFailure(unmatched.join('\n'));
@@ -61,14 +61,14 @@ export async function rowTypes(raw: RawConfig, { longs }: Pick<TypeOptions, 'lon
       file.declare(table, {
         names: [name],
         doc: `A row of the topic ${topic}.`,
-        build: () => toShape(rowSchema, style),
+        build: () => toShape(rowSchema, { ...style, longs }),
       });
   }
   return file.print(config.topicPrefix, 'moldau cdc types');
 }
 
 /** A row lacks a nullable column that was added after its last event. */
-function toShape({ fields = [] }: DataSchema, style: PayloadStyle): ObjectShape {
+function toShape({ fields = [] }: DataSchema, style: RowStyle): ObjectShape {
   return {
     properties: fields.map((field) => ({
       name: field.field,
@@ -78,11 +78,12 @@ function toShape({ fields = [] }: DataSchema, style: PayloadStyle): ObjectShape 
   };
 }
 
-/** Returns the type of what JSON.parse makes of `toPayload`. */
-function toType(schema: DataSchema, style: PayloadStyle): Type {
+/** Returns the type of what `cdcTable()` makes of `toPayload`. */
+function toType(schema: DataSchema, style: RowStyle): Type {
   if (schema.optional === true) return union(toType({ ...schema, optional: false }, style), ['null']);
-  if (style.plainDecimals === true && isDecimal(schema)) return ['number'];
-  if (style.isoTimes === true && getLogicalType(schema)?.kind === 'decimal') return ['number'];
+  const long = style.longs === 'number' ? ['number'] : ['number', 'bigint'];
+  if (style.plainDecimals === true && isDecimal(schema)) return long;
+  if (style.isoTimes === true && getLogicalType(schema)?.kind === 'decimal') return long;
   if (style.isoTimes === true && getTemporalType(schema) !== undefined) return ['string'];
   switch (schema.type) {
     case 'struct':
@@ -101,6 +102,8 @@ function toType(schema: DataSchema, style: PayloadStyle): Type {
     case 'float':
     case 'double':
       return ['number', ...['NaN', 'Infinity', '-Infinity'].map(stringLiteral)];
+    case 'int64':
+      return long;
     default:
       return ['number'];
   }

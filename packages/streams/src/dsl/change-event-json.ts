@@ -1,0 +1,39 @@
+// Parses the JSON of change events without rounding a 64-bit column, which would merge rows or alter values.
+// As with the registry's JSON Schema serde, an integer that a number cannot hold becomes a bigint.
+// Connectors write a large float with an exponent, so it stays a number.
+
+import { json, type Serde } from '@moldau/client';
+
+interface Envelope {
+  readonly before?: unknown;
+  readonly after?: unknown;
+  readonly payload?: Envelope | null;
+}
+
+const PLAIN = json<Envelope | null>();
+const INTEGER = /^-?\d+$/;
+const TEXT = new TextDecoder();
+
+export const changeEventJson: Serde<Envelope | null> = {
+  ...PLAIN,
+  deserialize(bytes) {
+    const value = PLAIN.deserialize(bytes);
+    const event = value?.payload ?? value;
+    // A reviver is slow, and the `ts_ns` of every event would need one.
+    const isRounded = hasLargeNumber(event?.after) || hasLargeNumber(event?.before);
+    return isRounded ? (parseExactJson(bytes!) as Envelope) : value;
+  },
+};
+
+/** @throws SyntaxError */
+export function parseExactJson(bytes: Uint8Array): unknown {
+  return JSON.parse(TEXT.decode(bytes), (_name, value: unknown, { source = '' }: { source?: string } = {}) =>
+    !Number.isSafeInteger(value) && INTEGER.test(source) ? BigInt(source) : value,
+  );
+}
+
+/** Returns whether a value contains a number that can be a rounded integer. */
+export function hasLargeNumber(value: unknown): boolean {
+  if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
+  return typeof value === 'object' && value !== null && Object.values(value).some(hasLargeNumber);
+}
