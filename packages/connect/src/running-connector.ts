@@ -226,7 +226,7 @@ async function openSink(
           restoreError ??
           tasks.find((task) => task.stallReason !== undefined)?.stallReason,
       ),
-      ...describeWarning(tasks),
+      ...describeWarning(tasks, writer),
       records: sum((task) => task.counts.records),
       skipped: sum((task) => task.counts.skipped),
       deadLetters: sum((task) => task.counts.deadLetters),
@@ -235,10 +235,13 @@ async function openSink(
   };
 }
 
-function describeWarning(tasks: readonly SinkTask[]): Pick<ConnectorStatus, 'warning'> {
+function describeWarning(
+  tasks: readonly SinkTask[],
+  writer: BufferingSinkWriter,
+): Pick<ConnectorStatus, 'warning'> {
   const rewinds = rewindWarning(tasks.flatMap((task) => task.logRewinds));
   const [missedDeletes] = tasks.flatMap((task) => task.missedDeletes ?? []);
-  const warnings = [rewinds, missedDeletes].filter((text) => text !== undefined);
+  const warnings = [rewinds, missedDeletes, writer.findWarning?.()].filter((text) => text !== undefined);
   return warnings.length === 0 ? {} : { warning: warnings.join(' ') };
 }
 
@@ -246,6 +249,7 @@ function describeWarning(tasks: readonly SinkTask[]): Pick<ConnectorStatus, 'war
 function confineWriter(writer: BufferingSinkWriter, scope: TaskScope): BufferingSinkWriter {
   return {
     undoesInserts: writer.undoesInserts,
+    findWarning: () => writer.findWarning?.(),
     async openPartition(partition, signal): Promise<PartitionWriter> {
       const writing = `Writing ${partition.topic}-${partition.partition} to the destination`;
       const opened = await scope.call(writing, () => writer.openPartition(partition, scope.bind(signal)));

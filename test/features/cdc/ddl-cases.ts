@@ -81,6 +81,7 @@ export const CASES: CaseTable = {
     await f.start();
     await f.sql('alter table a drop constraint a_pkey');
     await f.until(() => /public.a has no primary key/.test(warnings(f)));
+    assert.match(f.status.warning!, /public.a has no primary key/);
   },
 
   async 'the sink refuses a truncate that is not ordered with the rows'(f) {

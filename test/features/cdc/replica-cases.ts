@@ -37,6 +37,23 @@ export const CASES: CaseTable = {
     await f.until(() => replica.status().reason === undefined);
   },
 
+  async 'a replica without schema evolution reports a dropped column, and fails at a renamed one'(f) {
+    await f.sql(`${TABLE}; alter table t add gone int; insert into t values (1, 1, 1)`);
+    await f.start(WITH_SCHEMAS);
+    const replica = await f.replicate(`${TABLE}; alter table t add gone int, add own int`, ['t'], {
+      'field.exclude.list': 'own',
+    });
+    await f.sql('alter table t drop gone');
+    await f.until(() => replica.status().warning !== undefined);
+    const statement = 'ALTER TABLE "t" DROP "gone";';
+    assert.equal(replica.status().warning!.split('run: ')[1], statement);
+    await f.postgres.sql(statement, `${f.name}_copy`);
+    await f.sql('update t set v = 2');
+    await f.until(() => replica.status().warning === undefined);
+    await f.sql('alter table t rename v to w; update t set w = 3');
+    await f.until(() => /has no column "w"/.test(replica.status().reason ?? ''));
+  },
+
   async 'a replica keeps its rows while an identity key and its foreign key become UUIDs'(f) {
     const schema = `create table p (id int generated always as identity primary key, n int);
       create table c (id serial primary key, p int not null references p on delete cascade)`;

@@ -26,8 +26,10 @@ export const CASES: CaseTable = {
     assert.equal(await f.readSlot('true'), undefined);
     await f.start({ 'publication.autocreate.mode': 'all_tables' });
     assert.match(JSON.stringify(f.logged), /public\.log has no primary key/);
+    assert.match(f.status.warning!, /public\.log has no primary key/);
     await f.sql('update log set n = 2; alter table log add primary key (n)');
     assert.deepEqual((await f.events('log', 1)).map(brief), ['r2']);
+    assert.equal(f.status.warning, undefined);
   },
 
   async 'each missing grant is reported with the statement that adds it'(f) {

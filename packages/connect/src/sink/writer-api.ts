@@ -101,6 +101,8 @@ export interface BufferingSinkWriter {
   openPartition(partition: TopicPartition, signal: AbortSignal): Promise<PartitionWriter>;
   /** If true, a partition is opened for `undoInserts` even if it has no new record. */
   readonly undoesInserts?: boolean | undefined;
+  /** Returns how the destination can differ from the records, for the `warning` of the status. */
+  findWarning?(): string | undefined;
   close?(): Promise<void> | void;
 }
 

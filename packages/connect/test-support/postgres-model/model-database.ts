@@ -345,6 +345,7 @@ function describePublication({ tables, hasPublication }: PostgresModel): Publica
     addable: tables.filter(({ isPublished }) => !isPublished).map(({ name }) => name),
     problems: [],
     warnings: [],
+    tableWarnings: [],
     unmatched: [],
     newestOid: tables.at(-1)?.oid ?? 0,
   };

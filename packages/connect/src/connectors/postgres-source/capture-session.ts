@@ -58,6 +58,8 @@ import { type SlotUsage, WalRetention } from './wal-retention.ts';
 
 /** How long a stopping source may finish its transaction. An aborted one is visible to `read_uncommitted`. */
 const STOP_GRACE_MS = 5000;
+/** The log has all of them. */
+const MAX_TABLE_WARNINGS = 10;
 
 /** The state that outlives a session. */
 export interface CaptureStatus {
@@ -101,6 +103,7 @@ export class CaptureSession {
   #resumedRows = new Map<number, number | undefined>();
   #confirmableLsn = 0;
   #problems: readonly string[] = [];
+  #tableWarnings: readonly string[] = [];
   #serverWarnings: readonly string[] = [];
 
   constructor(
@@ -238,6 +241,7 @@ export class CaptureSession {
     status.findWarnings = () =>
       repairs.warnings.concat(migrations.warnings, this.#retention.warning ?? [], this.#filter.warnings, [
         ...this.#formatWarnings.values(),
+        ...this.#tableWarnings,
       ]);
     await this.#commit();
     status.isFirstSession = false;
@@ -393,8 +397,7 @@ export class CaptureSession {
     await this.#newOutboxes.update(publication);
     const replaced = plan.update(publication, (table) => repairs.hasEvents(table));
     repairs.onUnstreamed(this.#work.migrations.update(definitions, replaced));
-    for (const table of earlier.difference(new Set(plan.names)))
-      logger.warn({ event: 'postgres.table_released', table }, 'the table is no longer captured');
+    for (const table of earlier.difference(new Set(plan.names))) repairs.onReleased(table);
     const tables = new Map(
       publication.captured.flatMap((table) =>
         config.roleOf(table) === 'data' ? [[qualify(table), table] as const] : [],
@@ -414,6 +417,7 @@ export class CaptureSession {
     }
     status.tables = new Set(tables.keys());
     this.#problems = publication.problems;
+    this.#tableWarnings = publication.tableWarnings.slice(0, MAX_TABLE_WARNINGS);
     const warnings = new Set([
       ...this.#serverWarnings,
       ...this.#filter.warnings,

@@ -30,6 +30,7 @@ import {
   urlWarnings,
   validateUrl,
 } from './postgres-writer.ts';
+import { UnsentColumns } from './replica/unsent-columns.ts';
 
 const DEFAULT_TABLE_NAMING = 'io.debezium.sink.naming.DefaultCollectionNamingStrategy';
 const DEFAULT_COLUMN_NAMING = 'io.debezium.connector.jdbc.naming.DefaultColumnNamingStrategy';
@@ -189,6 +190,7 @@ export const debeziumPostgres = defineSink({
         instants: 'timestamp',
         creationHint: hint,
         evolutionHint: hint,
+        unsentColumns: evolves ? undefined : new UnsentColumns(rules.includes),
       },
       { logger, dryRun, clock, countPartitions },
     );

@@ -59,6 +59,7 @@ import { checkHistoryColumn, OffsetRow, type StoredOffset } from './offset-row.t
 import { rethrowAsConnectorFailure, type PostgresDatabase, type Query } from './postgres-database.ts';
 import { enterReplicaMode, type TableWrite, waitForOtherRow } from './replica-mode.ts';
 import { FollowedTables } from './replica/followed-tables.ts';
+import type { UnsentColumns } from './replica/unsent-columns.ts';
 import { findViolatedConstraint } from './replica/violated-constraint.ts';
 import {
   ddlStatement,
@@ -94,6 +95,7 @@ export interface WriterOptions extends RowOptions {
    * Undefined if table creation is enabled.
    */
   readonly creationHint: string | undefined;
+  readonly unsentColumns?: UnsentColumns | undefined;
 }
 
 type WriterContext = Pick<SinkContext<never>, 'clock' | 'countPartitions' | 'logger'>;
@@ -431,6 +433,7 @@ class PostgresWriter implements PartitionWriter {
     this.#pending = this.#pending.filter((pending) => !batch.rejected.has(pending));
     await this.#flushDeadLetters();
     await query('commit');
+    this.#options.unsentColumns?.observe(this.#pending, batch.plans);
   }
 
   /**
@@ -590,6 +593,7 @@ export async function openPostgresSink(
   return {
     openPartition: (partition) => new PostgresWriter(options, partition, context).open(),
     undoesInserts: undoesInserts(options),
+    findWarning: () => options.unsentColumns?.warning,
     close: () => database.close(),
   };
 }

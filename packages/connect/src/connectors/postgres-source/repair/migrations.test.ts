@@ -95,6 +95,7 @@ async function start(raw: RawConfig, definition: TableDefinition, stored: Stored
     addable: [],
     problems: [],
     warnings: [],
+    tableWarnings: [],
     unmatched: [],
     newestOid: oid,
   };

@@ -23,6 +23,7 @@ const PUBLICATION = {
   addable: [],
   problems: [],
   warnings: [],
+  tableWarnings: [],
   unmatched: [],
   newestOid: 1,
 };
@@ -63,6 +64,16 @@ test('a restart or another request keeps the deletes that are due, and the warni
   assert.equal(third.plan.pending[0]!.repair, 'copying');
   third.plan.advance(third.plan.pending[0]!, undefined);
   assert.deepEqual(third.repairs.warnings, []);
+});
+
+test('a table that disappears is reported until it is repaired, unless the config has excluded it', async () => {
+  const { repairs } = await open({ 'table.exclude.list': 'public.other' });
+  repairs.onReleased('public.other');
+  repairs.onReleased('public.t');
+  assert.equal(repairs.warnings.length, 1);
+  assert.match(repairs.warnings[0]!, /public\.t was dropped or renamed.*topics delete \w+\.public\.t$/);
+  repairs.beginTable(TABLE);
+  assert.deepEqual(repairs.warnings, []);
 });
 
 test('events are reported, and never copied as a repair', async () => {

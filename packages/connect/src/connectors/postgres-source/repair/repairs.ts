@@ -258,6 +258,22 @@ export class Repairs {
     }
   }
 
+  /** Called with the qualified name of a table that is no longer captured. */
+  onReleased(name: string): void {
+    const { config, logger } = this.#options;
+    logger.warn({ event: 'postgres.table_released', table: name }, 'the table is no longer captured');
+    const dot = name.indexOf('.');
+    const table = { schema: name.slice(0, dot), name: name.slice(dot + 1) };
+    if (!config.capturesTable(table) || this.hasEvents(table) || !this.canResend(table)) return;
+    // A drop is usually intended, so it must not displace a warning about lost changes.
+    if (this.warnings.length >= MAX_WARNINGS) return;
+    this.#addWarning(
+      name,
+      `The table ${name} was dropped or renamed, or cannot be captured. Its copies keep their last rows. ` +
+        `Once nothing needs them, drop its replicas, and run: moldau topics delete ${config.topicOf(table)}`,
+    );
+  }
+
   onRejectedEvent(): void {
     const topic = this.#options.config.rejectedTopic;
     this.#addWarning(

@@ -39,6 +39,8 @@ export interface PublicationState {
   /** Why a table that the config selects cannot be captured. */
   readonly problems: readonly string[];
   readonly warnings: readonly string[];
+  /** The warnings about tables that the source skips, or whose updates PostgreSQL rejects. */
+  readonly tableWarnings: readonly string[];
   readonly unmatched: readonly UnmatchedName[];
   /** The highest OID of any table. A table with a higher OID was created later. */
   readonly newestOid: number;
@@ -149,6 +151,7 @@ export async function inspectPublication(
     addable: [] as string[],
     problems: [] as string[],
     warnings: [] as string[],
+    tableWarnings: [] as string[],
   };
   const topics = new Map<string, string>();
   for (const table of tables) {
@@ -166,17 +169,20 @@ export async function inspectPublication(
       : findObstacle(table, leaves, publication, config, viaRoot);
     if (!topics.has(topic)) topics.set(topic, table.quoted);
     // Only a table that the config names is worth stopping for.
-    if (obstacle !== undefined) (config.namesTable(table) ? state.problems : state.warnings).push(obstacle);
+    if (obstacle !== undefined)
+      (config.namesTable(table) ? state.problems : state.tableWarnings).push(obstacle);
     else if (!table.published) state.addable.push(table.quoted);
     else {
       state.captured.push(table);
       const problem = findIdentityProblem(table, leaves, publication);
-      if (problem !== undefined) state.warnings.push(problem);
+      if (problem !== undefined)
+        (config.isAppendOnly(table) ? state.warnings : state.tableWarnings).push(problem);
     }
   }
   if (publication !== undefined) state.warnings.push(...findPublicationWarnings(publication, config));
   return {
     ...state,
+    warnings: [...state.tableWarnings, ...state.warnings],
     unmatched: config.findUnmatched(tables),
     exists: publication !== undefined,
     hasAllTables: publication?.puballtables ?? false,

@@ -100,6 +100,7 @@ function publish(...captured: CapturedTable[]): PublicationState {
     addable: [],
     problems: [],
     warnings: [],
+    tableWarnings: [],
     unmatched: [],
     newestOid: captured.at(-1)!.oid,
   };

@@ -165,7 +165,7 @@ function findRenames(
 }
 
 /** The time covers a database whose LSNs have started again, for example after a restore. */
-function isBefore(a: EventPosition, b: EventPosition): boolean {
+export function isBefore(a: EventPosition, b: EventPosition): boolean {
   return a.sentAtMs <= b.sentAtMs && (a.previousLsn - b.previousLsn || a.lsn - b.lsn) < 0;
 }
 
