@@ -33,7 +33,7 @@ async function moldau(port: number, topic: string): Promise<QueueDriver> {
     add: (job, id) => queue.add(job, { id }),
     addMany: (jobs) => queue.addMany(jobs.map((value) => ({ value }))),
     async work(concurrency, handler) {
-      const run = queue.work(({ value }) => void handler(value), { concurrency });
+      const run = queue.work(({ value }) => handler(value), { concurrency });
       return () => Promise.all([run.close(), run]);
     },
     async close() {

@@ -163,7 +163,7 @@ for (const engine of ['local', 'cluster'] as const)
       await addAll(jobs);
       await Promise.all(ids.map((id) => jobs.wait(id, { timeout: 2 * MINUTE })));
       await world.sleep(5 * SECOND);
-      assert.deepEqual(Array.from(ran, (each) => each.split('@')[0]).toSorted(), ids.toSorted());
+      assert.deepEqual(Array.from(ran, (each) => each.split('@')[0]!).toSorted(), ids.toSorted());
     }));
 
 test('a caller that may only write adds jobs, but cannot look them up', () => {

@@ -138,7 +138,7 @@ export class JobIds {
         };
         const { message } = await cluster
           .request(leader.id, UPDATE_JOBS, { topic, isLookup, operations }, options)
-          .finally(lease.release);
+          .finally(() => lease.release());
         if (message.errorCode !== ErrorCode.NONE)
           throw brokerError(message.errorCode, { message: message.errorMessage, topic });
         if (message.results.length !== operations.length)

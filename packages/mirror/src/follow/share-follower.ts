@@ -26,7 +26,6 @@ import { type GroupScope, readTargetEnds } from './group-offsets.ts';
 
 const READ_STATE = { request: readShareGroupStateRequest, response: readShareGroupStateResponse };
 const WRITE_STATE = { request: writeShareGroupStateRequest, response: writeShareGroupStateResponse };
-/** The delivery state of a record that still has to be delivered. */
 /** The delivery states AVAILABLE and ACQUIRED. */
 const UNFINISHED_STATES: ReadonlySet<number> = new Set([0, 1]);
 /** This leader epoch accesses the state without fencing the partition's leader. */

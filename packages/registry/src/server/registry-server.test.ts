@@ -116,7 +116,7 @@ test('computes the receipts of another reader of the topic only with a shared se
       body: Buffer.from(JSON.stringify({ schema: '"int"' })),
       caller: { user: 'eve', clientAddress: '127.0.0.1' },
     });
-    return JSON.parse([...body].join('')).receipts[0];
+    return JSON.parse(Array.from(body).join('')).receipts[0];
   };
   for (const secret of [undefined, '']) assert.notEqual(await issue(secret), await issue(secret));
   assert.equal(await issue('shared'), await issue('shared'));

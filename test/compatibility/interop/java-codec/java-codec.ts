@@ -39,9 +39,7 @@ interface Probe {
 
 export async function runJavaCodec(seed: number): Promise<JavaCodecResult> {
   // Java does not know Moldau's extension.
-  const codecs = (await loadGeneratedCodecs()).filter(
-    ({ codec }) => codec.apiKey < 21_000,
-  );
+  const codecs = (await loadGeneratedCodecs()).filter(({ codec }) => codec.apiKey < 21_000);
   const probes = codecs.flatMap((subject) => createProbes(subject, seed));
   const responses = await runInJava(probes.map(encodeProbe));
   const failures = new Map<string, string>();

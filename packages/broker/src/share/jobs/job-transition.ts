@@ -9,6 +9,7 @@
 // - Only one record of a job can run: the first that a worker claims. Its retries have the same position.
 // - A caller is told that its job is a duplicate only if the other job's record is durable.
 // - Repeating an operation whose response was lost neither loses a job nor adds one.
+import assert from 'node:assert/strict';
 import type { JobClaim, JobOperation, JobResult, NewJob, StoredJob } from '@moldau/protocol/records/job';
 
 const MAX_ERRORS = 5;
@@ -67,6 +68,8 @@ export function jobTransition(
         result: { ...APPLIED, job: (job.dueAt ?? now) > now ? job : { ...job, dueAt: undefined } },
         next: job,
       };
+    default:
+      return assert.fail(`unknown operation ${String(operation satisfies never)}`);
   }
 }
 

@@ -318,8 +318,12 @@ class PostgresWriter implements PartitionWriter {
   async #alter(query: Query, ddl: string): Promise<void> {
     await query('begin');
     await this.#followed.lock(query);
-    // After an error, the commit is a rollback.
-    await runDdl(query, ddl).finally(() => query('commit'));
+    try {
+      await runDdl(query, ddl);
+    } finally {
+      // After an error, the commit is a rollback.
+      await query('commit');
+    }
   }
 
   /** @throws RetriableError or RewindError if a constraint has rejected a row that the source has */
