@@ -3,7 +3,7 @@
 //   clicks ── cart ──> schedule or replace the visitor's reminder ──> reminders ──> worker
 //          ── pay ───> cancel it
 
-import { json, type Kafka, topic } from '@moldau/client';
+import { type Kafka, queue } from '@moldau/client';
 import { isShopEvent, parseEvent } from './shop-event.ts';
 
 export interface Reminder {
@@ -17,35 +17,25 @@ interface ReminderOptions {
   readonly remind: (reminder: Reminder) => unknown;
 }
 
-const reminders = topic('reminders', { value: json<Reminder>() });
-
 /** Runs until the client is closed. */
 export async function runCartReminders(kafka: Kafka, { delayMs, remind }: ReminderOptions): Promise<void> {
-  if (!(await kafka.admin.topics.list()).some(({ name }) => name === reminders.name))
-    await kafka.admin.topics.create({ topic: reminders.name, partitions: 1 });
-  await kafka.admin.configs.alter({
-    type: 'group',
-    name: 'mailers',
-    set: { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' },
-  });
-  const producer = kafka.producer();
+  const reminders = queue<Reminder>(kafka, 'reminders');
   await Promise.all([
     kafka.consumer({ group: 'carts', topics: ['clicks'], from: 'earliest' }).run({
       async handler({ value, timestamp }) {
         const event = parseEvent(value);
         if (!isShopEvent(event)) return;
         const { step, visitor, product } = event;
-        const scheduleId = `cart-${visitor.toWellFormed()}`;
+        if (step !== 'cart' && step !== 'pay') return;
+        // An id has at most 256 bytes.
+        const id = `cart-${visitor.slice(0, 80).toWellFormed()}`;
         const deliverAt = timestamp + delayMs;
-        if (step === 'pay') await producer.cancelSchedule(reminders, scheduleId);
+        await reminders.cancel(id, { force: true });
         // An old click has no reminder, because its payment can still be ahead of this consumer.
-        else if (step === 'cart' && deliverAt > Date.now())
-          await producer.send(reminders, { value: { visitor, product }, deliverAt, scheduleId });
+        if (step === 'cart' && deliverAt > Date.now())
+          await reminders.add({ visitor, product }, { id, deliverAt });
       },
     }),
-    kafka.shareConsumer({ group: 'mailers', topics: [reminders] }).run({
-      concurrency: 4,
-      handler: ({ value }) => remind(value),
-    }),
+    reminders.work(({ value }) => remind(value), { concurrency: 4 }),
   ]);
 }
