@@ -196,6 +196,10 @@ for (const [name, writer] of Object.entries(WRITERS))
     if (!writer.isShareGroup) return;
     await expectRedriven(kafka, complete, async () => {
       const call = { signal: new AbortController().signal, timeout: 60_000 };
-      assert.deepEqual(await redriveDeadJobs(kafka, GROUP, [INPUT], call), { redriven: 4, kept: 2 });
+      assert.deepEqual(await redriveDeadJobs(kafka, GROUP, [INPUT], call), {
+        redriven: 4,
+        obsolete: 0,
+        kept: 2,
+      });
     });
   });

@@ -101,7 +101,7 @@ export const COMMANDS: CommandTable = {
     },
   },
   queues: {
-    summary: 'show the jobs of share groups, and redrive dead jobs',
+    summary: 'show and control job queues and their jobs',
     aliases: ['queue'],
     commands: {
       list: {
@@ -109,8 +109,36 @@ export const COMMANDS: CommandTable = {
         aliases: ['ls'],
         add: async (parent) => (await import('./jobs/queues.ts')).addQueuesList(parent),
       },
+      find: {
+        summary: 'show a job by its id or key',
+        add: async (parent) => (await import('./jobs/queues.ts')).addQueuesFind(parent),
+      },
+      dead: {
+        summary: 'show the dead jobs and their errors',
+        add: async (parent) => (await import('./jobs/queues.ts')).addQueuesDead(parent),
+      },
+      pause: {
+        summary: 'stop delivering jobs',
+        add: async (parent) => (await import('./jobs/queues.ts')).addQueuesPause(parent, 'pause'),
+      },
+      resume: {
+        summary: 'deliver jobs again',
+        add: async (parent) => (await import('./jobs/queues.ts')).addQueuesPause(parent, 'resume'),
+      },
+      purge: {
+        summary: 'discard the waiting or the dead jobs',
+        add: async (parent) => (await import('./jobs/queues.ts')).addQueuesPurge(parent),
+      },
+      cancel: {
+        summary: 'cancel a waiting or delayed job',
+        add: async (parent) => (await import('./jobs/queues.ts')).addQueuesCancel(parent),
+      },
+      retry: {
+        summary: 'give a dead job new attempts',
+        add: async (parent) => (await import('./jobs/queues.ts')).addQueuesRetry(parent),
+      },
       redrive: {
-        summary: 'give the dead jobs of a group new attempts',
+        summary: 'give all dead jobs new attempts',
         add: async (parent) => (await import('./jobs/queues.ts')).addQueuesRedrive(parent),
       },
     },

@@ -326,8 +326,8 @@ test("a redrive gives the broker's dead letter of a retry new attempts, and obey
     await other.close();
     await world.within(MINUTE, queue.deadLetters(1));
     const redrive = (to: string[]) => redriveDeadJobs(queue.kafka, 'workers', to, CALL);
-    assert.deepEqual(await redrive(['payments']), { redriven: 0, kept: 1 });
-    assert.deepEqual(await redrive(['jobs']), { redriven: 1, kept: 0 });
+    assert.deepEqual(await redrive(['payments']), { redriven: 0, obsolete: 0, kept: 1 });
+    assert.deepEqual(await redrive(['jobs']), { redriven: 1, obsolete: 0, kept: 0 });
     const last = startWorker(world, () => fail('still down'), { retry });
     await world.sleep(5 * MINUTE);
     assert.deepEqual(

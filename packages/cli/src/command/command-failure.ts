@@ -100,6 +100,7 @@ export function isRetriable(error: unknown): boolean {
 const NOT_FOUND_CODES = new Set([
   'UNKNOWN_TOPIC_OR_PARTITION',
   'GROUP_ID_NOT_FOUND',
+  'JOB_NOT_FOUND',
   'RESOURCE_NOT_FOUND',
   'TRANSACTIONAL_ID_NOT_FOUND',
   'UNKNOWN_TOPIC_ID',

@@ -33,6 +33,12 @@ export { defaultDeadLetterTopic, restoreRetry, retryHeaders, retryTopic } from '
 export { draftDeadLetter, sendDeadLetter } from '../consumer/run/dead-letter.ts';
 export { MAX_FAILED_RECORD_BYTES } from '../consumer/run/failure-writer.ts';
 
+// Operating a job queue.
+export { JOB_ID_HEADER, JOB_TOKEN_HEADER, jobTopic, PRIORITIES } from '../queue/job-record.ts';
+export { PAUSED } from '../queue/queue-controls.ts';
+export { type OperatedQueue, Queue as JobQueue } from '../queue/queue.ts';
+export { hasQueueExtensions } from '../share/queue-retention.ts';
+
 // Positions that are stored outside the log.
 export { EXTERNAL_OFFSETS_METADATA } from '../admin/groups/external-offsets.ts';
 export { hasMoved } from '../consumer/assigned-partition.ts';

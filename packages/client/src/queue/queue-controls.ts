@@ -16,7 +16,7 @@ import { StateReader } from '../service/state-reader.ts';
 import { jobTopic, PRIORITIES } from './job-record.ts';
 import type { QueueTopics } from './queue-topics.ts';
 
-const PAUSED = 'moldau.share.paused';
+export const PAUSED = 'moldau.share.paused';
 const RATE_RECORDS = 'moldau.share.rate.limit.records';
 const RATE_MS = 'moldau.share.rate.limit.ms';
 const REPEAT_HEADERS = ['cron', 'every'].map((name) => Buffer.from(SCHEDULE_HEADER_PREFIX + name));

@@ -26,6 +26,7 @@ import {
   newJob,
   PRIORITIES,
   type Priority,
+  priorityOf,
   withToken,
 } from './job-record.ts';
 import { type JobCounts, QueueControls, type RateLimit } from './queue-controls.ts';
@@ -45,6 +46,20 @@ export interface AddedJob {
 export interface QueueOptions<V> {
   /** The serde of the jobs. Default: `json()`. */
   readonly value?: Serde<V>;
+}
+
+/** A queue as the CLI and the console use it. Disposal closes its producer. */
+export interface OperatedQueue extends AsyncDisposable {
+  readonly jobs: Queue;
+  /**
+   * Adds the job of a dead letter again if its id is dead. The dead letter is `obsolete` if the job has
+   * finished since, or if a later job has the id. An id stays `unfinished` if the broker wrote it.
+   */
+  revive(
+    id: string,
+    origin: { readonly topic: string; readonly partition: number; readonly offset: number },
+    record: JobRecord<Uint8Array | null>,
+  ): Promise<'redriven' | 'obsolete' | 'unfinished' | 'forgotten'>;
 }
 
 type JobTopic<V> = Topic<string, Uint8Array | null, V>;
@@ -108,6 +123,27 @@ export class Queue<V = unknown, R = unknown> {
       ids: this.#ids,
       topic: (priority) => this.topic(priority),
     });
+  }
+
+  /** For the CLI and the console. The package exports only the type of this class. */
+  static operate(kafka: Kafka, name: string): OperatedQueue {
+    const jobs = queue(kafka, name);
+    return {
+      jobs,
+      [Symbol.asyncDispose]: () => jobs.#producer.close(),
+      async revive(id, origin, record) {
+        const { job } = await jobs.#ids.apply({ type: 'get', id });
+        if (job === undefined) return 'forgotten';
+        const isOwn = job.record === `${origin.topic}/${origin.partition}/${origin.offset}`;
+        if (isOwn && job.finishedAt === undefined) return 'unfinished';
+        // An interrupted redrive leaves the id unconfirmed.
+        const isUnconfirmed = job.senders !== undefined;
+        if (!isOwn && !isUnconfirmed) return 'obsolete';
+        const next = newJob(name, id, { priority: priorityOf(name, job.topic) }, jobs.#ids.newToken());
+        const isAdded = await jobs.#register({ type: 'revive', ...next }, topic(next.topic), record);
+        return isAdded || isUnconfirmed ? 'redriven' : 'obsolete';
+      },
+    };
   }
 
   /** Returns the topic of a priority. A record that any producer sends to it is a job. */

@@ -98,6 +98,10 @@ const ENDPOINTS: Readonly<Record<string, Row>> = {
 
   'GET /queues': { filtered: true },
   'POST /queues/redrive': { body: { group: PARAMETERS['group'] } },
+  'GET /queues/jobs': { query: `group=${PARAMETERS['group']}` },
+  'POST /queues/pause': { body: { group: PARAMETERS['group'], isPaused: true } },
+  'POST /queues/purge': { body: { group: PARAMETERS['group'] } },
+  'POST /queues/cancel': { body: { group: PARAMETERS['group'], id: SECRET } },
   'GET /schedules': { filtered: true },
   'GET /topics/{topic}/schedules': {},
   'POST /topics/{topic}/schedules/cancel': { body: { id: SECRET } },

@@ -30,10 +30,11 @@ function setUp(letters: Record<string, string>[], { end = letters.length, reads 
   const kafka = {
     cluster: { ...memory.kafka.cluster, topics: async () => new Map([['dlq.g', topic]]) },
     admin: {
-      groups: { describe: async () => ({ group: 'g', members: [] }) },
+      groups: { describe: async () => [{ value: { type: 'share', members: [] } }] },
       shareGroups: { offsets: async () => [{ topic: reads }] },
       offsets: { list: async ({ at }: { at: string }) => ({ offset: at === 'latest' ? end : 0 }) },
       topics: {
+        list: async () => [],
         deleteRecords: async ({ before }: { before: number }) => events.push(`delete before ${before}`),
       },
     },
@@ -50,7 +51,7 @@ function setUp(letters: Record<string, string>[], { end = letters.length, reads 
 test("sends back only the group's own jobs of the named topics, and keeps the others", async () => {
   const { events, redrive } = setUp([from('a'), from('b'), from('a', 'other'), {}, from('a')], { end: 4 });
   await assert.rejects(redrive(), { code: 'INVALID_ARGUMENT', message: /The group reads a/ });
-  assert.deepEqual(await redrive('a'), { redriven: 1, kept: 3 });
+  assert.deepEqual(await redrive('a'), { redriven: 1, obsolete: 0, kept: 3 });
   assert.deepEqual(events, [
     'delete before 0',
     ...['a', 'dlq.g', 'dlq.g', 'dlq.g'].flatMap((topic, index) => [
@@ -62,7 +63,10 @@ test("sends back only the group's own jobs of the named topics, and keeps the ot
 
 test('uses the retry topic if the group reads it', async () => {
   const { events, redrive } = setUp([from('a')], { reads: '_retries.g' });
-  assert.deepEqual([await redrive(), events[1]], [{ redriven: 1, kept: 0 }, 'send 0 to _retries.g']);
+  assert.deepEqual(
+    [await redrive(), events[1]],
+    [{ redriven: 1, obsolete: 0, kept: 0 }, 'send 0 to _retries.g'],
+  );
 });
 
 test('does not delete a dead letter whose copy has failed, and does nothing for an empty topic', async () => {
@@ -70,7 +74,7 @@ test('does not delete a dead letter whose copy has failed, and does nothing for 
   await assert.rejects(redrive('denied'), /denied/);
   assert.deepEqual(events, ['delete before 0']);
   const empty = setUp([]);
-  assert.deepEqual([await empty.redrive('a'), empty.events], [{ redriven: 0, kept: 0 }, []]);
+  assert.deepEqual([await empty.redrive('a'), empty.events], [{ redriven: 0, obsolete: 0, kept: 0 }, []]);
 });
 
 test('deletes the markers at the end, but not the records that have not arrived', async () => {

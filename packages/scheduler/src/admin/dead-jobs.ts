@@ -1,8 +1,10 @@
 // Gives the dead jobs of a share group new attempts, and removes them from its dead-letter topic.
 //
-//   dlq.GROUP ──> the group's retry topic, if the group reads it, so that no other group sees the job again
-//             ──> otherwise the job's original topic, if the caller has named it
-//             ──> the end of dlq.GROUP, if the dead letter is not a complete copy of one of the group's jobs
+//   dlq.GROUP ──> the topic of its priority, if the job's id is dead. The id is then waiting again.
+//             ──> nowhere, if the job has finished since, or if a later job has its id
+//             ──> the group's retry topic, if the group reads it, so that no other group sees the job again
+//             ──> otherwise the job's original topic, if it is the queue's or the caller has named it
+//             ──> the end of dlq.GROUP, if the dead letter is not a complete copy of one of the selected jobs
 //
 // Invariants:
 // - A dead letter is deleted only after its copy is acknowledged. An interruption can duplicate a job.
@@ -10,9 +12,12 @@
 
 import { type Kafka, KafkaError, type Producer, type TopicPartition } from '@moldau/client';
 import {
-  defaultDeadLetterTopic,
+  JOB_ID_HEADER,
+  JOB_TOKEN_HEADER,
+  JobQueue,
   LazyHeaders,
   MAX_FAILED_RECORD_BYTES,
+  type OperatedQueue,
   type RecordContent,
   recordsOf,
   redrive,
@@ -22,7 +27,9 @@ import {
   StateReader,
 } from '@moldau/client/service';
 import { invariant } from '@moldau/primitives';
-import { readsRetryTopic, topicsOf } from './queues.ts';
+import { MAX_JOB_ID_BYTES } from '@moldau/protocol/records/job';
+import { hasIdOrKey } from './find-jobs.ts';
+import { findQueue } from './queues.ts';
 import type { CallOptions } from './schedules.ts';
 
 interface DeadLetter extends TopicPartition {
@@ -34,14 +41,21 @@ interface Destination {
   readonly group: string;
   readonly topics: readonly string[];
   readonly readsRetries: boolean;
+  readonly queue: OperatedQueue | undefined;
+  readonly only: string | undefined;
 }
+
+/** A dead letter is `obsolete`, and is deleted, if its job has finished since or a later job has its id. */
+type Outcome = 'redriven' | 'obsolete' | 'kept';
+
+export type RedriveResult = Readonly<Record<Outcome, number>>;
 
 /**
  * Redrives the jobs that are dead at the time of the call. Requires READ, WRITE and DELETE on the dead-letter
  * topic.
  *
- * @param to the topics to which jobs may be sent back. A group with a retry topic needs none.
- * @returns how many jobs were redriven, and how many dead letters were kept
+ * @param to the topics to which jobs may be sent back. A queue or a group with a retry topic needs none.
+ * @param only selects the jobs with this id or key. The others are rewritten in order, and count as kept.
  * @throws KafkaError, with code INVALID_ARGUMENT if the group needs `to`
  */
 export async function redriveDeadJobs(
@@ -49,18 +63,19 @@ export async function redriveDeadJobs(
   group: string,
   to: readonly string[],
   call: CallOptions,
-): Promise<{ readonly redriven: number; readonly kept: number }> {
-  const { admin, cluster } = kafka;
-  const topic = defaultDeadLetterTopic(group);
-  const description = await admin.groups.describe(group, call);
-  const offsets = await admin.shareGroups.offsets(group, call);
-  const destination = { group, topics: to, readsRetries: readsRetryTopic(description, offsets) };
-  if (!destination.readsRetries && to.length === 0)
+  only?: string,
+): Promise<RedriveResult> {
+  const { cluster } = kafka;
+  const { kind, topics, hasRetryTopic, deadLetterTopic: topic } = await findQueue(kafka, group, call);
+  const allowed = kind === 'queue' && to.length === 0 ? topics : to;
+  if (!hasRetryTopic && allowed.length === 0)
     throw new KafkaError('INVALID_ARGUMENT', {
-      message: `name the topics to which the jobs may be sent back. The group reads ${topicsOf(description, offsets).join(', ')}`,
+      message: `name the topics to which the jobs may be sent back. The group reads ${topics.join(', ')}`,
       group,
     });
-  const result = { redriven: 0, kept: 0 };
+  await using queue = kind === 'queue' ? JobQueue.operate(kafka, group) : undefined;
+  const destination = { group, topics: allowed, readsRetries: hasRetryTopic, queue, only };
+  const result = { redriven: 0, obsolete: 0, kept: 0 };
   const partitions =
     (await cluster.topics([topic], { ...call, allowMissing: true })).get(topic)?.partitions ?? [];
   await using producer = kafka.producer({ autoCreateTopics: false, maxRequestSize: MAX_FAILED_RECORD_BYTES });
@@ -111,13 +126,18 @@ async function* drainPartition(
 async function redriveJob(
   producer: Producer,
   letter: DeadLetter,
-  { group, topics, readsRetries }: Destination,
-): Promise<'redriven' | 'kept'> {
+  { group, topics, readsRetries, queue, only }: Destination,
+): Promise<Outcome> {
   const { content } = letter;
   const keep = async (): Promise<'kept'> => {
-    await producer.send(letter.topic, { ...content, partition: letter.partition });
+    await producer.send(letter.topic, {
+      ...content,
+      partition: letter.partition,
+      timestamp: letter.timestamp,
+    });
     return 'kept';
   };
+  if (only !== undefined && !hasIdOrKey(content, only)) return await keep();
   const result = redrive(content);
   if (result.state !== 'complete' || result.origin.consumer !== group) return await keep();
   const { origin, record, timestamp = letter.timestamp } = result;
@@ -127,7 +147,14 @@ async function redriveJob(
   // A worker checks the origin of a retry against its own subscription.
   if (topics.length > 0 && !topics.includes(job.topic)) return await keep();
   const { key, value } = record;
-  const headers = [...job.headers];
+  const headers = [...job.headers].filter(([name]) => name !== JOB_TOKEN_HEADER);
+  const id = job.headers.text(JOB_ID_HEADER) ?? '';
+  if (queue !== undefined && id !== '' && id.length <= MAX_JOB_ID_BYTES) {
+    const outcome = await queue.revive(id, job, { key, value, headers });
+    if (outcome === 'redriven' || outcome === 'obsolete') return outcome;
+    // Only a retry keeps the position that owns the id. A new record would be skipped as a duplicate.
+    if (outcome === 'unfinished' && !readsRetries) return await keep();
+  }
   if (readsRetries) {
     const added = retryHeaders(job, 0, undefined);
     await producer.send(retryTopic(group), { key, value, headers: [...headers, ...added] });

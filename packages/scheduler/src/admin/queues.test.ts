@@ -7,8 +7,8 @@ import { describeQueues } from './queues.ts';
 
 const DENIED = new KafkaError('TOPIC_AUTHORIZATION_FAILED', {});
 const BACKLOG = [
-  { waiting: 3, running: 2, oldestWaitingMs: 30 },
-  { waiting: 4, running: 1, oldestWaitingMs: 10 },
+  { waiting: 3, running: 2, oldestWaitingMs: 30, isExact: true },
+  { waiting: 4, running: 1, oldestWaitingMs: 10, isExact: false },
 ];
 
 /** The group `a` has no offsets that the caller may see, `b` is busy, and `c` has no lag. */
@@ -51,6 +51,12 @@ async function describe({ isMoldau = true, hasReport = true } = {}) {
     describe: async (topics: string[]) => toResults(topics, (topic) => deadLetters[topic]),
   });
   Object.assign(kafka.admin, {
+    configs: {
+      describe: async (groups: { name: string }[]) =>
+        toResults(groups, ({ name }) =>
+          name === 'b' ? new Map([['moldau.share.paused', { value: 'true' }]]) : DENIED,
+        ),
+    },
     shareGroups: {
       offsets: async (groups: string[]) => toResults(groups, (group) => offsets[group]),
       async backlog(group: string) {
@@ -67,8 +73,26 @@ async function describe({ isMoldau = true, hasReport = true } = {}) {
 }
 
 test('counts the jobs of each share group, and reports null for what the caller may not see', async () => {
-  const idle = { hasRetryTopic: false, workers: 0, running: 0, scheduled: 0, oldestMs: null };
-  const busy = { hasRetryTopic: true, workers: 1, running: 3, scheduled: 8, oldestMs: 30 };
+  const idle = {
+    kind: 'share-group',
+    isPaused: null,
+    isExact: true,
+    hasRetryTopic: false,
+    workers: 0,
+    running: 0,
+    scheduled: 0,
+    oldestMs: null,
+  };
+  const busy = {
+    kind: 'share-group',
+    isPaused: true,
+    isExact: false,
+    hasRetryTopic: true,
+    workers: 1,
+    running: 3,
+    scheduled: 8,
+    oldestMs: 30,
+  };
   assert.deepEqual(await describe(), [
     { group: 'a', topics: [], ...idle, waiting: null, dead: null, deadLetterTopic: 'dlq.a' },
     { group: 'b', topics: [TARGET, 'z'], ...busy, waiting: 7, dead: 4, deadLetterTopic: 'dlq.b' },

@@ -9,19 +9,31 @@
 
 import { type Kafka, KafkaError } from '@moldau/client';
 import type { GroupDescription } from '@moldau/client/admin';
-import { defaultDeadLetterTopic, retryTopic } from '@moldau/client/service';
+import { defaultDeadLetterTopic, jobTopic, PAUSED, PRIORITIES, retryTopic } from '@moldau/client/service';
 import { forEachConcurrent } from '@moldau/primitives';
+import { scheduleTargetOf } from '@moldau/protocol/records/schedule';
 import { type CallOptions, ignoreDenial, readReports } from './schedules.ts';
 
+const QUEUE_CONFIG = 'moldau.retention.share.group';
 const CONCURRENT_GROUPS = 8;
 
-export interface Queue {
+/** What a queue consists of. */
+export interface QueueLayout {
   readonly group: string;
+  /** A `queue` has the topics of `queue()`. It exists even before its group does. */
+  readonly kind: 'queue' | 'share-group';
   /** The topics that the group reads, without its retry topic. */
   readonly topics: readonly string[];
   /** True if the group reads its retry topic. */
   readonly hasRetryTopic: boolean;
+  readonly deadLetterTopic: string;
+}
+
+export interface Queue extends QueueLayout {
   readonly workers: number;
+  readonly isPaused: boolean | null;
+  /** False if `waiting` is an upper bound, or if `scheduled` is an estimate. */
+  readonly isExact: boolean;
   /** On Apache Kafka, it includes the running jobs, transaction markers and aborted jobs. */
   readonly waiting: number | null;
   /** Includes the jobs that a worker has acquired ahead, or holds for a retry. */
@@ -31,94 +43,136 @@ export interface Queue {
   readonly dead: number | null;
   /** The age of the oldest waiting job, in ms. */
   readonly oldestMs: number | null;
-  readonly deadLetterTopic: string;
 }
 
+type Members = GroupDescription['members'];
+
 /**
- * Describes the share groups that the caller may describe, sorted by name.
+ * Describes the queues and the other share groups that the caller may describe, sorted by name.
  *
  * @throws KafkaError
  */
 export async function describeQueues(kafka: Kafka, call: CallOptions): Promise<Queue[]> {
   const { admin } = kafka;
-  const groups = (await admin.groups.list(call)).flatMap(({ group, type }) =>
-    type === 'share' ? [group] : [],
-  );
-  if (groups.length === 0) return [];
-  const [described, offsets, scheduled, dead] = await Promise.all([
+  const [listed, queueNames] = await Promise.all([admin.groups.list(call), listQueueNames(kafka, call)]);
+  const groups = listed.flatMap(({ group, type }) => (type === 'share' ? [group] : []));
+  const names = [...new Set([...groups, ...queueNames])];
+  if (names.length === 0) return [];
+  const [described, offsets, scheduled, dead, paused] = await Promise.all([
     admin.groups.describe(groups, call),
     admin.shareGroups.offsets(groups, call),
     readReports(kafka, call),
-    countRecords(kafka, groups.map(defaultDeadLetterTopic), call),
+    countRecords(kafka, names.map(defaultDeadLetterTopic), call),
+    readPauses(kafka, names, call),
   ]);
+  const membersByGroup = new Map(described.values.map(({ group, members }) => [group, members]));
   const offsetsByGroup = new Map(Array.from(offsets, ({ item, value }) => [item, value]));
-  const pending = new Map(scheduled.map(({ topic, checkpoint }) => [topic, checkpoint?.pending ?? null]));
-  // A topic without a schedule topic has no schedules.
-  const countScheduled = (topic: string): number | null => (pending.has(topic) ? pending.get(topic)! : 0);
-  const toQueue = async (description: GroupDescription): Promise<Queue> => {
-    const { group, members } = description;
-    const partitions = offsetsByGroup.get(group);
-    const topics = topicsOf(description, partitions ?? []);
-    const lag = partitions === undefined ? null : sum(partitions.map((each) => each.lag ?? null));
-    const hasRetryTopic = readsRetryTopic(description, partitions ?? []);
-    const counts = await countJobs(
-      kafka,
-      group,
-      hasRetryTopic ? [...topics, retryTopic(group)] : topics,
-      call,
-    );
-    const deadLetterTopic = defaultDeadLetterTopic(group);
-    return {
-      group,
-      topics,
-      hasRetryTopic,
-      workers: members.length,
-      waiting: partitions === undefined ? null : (counts?.waiting ?? lag),
-      running: counts?.running ?? null,
-      scheduled: sum([...topics, retryTopic(group)].map(countScheduled)),
-      dead: dead.get(deadLetterTopic) ?? null,
-      oldestMs: counts?.oldestMs ?? null,
-      deadLetterTopic,
-    };
-  };
   const queues: Queue[] = [];
-  await forEachConcurrent(
-    described.values,
-    CONCURRENT_GROUPS,
-    async (group) => void queues.push(await toQueue(group)),
-  );
+  await forEachConcurrent(names, CONCURRENT_GROUPS, async (group) => {
+    const members = membersByGroup.get(group) ?? [];
+    const partitions = offsetsByGroup.get(group);
+    const layout = toLayout(group, members, partitions ?? [], queueNames);
+    const lag = partitions === undefined ? null : sum(partitions.map((each) => each.lag ?? null));
+    const counts = await countJobs(kafka, layout, call);
+    const reports = scheduled.filter(
+      ({ topic }) => topic === retryTopic(group) || layout.topics.includes(topic),
+    );
+    queues.push({
+      ...layout,
+      workers: members.length,
+      isPaused: paused.get(group) ?? null,
+      isExact: counts?.isExact === true && reports.every(({ checkpoint }) => checkpoint?.isExact !== false),
+      waiting: partitions === undefined && layout.kind !== 'queue' ? null : (counts?.waiting ?? lag),
+      running: counts?.running ?? null,
+      scheduled: sum(reports.map(({ checkpoint }) => checkpoint?.pending ?? null)),
+      dead: dead.get(layout.deadLetterTopic) ?? null,
+      oldestMs: counts?.oldestMs ?? null,
+    });
+  });
   return queues.toSorted((a, b) => (a.group < b.group ? -1 : 1));
 }
 
-/** Returns the topics that a group has read or subscribes to, without its retry topic. */
-export function topicsOf(
-  { group, members }: GroupDescription,
-  offsets: readonly { topic: string }[],
-): string[] {
-  const all = [
-    ...offsets.map(({ topic }) => topic),
-    ...members.flatMap(({ subscribedTopics }) => subscribedTopics),
-  ];
-  return [...new Set(all)].filter((topic) => topic !== retryTopic(group)).toSorted();
+/** @throws KafkaError, with code GROUP_ID_NOT_FOUND if no queue or share group has this name */
+export async function findQueue(kafka: Kafka, group: string, call: CallOptions): Promise<QueueLayout> {
+  const queueNames = await listQueueNames(kafka, call);
+  const [described] = await kafka.admin.groups.describe([group], call);
+  const { value, error } = described!;
+  if (error !== undefined && error.code !== 'GROUP_ID_NOT_FOUND') throw error;
+  if (value?.type === 'share')
+    return toLayout(group, value.members, await kafka.admin.shareGroups.offsets(group, call), queueNames);
+  if (queueNames.has(group)) return toLayout(group, [], [], queueNames);
+  throw new KafkaError('GROUP_ID_NOT_FOUND', { message: 'no queue or share group has this name', group });
 }
 
-export function readsRetryTopic(
-  { group, members }: GroupDescription,
+/** Returns the topics in which the queue's jobs wait once they are due. */
+export function dueTopics({ group, topics, hasRetryTopic }: QueueLayout): readonly string[] {
+  return hasRetryTopic ? [...topics, retryTopic(group)] : topics;
+}
+
+/** Other topics can have the same names as a queue's, so a config decides if the caller may see it. */
+async function listQueueNames({ admin }: Kafka, call: CallOptions): Promise<Set<string>> {
+  const topics = new Set((await admin.topics.list(call)).map(({ name }) => name));
+  const names = [...topics].filter(
+    (name) =>
+      scheduleTargetOf(name) === undefined &&
+      PRIORITIES.every((priority) => topics.has(jobTopic(name, priority))),
+  );
+  if (names.length === 0) return new Set();
+  const resources = names.map((name) => ({ type: 'topic' as const, name: jobTopic(name, 'high') }));
+  const results = [...(await admin.configs.describe(resources, { ...call, names: [QUEUE_CONFIG] }))];
+  return new Set(
+    names.filter((name, index) => {
+      const { value, error } = results[index]!;
+      return error?.code === 'TOPIC_AUTHORIZATION_FAILED' || value?.get(QUEUE_CONFIG)?.value === name;
+    }),
+  );
+}
+
+function toLayout(
+  group: string,
+  members: Members,
   offsets: readonly { topic: string }[],
-): boolean {
-  return [...offsets, ...members.flatMap(({ assignment }) => assignment)].some(
-    ({ topic }) => topic === retryTopic(group),
+  queueNames: ReadonlySet<string>,
+): QueueLayout {
+  const kind = queueNames.has(group) ? 'queue' : 'share-group';
+  const read = [...offsets, ...members.flatMap(({ assignment }) => assignment)].map(({ topic }) => topic);
+  const topics =
+    kind === 'queue'
+      ? PRIORITIES.map((priority) => jobTopic(group, priority))
+      : [...read, ...members.flatMap(({ subscribedTopics }) => subscribedTopics)];
+  return {
+    group,
+    kind,
+    topics: [...new Set(topics)].filter((topic) => topic !== retryTopic(group)).toSorted(),
+    hasRetryTopic: read.includes(retryTopic(group)),
+    deadLetterTopic: defaultDeadLetterTopic(group),
+  };
+}
+
+/** Omits the groups whose configs the caller may not describe. */
+async function readPauses(
+  { admin }: Kafka,
+  groups: string[],
+  call: CallOptions,
+): Promise<Map<string, boolean>> {
+  const resources = groups.map((name) => ({ type: 'group' as const, name }));
+  const results = [...(await admin.configs.describe(resources, { ...call, names: [PAUSED] }))];
+  return new Map(
+    results.flatMap(({ value }, index) =>
+      value === undefined ? [] : [[groups[index]!, value.get(PAUSED)?.value === 'true']],
+    ),
   );
 }
 
 /** Resolves to undefined unless every partition leader reports its part. */
-async function countJobs({ admin }: Kafka, group: string, topics: readonly string[], call: CallOptions) {
+async function countJobs({ admin }: Kafka, queue: QueueLayout, call: CallOptions) {
   try {
-    const backlog = await admin.shareGroups.backlog(group, topics, call);
+    const backlog = await admin.shareGroups.backlog(queue.group, dueTopics(queue), call);
     const ages = backlog.flatMap(({ oldestWaitingMs }) => oldestWaitingMs ?? []);
     return {
       waiting: sum(backlog.map(({ waiting }) => waiting)),
       running: sum(backlog.map(({ running }) => running)),
+      isExact: backlog.every(({ isExact }) => isExact),
       oldestMs: ages.length === 0 ? null : Math.max(...ages),
     };
   } catch (error) {

@@ -100,8 +100,13 @@ it('a worker retries through the scheduler, and its dead job is shown and redriv
       ]),
     POLLING,
   );
+  const dead = [{ key: 'job-7', state: 'dead', attempts: 3, lastError: 'failure 3' }];
+  assert.partialDeepStrictEqual(await json('queues', 'dead', group), dead);
+  assert.partialDeepStrictEqual(await json('queues', 'find', group, 'job-7'), dead);
+  for (const action of ['find', 'retry', 'cancel'])
+    assert.equal((await moldau(['queues', action, group, 'unknown'])).status, 3, action);
   isBroken = false;
-  assert.deepEqual(await json('queues', 'redrive', group, '--yes'), { redriven: 1, kept: 0 });
+  assert.deepEqual(await json('queues', 'redrive', group, '--yes'), { redriven: 1, obsolete: 0, kept: 0 });
   await eventually(async () => assert.deepEqual(done.toSorted(), values.toSorted()), POLLING);
   await worker.close();
   await running;

@@ -1,14 +1,15 @@
 // The queues, the redrive of dead jobs, and the actions on schedules.
 import assert from 'node:assert/strict';
-import { connect, PermanentError } from '@moldau/client';
+import { connect, type Kafka, PermanentError, queue as jobQueue } from '@moldau/client';
 import { eventually } from '@moldau/runtime/test-support';
+import type { ConsoleTab } from '../browser.ts';
 import type { Walk } from '../walk.ts';
 
 const HOSTILE = '<img src=x onerror=alert(1)>/%2F?';
 
 export default {
   targets: ['local', 'cluster'],
-  screens: { jobs: '/jobs' },
+  screens: { jobs: '/jobs', queue: '/jobs/queues/receipts?job=order-1' },
   async run({ tab, kafka, brokers }) {
     const { page } = tab;
     await kafka.admin.topics.create({ topic: 'letters', partitions: 1 });
@@ -34,7 +35,7 @@ export default {
 
     await page.goto('/jobs');
     const queue = page.getByRole('row').filter({ hasText: 'postman' });
-    await queue.getByRole('link', { name: '1', exact: true }).waitFor();
+    await queue.getByRole('button', { name: 'Redrive', disabled: false }).waitFor();
     await tab.check('jobs');
     await queue.getByRole('button', { name: 'Redrive' }).click();
     await tab.submitDialog();
@@ -53,5 +54,38 @@ export default {
     await row('cart-ada').getByRole('button', { name: 'Deliver now' }).click();
     await tab.submitDialog();
     await eventually(async () => assert.deepEqual(calls.slice(2), ['Your cart is waiting']));
+    await operateQueue(tab, client);
   },
 } satisfies Walk;
+
+async function operateQueue(tab: ConsoleTab, kafka: Kafka): Promise<void> {
+  const { page } = tab;
+  const receipts = jobQueue(kafka, 'receipts');
+  void receipts.work(() => Promise.reject(new PermanentError('550 mailbox unavailable')));
+  for (const id of ['order-1', 'order-2', HOSTILE]) {
+    await receipts.add({ to: 'ada@example.com' }, { id });
+    await assert.rejects(receipts.wait(id), { code: 'JOB_DEAD' });
+  }
+  const click = (name: string) => page.getByRole('button', { name, exact: true }).click();
+  await page.goto('/jobs');
+  await page.getByRole('link', { name: 'receipts', exact: true }).click();
+  await click('Pause');
+  await tab.submitDialog();
+  await page.getByLabel('Id or key').fill('order-1');
+  await click('Find');
+  const found = page.getByRole('table', { name: 'Find a job' });
+  await found.getByText('550 mailbox unavailable').waitFor();
+  await tab.check('queue');
+  for (const name of ['Retry', 'Cancel']) {
+    await found.getByRole('button', { name }).click();
+    await tab.submitDialog();
+  }
+  await found.getByText('Canceled').waitFor();
+  await receipts.add({});
+  await click('Purge');
+  await tab.submitDialog('receipts');
+  assert.equal((await receipts.counts()).waiting, 0);
+  await click('Resume');
+  await tab.submitDialog();
+  assert.equal(await receipts.isPaused(), false);
+}

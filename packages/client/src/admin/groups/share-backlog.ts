@@ -25,6 +25,8 @@ export interface ShareBacklog extends TopicPartition {
   readonly waiting: number;
   /** The records that members hold. */
   readonly running: number;
+  /** The offset of the first waiting record. Undefined if none waits. */
+  readonly firstWaitingOffset: number | undefined;
   /** The age of the first waiting record, in ms. Undefined if none waits. */
   readonly oldestWaitingMs: number | undefined;
   /**
@@ -69,14 +71,17 @@ export async function describeBacklog(
     send: (target, partitions, options) =>
       context.request(target, describeApi, { groupId: group, includeCounts: true, partitions }, options),
   });
-  return results.map(({ topic, partition, waiting, running, oldestWaitingMs, isExact }) => ({
-    topic,
-    partition,
-    waiting,
-    running,
-    oldestWaitingMs: oldestWaitingMs < 0 ? undefined : oldestWaitingMs,
-    isExact,
-  }));
+  return results.map(
+    ({ topic, partition, waiting, running, firstWaitingOffset, oldestWaitingMs, isExact }) => ({
+      topic,
+      partition,
+      waiting,
+      running,
+      firstWaitingOffset: firstWaitingOffset < 0 ? undefined : firstWaitingOffset,
+      oldestWaitingMs: oldestWaitingMs < 0 ? undefined : oldestWaitingMs,
+      isExact,
+    }),
+  );
 }
 
 export async function purgeBacklog(

@@ -7,30 +7,73 @@ const count = z.number().int().nullable();
 export const Queue = z
   .object({
     group: z.string(),
+    kind: z.enum(['queue', 'share-group']).describe('A `queue` has the topics of `queue()`.'),
+    isPaused: z.boolean().nullable(),
+    isExact: z.boolean().describe('False if `waiting` is an upper bound, or if `scheduled` is an estimate.'),
     topics: z.array(z.string()).readonly(),
     hasRetryTopic: z.boolean(),
     workers: z.number().int(),
-    waiting: count.describe('An upper bound. Any count is null if it is not available to the user.'),
+    waiting: count.describe('Any count is null if it is not available to the user.'),
     running: count.describe('The jobs that workers hold. Apache Kafka does not report it.'),
     scheduled: count.describe("Pending schedules of the group's topics, and its scheduled retries."),
     dead: count,
-    oldestMs: z.number().nullable().describe('The age of the oldest waiting or running job.'),
+    oldestMs: z.number().nullable().describe('The age of the oldest waiting job.'),
     deadLetterTopic: z.string(),
   })
   .openapi('Queue');
 export type Queue = z.infer<typeof Queue>;
 
-export const QueueToRedrive = z.strictObject({
-  group: z.string().min(1),
+export const Job = z
+  .object({
+    id: z.string().nullable(),
+    key: z.string().nullable(),
+    state: z
+      .enum(['waiting', 'delayed', 'running', 'completed', 'dead', 'canceled', 'delivered', 'finished'])
+      .describe(
+        'Without an id, a job is `finished` if completed or discarded, and `delivered` if it may still run.',
+      ),
+    attempts: count,
+    lastError: z.string().nullable(),
+    timeMs: z.number().describe('When the job is due, has ended, or was added.'),
+    value: z
+      .string()
+      .nullable()
+      .describe('The first 1,000 bytes, as UTF-8. Null for a job that was found by id.'),
+  })
+  .openapi('Job');
+export type Job = z.infer<typeof Job>;
+
+const QueueName = z.strictObject({ group: z.string().min(1) });
+
+export const JobQuery = QueueName.extend({
+  job: z.string().min(1).optional().describe('An id or a key. Default: list the dead jobs.'),
+});
+
+export const QueueToPause = QueueName.extend({ isPaused: z.boolean() });
+
+export const QueueToPurge = QueueName.extend({
+  dead: z.boolean().default(false).describe('Discards the dead jobs instead.'),
+});
+
+export const JobToCancel = QueueName.extend({ id: z.string().min(1) });
+
+export const QueueToRedrive = QueueName.extend({
+  job: z.string().min(1).optional().describe('An id or a key. Default: all dead jobs.'),
   to: z
     .array(z.string().min(1))
     .default([])
-    .describe('The topics to which jobs may be sent back. Required unless the group has a retry topic.'),
+    .describe(
+      'The topics to which jobs may be sent back. Only a share group without a retry topic needs them.',
+    ),
 });
 
 export const RedrivenJobs = z.object({
   redriven: z.number().int(),
-  kept: z.number().int().describe("Dead letters that are not a complete copy of one of the group's jobs."),
+  obsolete: z
+    .number()
+    .int()
+    .describe('Removed dead letters whose job was retried, or whose id a later job has.'),
+  kept: z.number().int().describe('Dead letters that are not a complete copy of one of the selected jobs.'),
 });
 export type RedrivenJobs = z.infer<typeof RedrivenJobs>;
 

@@ -1,9 +1,10 @@
+// Tier: ci, because it waits for real workers and schedulers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PermanentError } from '@moldau/client';
+import { PermanentError, queue } from '@moldau/client';
 import { eventually } from '@moldau/runtime/test-support';
 import { startTestConsole } from '../../../test-support/test-console.ts';
-import type { Queue, Schedule, ScheduledTopic } from './job-contract.ts';
+import type { Job, Queue, Schedule, ScheduledTopic } from './job-contract.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -100,6 +101,7 @@ test('counts the jobs of a queue, and redrives only the complete dead letters of
   unblock.resolve();
   assert.deepEqual((await api.request('POST', '/queues/redrive', { group: 'mailers', to: ['mails'] })).body, {
     redriven: 1,
+    obsolete: 0,
     kept: 1,
   });
   await expectCounts({ waiting: 0, running: 0, dead: 1, oldestMs: null });
@@ -107,4 +109,64 @@ test('counts the jobs of a queue, and redrives only the complete dead letters of
   assert.equal((await kafka.admin.offsets.list({ topic: 'payments', partition: 0, at: 'latest' })).offset, 0);
   await kafka.close();
   await running;
+});
+
+test('shows a queue before its first worker, and finds, retries, cancels and purges its jobs', async () => {
+  await using api = await startTestConsole({ topics: { prices: 1, 'prices.high': 1, 'prices.low': 1 } });
+  const mails = queue<string>(api.kafka, 'mails');
+  const post = async (action: string, body = {}) =>
+    (await api.request('POST', `/queues/${action}`, { group: 'mails', ...body })).body;
+  const find = async (job: string) =>
+    (await api.request<Job[]>('GET', `/queues/jobs?group=mails&job=${job}`)).body.map(
+      ({ state, attempts, lastError }) => `${state} ${attempts} ${lastError}`,
+    );
+  const expectCounts = async (expected: Partial<Queue>) =>
+    assert.partialDeepStrictEqual((await api.request<Queue[]>('GET', '/queues')).body, [expected]);
+  for (const id of ['a', 'b', 'c', 'd']) await mails.add(id, { id, priority: 'high' });
+  await api.kafka.producer({ transactionalId: 't' }).transaction(async (tx) => {
+    for (const key of ['plain', 'flaky']) await tx.send('mails', { key, value: `"${key}"` });
+  });
+  await eventually(() =>
+    expectCounts({ kind: 'queue', workers: 0, waiting: 6, isExact: true, isPaused: false }),
+  );
+  assert.deepEqual([await find('plain'), await find('other')], [['waiting 0 null'], []]);
+
+  const done: string[] = [];
+  let isBroken = true;
+  const worker = mails.work(
+    ({ value }) => {
+      if (isBroken) throw value === 'flaky' ? new Error('busy') : new PermanentError('invalid');
+      done.push(value);
+    },
+    { retry: { backoff: [HOUR_MS] } },
+  );
+  await eventually(() => expectCounts({ waiting: 0, running: 0, dead: 5 }));
+  assert.deepEqual(
+    [await find('a'), await find('plain'), await find('flaky')],
+    [['dead 1 invalid'], ['dead 1 invalid'], ['delayed 1 busy']],
+  );
+
+  isBroken = false;
+  await post('pause', { isPaused: true });
+  assert.deepEqual(await post('redrive', { job: 'a' }), { redriven: 1, obsolete: 0, kept: 4 });
+  assert.equal((await post('redrive', { job: 'a' })).code, 'JOB_NOT_FOUND');
+  assert.partialDeepStrictEqual(await mails.get('a'), { state: 'waiting', priority: 'high' });
+  await mails.retry('b');
+  assert.equal((await post('cancel', { id: 'c' })).code, 'INVALID_STATE');
+  assert.deepEqual(await post('redrive'), { redriven: 3, obsolete: 1, kept: 0 });
+  await expectCounts({ isPaused: true, waiting: 5, dead: 0 });
+  assert.deepEqual(await post('cancel', { id: 'c' }), {});
+  await post('pause', { isPaused: false });
+  await eventually(() => expectCounts({ waiting: 0, running: 0 }));
+  assert.deepEqual(done.toSorted(), ['a', 'b', 'd', 'plain']);
+  assert.deepEqual(await find('plain'), ['finished 0 null']);
+
+  await api.kafka.producer().send('dlq.mails', { value: 'x' });
+  assert.deepEqual(
+    [await post('purge'), await post('purge', { dead: true })],
+    [{ purged: 1 }, { purged: 1 }],
+  );
+  await expectCounts({ dead: 0 });
+  assert.equal((await post('purge', { group: 'prices' })).code, 'GROUP_ID_NOT_FOUND');
+  await worker.close();
 });

@@ -1,22 +1,34 @@
-// Shows share groups as job queues, redrives their dead jobs, and lists, cancels and advances schedules.
+// Shows and controls job queues and their jobs, and lists, cancels and advances schedules.
 //
-// Invariant: a request that reads a schedule topic uses the same budget as a search of records.
+// Invariant: a request that searches jobs or schedules uses the same budget as a search of records.
 import { createRoute, z } from '@hono/zod-openapi';
 import {
+  cancelJob,
   cancelSchedule,
   deliverNow,
   describeQueues,
   describeScheduledTopics,
+  findJobs,
+  listDeadJobs,
   listSchedules,
+  purgeDeadJobs,
+  purgeJobs,
   redriveDeadJobs,
+  retryJob,
   type ScanOptions,
+  setPaused,
 } from '@moldau/scheduler/admin';
 import { ApiError } from '../api-error.ts';
 import { type ApiEnv, createEndpoints, type Endpoints, jsonBody, returnsJson } from '../endpoint.ts';
 import type { ReadLimiter } from '../records/read-limiter.ts';
 import { TopicPath } from '../records/record-contract.ts';
 import {
+  Job,
+  JobQuery,
+  JobToCancel,
   Queue,
+  QueueToPause,
+  QueueToPurge,
   QueueToRedrive,
   RedrivenJobs,
   Schedule,
@@ -30,10 +42,13 @@ const tags = ['Jobs'];
 const PREVIEW_BYTES = 200;
 
 export function jobEndpoints(limiter: ReadLimiter): Endpoints {
-  return createEndpoints().route('/', queueEndpoints()).route('/', scheduleEndpoints(limiter));
+  return createEndpoints()
+    .route('/', queueEndpoints(limiter))
+    .route('/', controlEndpoints())
+    .route('/', scheduleEndpoints(limiter));
 }
 
-function queueEndpoints(): Endpoints {
+function queueEndpoints(limiter: ReadLimiter): Endpoints {
   const endpoints = createEndpoints();
 
   endpoints.openapi(
@@ -57,8 +72,85 @@ function queueEndpoints(): Endpoints {
       responses: returnsJson('The jobs are durable.', RedrivenJobs),
     }),
     async (c) => {
-      const { group, to } = c.req.valid('json');
+      const { group, job, to } = c.req.valid('json');
+      if (job !== undefined) return c.json(await retryJob(c.var.kafka, group, job, to, c.var.call), 200);
       return c.json(await redriveDeadJobs(c.var.kafka, group, to, c.var.call), 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'get',
+      path: '/queues/jobs',
+      tags,
+      summary: 'Find jobs by id or key, or list the dead jobs',
+      description: 'Unless it finds an id, this reads whole topics, so do not poll it.',
+      request: { query: JobQuery },
+      responses: returnsJson('At most 100 jobs.', z.array(Job)),
+    }),
+    async (c) => {
+      const { group, job } = c.req.valid('query');
+      const read = (options: ScanOptions) =>
+        job === undefined
+          ? listDeadJobs(c.var.kafka, group, options)
+          : findJobs(c.var.kafka, group, job, options);
+      return c.json(await scan(limiter, c.var, read), 200);
+    },
+  );
+
+  return endpoints;
+}
+
+function controlEndpoints(): Endpoints {
+  const endpoints = createEndpoints();
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/queues/pause',
+      tags,
+      summary: 'Pause or resume a queue',
+      request: { body: jsonBody(QueueToPause) },
+      responses: returnsJson('The change is durable.', z.object({})),
+    }),
+    async (c) => {
+      const { group, isPaused } = c.req.valid('json');
+      await setPaused(c.var.kafka, group, isPaused, c.var.call);
+      return c.json({}, 200);
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/queues/purge',
+      tags,
+      summary: 'Discard the waiting and delayed jobs of a queue, or its dead jobs',
+      request: { body: jsonBody(QueueToPurge) },
+      responses: returnsJson('The number of discarded jobs.', z.object({ purged: z.number().int() })),
+    }),
+    async (c) => {
+      const { group, dead } = c.req.valid('json');
+      return c.json(
+        { purged: await (dead ? purgeDeadJobs : purgeJobs)(c.var.kafka, group, c.var.call) },
+        200,
+      );
+    },
+  );
+
+  endpoints.openapi(
+    createRoute({
+      method: 'post',
+      path: '/queues/cancel',
+      tags,
+      summary: 'Cancel a waiting or delayed job that has an id',
+      request: { body: jsonBody(JobToCancel) },
+      responses: returnsJson('The job will not run.', z.object({})),
+    }),
+    async (c) => {
+      const { group, id } = c.req.valid('json');
+      await cancelJob(c.var.kafka, group, id, c.var.call);
+      return c.json({}, 200);
     },
   );
 
@@ -67,15 +159,6 @@ function queueEndpoints(): Endpoints {
 
 function scheduleEndpoints(limiter: ReadLimiter): Endpoints {
   const endpoints = createEndpoints();
-  const scan = async <T>(
-    { kafka, user, call, clock }: ApiEnv['Variables'],
-    read: (options: ScanOptions) => Promise<T>,
-  ) => {
-    const ended = new AbortController();
-    limiter.admit('scan', user ?? kafka, ended.signal);
-    const pace = (bytes: number) => limiter.pace(clock, { bytes, records: 0, cpuMs: 0 }, call.signal);
-    return await read({ ...call, pace }).finally(() => ended.abort());
-  };
 
   endpoints.openapi(
     createRoute({
@@ -100,7 +183,9 @@ function scheduleEndpoints(limiter: ReadLimiter): Endpoints {
     }),
     async (c) => {
       const [{ topic }, { limit }] = [c.req.valid('param'), c.req.valid('query')];
-      const schedules = await scan(c.var, (options) => listSchedules(c.var.kafka, topic, limit, options));
+      const schedules = await scan(limiter, c.var, (options) =>
+        listSchedules(c.var.kafka, topic, limit, options),
+      );
       const preview = (bytes: Uint8Array | null) =>
         bytes && Buffer.from(bytes.subarray(0, PREVIEW_BYTES)).toString();
       return c.json(
@@ -143,7 +228,8 @@ function scheduleEndpoints(limiter: ReadLimiter): Endpoints {
     }),
     async (c) => {
       const [{ topic }, { id }] = [c.req.valid('param'), c.req.valid('json')];
-      if (await scan(c.var, (options) => deliverNow(c.var.kafka, topic, id, options))) return c.json({}, 200);
+      if (await scan(limiter, c.var, (options) => deliverNow(c.var.kafka, topic, id, options)))
+        return c.json({}, 200);
       throw new ApiError(
         404,
         'SCHEDULE_NOT_FOUND',
@@ -153,4 +239,15 @@ function scheduleEndpoints(limiter: ReadLimiter): Endpoints {
   );
 
   return endpoints;
+}
+
+async function scan<T>(
+  limiter: ReadLimiter,
+  { kafka, user, call, clock }: ApiEnv['Variables'],
+  read: (options: ScanOptions) => Promise<T>,
+): Promise<T> {
+  const ended = new AbortController();
+  limiter.admit('scan', user ?? kafka, ended.signal);
+  const pace = (bytes: number) => limiter.pace(clock, { bytes, records: 0, cpuMs: 0 }, call.signal);
+  return await read({ ...call, pace }).finally(() => ended.abort());
 }

@@ -1,17 +1,16 @@
 // The job queues and the topics with scheduled records.
 import { Anchor, Badge, Group, Text } from '@mantine/core';
 import { Link } from 'wouter';
-import type { Queue, RedrivenJobs, ScheduledTopic } from '../../../src/api/jobs/job-contract.ts';
-import { moldauCommand, operands } from '../../../src/command-line.ts';
-import { ActionButton, ActionDialog } from '../../components/action.tsx';
+import type { Queue, ScheduledTopic } from '../../../src/api/jobs/job-contract.ts';
 import { type Column, DataTable } from '../../components/data-table.tsx';
-import { GroupLink, TopicLink } from '../../components/links.tsx';
 import { Page, Section } from '../../components/page.tsx';
 import { EmptyState, Loaded } from '../../components/states.tsx';
-import { path, request, useApi } from '../../data/api.ts';
+import { path, useApi } from '../../data/api.ts';
 import { usePathSegments } from '../../data/url-state.ts';
 import { formatCount, formatDuration, formatTime } from '../../i18n/format.ts';
 import { defineMessages } from '../../i18n/locale.ts';
+import { Redrive } from './queue-actions.tsx';
+import { PausedBadge, QUEUE_FIGURES, QueuePage } from './queue-page.tsx';
 import { TopicSchedules } from './topic-schedules.tsx';
 
 const t = defineMessages({
@@ -19,20 +18,9 @@ const t = defineMessages({
     title: 'Jobs',
     queues: 'Queues',
     queuesDetail: 'Each share group is a queue. Its running jobs include those that wait in a worker.',
-    noQueues: 'There are no share groups',
-    noQueuesDetail: 'A queue appears when its first worker starts.',
-    group: 'Group',
-    topics: 'Topics',
-    workers: 'Workers',
-    waiting: 'Waiting',
-    running: 'Running',
-    scheduled: 'Scheduled',
-    dead: 'Dead',
-    oldest: 'Oldest',
-    redrive: 'Redrive',
-    redriveTitle: 'Redrive dead jobs',
-    redriveWarning: (topic: string, to: string) => `Every job in ${topic} is moved to ${to}, and runs again.`,
-    redriven: ({ redriven, kept }: RedrivenJobs) => `Redriven: ${redriven}. Kept as dead letters: ${kept}.`,
+    noQueues: 'There are no queues',
+    noQueuesDetail: 'A queue appears with its first job or worker.',
+    queue: 'Queue',
     schedules: 'Scheduled records',
     noSchedules: 'No topic has scheduled records',
     noSchedulesDetail: 'Send a record with a delay or a delivery time to schedule it.',
@@ -50,20 +38,9 @@ const t = defineMessages({
     title: '작업 큐',
     queues: '큐',
     queuesDetail: '공유 그룹 하나가 큐 하나입니다. 실행 중인 작업에는 워커에서 대기하는 작업도 포함됩니다.',
-    noQueues: '공유 그룹이 없습니다',
-    noQueuesDetail: '첫 워커가 시작되면 큐가 나타납니다.',
-    group: '그룹',
-    topics: '토픽',
-    workers: '워커',
-    waiting: '대기',
-    running: '실행 중',
-    scheduled: '예약',
-    dead: '데드 레터',
-    oldest: '최장 대기',
-    redrive: '다시 실행',
-    redriveTitle: '실패한 작업 다시 실행',
-    redriveWarning: (topic, to) => `${topic}의 모든 작업을 다음 토픽으로 옮겨 다시 실행합니다: ${to}`,
-    redriven: ({ redriven, kept }) => `다시 실행: ${redriven}개. 데드 레터로 유지: ${kept}개.`,
+    noQueues: '큐가 없습니다',
+    noQueuesDetail: '첫 작업이 추가되거나 워커가 시작되면 큐가 나타납니다.',
+    queue: '큐',
     schedules: '예약된 레코드',
     noSchedules: '예약된 레코드가 있는 토픽이 없습니다',
     noSchedulesDetail: '지연 시간이나 전달 시각을 지정해 레코드를 보내면 예약됩니다.',
@@ -83,36 +60,25 @@ const t = defineMessages({
 const LATE_AFTER_MS = 60_000;
 
 const QUEUE_COLUMNS: readonly Column<Queue>[] = [
-  { title: t.group, cell: ({ group }) => <GroupLink name={group} /> },
   {
-    title: t.topics,
-    secondary: true,
-    cell: ({ topics }) => (
+    title: t.queue,
+    cell: (queue) => (
       <Group gap="xs">
-        {topics.map((name) => (
-          <TopicLink key={name} name={name} />
-        ))}
+        <Anchor
+          component={Link}
+          href={path`/jobs/queues/${queue.group}`}
+          fz="inherit"
+          fw={500}
+          className="name"
+        >
+          {queue.group}
+        </Anchor>
+        <PausedBadge {...queue} />
       </Group>
     ),
   },
-  { title: t.workers, numeric: true, secondary: true, cell: ({ workers }) => formatCount(workers) },
-  { title: t.waiting, numeric: true, cell: ({ waiting }) => formatCount(waiting) },
-  { title: t.running, numeric: true, secondary: true, cell: ({ running }) => formatCount(running) },
-  { title: t.scheduled, numeric: true, secondary: true, cell: ({ scheduled }) => formatCount(scheduled) },
-  {
-    title: t.dead,
-    numeric: true,
-    cell: ({ dead, deadLetterTopic }) =>
-      dead ? (
-        <Anchor component={Link} href={path`/topics/${deadLetterTopic}`} fz="inherit" fw={500}>
-          {formatCount(dead)}
-        </Anchor>
-      ) : (
-        formatCount(dead)
-      ),
-  },
-  { title: t.oldest, numeric: true, secondary: true, cell: ({ oldestMs }) => formatDuration(oldestMs) },
-  { title: '', cell: (queue) => <Redrive {...queue} /> },
+  ...QUEUE_FIGURES.map((figure) => ({ ...figure, numeric: true })),
+  { title: '', cell: (queue) => <Redrive queue={queue} /> },
 ];
 
 const SCHEDULE_COLUMNS: readonly Column<ScheduledTopic>[] = [
@@ -135,8 +101,10 @@ const SCHEDULE_COLUMNS: readonly Column<ScheduledTopic>[] = [
 ];
 
 export default function Jobs() {
-  const [, topic] = usePathSegments();
-  return topic ? <TopicSchedules topic={topic} parent={{ title: t.title, href: '/jobs' }} /> : <Overview />;
+  const [, topic, queue] = usePathSegments();
+  const parent = { title: t.title, href: '/jobs' };
+  if (topic === 'queues' && queue) return <QueuePage name={queue} parent={parent} />;
+  return topic ? <TopicSchedules topic={topic} parent={parent} /> : <Overview />;
 }
 
 function Overview() {
@@ -180,26 +148,4 @@ function SchedulerState({ state, nextDueMs, reason }: ScheduledTopic) {
   if (state !== 'running') return <Text size="sm">{reason ?? t.unknown}</Text>;
   if (lateMs > LATE_AFTER_MS) return <Badge color="red">{t.late(formatDuration(lateMs))}</Badge>;
   return <Badge color="green">{t.working}</Badge>;
-}
-
-function Redrive({ group, topics, hasRetryTopic, dead, deadLetterTopic }: Queue) {
-  const to = hasRetryTopic ? [] : topics;
-  return (
-    <ActionButton
-      label={t.redrive}
-      size="compact-xs"
-      disabled={!dead}
-      dialog={(close) => (
-        <ActionDialog
-          title={t.redriveTitle}
-          submit={t.redriveTitle}
-          warning={t.redriveWarning(deadLetterTopic, hasRetryTopic ? `_retries.${group}` : topics.join(', '))}
-          cli={moldauCommand('queues', 'redrive', ...to.map((topic) => `--to=${topic}`), operands(group))}
-          run={() => request<RedrivenJobs>('POST', '/queues/redrive', { group, to })}
-          done={t.redriven}
-          close={close}
-        />
-      )}
-    />
-  );
 }
