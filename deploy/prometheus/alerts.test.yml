@@ -413,6 +413,34 @@ tests:
             value: 1
       - { eval_time: 12m, expr: *firing, exp_samples: [] }
 
+  - name: one queue is paused, and one runs a long job
+    interval: 1m
+    input_series:
+      - { series: 'moldau_sharegroup_lag_seconds{job="m",group="paused",topic="t"}', values: 0+60x30 }
+      - { series: 'moldau_sharegroup_position_sum{job="m",group="paused",topic="t"}', values: 7x30 }
+      - { series: 'moldau_sharegroup_members{job="m",group="paused"}', values: 1x30 }
+      - { series: 'moldau_sharegroup_paused{job="m",group="paused"}', values: 1x30 }
+      - { series: 'moldau_sharegroup_lag_seconds{job="m",group="long",topic="t"}', values: 0x30 }
+      - { series: 'moldau_sharegroup_position_sum{job="m",group="long",topic="t"}', values: 7x30 }
+      - { series: 'moldau_sharegroup_members{job="m",group="long"}', values: 1x30 }
+    promql_expr_test:
+      - { eval_time: 30m, expr: *firing, exp_samples: [] }
+
+  - name: jobs die before the first scrape and are redriven, and retention deletes others
+    interval: 1m
+    input_series:
+      - { series: 'moldau_sharegroup_dead_jobs{job="m",group="g",partition="0"}', values: 20x5 0x15 }
+      - { series: 'moldau_sharegroup_lost_records_total{job="m",instance="a"}', values: 0 3x20 }
+    promql_expr_test:
+      - eval_time: 2m
+        expr: *firing
+        exp_samples:
+          - labels: '{alertname="MoldauJobsDead",severity="warning",job="m",group="g"}'
+            value: 1
+          - labels: '{alertname="MoldauJobsLost",severity="critical",job="m",instance="a"}'
+            value: 1
+      - { eval_time: 12m, expr: *firing, exp_samples: [] }
+
   - name: a share group makes progress but is behind
     interval: 1m
     input_series:

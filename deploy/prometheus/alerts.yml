@@ -244,6 +244,7 @@ groups:
           max by (namespace, job, group, topic) (moldau_sharegroup_lag_seconds) > 2 * 60
           and sum by (namespace, job, group, topic) (changes(moldau_sharegroup_position_sum[2m])) == 0
           and on (namespace, job, group) max_over_time(moldau_sharegroup_members[6h]) > 0
+          unless on (namespace, job, group) moldau_sharegroup_paused == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -257,6 +258,7 @@ groups:
         expr: |
           max by (namespace, job, group, topic) (moldau_sharegroup_lag_seconds) > 5 * 60
           and on (namespace, job, group) moldau_sharegroup_members > 0
+          unless on (namespace, job, group) moldau_sharegroup_paused == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -264,6 +266,23 @@ groups:
           description: >-
             Share group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}.
           runbook_url: docs/operations/runbook.md#moldausharegrouplagging
+
+      - alert: MoldauJobsDead
+        expr: sum by (namespace, job, group) (moldau_sharegroup_dead_jobs) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Jobs have failed all their attempts.
+          description: 'The queue {{ $labels.group }} has {{ $value }} dead jobs.'
+          runbook_url: docs/operations/runbook.md#moldaujobsdead
+
+      - alert: MoldauJobsLost
+        expr: increase(moldau_sharegroup_lost_records_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Records were deleted before a share group had finished them.
+          description: 'The event share.records_lost in the log of {{ $labels.instance }} names the group.'
+          runbook_url: docs/operations/runbook.md#moldaujobslost
 
       # The threshold is the default of transaction.max.timeout.ms. If you raise one, raise the other.
       - alert: MoldauTransactionHanging

@@ -345,6 +345,13 @@ export const ROWS: readonly Row[] = [
         noValue: 'None',
       },
       {
+        title: 'Dead jobs',
+        description: 'Jobs that have failed all their attempts, and were neither redriven nor purged.',
+        unit: 'short',
+        queries: { '{{group}}': top(sum('moldau_sharegroup_dead_jobs', 'group')) },
+        noValue: 'None',
+      },
+      {
         title: 'Dead letters',
         description: 'Records of share groups that were copied to a dead-letter topic, or could not be.',
         unit: 'cps',

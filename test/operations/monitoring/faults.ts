@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { renameSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
+import { PermanentError, queue } from '@moldau/client';
 import { buildBatch } from '@moldau/protocol/records';
 import { eventually } from '@moldau/runtime/test-support';
 import { debianCommand } from '../../harness/missing-tool.ts';
@@ -295,6 +296,28 @@ export const FAULTS: readonly Fault[] = [
       return {
         labels: { MoldauShareGroupStuck: labels, MoldauShareGroupLagging: labels },
         remove: async () => (workload.shareConsumerIsStuck = false),
+      };
+    },
+  },
+  {
+    name: 'dead-and-deleted-jobs',
+    on: ['low-limits'],
+    fullFormOnly: true,
+    fires: ['MoldauJobsDead', 'MoldauJobsLost'],
+    consequences: [],
+    async inject(deployment, { kafka }) {
+      const invoices = queue(kafka, 'invoices');
+      const worker = invoices.work(() => Promise.reject(new PermanentError('no such customer')));
+      await invoices.add('dies', { id: 'a' });
+      await assert.rejects(invoices.wait('a'), { code: 'JOB_DEAD' });
+      await invoices.pause();
+      await invoices.add('is deleted');
+      await kafka.admin.topics.deleteRecords({ topic: 'invoices', partition: 0, before: 2 });
+      await invoices.resume();
+      return {
+        labels: { MoldauJobsDead: { group: 'invoices' } },
+        remove: () =>
+          Promise.all([worker.close(), deployment.cli('queues', 'purge', 'invoices', '--dead', '--yes')]),
       };
     },
   },

@@ -35,6 +35,8 @@ export class Workload {
       await admin.topics.create({ topic, ...layout });
     const configs = { 'errors.deadletterqueue.group.enable': 'true' };
     await admin.topics.create({ topic: 'dlq.mails', ...layout, configs });
+    // The dashboard needs a series of dead jobs.
+    for (const topic of ['dlq.idle', '_retries.idle']) await admin.topics.create({ topic, ...layout });
     const set = { 'share.auto.offset.reset': 'earliest', 'errors.deadletterqueue.topic.name': 'dlq.mails' };
     await admin.configs.alter({ type: 'group', name: SHARE_GROUP, set });
 

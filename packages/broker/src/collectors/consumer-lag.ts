@@ -43,6 +43,7 @@ export interface GroupPosition {
 }
 
 export interface TrackedGroup extends Omit<GroupSummary, 'offsets'> {
+  readonly isPaused?: boolean;
   readonly offsets: Iterable<[topic: string, Iterable<[partition: number, GroupPosition]>]>;
 }
 
@@ -80,6 +81,8 @@ export interface TopicLag {
 
 export interface GroupLag {
   readonly groupId: string;
+  /** Only a share group can be paused. It then does not count as stalled. */
+  readonly isPaused?: boolean;
   readonly type: GroupType;
   /** The state as ListGroups reports it, such as `Stable`. */
   readonly state: string;
@@ -179,7 +182,8 @@ export class ConsumerLagTracker {
       const previous = this.#progress;
       this.#progress = new Map();
       await this.#estimateGroups((group) => {
-        for (const topic of group.topics) this.#detectStall(group.groupId, topic, previous);
+        if (group.isPaused !== true)
+          for (const topic of group.topics) this.#detectStall(group.groupId, topic, previous);
         visit(group);
       });
     });
@@ -324,8 +328,8 @@ export class ConsumerLagTracker {
       }
       if (partitions.length > 0) topics.push({ topic: name, partitions, neverCommitted, stalledMs: 0 });
     }
-    const { groupId, type, state, members } = summary;
-    return { groupId, type, state, members, topics };
+    const { groupId, type, state, members, isPaused } = summary;
+    return { groupId, type, state, members, topics, ...(isPaused === true && { isPaused }) };
   }
 
   /** Fills in `result`. Returns false if a lookup would improve it. */

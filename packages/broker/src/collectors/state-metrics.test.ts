@@ -282,6 +282,12 @@ it(
     assert.deepEqual([await read(cluster, ...progress), await stalledMinutes()], [[121, 3, 0], 0]);
     await cluster.sleep(3 * MINUTE);
     assert.deepEqual([await read(cluster, ...progress), await stalledMinutes()], [[301, 3, 0], 3]);
+    await setConfig(client, group, 'moldau.share.paused', 'true');
+    assert.deepEqual(
+      [await read(cluster, 'moldau_sharegroup_paused group'), await stalledMinutes()],
+      [[1], 0],
+    );
+    await setConfig(client, group, 'moldau.share.paused', 'false');
     await deleteRecords(client, 5);
     assert.deepEqual([await read(cluster, progress[0]!), await stalledMinutes()], [[0], 0]);
   }),
@@ -311,6 +317,28 @@ it(
     await worker.fetch();
     await cluster.sleep(5000);
     assert.deepEqual(await read(cluster, 'moldau_sharegroup_lag_seconds group t'), [0], 'a running job');
+
+    const coordinator = await connectToTxnCoordinator(cluster, client, 'tx');
+    const producer = await initProducerWithRetry(cluster, coordinator, 'tx');
+    await addPartitions(coordinator, producer, 't', [0]);
+    await produce(client, 't', transactional(['a'], producer), { transactionalId: 'tx' });
+    await worker.fetch();
+    await endTransaction(coordinator, producer, true);
+    await cluster.sleep(5000);
+    assert.deepEqual(await read(cluster, 'moldau_sharegroup_lag_seconds group t'), [0], 'its commit marker');
+  }),
+);
+
+it(
+  'counts the dead jobs of workers, and not the records of another topic with the prefix',
+  withTopic(async (cluster, client) => {
+    for (const topic of ['dlq.a', '_retries.a', 'dlq.b']) await createTopic(client, topic);
+    await produce(client, 'dlq.a', batchAt(cluster.now(), 20));
+    const series = ['moldau_sharegroup_dead_jobs a 0', 'moldau_sharegroup_dead_jobs b 0'];
+    assert.deepEqual(await read(cluster, ...series), [20, undefined]);
+    const topics = [{ name: 'dlq.a', partitions: [{ partitionIndex: 0, offset: 20 }] }];
+    await sendRequest(client, deleteRecordsRequest, deleteRecordsResponse, { topics });
+    assert.deepEqual(await read(cluster, ...series), [0, undefined]);
   }),
 );
 

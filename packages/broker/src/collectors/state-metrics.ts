@@ -25,6 +25,7 @@ import { SharePositions } from './share-positions.ts';
 /** The time that Kafka adds to `transaction.max.timeout.ms` before it considers a transaction late. */
 const LATE_TRANSACTION_PADDING_MS = 5 * 60_000;
 
+const DEAD_JOBS_PREFIX = 'dlq.';
 const MAX_GROUP_LABEL_LENGTH = 255;
 const GROUP_HASH_LENGTH = 16;
 
@@ -56,17 +57,17 @@ export class StateMetrics {
       leaders: createLeaderQueries(this.#process, this.#brokerIds, peers),
       image: () => metadata.image,
       groups: () =>
-        brokers
-          .values()
-          .flatMap(({ groups }, index) =>
-            groups
-              .summaries()
-              .map((group) =>
-                group.type === 'share'
-                  ? { ...group, offsets: sharePositions[index]!.forGroup(group.groupId) }
-                  : group,
-              ),
+        brokers.values().flatMap(({ groups, shares }, index) =>
+          groups.summaries().map((group) =>
+            group.type === 'share'
+              ? {
+                  ...group,
+                  offsets: sharePositions[index]!.forGroup(group.groupId),
+                  isPaused: shares.getConfig(group.groupId).isPaused,
+                }
+              : group,
           ),
+        ),
       refreshPositions: () =>
         this.#tasks.run(
           this.#process.holdsLease() ? sharePositions.map((item) => [item, () => item.refresh()]) : [],
@@ -119,11 +120,12 @@ export class StateMetrics {
       ]),
     );
     let stale = 0;
-    const report = ({ groupId, type, state, members, topics }: GroupLag): void => {
+    const report = ({ groupId, type, state, members, topics, isPaused = false }: GroupLag): void => {
       const byState = counts.get(type)!;
       byState.set(state, (byState.get(state) ?? 0) + 1);
       const label = toGroupLabel(groupId);
       out.set(type === 'share' ? 'moldau_sharegroup_members' : 'kafka_consumergroup_members', members, label);
+      if (type === 'share') out.set('moldau_sharegroup_paused', Number(isPaused), label);
       for (const topic of topics)
         if (type === 'share') reportShareLag(out, label, topic);
         else if (topic.neverCommitted)
@@ -174,6 +176,14 @@ export class StateMetrics {
       if (partition === undefined) return;
       out.set('kafka_topic_partition_current_offset', partition.highWatermark, topic.name, index);
       out.set('kafka_topic_partition_oldest_offset', partition.logStartOffset, topic.name, index);
+      const group = findGroupOfDeadJobs(image, topic.name);
+      if (group !== undefined)
+        out.set(
+          'moldau_sharegroup_dead_jobs',
+          partition.highWatermark - partition.logStartOffset,
+          group,
+          index,
+        );
       const { count, firstBeginMs } = partition.producers.transactions;
       if (firstBeginMs === undefined) return;
       const ageMs = Math.max(0, nowMs - firstBeginMs);
@@ -202,6 +212,17 @@ export class StateMetrics {
 function* allPartitions({ topics }: MetadataImage): Generator<TopicPartition> {
   for (const topic of topics.values())
     for (let partition = 0; partition < topic.partitions.length; partition++) yield { topic, partition };
+}
+
+/** Returns G for the topic `dlq.G` if G has workers' retries, is a queue, or sends its dead letters there. */
+function findGroupOfDeadJobs(image: MetadataImage, topic: string): string | undefined {
+  if (!topic.startsWith(DEAD_JOBS_PREFIX)) return undefined;
+  const group = topic.slice(DEAD_JOBS_PREFIX.length);
+  const hasWorkers =
+    image.topics.has(`_retries.${group}`) ||
+    image.topicConfigs.get(group)?.get('moldau.retention.share.group') === group ||
+    image.groupConfigs.get(group)?.get('errors.deadletterqueue.topic.name') === topic;
+  return hasWorkers ? group : undefined;
 }
 
 function reportReplicas(out: BrokerCollection, topic: string, index: number, state: PartitionImage): void {

@@ -160,8 +160,11 @@ const stuckGroups = defineProcedure({
     neverCommitted: 'runbook.md#moldauconsumergroupnevercommitted',
     shareStuck: 'runbook.md#moldausharegroupstuck',
     shareLagging: 'runbook.md#moldausharegrouplagging',
+    lost: 'runbook.md#moldaujobslost',
+    dead: 'runbook.md#moldaujobsdead queues dead',
+    redrive: 'runbook.md#moldaujobsdead queues redrive',
   },
-  async run(site, { neverCommitted, shareStuck, shareLagging }) {
+  async run(site, { neverCommitted, shareStuck, shareLagging, lost, dead, redrive }) {
     const { host } = site;
     await site.startBroker();
     await site.produce('orders', ['one', 'two']);
@@ -177,6 +180,17 @@ const stuckGroups = defineProcedure({
       --group mailers --topic orders --max-messages 1 --release`);
     await assertShows(site, shareStuck, /^mailers +Empty +share /m);
     await assertShows(site, shareLagging, /^mailers +orders +0 +0 +2 +2\b/m);
+    await assertShows(site, lost, /^mailers +active +0 +2 /m);
+
+    await host.sh(`moldau topics create dlq.mailers
+      moldau configs set topic dlq.mailers errors.deadletterqueue.group.enable=true
+      moldau configs set group mailers errors.deadletterqueue.topic.name=dlq.mailers \\
+        errors.deadletterqueue.copy.record.enable=true
+      kafka-console-share-consumer.sh --bootstrap-server host-1:9092 ${secured} \\
+        --group mailers --topic orders --max-messages 1 --reject`);
+    const replace = { QUEUE: 'mailers' };
+    await assertShows(site, dead, /dead .* one /, { replace });
+    assert.match(await diagnose(site, redrive, { replace, append: '--to orders --yes' }), /1 job redriven/);
   },
 });
 

@@ -6,7 +6,7 @@
 //
 // Invariants:
 // - The results are in the order of the request.
-// - Without `includeCounts`, a request reads neither the log nor the share coordinator.
+// - Without `includeCounts`, a request reads only the end of the log, and not the share coordinator.
 // - A purge changes neither the records that members hold, nor the log, nor another group.
 import { ErrorCode } from '@moldau/protocol';
 import { AclOperation } from '@moldau/protocol/acls';
@@ -72,6 +72,8 @@ interface Counters {
   readonly uncommitted: RecordCounter;
 }
 
+/** A longer backlog is assumed to have more than markers and aborted records. */
+const MAX_CHECKED_OFFSETS = 100;
 const COUNTERS = new WeakMap<Partition, Counters>();
 const CHUNKING = {
   levels: [{ requestField: 'partitions', responseField: 'partitions', keyFields: undefined }],
@@ -153,11 +155,16 @@ async function mapTargets<Result>(
 }
 
 /** The offset is unknown unless members are fetching. It is the high watermark if no record waits. */
-function findFirstWaiting({ shares }: BrokerContext, { id, partition }: Target): Partial<BacklogResult> {
-  const waiting = shares.partitions.find(id)?.state.waitingRanges(partition.highWatermark);
-  return waiting === undefined
-    ? {}
-    : { firstWaitingOffset: waiting[0]?.firstOffset ?? partition.highWatermark };
+async function findFirstWaiting(broker: BrokerContext, target: Target): Promise<Partial<BacklogResult>> {
+  const { highWatermark, lastStableOffset } = target.partition;
+  const limitOffset = readsCommitted(broker, target) ? lastStableOffset : highWatermark;
+  const state = broker.shares.partitions.find(target.id)?.state;
+  if (state === undefined) return {};
+  const first = state.waitingRanges(highWatermark)[0]?.firstOffset ?? highWatermark;
+  if (first >= limitOffset || limitOffset - first > MAX_CHECKED_OFFSETS) return { firstWaitingOffset: first };
+  // A worker that is busy with a long job does not fetch the commit marker after it.
+  const { firstOffset = limitOffset } = await countRecords(broker, target, state.waitingRanges(limitOffset));
+  return { firstWaitingOffset: firstOffset };
 }
 
 async function countBacklog(broker: BrokerContext, target: Target): Promise<Partial<BacklogResult>> {

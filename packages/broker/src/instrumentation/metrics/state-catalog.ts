@@ -64,6 +64,11 @@ const GROUP_METRICS = defineMetrics('Groups', {
     'The sum of the start offsets and of the finished records after them. It rises as the group makes progress.',
   ),
   moldau_sharegroup_members: gauge(['group'], 'Members of the share group.'),
+  moldau_sharegroup_paused: gauge(['group'], '1 if the share group is paused, and otherwise 0.'),
+  moldau_sharegroup_dead_jobs: gauge(
+    ['group', 'partition'],
+    'Dead jobs in the topic `dlq.GROUP`. They count until they are redriven or purged.',
+  ),
   moldau_sharegroup_lost_records_total: counter(
     [],
     'Offsets that were deleted before a share group had finished them.',
