@@ -100,6 +100,7 @@ export async function deliver(
   const claimRecords: TargetRecord[] = [];
   /** Undefined for a repeating schedule that only starts. */
   const records: (TargetRecord | undefined)[] = [];
+  const occurrences: ScheduleRecord[] = [];
   for (const [index, schedule] of batch.entries()) {
     const result = toRecord(schedule, target);
     if (!result.ok) return { kind: 'rejected', cause: result, accepted: [] };
@@ -109,6 +110,7 @@ export async function deliver(
       claimRecords.push({ key: schedule.id, value: null, headers: [] });
       continue;
     }
+    if (decoded.repeat.isStarted) occurrences.push(decoded);
     const next = await context.repeats.findSuccessor(decoded, schedule.dueMs);
     context.signal.throwIfAborted();
     if (!next.ok) return { kind: 'rejected', cause: next, accepted: batch.slice(0, index) };
@@ -116,7 +118,7 @@ export async function deliver(
     claimRecords.push({ key: schedule.id, value, headers: toPairs(headers) });
   }
   const topic = scheduleTopicOf(context.target);
-  return await transact(context, async (tx) => {
+  const outcome = await transact(context, async (tx) => {
     const onBrokerTime = context.repeats.compareClocks();
     // The broker validates a successor as a send to the target, so it can reject a claim.
     const claims = await settleSends(
@@ -141,6 +143,8 @@ export async function deliver(
     );
     return batch.filter((_, index) => records[index] !== undefined);
   });
+  if (outcome.kind === 'committed') for (const each of occurrences) context.repeats.onDelivered(each);
+  return outcome;
 }
 
 /**

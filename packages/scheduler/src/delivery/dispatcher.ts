@@ -38,6 +38,7 @@ const MAX_BATCH_BYTES = new InternalLimit('scheduler.batch-bytes', 2 * 1024 * 10
 const MAX_BATCH_HEADERS = new InternalLimit('scheduler.batch-headers', 8192, [1, 7]);
 /** How long a delivery waits for an earlier transaction on the schedule topic before it starts over. */
 const CLAIM_TIMEOUT_MS = 20_000;
+const THROTTLE_WARNING_INTERVAL_MS = 60_000;
 const MAX_LISTED_PARTITIONS = 20;
 
 export interface DispatcherContext {
@@ -73,6 +74,7 @@ export class Dispatcher {
   readonly #producer: DeliveryProducer;
   readonly #repeats: Repeats;
   #batchRecords = MAX_BATCH_RECORDS.value;
+  #nextThrottleWarningMs = -Infinity;
 
   /** @param watchers notified whenever the reader has advanced */
   constructor(target: string, context: DispatcherContext, watchers: Watchers) {
@@ -172,6 +174,18 @@ export class Dispatcher {
     for (const { dueMs } of delivered) this.#context.onDelivered(this.#context.clock.now() - dueMs);
     this.delivered += delivered.length;
     this.#batchRecords = Math.min(MAX_BATCH_RECORDS.value, this.#batchRecords * 2);
+    this.#reportThrottle();
+  }
+
+  #reportThrottle(): void {
+    const { clock, logger } = this.#context;
+    const { throttleMs } = this.#repeats;
+    if (throttleMs === 0 || clock.monotonic() < this.#nextThrottleWarningMs) return;
+    this.#nextThrottleWarningMs = clock.monotonic() + THROTTLE_WARNING_INTERVAL_MS;
+    logger.warn(
+      { event: 'scheduler.repeats_throttled', topic: this.#target, throttleMs },
+      'repeating schedules exceed their byte rate, skipping occurrences',
+    );
   }
 
   async #markAsFailed(

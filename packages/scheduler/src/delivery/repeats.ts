@@ -7,11 +7,18 @@
 // - A successor is due after its predecessor, even if a clock has jumped back.
 // - The occurrences that were missed are delivered as one: the first of them.
 // - A process evaluates one cron expression per turn of its event loop.
+// - The repeats of a topic have a limited byte rate, because no client's quota applies to them.
 
 import { nextOccurrence } from '@moldau/client/service';
 import type { Mutex } from '@moldau/primitives';
 import type { ScheduleRecord } from '@moldau/protocol/records/schedule';
 import type { Clock } from '@moldau/runtime';
+
+const MAX_BYTES_PER_MS = 1000;
+/** The repeats of a topic may use the bytes of this much time at once. */
+const BURST_MS = 60_000;
+/** About the size of the scheduler's own headers. */
+const RECORD_OVERHEAD = 100;
 
 export type Successor =
   | { readonly ok: true; readonly schedule: ScheduleRecord }
@@ -23,6 +30,8 @@ export class Repeats {
   readonly #cronEvaluations: Mutex;
   /** How far the clock was ahead of the broker's. Occurrences in that time have not been missed. */
   #aheadMs = 0;
+  /** The monotonic time from which the delivered occurrences are within the rate. */
+  #withinRateAtMs = -Infinity;
 
   constructor(dueClock: Clock, eventLoop: Pick<Clock, 'defer'>, cronEvaluations: Mutex) {
     this.#dueClock = dueClock;
@@ -30,10 +39,25 @@ export class Repeats {
     this.#cronEvaluations = cronEvaluations;
   }
 
+  /** For how long occurrences are skipped, because the earlier ones have exceeded the rate. */
+  get throttleMs(): number {
+    return Math.max(0, Math.ceil(this.#withinRateAtMs - this.#dueClock.monotonic()));
+  }
+
+  /** Counts a committed occurrence towards the rate. */
+  onDelivered({ key, value, headers }: ScheduleRecord): void {
+    let bytes = RECORD_OVERHEAD + (key?.length ?? 0) + (value?.length ?? 0);
+    for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0);
+    const fromMs = Math.max(this.#withinRateAtMs, this.#dueClock.monotonic() - BURST_MS);
+    this.#withinRateAtMs = fromMs + bytes / MAX_BYTES_PER_MS;
+  }
+
   /** Requires a schedule that repeats. */
   async findSuccessor(schedule: ScheduleRecord, dueMs: number): Promise<Successor> {
     const { rule, isStarted } = schedule.repeat!;
-    const afterMs = isStarted ? Math.max(dueMs, this.#dueClock.now() - this.#aheadMs) : dueMs;
+    const afterMs = isStarted
+      ? Math.max(dueMs, this.#dueClock.now() - this.#aheadMs + this.throttleMs)
+      : dueMs;
     const next = await (rule.cron === undefined
       ? nextOccurrence(rule, afterMs)
       : this.#cronEvaluations.run(async () => {
