@@ -10,7 +10,12 @@
 // `delayMs`.
 
 import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
-import { MAX_SCHEDULE_MS, type ScheduleRecord, scheduleTopicOf } from '@moldau/protocol/records/schedule';
+import {
+  MAX_SCHEDULE_MS,
+  SCHEDULE_HEADER_PREFIX,
+  type ScheduleRecord,
+  scheduleTopicOf,
+} from '@moldau/protocol/records/schedule';
 import { resolveScheduleId, type ScheduleRequest, toScheduleRecord } from '../producer/scheduled-records.ts';
 import type { BytesWithoutId } from '../serde/serde.ts';
 
@@ -87,7 +92,10 @@ export function parseOutboxMessage(content: Uint8Array): OutboxMessage | undefin
       value: decodePart(value),
       headers: pairs,
     };
-    return schedule === undefined ? message : { ...message, schedule: parseSchedule(topic, schedule) };
+    if (schedule === undefined) return message;
+    // Such a header could make the record repeat forever.
+    if (pairs.some(([name]) => name.startsWith(SCHEDULE_HEADER_PREFIX))) return undefined;
+    return { ...message, schedule: parseSchedule(topic, schedule) };
   } catch {
     return undefined;
   }
