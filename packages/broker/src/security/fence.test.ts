@@ -33,6 +33,8 @@ test('refuses the writes of every client id and of the scheduler while the node 
     ApiKey.ShareFetch,
     ApiKey.EndTxn,
     ApiKey.CreateAcls,
+    ApiKey.PurgeShareBacklog,
+    ApiKey.UpdateJobs,
   ]) {
     const clients = ['shop', 'moldau-mirror', 'broker-1'].map((id) => client('admin', id));
     for (const each of [...clients, client(BROKER_PRINCIPAL, 'moldau-scheduler')]) {

@@ -12,7 +12,7 @@
 // - While the node is frozen, it acknowledges no write, whatever the principal and the client id.
 // - A permit allows one fence, and only a request with ALTER on the cluster gets one.
 import { sleep } from '@moldau/primitives';
-import { ApiKey, isDirectClient, isExtensionApi, MIRROR_CLIENT_ID } from '@moldau/protocol';
+import { ApiKey, isDirectClient, MIRROR_CLIENT_ID } from '@moldau/protocol';
 import type { Clock, Random } from '@moldau/runtime';
 import type { Endpoint, MetadataImage } from '../metadata-image/image.ts';
 import { isFrozen } from '../metadata-image/mirrored-topic.ts';
@@ -37,7 +37,10 @@ const HANDSHAKES: ReadonlySet<number> = new Set([
 const LOOKUPS: ReadonlySet<number> = new Set([ApiKey.Metadata, ApiKey.FindCoordinator]);
 const READS: ReadonlySet<number> = new Set([
   ...LOOKUPS,
+  // It ends the fence.
+  ApiKey.AlterMirror,
   ApiKey.Fetch,
+  ApiKey.FetchPoint,
   ApiKey.OffsetFetch,
   ApiKey.OffsetForLeaderEpoch,
   ...Object.entries(ApiKey).flatMap(([name, key]) => (/^List|^Read|Describe/.test(name) ? key : [])),
@@ -105,7 +108,7 @@ export class Fence {
 
   /** Counts an admitted request until it has a result. */
   track(apiKey: number, result: Promise<unknown>): void {
-    if (isRead(apiKey) || REBALANCES.has(apiKey)) return;
+    if (READS.has(apiKey) || REBALANCES.has(apiKey)) return;
     this.#runningWrites++;
     result.then(this.#onWriteEnded, this.#onWriteEnded);
   }
@@ -191,7 +194,8 @@ export class Fence {
 
   #decide(apiKey: number, client: Client, isClosed: boolean): 'serve' | 'redirect' | 'refuse' {
     if ((!isClosed && this.#reverseMirror === undefined) || HANDSHAKES.has(apiKey)) return 'serve';
-    if (isDirect(client)) return !isClosed || isRead(apiKey) || isBrokerOrMirror(client) ? 'serve' : 'refuse';
+    if (isDirect(client))
+      return !isClosed || READS.has(apiKey) || isBrokerOrMirror(client) ? 'serve' : 'refuse';
     return LOOKUPS.has(apiKey) && this.findPrimary(client) !== undefined ? 'redirect' : 'refuse';
   }
 }
@@ -200,9 +204,6 @@ export class Fence {
 export class FencedError extends Error {
   override readonly name = 'FencedError';
 }
-
-/** AlterMirror counts as a read, because it ends the fence. */
-const isRead = (apiKey: number): boolean => READS.has(apiKey) || isExtensionApi(apiKey);
 
 const isDirect = ({ principal, clientId }: Client): boolean =>
   principal === BROKER_PRINCIPAL || isDirectClient(clientId);

@@ -17,6 +17,7 @@ export const MAX_JOB_TOKEN_LENGTH = 64;
 /** The maximum length of a result or a progress, as JSON. */
 export const MAX_JOB_JSON_LENGTH = 32_768;
 export const MAX_JOB_ERROR_LENGTH = 500;
+export const MAX_JOB_ERRORS = 5;
 export const MAX_JOB_OPERATIONS = 500;
 /** The maximum size of the operations of one request. */
 export const MAX_JOB_OPERATIONS_BYTES = 1024 * 1024;
@@ -100,7 +101,8 @@ const FIELDS = new Map<string, (value: unknown) => boolean>(
     topic: text(300),
     error: text(MAX_JOB_ERROR_LENGTH),
     resultError: text(MAX_JOB_ERROR_LENGTH),
-    errors: (value: unknown) => Array.isArray(value) && value.every(text(MAX_JOB_ERROR_LENGTH)),
+    errors: (value: unknown) =>
+      Array.isArray(value) && value.length <= MAX_JOB_ERRORS && value.every(text(MAX_JOB_ERROR_LENGTH)),
     progress: text(MAX_JOB_JSON_LENGTH),
     result: text(MAX_JOB_JSON_LENGTH),
     force: (value: unknown) => typeof value === 'boolean',

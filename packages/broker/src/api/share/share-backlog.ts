@@ -201,10 +201,19 @@ async function purge(broker: BrokerContext, target: Target): Promise<Partial<Pur
   if (metadata.image.mirroredTopics.has(target.partition.id.topic))
     return { errorCode: ErrorCode.POLICY_VIOLATION };
   if (fence.pausesAcquisition) return { errorCode: ErrorCode.LEADER_NOT_AVAILABLE };
-  // Before its first member joins, a group has no state. This call leaves an existing state as it is.
-  const errorCode = await shares.persister.initializeState({ ...target.id, stateEpoch: 0, startOffset: -1 });
-  if (errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.FENCED_STATE_EPOCH) return { errorCode };
+  // Before its first member joins, a group has no state. No operator could list or delete that of an
+  // invented group, so a config must name the group. This call leaves an existing state as it is.
+  const { groupId } = target.id;
+  if (target.partition.config.queue.group === groupId || metadata.image.groupConfigs.has(groupId)) {
+    const errorCode = await shares.persister.initializeState({
+      ...target.id,
+      stateEpoch: 0,
+      startOffset: -1,
+    });
+    if (errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.FENCED_STATE_EPOCH) return { errorCode };
+  }
   const purged = await shares.withPartition(target.id, target, (share) => share.purge());
+  if (purged === ErrorCode.INVALID_REQUEST) return { errorCode: ErrorCode.GROUP_ID_NOT_FOUND };
   if (typeof purged === 'number') return { errorCode: purged };
   return { purged: (await countRecords(broker, target, purged.ranges)).records, endOffset: purged.endOffset };
 }

@@ -1,5 +1,5 @@
 // UpdateJobs, a Moldau extension: reads and changes the states of a queue's job ids. A lookup needs READ on
-// the topic of the ids, and every other operation needs WRITE.
+// the topic of the ids, and every other operation needs WRITE. They count against the byte quotas.
 import { ErrorCode } from '@moldau/protocol';
 import { AclOperation } from '@moldau/protocol/acls';
 import {
@@ -19,7 +19,7 @@ import {
 import { CoordinatorAppendError } from '../../coordinator/runtime/coordinator-error.ts';
 import { findMirroredTopicError, isFrozen } from '../../metadata-image/mirrored-topic.ts';
 import type { Partition } from '../../partition/partition.ts';
-import type { JobPartition } from '../../share/jobs/job-stores.ts';
+import { JobMemoryError, type JobPartition } from '../../share/jobs/job-stores.ts';
 import { LogError } from '../../storage/partition-log.ts';
 import type { BrokerContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
@@ -36,10 +36,16 @@ export const updateJobs = defineApi<UpdateJobsRequest, UpdateJobsResponse>({
     acl.allowsTopic(request.isLookup ? AclOperation.READ : AclOperation.WRITE, request.topic)
       ? { allowed: request }
       : { denied: newUpdateJobsResponse(TOPIC_DENIAL) },
-  async handle(broker, _context, request) {
+  async handle(broker, context, request) {
     const failed = (errorCode: ErrorCode, errorMessage: string | null = null) =>
       newUpdateJobsResponse({ errorCode, errorMessage });
-    const { topic } = request;
+    const { topic, isLookup } = request;
+    const { quotas, clock } = broker;
+    if (quotas.active && !isLookup)
+      context.throttle(quotas.recordProduce(context, context.requestBytes, clock.monotonic()));
+    // Even a lookup can write, because it applies the pending commands.
+    if (broker.logs.readOnly === true)
+      return failed(ErrorCode.POLICY_VIOLATION, 'The broker runs with --read-only.');
     const { partition, image, error } = findLeaderPartition(broker, topic, 0);
     if (partition === undefined) return failed(error);
     if (!topic.endsWith(IDS_TOPIC_SUFFIX) || partition.config.log.deletes)
@@ -57,10 +63,12 @@ export const updateJobs = defineApi<UpdateJobsRequest, UpdateJobsResponse>({
         toJobPartition(broker, partition, image.leaderEpoch),
         operations,
       );
-      return newUpdateJobsResponse({
-        results: results.map((result) => ({ json: Buffer.from(JSON.stringify(result)) })),
-      });
+      const encoded = results.map((result) => ({ json: Buffer.from(JSON.stringify(result)) }));
+      if (quotas.active && isLookup)
+        context.throttle(quotas.recordFetch(context, countBytes(encoded), clock.monotonic()));
+      return newUpdateJobsResponse({ results: encoded });
     } catch (failure) {
+      if (failure instanceof JobMemoryError) return failed(ErrorCode.KAFKA_STORAGE_ERROR, failure.message);
       if (!(failure instanceof CoordinatorAppendError || failure instanceof LogError)) throw failure;
       return failed(ErrorCode.KAFKA_STORAGE_ERROR);
     }
@@ -69,11 +77,15 @@ export const updateJobs = defineApi<UpdateJobsRequest, UpdateJobsResponse>({
 
 function decodeOperations({ operations, isLookup }: UpdateJobsRequest): JobOperation[] | undefined {
   if (operations.length > MAX_JOB_OPERATIONS) return undefined;
-  if (operations.reduce((sum, { json }) => sum + json.length, 0) > MAX_JOB_OPERATIONS_BYTES) return undefined;
+  if (countBytes(operations) > MAX_JOB_OPERATIONS_BYTES) return undefined;
   const decoded = operations.map(({ json }) => decodeJobOperation(json));
   const isValid = (each: JobOperation | undefined): each is JobOperation =>
     each !== undefined && (each.type === 'get') === isLookup;
   return decoded.every(isValid) ? decoded : undefined;
+}
+
+function countBytes(items: readonly { readonly json: Uint8Array }[]): number {
+  return items.reduce((sum, { json }) => sum + json.length, 0);
 }
 
 function toJobPartition(broker: BrokerContext, partition: Partition, leaderEpoch: number): JobPartition {
@@ -81,6 +93,8 @@ function toJobPartition(broker: BrokerContext, partition: Partition, leaderEpoch
   return {
     partition,
     leaderEpoch,
+    scheduler: broker.scheduler,
+    decompression: broker.decompression,
     isWritable() {
       const { image } = broker.metadata;
       const current = findLeaderPartition(broker, topic, 0);

@@ -85,7 +85,14 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
     return this.#nextConfirmation;
   }
 
-  async load(visitor: LogVisitor): Promise<void> {
+  load(visitor: LogVisitor): Promise<void> {
+    return this.scan((buffers, from) =>
+      buffers.reduce((offset, buffer) => visitBatches(buffer, offset, visitor), from),
+    );
+  }
+
+  /** Reads the whole log. `visit` gets the batches from an offset on, and returns the next offset to read. */
+  async scan(visit: (buffers: LogSlice['buffers'], from: number) => number | Promise<number>): Promise<void> {
     const partition = this.#partition;
     // Wait for the previous leader's in-flight appends. Otherwise they could commit after loading has
     // finished, and the state would miss them.
@@ -102,7 +109,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
         throw new Error(
           `read at offset ${offset} returned no data, although the high watermark is ${partition.highWatermark}`,
         );
-      for (const buffer of slice.buffers) offset = visitBatches(buffer, offset, visitor);
+      offset = await visit(slice.buffers, offset);
     }
     // The offsets of an offline log can omit batches in the write-ahead log, so it can even look empty.
     if (partition.log.offlineError !== undefined) throw partition.log.offlineError;

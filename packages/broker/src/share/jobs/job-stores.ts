@@ -8,6 +8,7 @@
 // - After any failure, the table is discarded and loaded again.
 // - A command is applied once, because the position of the next one is in the batch that has its effects.
 // - A record is never called obsolete while a command that could register it is unread.
+// - The memory is bounded, whatever a producer has written to the topic.
 import { ErrorCode } from '@moldau/protocol';
 import {
   COMMAND_KEY_PREFIX,
@@ -19,27 +20,27 @@ import {
 } from '@moldau/protocol/records/job';
 import type { Clock } from '@moldau/runtime';
 import { CoordinatorAppendError } from '../../coordinator/runtime/coordinator-error.ts';
-import type { LogVisitor } from '../../coordinator/runtime/coordinator-log.ts';
-import {
-  PartitionCoordinatorLog,
-  visitBatches,
-} from '../../coordinator/runtime/partition-coordinator-log.ts';
+import { PartitionCoordinatorLog } from '../../coordinator/runtime/partition-coordinator-log.ts';
 import type { Partition } from '../../partition/partition.ts';
 import type { AbortedTransaction } from '../../storage/aborted-transaction.ts';
 import type { LogSlice } from '../../storage/partition-log.ts';
 import { JOB_KEY_PREFIX, JobTable } from './job-table.ts';
+import { type JobLogRecord, type ReadResources, visitJobRecords } from './visit-job-records.ts';
 
 const TABLE_KEY = 'table';
 /** The memory for a queue's completed and canceled jobs, and again for its dead ones. */
 const MAX_HISTORY_BYTES = 16 * 1024 * 1024;
 /** `add()` is rejected from this fraction of the memory on. The rest is for jobs that are already durable. */
 const RESERVE_FRACTION = 3 / 4;
+/** A table that is loaded or grows beyond this fraction is discarded. */
+const DISCARD_FRACTION = 3 / 2;
+/** The other queues count only this much against a queue's limits, so one full queue stops no other. */
+const WEIGHT_OF_OTHERS = 2 / 3;
 /** How often a request makes the other queues delete their expired jobs. */
 const SWEEP_INTERVAL_MS = 10_000;
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** The partition of a queue's ids, during one leader epoch. */
-export interface JobPartition {
+export interface JobPartition extends ReadResources {
   readonly partition: Partition;
   readonly leaderEpoch: number;
   isWritable(): boolean;
@@ -70,7 +71,7 @@ export class JobStores {
     this.#memory = { maxBytes, usedBytes: 0, maxHistoryBytes: MAX_HISTORY_BYTES };
   }
 
-  /** @throws CoordinatorAppendError or LogError. The operations may have been applied. */
+  /** @throws CoordinatorAppendError, LogError or JobMemoryError. The operations may have been applied. */
   apply(source: JobPartition, operations: readonly JobOperation[]): Promise<JobResult[]> {
     let store = this.#stores.get(source.partition);
     if (store?.isCurrent !== true) {
@@ -95,6 +96,11 @@ export class JobStores {
       }
     }
   }
+}
+
+/** A queue's ids do not fit into the memory. */
+export class JobMemoryError extends Error {
+  override readonly name = 'JobMemoryError';
 }
 
 class JobStore {
@@ -156,27 +162,28 @@ class JobStore {
   #load(): Promise<void> {
     const table = this.#table;
     const now = this.#clock.now();
-    const record: LogVisitor['record'] = ({ key, value }, _offset, timestamp, producer) => {
+    const restore = ({ key, value, timestamp, producerId }: JobLogRecord): 'continue' => {
       table.createdAt = Math.min(table.createdAt, timestamp);
-      if (producer !== undefined) return;
-      const name = decoder.decode(key);
-      if (name.startsWith(JOB_KEY_PREFIX))
-        table.restore(
-          name.slice(JOB_KEY_PREFIX.length),
-          value === null ? undefined : decodeStoredJob(value),
-          now,
-        );
-      const position = name === TABLE_KEY && value !== null ? decodeTablePosition(value) : undefined;
-      if (position === undefined) return;
-      table.createdAt = position.createdAt;
-      this.#commandOffset = position.commandOffset;
+      if (producerId !== undefined) return 'continue';
+      if (key.startsWith(JOB_KEY_PREFIX)) {
+        const job = value === null ? undefined : decodeStoredJob(value);
+        table.restore(key.slice(JOB_KEY_PREFIX.length), job, now);
+        this.#requireMemory();
+      }
+      const position = key === TABLE_KEY && value !== null ? decodeTablePosition(value) : undefined;
+      if (position !== undefined) {
+        table.createdAt = position.createdAt;
+        this.#commandOffset = position.commandOffset;
+      }
+      return 'continue';
     };
-    return this.#log.load({ record, marker: () => {} });
+    return this.#log.scan((buffers, from) => visitJobRecords(this.#source, buffers, from, restore));
   }
 
   async #runRound(): Promise<void> {
     const requests = [...this.#requests];
     const { highWatermark } = this.#source.partition;
+    const initialBytes = this.#table.bytes;
     const isBlocked = (await this.#applyCommands()) === 'full';
     const now = this.#clock.now();
     const apply = (operation: JobOperation): JobResult => {
@@ -194,6 +201,7 @@ class JobStore {
     const results = requests.map(({ operations }) => operations.map(apply));
     const changes = this.#table.endRound(now, this.#memory.maxHistoryBytes);
     this.#countMemory();
+    if (this.#table.bytes > initialBytes) this.#requireMemory();
     if (!this.isCurrent)
       throw new CoordinatorAppendError(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'the leader has changed');
     if (changes.size > 0) await this.#append(changes, now);
@@ -206,38 +214,32 @@ class JobStore {
   async #applyCommands(): Promise<'end' | 'busy' | 'full'> {
     const { lastStableOffset, logStartOffset } = this.#source.partition;
     this.#commandOffset = Math.max(this.#commandOffset, logStartOffset);
-    while (this.#commandOffset < lastStableOffset) {
-      const { commands, nextOffset } = await this.#readCommands();
-      for (const { key, operation, offset, timestamp } of commands) {
-        this.#commandOffset = offset;
-        const { outcome } = this.#table.apply(operation, timestamp, this.#isFull(1));
-        if (outcome === 'busy' || outcome === 'full') return outcome;
-        this.#table.deleteKey(key);
-      }
-      this.#commandOffset = nextOffset;
-    }
-    return 'end';
+    let reason: 'end' | 'busy' | 'full' = 'end';
+    while (reason === 'end' && this.#commandOffset < lastStableOffset)
+      reason = await this.#applyNextCommands();
+    return reason;
   }
 
-  async #readCommands() {
+  /** Applies the commands of one read. */
+  async #applyNextCommands(): Promise<'end' | 'busy' | 'full'> {
     const { slice, aborted } = await this.#source.read(this.#commandOffset);
     if (slice.byteLength === 0)
       throw new CoordinatorAppendError(ErrorCode.KAFKA_STORAGE_ERROR, 'the log is unreadable');
-    const commands: { key: string; operation: JobOperation; offset: number; timestamp: number }[] = [];
-    const record: LogVisitor['record'] = ({ key: bytes, value }, offset, timestamp, producer) => {
-      const key = decoder.decode(bytes);
-      const covers = ({ producerId, firstOffset, lastOffset }: AbortedTransaction): boolean =>
-        producerId === producer?.producerId && firstOffset <= offset && offset <= lastOffset;
-      if (!key.startsWith(COMMAND_KEY_PREFIX) || value === null || aborted.some(covers)) return;
-      const operation = decodeJobOperation(value);
-      if (operation?.type === 'add' || operation?.type === 'cancel')
-        commands.push({ key, operation, offset, timestamp });
+    let reason: 'end' | 'busy' | 'full' = 'end';
+    const apply = (record: JobLogRecord): 'continue' | 'stop' => {
+      const operation = toCommand(record, aborted);
+      if (operation === undefined) return 'continue';
+      const { outcome } = this.#table.apply(operation, record.timestamp, this.#isFull(1));
+      if (outcome === 'busy' || outcome === 'full') reason = outcome;
+      else this.#table.deleteKey(record.key);
+      return reason === 'end' ? 'continue' : 'stop';
     };
-    let nextOffset = this.#commandOffset;
-    for (const buffer of slice.buffers)
-      nextOffset = visitBatches(buffer, nextOffset, { record, marker: () => {} });
-    for (const memory of slice.memory ?? []) memory.release();
-    return { commands, nextOffset };
+    try {
+      this.#commandOffset = await visitJobRecords(this.#source, slice.buffers, this.#commandOffset, apply);
+    } finally {
+      for (const memory of slice.memory ?? []) memory.release();
+    }
+    return reason;
   }
 
   #append(changes: Map<string, string | null>, now: number): Promise<void> {
@@ -260,7 +262,15 @@ class JobStore {
 
   #isFull(fraction: number): boolean {
     this.#countMemory();
-    return this.#memory.usedBytes >= this.#memory.maxBytes * fraction;
+    const otherBytes = this.#memory.usedBytes - this.#countedBytes;
+    return this.#table.bytes + otherBytes * WEIGHT_OF_OTHERS >= this.#memory.maxBytes * fraction;
+  }
+
+  #requireMemory(): void {
+    if (!this.#isFull(DISCARD_FRACTION)) return;
+    throw new JobMemoryError(
+      `The job ids of ${this.#source.partition.id.topic} do not fit into the memory. Give the broker a larger heap.`,
+    );
   }
 
   #countMemory(): void {
@@ -268,4 +278,14 @@ class JobStore {
     this.#memory.usedBytes += bytes - this.#countedBytes;
     this.#countedBytes = bytes;
   }
+}
+
+/** Returns undefined unless the record is a valid and committed command. */
+function toCommand(record: JobLogRecord, aborted: readonly AbortedTransaction[]): JobOperation | undefined {
+  const { key, value, offset } = record;
+  const covers = ({ producerId, firstOffset, lastOffset }: AbortedTransaction): boolean =>
+    producerId === record.producerId && firstOffset <= offset && offset <= lastOffset;
+  if (!key.startsWith(COMMAND_KEY_PREFIX) || value === null || aborted.some(covers)) return undefined;
+  const operation = decodeJobOperation(value);
+  return operation?.type === 'add' || operation?.type === 'cancel' ? operation : undefined;
 }

@@ -72,3 +72,12 @@ test('rejects malformed operations', () => {
   for (const json of ['', 'null', '[]', '{"type":"get"}', '{"type":"get","id":1}', '{"type":"constructor"}'])
     assert.equal(decodeJobOperation(Buffer.from(json)), undefined, json);
 });
+
+test('the errors of retried jobs do not grow a full table', () => {
+  const { table, apply, claim } = setUp();
+  claim('a', '0');
+  const { bytes } = table;
+  const failure = { id: 'a', record: '0', topic: 'q', addedAt: 50, attempts: 1, error: 'e'.repeat(500) };
+  assert.equal(apply({ type: 'fail', ...failure, delay: 1 }, true).outcome, 'applied');
+  assert.ok(table.bytes < bytes + 50);
+});

@@ -66,7 +66,7 @@ export class JobTable {
     history.bytes += this.#sizeOf(id);
   }
 
-  /** @param isFull whether there is no memory for another id, a progress or a result that must be kept */
+  /** @param isFull whether there is no memory for another id, or for a progress, an error or a result */
   apply(operation: JobOperation, now: number, isFull: boolean): JobResult {
     if (this.isRoundFull) return { outcome: 'busy' };
     if (operation.type === 'purge') return this.#purge(operation.token, now);
@@ -74,9 +74,7 @@ export class JobTable {
     const { result, next } = jobTransition(job, operation, { now, createdAt: this.createdAt });
     if (next === job) return result;
     if (isFull && (job === undefined || operation.type === 'progress')) return { outcome: 'full' };
-    const dropsResult = isFull && next?.result !== undefined && windowEnd(next) > now;
-    const resultError = 'the broker has no memory for it';
-    this.#set(operation.id, dropsResult ? { ...next, result: undefined, resultError } : next, now);
+    this.#set(operation.id, isFull && next !== undefined ? withoutNewTexts(next, job!, now) : next, now);
     return result;
   }
 
@@ -142,4 +140,11 @@ export class JobTable {
     const json = this.#jobs.get(id);
     return json === undefined ? 0 : ENTRY_BYTES + id.length + json.length;
   }
+}
+
+/** Omits what would make a job grow. A job in the history keeps it, because the history has its own limit. */
+function withoutNewTexts(next: StoredJob, { errors }: StoredJob, now: number): StoredJob {
+  if (next.finishedAt !== undefined && windowEnd(next) <= now) return next;
+  const resultError = next.result === undefined ? next.resultError : 'the broker has no memory for it';
+  return { ...next, errors: next.errors && errors, result: undefined, resultError };
 }

@@ -10,9 +10,15 @@
 // - A caller is told that its job is a duplicate only if the other job's record is durable.
 // - Repeating an operation whose response was lost neither loses a job nor adds one.
 import assert from 'node:assert/strict';
-import type { JobClaim, JobOperation, JobResult, NewJob, StoredJob } from '@moldau/protocol/records/job';
+import {
+  type JobClaim,
+  type JobOperation,
+  type JobResult,
+  MAX_JOB_ERRORS,
+  type NewJob,
+  type StoredJob,
+} from '@moldau/protocol/records/job';
 
-const MAX_ERRORS = 5;
 const APPLIED = { outcome: 'applied' } as const;
 const IGNORED = { outcome: 'ignored' } as const;
 
@@ -140,7 +146,7 @@ function fail(
   now: number,
 ): StoredJob {
   const isRepeated = job.state !== 'running' && job.errors?.at(-1) === error;
-  const failed = isRepeated ? job : { ...job, errors: [...(job.errors ?? []), error].slice(-MAX_ERRORS) };
+  const failed = isRepeated ? job : { ...job, errors: [...(job.errors ?? []), error].slice(-MAX_JOB_ERRORS) };
   if (delay === undefined) return finish(failed, 'dead', now);
   // The next attempt can start before the failure is reported.
   if (attempts < job.attempts || job.state === 'dead') return failed;

@@ -71,7 +71,8 @@ export interface ShareGroupsAdmin {
    * Discards the records that wait for a group, without dead letters. Members keep the records that they
    * hold, and other groups are not affected. It needs READ on the group and the topics.
    *
-   * @throws KafkaError, with code UNSUPPORTED_BY_BROKER on Apache Kafka
+   * @throws KafkaError, with code UNSUPPORTED_BY_BROKER on Apache Kafka, or GROUP_ID_NOT_FOUND if a group
+   *   without configs has never read a topic that is not its queue's
    */
   purge(group: string, topics: readonly string[], options?: CallOptions): Promise<readonly SharePurge[]>;
 }
