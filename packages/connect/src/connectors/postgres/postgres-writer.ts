@@ -122,6 +122,7 @@ const DEFINITION_CHANGED = new Set(['42P01', '42703', '42804']);
  * first, the next round adds the missing columns. Further rounds cover other writers.
  */
 const MAX_DDL_ROUNDS = 4;
+const DEFAULT_OFFSETS_TABLE = 'moldau_offsets';
 /** The header of a delete event whose row continues to exist under another key. */
 const NEW_KEY_HEADER = '__debezium.newkey';
 
@@ -130,6 +131,8 @@ class PostgresWriter implements PartitionWriter {
   readonly #offset: OffsetRow;
   readonly #inserts: InsertsTable;
   readonly #followed: FollowedTables;
+  /** A record can name its table. The sink builds SQL from the rows of these, so no record may write them. */
+  readonly #ownTables: ReadonlySet<string>;
   readonly #logger: Logger;
   readonly #journal: InsertJournal;
   readonly #countPartitions: () => Promise<number>;
@@ -150,6 +153,13 @@ class PostgresWriter implements PartitionWriter {
     this.#offset = new OffsetRow(options.offsetsTable, options.connector, partition);
     this.#inserts = new InsertsTable(options.offsetsTable, options.connector, partition);
     this.#followed = new FollowedTables({ ...options, logger });
+    this.#ownTables = new Set(
+      [unqualified(options.offsetsTable), DEFAULT_OFFSETS_TABLE].flatMap((name) => [
+        name,
+        `${name}_inserts`,
+        `${name}_shapes`,
+      ]),
+    );
     this.#logger = logger;
     this.#countPartitions = () => countPartitions(partition.topic);
     this.#journal = new InsertJournal({ clock, countPartitions: this.#countPartitions });
@@ -228,7 +238,10 @@ class PostgresWriter implements PartitionWriter {
     this.#pending = records.flatMap((record) => {
       try {
         const change = this.#options.toChange(record);
-        return change === undefined ? [] : [{ record, change }];
+        if (change === undefined) return [];
+        if (this.#ownTables.has(unqualified(change.table)))
+          throw new RecordError(`The table ${change.table} holds the sink's own state. Use another table.`);
+        return [{ record, change }];
       } catch (error) {
         reject(record, requireRecordError(error));
         return [];
@@ -330,13 +343,13 @@ class PostgresWriter implements PartitionWriter {
   async #checkConstraints(query: Query, { rejected }: Batch): Promise<void> {
     const mayAlter = followsSource(this.#options);
     for (const [{ change }, error] of rejected) {
-      const violated = change.event && (await findViolatedConstraint(query, error));
+      const violated = change.event && (await findViolatedConstraint(query, change.table, error));
       if (violated === undefined || !(mayAlter || violated.dependsOnOrder)) continue;
       const { name: constraint, removal } = violated;
       if (!mayAlter) throw waitForOtherRow(error, `set "schema.evolution" to basic, or run: ${removal}`);
       // Another writer can have removed it before this one has the lock.
       await query(`rollback; begin; lock table ${quoteTable(change.table)}`);
-      await query(`${(await findViolatedConstraint(query, error))?.removal ?? ''} commit`);
+      await query(`${(await findViolatedConstraint(query, change.table, error))?.removal ?? ''} commit`);
       this.#logger.warn(
         { event: 'sink.constraint_dropped', table: change.table, constraint },
         'dropped a constraint that rejected a row of the source',
@@ -543,7 +556,7 @@ export const COMMON_CONFIG_DEF = {
   ),
   'connection.password': important(optional(secret(nonEmptyString('the password')))),
   'offsets.table': nonEmptyString('the table that stores the offsets of written records', {
-    default: 'moldau_offsets',
+    default: DEFAULT_OFFSETS_TABLE,
   }),
 };
 
@@ -600,4 +613,8 @@ export async function openPostgresSink(
     findWarning: () => options.unsentColumns?.warning,
     close: () => database.close(),
   };
+}
+
+function unqualified(table: string): string {
+  return table.slice(table.lastIndexOf('.') + 1);
 }

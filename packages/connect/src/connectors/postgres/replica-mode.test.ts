@@ -96,6 +96,32 @@ describe('a replica', { skip: testDb.missing }, () => {
   );
   after(() => sql(`drop owned by ${USER} cascade; drop role ${USER}`, 'postgres'));
 
+  void test("rejects a record that names one of the sink's own tables", async () => {
+    await follow('shaped', at(1, 'c', { id: 1 }));
+    const config = { ...EVOLVING, 'collection.name.format': '${source.table}' };
+    for (const table of ['moldau_offsets_shapes', 'public.MOLDAU_offsets', 'moldau_offsets_inserts']) {
+      const forged: Event = ['u', { name: 'shaped', content: '{}' }, {}, { table }];
+      assert.match((await apply('forged', [forged], config)).join(), /the sink's own state/);
+    }
+  });
+
+  void test("drops no column and no constraint under Debezium's class name", async () => {
+    await sql('create table kept (id int primary key, n int check (n > 0), note text)');
+    const config = { ...EVOLVING, 'connector.class': 'io.debezium.connector.jdbc.JdbcSinkConnector' };
+    await apply('kept', [at(1, 'c', { id: 1, n: 1, note: 'a' })], config);
+    assert.match((await apply('kept', [at(2, 'r', { id: 2, n: 0 })], config)).join(), /kept_n_check/);
+    assert.deepEqual(await sql('table kept'), [[1, 1, 'a']]);
+  });
+
+  void test('keeps the constraint of another table that a trigger writes to', async (t) => {
+    await grant(t);
+    await sql(`create table paid (id int primary key); create table ledger (id int check (id > 0));
+      create function book() returns trigger language plpgsql as 'begin insert into ledger values (new.id); return new; end';
+      create trigger book after insert on paid for each row execute function book();
+      alter table paid enable always trigger book`);
+    assert.match((await apply('paid', [at(1, 'c', { id: 0 })], EVOLVING)).join(), /ledger_id_check/);
+  });
+
   void test('creates columns with the types from the header, and decodes bytes in keys and values', async () => {
     const types = { [TYPES_HEADER]: '{"id":"bytes","b":"bytes","day":"time.Date"}' };
     const events: Event[] = [

@@ -5,6 +5,7 @@
 
 import { sqlState } from '@moldau/postgres';
 import type { Query } from '../postgres-database.ts';
+import { quoteTable } from '../table-definition.ts';
 
 export interface ViolatedConstraint {
   readonly name: string;
@@ -16,6 +17,9 @@ export interface ViolatedConstraint {
 
 const CHECK_VIOLATION = '23514';
 const VIOLATIONS = new Set(['23505', '23P01', CHECK_VIOLATION]);
+
+const IS_REPLICA_QUERY = `
+select from to_regclass(format('%I.%I', $1::text, $2::text)) id where $3::regclass in (id, pg_partition_root(id))`;
 
 const CHECK_QUERY = `
 select format('ALTER TABLE %s DROP CONSTRAINT IF EXISTS %I;', coalesce(pg_partition_root(id), id), $3::text) as removal
@@ -33,12 +37,15 @@ from to_regclass(format('%I.%I', $1::text, $2::text)) id
 /** Returns undefined if the error of a write has another cause. */
 export async function findViolatedConstraint(
   query: Query,
+  replica: string,
   error: unknown,
 ): Promise<ViolatedConstraint | undefined> {
   const { cause } = error as Error;
   if (!VIOLATIONS.has(sqlState(cause) ?? '')) return undefined;
   const { schema, table, constraint: name } = cause as Partial<Record<string, string>>;
   if (schema === undefined || table === undefined || name === undefined) return undefined;
+  // A trigger can have written to another table, whose constraints are not the source's.
+  if ((await query(IS_REPLICA_QUERY, [schema, table, quoteTable(replica)])).rowCount === 0) return undefined;
   const dependsOnOrder = sqlState(cause) !== CHECK_VIOLATION;
   const { rows } = await (dependsOnOrder
     ? query<{ removal: string }>(INDEX_QUERY, [schema, name])
