@@ -42,7 +42,10 @@ export function addCdcInspect(cdc: Command): void {
     )
     .option('--connector <name>', "the source's connector (default: that of moldau cdc, cdc-NAME)")
     .option('--offsets-topic <topic>', "the offsets topic of the source's worker (default: connect-offsets)")
-    .option('--replica <url>', 'also compare the tables of this database')
+    .option(
+      '--replica <url>',
+      'also compare the tables of this database (env for the password: MOLDAU_REPLICA_PASSWORD)',
+    )
     .option('--sink-group <group>', "the consumer group of the replica's sink, usually connect-CONNECTOR")
     .option(
       '--replica-table <name>',
@@ -148,7 +151,9 @@ function toReplica({ replica, sinkGroup, replicaTable }: VerifyFlags): VerifyOpt
       'Comparing a replica needs both --replica and --sink-group.',
       'The group of a sink is connect-CONNECTOR. "moldau groups list" shows it.',
     );
-  return { url: parseUrl(replica), group: sinkGroup, table: replicaTable };
+  const url = parseUrl(replica);
+  const password = url.password ?? (process.env.MOLDAU_REPLICA_PASSWORD || undefined);
+  return { url: { ...url, password }, group: sinkGroup, table: replicaTable };
 }
 
 function createProgressBar(line: StatusLine): VerifyOptions['onProgress'] {

@@ -17,3 +17,9 @@ test("credentials go only over HTTPS, and another cluster's registry is never us
   await assert.rejects(registry.connect(), /serves the source's cluster/);
   assert.deepEqual(requests, ['http://broker:81 false', 'http://127.0.0.1:81 false', 'https://proxy true']);
 });
+
+test('a client with TLS guesses only HTTPS addresses', () => {
+  const facts = { clusterId: 'ours', brokerHosts: ['broker'], advertised: undefined };
+  const { urls } = new ClusterRegistry({ ...facts, credentials: { tls: true } });
+  assert.deepEqual(urls, ['https://broker:9080/schema-registry', 'https://127.0.0.1:9080/schema-registry']);
+});

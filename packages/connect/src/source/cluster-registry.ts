@@ -1,8 +1,9 @@
 // Finds the built-in schema registry of a source's cluster, from the config in which a broker advertises it.
 //
 // Invariants:
-// - Every address comes from a broker, and is used only after it has responded with the cluster's id.
+// - An address is used only after it has responded with the cluster's id.
 // - The Kafka client's credentials go only over HTTPS, to a server that the client's CAs vouch for.
+// - A client with TLS never guesses an HTTP address, at which any local user could assign the schema ids.
 
 import type { Kafka } from '@moldau/client';
 import { MoldauError } from '@moldau/primitives';
@@ -18,7 +19,8 @@ import { isRejection } from '../sink/retry.ts';
 
 const CONFIG = 'moldau.schema.registry.advertised.urls';
 /** For a source that may not read the broker's configs. */
-const DEFAULT_URLS = 'https://127.0.0.1:9080/schema-registry,http://127.0.0.1:9080/schema-registry';
+const DEFAULT_HTTPS_URL = 'https://127.0.0.1:9080/schema-registry';
+const DEFAULT_URLS = `${DEFAULT_HTTPS_URL},http://127.0.0.1:9080/schema-registry`;
 export const LOOPBACK_HOST = /^(?:localhost|127\.0\.0\.1|\[::1\])$/;
 
 export interface ClusterFacts {
@@ -41,7 +43,8 @@ export class ClusterRegistry {
   constructor(facts: ClusterFacts) {
     this.#facts = facts;
     const hosts = facts.brokerHosts.map((host) => (host.includes(':') ? `[${host}]` : host));
-    const urls = (facts.advertised ?? DEFAULT_URLS).split(',').flatMap((text) => {
+    const guessed = (facts.credentials.tls ?? false) === false ? DEFAULT_URLS : DEFAULT_HTTPS_URL;
+    const urls = (facts.advertised ?? guessed).split(',').flatMap((text) => {
       const url = URL.parse(text.trim());
       if (url === null || !/^https?:$/.test(url.protocol)) return [];
       // A listener on all interfaces advertises a loopback address too.

@@ -137,6 +137,7 @@ export class SourceProducer {
           return getProducerId();
         },
         hasEventRouter: conversion.transform?.hasEventRouter === true,
+        hidesEventFields: conversion.transform?.hidesEventFields === true,
         lastFailoverMs,
         findClusterRegistry: () => this.#read(() => ClusterRegistry.find(kafka, scope.signal)),
         registries: [conversion.value, conversion.key].flatMap((converter) => converter?.registry ?? []),

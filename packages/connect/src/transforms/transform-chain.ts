@@ -89,6 +89,7 @@ export type TransformChain = Transform & {
   readonly findEffect: (topic: string) => TransformEffect;
   readonly appliesTo: (topic: string) => boolean;
   readonly hasEventRouter: boolean;
+  readonly hidesEventFields: boolean;
 };
 
 interface Step {
@@ -131,10 +132,13 @@ export function planTransforms(
       if (current !== undefined && selects(current)) current = apply(current);
     return current;
   };
+  const has = (...wanted: TransformDefinition[]): boolean =>
+    steps.some(({ definition }) => wanted.includes(definition));
   return Object.assign(chain, {
     findEffect: (topic: string) => findEffect(steps, topic),
     appliesTo: (topic: string) => steps.some(({ selects }) => selects(createSample(topic))),
-    hasEventRouter: steps.some(({ definition }) => definition === eventRouter),
+    hasEventRouter: has(eventRouter),
+    hidesEventFields: has(eventRouter, decodeLogicalMessage) && has(maskField, replaceField),
   });
 }
 

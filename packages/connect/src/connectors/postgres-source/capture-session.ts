@@ -354,7 +354,7 @@ export class CaptureSession {
         config,
         database,
         toUuid(random.bytes(16)),
-        new RejectedEvents(config, repairs, logger),
+        new RejectedEvents(config, repairs, logger, this.#transactions),
       ),
       createFormat: (table) => {
         repairs.layOutTopic(table);

@@ -170,7 +170,8 @@ export class EventWriter {
     if (!(format.hasEvents && error instanceof TableFailure)) throw error;
     if (row === undefined) return;
     const content = Buffer.from(JSON.stringify({ after: format.toTextRow(row) }));
-    this.addRejected({ lsn, origin: qualify(format.table), content }, error.message);
+    const event = { lsn, origin: qualify(format.table), content };
+    this.records.push(...this.#rejected.setUntransformedAside(event, error.message));
   }
 
   #addChange(
@@ -254,7 +255,8 @@ export class EventWriter {
       keySchema: MESSAGE_KEY,
       value: { op: 'm', ts_ms: this.#now.ms, source, transaction, message },
       valueSchema: mode === 'bytes' ? MESSAGE_VALUES.bytes : MESSAGE_VALUES.text,
-      fallback: (error) => this.#rejected.setAside({ lsn, origin: prefix, content }, error.message),
+      fallback: (error) =>
+        this.#rejected.setUntransformedAside({ lsn, origin: prefix, content }, error.message),
     });
   }
 
@@ -325,7 +327,7 @@ export class EventWriter {
   #createFallback({ table, valueSchema }: TableFormat, value: Row, lsn: number): SourceRecord['fallback'] {
     return (error) => {
       const content = Buffer.from(stringifyJson(value, valueSchema));
-      return this.#rejected.setAside({ lsn, origin: qualify(table), content }, error.message);
+      return this.#rejected.setUntransformedAside({ lsn, origin: qualify(table), content }, error.message);
     };
   }
 

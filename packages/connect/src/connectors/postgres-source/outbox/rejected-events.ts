@@ -4,12 +4,13 @@
 // Invariants:
 // - The records bypass the transforms and the converters, which can be what has rejected the event.
 // - The content is complete, in parts that fit into a topic with the default limit.
+// - No value is written that a transform would have masked or removed.
 // - Each event is logged, and the status has a warning.
 
 import type { Logger } from '@moldau/client';
 import { ConnectorFailure } from '../../../connector.ts';
 import { asSentence } from '../../../sink/retry.ts';
-import type { SourceRecord } from '../../../source/source-api.ts';
+import type { SourceRecord, SourceTransactions } from '../../../source/source-api.ts';
 import type { CaptureConfig } from '../capture-config.ts';
 import type { Repairs } from '../repair/repairs.ts';
 import { formatLsn } from '../server/pgoutput.ts';
@@ -28,11 +29,18 @@ export class RejectedEvents {
   readonly #config: CaptureConfig;
   readonly #repairs: Pick<Repairs, 'onRejectedEvent'>;
   readonly #logger: Logger;
+  readonly #hidesEventFields: boolean;
 
-  constructor(config: CaptureConfig, repairs: Pick<Repairs, 'onRejectedEvent'>, logger: Logger) {
+  constructor(
+    config: CaptureConfig,
+    repairs: Pick<Repairs, 'onRejectedEvent'>,
+    logger: Logger,
+    { hidesEventFields }: Pick<SourceTransactions, 'hidesEventFields'>,
+  ) {
     this.#config = config;
     this.#repairs = repairs;
     this.#logger = logger;
+    this.#hidesEventFields = hidesEventFields;
   }
 
   /**
@@ -66,5 +74,26 @@ export class RejectedEvents {
       },
       isSerialized: true,
     }));
+  }
+
+  /**
+   * Like `setAside`, for an event that should have passed through the transforms.
+   *
+   * @throws ConnectorFailure also if the event could only be kept with values that a transform hides
+   */
+  setUntransformedAside(event: RawEvent, cause: string): SourceRecord[] {
+    if (!this.#hidesEventFields) return this.setAside(event, cause);
+    const { rejectedTopic, configs } = this.#config;
+    // The cause can quote a value.
+    if (configs['event.processing.failure.handling.mode'] === 'skip')
+      return this.setAside(
+        { ...event, content: new Uint8Array() },
+        'The event was rejected, and a transform hides its values.',
+      );
+    throw new ConnectorFailure(
+      `The event at LSN ${formatLsn(event.lsn)} cannot be published. ${asSentence(cause)} ` +
+        `${rejectedTopic} would reveal the fields that MaskField or ReplaceField hides. Correct the cause, or ` +
+        'set "event.processing.failure.handling.mode" to skip, which drops such events.',
+    );
   }
 }

@@ -17,6 +17,7 @@ import type { CapturedTable } from '../server/publication.ts';
 import { type CompareContext, compareTable, type Comparison, type Replica } from './compare-table.ts';
 import { type InspectedSource, openInspectedSource } from './inspected-source.ts';
 import { PipelineWatch, type WatchOptions } from './pipeline-watch.ts';
+import { replicaLogin } from './replica-login.ts';
 
 const MAX_ATTEMPTS = 3;
 
@@ -48,16 +49,7 @@ export async function verifyTables(options: VerifyOptions): Promise<TableVerdict
   const filter = restoreFilter(source, watch);
   const replica = options.replica && {
     ...options.replica,
-    server: cleanup.use(
-      new Server(
-        {
-          url: options.replica.url,
-          user: options.replica.url.user ?? config.user,
-          password: options.replica.url.password ?? config.password,
-        },
-        undefined,
-      ),
-    ),
+    server: cleanup.use(new Server(replicaLogin(options.replica.url, config), undefined)),
   };
   const onProgress: WatchOptions['onProgress'] = (progress) => {
     signal.throwIfAborted();
