@@ -182,7 +182,7 @@ function checkKey(key: unknown, row: object): void {
     );
 }
 
-/** @throws TypeError if the key comes from a column that the delete event lacks, so that the row would stay */
+/** @throws TypeError if the key comes from a column that the delete event lacks */
 function checkDeletedKey(key: unknown, recordKey: unknown, keyOf: (row: object) => unknown): void {
   const columns = partsOf(key).some((part) => STAND_INS.has(part)) ? parseJsonKey(recordKey) : undefined;
   if (columns === undefined || !isIncomplete(keyOf(columns))) return;

@@ -30,6 +30,18 @@ export const CASES: CaseTable = {
     assert.equal(status, 1);
   },
 
+  async 'accepts a replica without quoted names, and without the tables that have never had a row'(f) {
+    await f.sql(`create table "User" ("userId" int primary key); insert into "User" values (1);
+      create table unused (id int primary key)`);
+    await f.start();
+    const config = { ...NO_CONVERTERS, 'quote.identifiers': false, 'schema.evolution': 'basic' };
+    await f.replicate('select', ['User', 'unused'], config);
+    const copy = `${f.name}_copy`;
+    const flags = ['--replica', f.postgres.url(copy), '--sink-group', `connect-${copy}`];
+    const { status, stdout, stderr } = await verify(f, {}, ...flags);
+    assert.equal(status, 0, stdout + stderr);
+  },
+
   async "runs the guide's commands"(f) {
     const schema = 'create table orders (id int primary key)';
     await f.sql(`${schema}; insert into orders values (1)`);

@@ -71,7 +71,7 @@ test('a table that disappears is reported until it is repaired, unless the confi
   repairs.onReleased('public.other');
   repairs.onReleased('public.t');
   assert.equal(repairs.warnings.length, 1);
-  assert.match(repairs.warnings[0]!, /public\.t was dropped or renamed.*topics delete \w+\.public\.t$/);
+  assert.match(repairs.warnings[0]!, /public\.t was dropped or renamed.*topics delete \w+\.public\.t"/);
   repairs.beginTable(TABLE);
   assert.deepEqual(repairs.warnings, []);
 });

@@ -270,7 +270,7 @@ export class Repairs {
     this.#addWarning(
       name,
       `The table ${name} was dropped or renamed, or cannot be captured. Its copies keep their last rows. ` +
-        `Once nothing needs them, drop its replicas, and run: moldau topics delete ${config.topicOf(table)}`,
+        `Once nothing needs them, drop its replicas, and run "moldau topics delete ${config.topicOf(table)}".`,
     );
   }
 

@@ -25,6 +25,7 @@ export async function* readReplica(
   connection: Connection,
   names: readonly string[],
   columns: readonly ReplicaColumn[],
+  { mayBeMissing }: { readonly mayBeMissing: boolean },
 ): AsyncGenerator<readonly TextRow[]> {
   const [table] = await connection.query<{ name: string; partitioned: boolean; columns: string[] }>(
     `select c.oid::regclass::text as name, relkind = 'p' as partitioned,
@@ -32,6 +33,7 @@ export async function* readReplica(
     from unnest($1::text[]) with ordinality n(name, rank) join pg_class c on c.oid = to_regclass(n.name) order by rank`,
     [names],
   );
+  if (table === undefined && mayBeMissing) return;
   if (table === undefined)
     throw new ConnectorFailure(
       `The replica has no table ${[...new Set(names)].join(' or ')}. Pass --replica-table.`,

@@ -8,6 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { setField } from '@moldau/schemas/data/schema';
 import { ConnectorFailure } from '../../../connector.ts';
+import { foldCase } from '../../postgres/changes.ts';
 import { quoteIdentifier } from '../../postgres/table-definition.ts';
 import { qualify } from '../capture-config.ts';
 import type { ColumnFilter } from '../column-filter.ts';
@@ -153,7 +154,10 @@ async function scanReplica(
   using cleanup = new DisposableStack();
   const connection = cleanup.adopt(await replica.server.connect(), (opened) => opened.close());
   let done = 0;
-  for await (const rows of readReplica(connection, toReplicaNames(format, replica.table), columns)) {
+  const names = toReplicaNames(format, replica.table);
+  // The sink creates a table with its first row.
+  const mayBeMissing = total === 0 && topic.values.readable === 0;
+  for await (const rows of readReplica(connection, names, columns, { mayBeMissing })) {
     for (const tuple of rows) {
       const { row } = format.toRow(tuple);
       const comparable = await topic.toComparable(row);
@@ -173,9 +177,11 @@ function toReplicaNames(
     ?.split('.')
     .map((part) => part.replaceAll('{schema}', () => schema).replaceAll('{table}', () => name));
   const candidates = parts === undefined ? [[topic.replaceAll('.', '_')], [schema, name], [name]] : [parts];
-  return candidates.map((each) =>
+  const names = candidates.map((each) =>
     (each.length === 1 ? ['public', ...each] : each).map((part) => quoteIdentifier(part)).join('.'),
   );
+  // The sink folds names unless `quote.identifiers` is set.
+  return [...names, ...names.map((each) => foldCase(each, { foldsCase: true }))];
 }
 
 function summarize(
