@@ -117,6 +117,9 @@ test('shows a share group whose member makes no progress as stalled, with its la
     const worker = kafka.shareConsumer({ group: 'packers', topics: ['orders'] });
     await worker[Symbol.asyncIterator]().next();
     await cluster.sleep(2.25 * MINUTE);
+    assert.deepEqual((await overview()).problems, [], 'one long job is no problem');
+    await kafka.producer().send('orders', { value: 'waiting job' });
+    await cluster.sleep(2.25 * MINUTE);
     const { problems, laggingGroups } = await overview();
     assert.deepEqual(
       problems.map(({ id, resource }) => [id, resource?.name]),

@@ -135,6 +135,8 @@ const UNAUDITED = [
   // The normal traffic of producers, consumers and brokers.
   /^(Produce|InitProducerId|.*Txn.*|JoinGroup|SyncGroup|LeaveGroup|.*Heartbeat|ShareAcknowledge)$/,
   /^(StreamsGroupTopologyDescriptionUpdate|.*ShareGroupState|.*Telemetry.*)$/,
+  // The normal traffic of job queues.
+  /^(AcquireSharePermits|UpdateJobs)$/,
   // The connection audits failed authentication.
   /^Sasl/,
   // Every request fails, because Moldau has no controller registrations.

@@ -47,9 +47,10 @@ test('a request id causes one repair, which must delete before it copies', async
   const config = new CaptureConfig(await parseSourceConfigs({ 'snapshot.request.id': 'a' }));
   const plan = restart(copyOrders(), config);
   plan.update(publish(ORDERS));
-  assert.throws(() => plan.advance(plan.next!, undefined), /before its deletes/);
-  plan.endRemoval(plan.next!);
-  plan.advance(plan.next!, undefined);
+  assert.equal(plan.next?.repair, 'deleting');
+  plan.endRemoval(plan.next);
+  assert.equal(plan.pending[0]!.repair, 'copying');
+  plan.advance(plan.next, undefined);
   const restarted = restart(plan, config);
   restarted.update(publish(ORDERS));
   assert.deepEqual(restarted.pending, []);
